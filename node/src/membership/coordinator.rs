@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use bincode::{Decode, Encode};
 use bytes::Bytes;
 use engine::command::Register;
 use engine::{Command, CommandResult, Query, ShardId, ShardResponse, codec};
@@ -21,6 +22,7 @@ use tracing::{info, warn};
 use crate::archive::Archive;
 use crate::directory::Directory;
 use crate::membership::change::ReplaceStage;
+use crate::membership::claim::Claim;
 use crate::membership::layout::{ActiveChange, Layout, PlannedMove};
 use crate::membership::replace::record_replacements;
 use crate::membership::requests::ChangeError;
@@ -61,11 +63,19 @@ pub(crate) struct Coordinator {
     pub(crate) stages: Arc<Mutex<(u64, Stages)>>,
 }
 
+/// The encoded value of the register, which is empty instead if it has neither field.
+#[derive(Default, Encode, Decode)]
+struct RegisterValue {
+    layout: Option<Layout>,
+    claim: Option<Claim>,
+}
+
 /// The content of the register.
 pub(super) struct StoredLayout {
     pub(super) version: u64,
     /// `None` if this cluster has not stored one.
     pub(super) layout: Option<Layout>,
+    pub(super) claim: Option<Claim>,
 }
 
 impl Coordinator {
@@ -98,11 +108,27 @@ impl Coordinator {
 
     /// Stores `layout` if the register is still at `version`. Returns whether it is known to have been stored.
     pub(super) async fn write_layout(&self, version: u64, layout: &mut Layout) -> Result<bool, ChangeError> {
-        layout.version = version + 1;
-        let is_stored =
-            self.set_register(Register { version: layout.version, value: codec::encode(&*layout) }).await?;
-        if is_stored {
-            self.directory.set_layout(layout.clone());
+        self.write_register(version, Some(layout), None).await
+    }
+
+    /// Like [`Coordinator::write_layout`], for the whole content of the register.
+    pub(super) async fn write_register(
+        &self,
+        version: u64,
+        layout: Option<&mut Layout>,
+        claim: Option<Claim>,
+    ) -> Result<bool, ChangeError> {
+        let version = version + 1;
+        let layout = layout.map(|layout| {
+            layout.version = version;
+            layout.clone()
+        });
+        let content = RegisterValue { layout, claim };
+        let is_empty = content.layout.is_none() && claim.is_none();
+        let value = if is_empty { Vec::new() } else { codec::encode(&content) };
+        let is_stored = self.set_register(Register { version, value }).await?;
+        if is_stored && let Some(layout) = content.layout {
+            self.directory.set_layout(layout);
         }
         Ok(is_stored)
     }
@@ -124,16 +150,17 @@ impl Coordinator {
 
     /// Decodes a committed register, and passes its layout to the directory, which sends it to all nodes.
     fn adopt(&self, register: &Register) -> Result<StoredLayout, ChangeError> {
-        let layout =
-            (!register.value.is_empty()).then(|| codec::decode::<Layout>(&register.value)).transpose();
-        let layout = layout.map_err(|error| {
+        let content =
+            (!register.value.is_empty()).then(|| codec::decode::<RegisterValue>(&register.value)).transpose();
+        let content = content.map_err(|error| {
             ChangeError::Refused(format!("the layout cannot be read ({error}): upgrade this node"))
         })?;
+        let RegisterValue { layout, claim } = content.unwrap_or_default();
         let layout = layout.filter(|layout| layout.cluster == self.config.cluster);
         if let Some(layout) = &layout {
             self.directory.set_layout(layout.clone());
         }
-        Ok(StoredLayout { version: register.version, layout })
+        Ok(StoredLayout { version: register.version, layout, claim })
     }
 
     fn stages(&self) -> MutexGuard<'_, (u64, Stages)> {
@@ -179,11 +206,12 @@ impl Coordinator {
             (register.version > known && !register.value.is_empty()).then(|| register.clone())
         });
         if let Some(register) = newer.await.flatten()
-            && let Ok(StoredLayout { version, layout: None }) = self.adopt(&register)
+            && let Ok(StoredLayout { version, layout: None, claim }) = self.adopt(&register)
+            && claim.and_then(Claim::conflict).is_none()
         {
-            // The layout came with a backup. It would apply again after a second restore under the first name.
-            // A failure is retried at the next check.
-            drop(self.set_register(Register { version: version + 1, value: Vec::new() }).await);
+            // The register has an abandoned claim, or a layout that came with a backup and would apply again after a
+            // second restore under the first name. A failure is retried at the next check.
+            drop(self.write_register(version, None, None).await);
         }
     }
 

@@ -8,10 +8,11 @@ use std::fmt;
 
 use bincode::{Decode, Encode};
 use raft::members::Members;
+use raft::replacement_history::ReplacementHistory;
 use raft::types::NodeId;
 
 use crate::config::{Config, NodeAttributes, Role};
-use crate::membership::placement::StorageNodes;
+use crate::membership::placement::{self, StorageNodes};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Layout {
@@ -84,17 +85,15 @@ impl PlannedMove {
 
 impl Layout {
     /// Derives the layout of a cluster that has none from the `members` of each shard. Nodes without replicas
-    /// come from the configuration, unless they are `retired`.
-    pub(crate) fn derive(config: &Config, members: &[Members], retired: &BTreeSet<NodeId>) -> Layout {
+    /// come from the configuration, unless the `history` has retired them.
+    pub(crate) fn derive(config: &Config, members: &[Members], history: &ReplacementHistory) -> Layout {
         let logged = members.iter().flat_map(|members| members.addresses.clone());
         let mut peers: BTreeMap<NodeId, String> = logged.collect();
-        let founding = config.founding_placement();
-        for (&node, address) in config.members.iter().filter(|(node, _)| !retired.contains(node)) {
-            // A configured node that lacks the replicas that it would have been founded with has yet to be added.
-            let is_founded_empty =
-                !founding.is_empty() && founding.iter().all(|shard| !shard.voters.contains(&node));
+        // Any other configured storage node that lacks replicas has yet to be added.
+        let founded_empty = founded_empty(&config.storage_nodes(), config.replicas, config.shards, history);
+        for (&node, address) in config.members.iter().filter(|(node, _)| !history.retired().contains(node)) {
             let is_gateway = config.attributes_of(node).role == Role::Gateway;
-            if is_gateway || is_founded_empty || peers.contains_key(&node) {
+            if is_gateway || founded_empty.contains(&node) || peers.contains_key(&node) {
                 peers.insert(node, address.clone());
             }
         }
@@ -162,6 +161,28 @@ impl Layout {
     }
 }
 
+/// Returns the `configured` nodes that had no replica when the cluster was founded. The placement depends on the ids,
+/// so each replacement counts as the founder whose place it has taken.
+fn founded_empty(
+    configured: &StorageNodes,
+    replicas: u16,
+    shards: u16,
+    history: &ReplacementHistory,
+) -> BTreeSet<NodeId> {
+    let founder_of = |node: NodeId| {
+        let mut retired = history.retired().iter().copied();
+        retired.find(|&old| !history.is_replacement(old) && history.same_lineage(old, node)).unwrap_or(node)
+    };
+    let founders: StorageNodes =
+        configured.iter().map(|(&node, zone)| (founder_of(node), zone.clone())).collect();
+    if founders.len() < usize::from(replicas) {
+        return BTreeSet::new();
+    }
+    let founding = placement::founding(&founders, replicas, shards);
+    let is_empty = |node: &NodeId| founding.iter().all(|shard| !shard.voters.contains(&founder_of(*node)));
+    configured.keys().copied().filter(is_empty).collect()
+}
+
 impl ActiveChange {
     /// Returns why another change or a replacement is refused.
     pub(crate) fn conflict(&self) -> String {
@@ -189,5 +210,26 @@ impl fmt::Display for ClusterChange {
             }
         };
         replicas.map_or(Ok(()), |replicas| write!(f, " --replicas {replicas}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn founder_without_replicas_is_recognized_after_a_replacement() {
+        let empty = |nodes: [NodeId; 4], history: &ReplacementHistory| {
+            Vec::from_iter(founded_empty(
+                &nodes.into_iter().map(|node| (node, None)).collect(),
+                3,
+                1,
+                history,
+            ))
+        };
+        assert_eq!(empty([1, 2, 3, 4], &ReplacementHistory::default()), [4]);
+        let history =
+            ReplacementHistory::from_pair(3, 5).merge(&ReplacementHistory::from_retired([3].into()));
+        assert_eq!(empty([1, 2, 4, 5], &history), [4]);
     }
 }

@@ -3,6 +3,7 @@
 
 pub(crate) mod bootstrap;
 pub(crate) mod change;
+pub(crate) mod claim;
 pub(crate) mod coordinator;
 pub(crate) mod layout;
 pub(crate) mod members;

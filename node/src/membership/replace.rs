@@ -21,6 +21,8 @@ use tracing::info;
 
 use crate::archive::Archive;
 use crate::membership::change::{self, MembershipChangeRequest, PriorState, ReplaceStage};
+use crate::membership::claim::Claim;
+use crate::membership::layout::Layout;
 use crate::membership::preflight::{self, ReplacementPreflight};
 use crate::membership::status::{self, PeerShardStatus, STATUS_TIMEOUT, StatusRequest};
 use crate::replica::Replica;
@@ -96,7 +98,8 @@ impl Node {
             if let Some(reason) = preflight.global_blocker(&outgoing, new) {
                 return Err(ReplaceError::Refused(reason));
             }
-            if let Some(reason) = self.record_start(replacement, &preflight, &outgoing, deadline).await? {
+            let start = self.start_exclusively(replacement, &preflight, &outgoing, layout.as_ref(), deadline);
+            if let Some(reason) = start.await? {
                 return Ok(waiting_progress(&involved, &reason));
             }
             blockers = preflight.blockers(&outgoing, new);
@@ -208,6 +211,30 @@ impl Node {
             }
         }
         Ok(())
+    }
+
+    /// Like [`Node::record_start`], but excludes a cluster change that starts at the same time; see [`super::claim`].
+    async fn start_exclusively(
+        &self,
+        replacement: &Replacement,
+        preflight: &ReplacementPreflight,
+        outgoing: &BTreeSet<NodeId>,
+        layout: Option<&Layout>,
+        deadline: Instant,
+    ) -> Result<Option<String>, ReplaceError> {
+        let Replacement { old, new, .. } = *replacement;
+        let has_joined =
+            preflight.members.iter().any(|members| members.log_index.is_some() && members.contains(new));
+        if has_joined || !self.coordinator.can_record_change() {
+            return self.record_start(replacement, preflight, outgoing, deadline).await;
+        }
+        if let Some(reason) = self.coordinator.set_claim(Some(Claim::new(old, new)), layout, deadline).await?
+        {
+            return Ok(Some(reason));
+        }
+        let recorded = self.record_start(replacement, preflight, outgoing, deadline).await;
+        let released = self.coordinator.set_claim(None, layout, deadline).await;
+        Ok(recorded?.or(released?))
     }
 
     /// Persists the replacement on the new node, then on each responding member in id order. Returns the

@@ -11,6 +11,7 @@ use tracing::info;
 
 use crate::Node;
 use crate::membership::change::ReplaceStage;
+use crate::membership::claim::Claim;
 use crate::membership::coordinator::{Coordinator, Stages, StoredLayout};
 use crate::membership::layout::{ActiveChange, ClusterChange, Layout, LayoutNode};
 use crate::membership::proposal;
@@ -90,6 +91,9 @@ impl Coordinator {
                 Some(layout) if layout.is_carrying_out(request) => return Ok(self.progress(layout).await),
                 Some(layout) if layout.has_completed(request) => return Ok(done()),
                 _ => {}
+            }
+            if let Some(reason) = stored.claim.and_then(Claim::conflict) {
+                return Err(ChangeError::Refused(reason));
             }
             let (mut layout, members) = match self.plan(stored.layout.as_ref(), request).await {
                 Ok(planned) => planned,
@@ -173,7 +177,7 @@ impl Coordinator {
         if self.has_initial_rules() {
             return Ok(());
         }
-        let StoredLayout { version, layout } = self.read_layout().await?;
+        let StoredLayout { version, layout, .. } = self.read_layout().await?;
         let Some(mut layout) =
             layout.filter(|layout| outgoing.iter().any(|node| layout.nodes.contains_key(node)))
         else {
@@ -196,12 +200,12 @@ impl Coordinator {
     }
 
     /// Returns whether shard 0 runs the rules version that has no register.
-    fn has_initial_rules(&self) -> bool {
+    pub(super) fn has_initial_rules(&self) -> bool {
         self.replicas.slots().first().is_none_or(|slot| slot.stats.active_rules() <= INITIAL_RULES_VERSION)
     }
 
     fn derive_layout(&self, members: &[Members]) -> Layout {
-        Layout::derive(&self.config, members, &self.registry.retired())
+        Layout::derive(&self.config, members, &self.registry.replacements())
     }
 
     async fn progress(&self, layout: &Layout) -> ChangeProgress {

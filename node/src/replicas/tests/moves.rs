@@ -17,15 +17,16 @@ use raft::snapshot::SnapshotFile;
 use raft::types::{NodeId, Vote};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{SHARD, config};
-use crate::Node;
 use crate::audit::log_loss_check;
 use crate::failover::leadership;
+use crate::membership::claim::Claim;
 use crate::replica::Replica;
 use crate::replicas::Slot;
 use crate::shard::payment_admission::AdmitAll;
+use crate::{ClusterChange, Node, Replacement};
 
 const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -254,5 +255,32 @@ async fn unavailable_shard_does_not_keep_another_node_loading() {
     cluster.restart(2).await;
     assert!(!cluster.nodes[&2].is_mirror_loaded(), "the node first tries to load the shard");
     wait_until("the node stops waiting for the shard", async || cluster.nodes[&2].is_mirror_loaded()).await;
+    cluster.stop_all().await;
+}
+
+#[tokio::test(flavor = "local")]
+async fn replacement_and_change_never_start_together() {
+    let cluster = Cluster::start(4, 3).await;
+    let (first, second) = (&cluster.nodes[&1], &cluster.nodes[&2]);
+    let change = ClusterChange::Rebalance { replicas: Some(1) };
+    let claim = async |claim| {
+        let result = first.coordinator.set_claim(Some(claim), None, Instant::now() + TEST_TIMEOUT).await;
+        result == Ok(None)
+    };
+    wait_until("the register is claimed", async || claim(Claim::new(3, 4)).await).await;
+    let refusal = second.change_cluster(&change, false).await.unwrap_err().to_string();
+    assert!(refusal.contains("node 4 is starting to replace node 3"), "{refusal}");
+    assert!(claim(Claim { old: 3, new: 4, claimed_at_ms: 0 }).await);
+    wait_until("the abandoned claim is cleared", async || {
+        let is_empty = cluster.slot(1).inbox.inspect(|core| core.engine().register().value.is_empty());
+        is_empty.await == Some(true) && second.change_cluster(&change, true).await.is_ok()
+    })
+    .await;
+
+    let replacement = Replacement { old: 3, new: 4, address: cluster.members[&4].clone() };
+    let (replaced, changed) =
+        tokio::join!(first.replace(&replacement), second.change_cluster(&change, false));
+    let is_replacing = cluster.nodes.values().any(|node| node.registry.replacements().unfinished().is_some());
+    assert_ne!(is_replacing, changed.is_ok(), "{replaced:?}, {changed:?}");
     cluster.stop_all().await;
 }

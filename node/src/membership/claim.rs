@@ -1,0 +1,79 @@
+//! Keeps a replacement and a cluster change from starting together.
+//!
+//! A change is recorded in the register of shard 0, and a replacement in the nodes' replacement histories, which a
+//! change surveys after it has read the register. A replacement therefore claims the register, records its pair of
+//! ids, and releases the register. Both writes are compare-and-sets that require that no change is in progress. A
+//! change that reads before the release finds the claim or loses its own write, and a later one finds the pair.
+
+use bincode::{Decode, Encode};
+use engine::ShardId;
+use raft::types::NodeId;
+use tokio::time::{Instant, timeout_at};
+
+use crate::membership::coordinator::{Coordinator, StoredLayout};
+use crate::membership::layout::Layout;
+use crate::membership::replace::ReplaceError;
+use crate::membership::requests::ChangeError;
+use crate::shard::clock::ClockReading;
+
+/// Time after which a claim counts as abandoned. If a wrong clock ends a claim early and a change is recorded, the
+/// release refuses the replacement before any membership has changed.
+const LIFETIME_MS: u64 = 10_000;
+
+/// A replacement that is recording its pair of ids.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Claim {
+    pub(crate) old: NodeId,
+    pub(crate) new: NodeId,
+    /// The claiming node's wall clock.
+    pub(crate) claimed_at_ms: u64,
+}
+
+impl Claim {
+    pub(crate) fn new(old: NodeId, new: NodeId) -> Claim {
+        Claim { old, new, claimed_at_ms: ClockReading::now().wall_ms }
+    }
+
+    /// Returns why a change is refused, unless the claim is abandoned.
+    pub(super) fn conflict(self) -> Option<String> {
+        let Claim { old, new, claimed_at_ms } = self;
+        (ClockReading::now().wall_ms.abs_diff(claimed_at_ms) < LIFETIME_MS).then(|| {
+            format!("node {new} is starting to replace node {old}: retry when the replacement is complete")
+        })
+    }
+}
+
+impl Coordinator {
+    /// Returns whether a cluster change could be recorded now. While shard 0 has no quorum, a replacement repairs the
+    /// other shards without a claim.
+    pub(super) fn can_record_change(&self) -> bool {
+        let reachable = self.peers.connected_nodes().into_iter().chain([self.config.node]).collect();
+        !self.has_initial_rules() && self.directory.members(ShardId(0)).is_quorum(&reachable)
+    }
+
+    /// Claims the register, or releases it if `claim` is `None`. `validated` is the layout against which the
+    /// replacement was checked. Returns the reason to wait if the write is not known to have succeeded.
+    pub(crate) async fn set_claim(
+        &self,
+        claim: Option<Claim>,
+        validated: Option<&Layout>,
+        deadline: Instant,
+    ) -> Result<Option<String>, ReplaceError> {
+        let write = async {
+            let StoredLayout { version, mut layout, .. } = self.read_layout().await?;
+            if let Some(change) = layout.as_ref().and_then(|layout| layout.change.as_ref()) {
+                return Err(ChangeError::Refused(change.conflict()));
+            }
+            if layout.as_ref().map(|layout| &layout.nodes) != validated.map(|layout| &layout.nodes) {
+                return Ok(false);
+            }
+            self.write_register(version, layout.as_mut(), claim).await
+        };
+        match timeout_at(deadline, Box::pin(write)).await {
+            Ok(Ok(is_stored)) => Ok((!is_stored).then(|| "the layout changed concurrently".to_owned())),
+            Ok(Err(ChangeError::Refused(reason))) => Err(ReplaceError::Refused(reason)),
+            Ok(Err(ChangeError::Unavailable(reason))) => Ok(Some(reason)),
+            Err(_) => Ok(Some("shard 0, which stores the layout, did not respond in time".to_owned())),
+        }
+    }
+}
