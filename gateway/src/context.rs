@@ -127,6 +127,18 @@ impl<P: Ports> Context<P> {
         self.command_output(shard, deadline, self.ports.inventory().submit(submission))
     }
 
+    /// Like [`Context::submit`], but has no effect if the idempotency key was refused after `arrived_at`.
+    pub(crate) fn submit_delayed(
+        &self,
+        shard: ShardId,
+        (command, scope): (Command, IdempotencyScope),
+        arrived_at: Instant,
+        deadline: Instant,
+    ) -> impl Future<Output = Result<CommandOutput, Problem>> {
+        let submission = Submission { shard, command, scope: Some(scope), arrived_at, deadline };
+        self.command_output(shard, deadline, self.ports.inventory().submit_delayed(submission))
+    }
+
     /// Like [`Context::submit`], for several commands of one shard. Returns one result for each.
     pub(crate) async fn submit_all(
         &self,
@@ -170,7 +182,7 @@ impl<P: Ports> Context<P> {
     }
 
     /// A deadline is the arrival time plus `request_timeout`.
-    fn arrival_time(&self, deadline: Instant) -> Instant {
+    pub(crate) fn arrival_time(&self, deadline: Instant) -> Instant {
         deadline.checked_sub(self.request_timeout).unwrap_or(deadline)
     }
 

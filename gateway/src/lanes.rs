@@ -9,7 +9,8 @@ use engine::lane::LaneUsage;
 use engine::lanes::{home_lane, lane_shard, merge};
 use engine::view::ProductView;
 use engine::{
-    BuyerId, Command, GroupId, IdempotencyScope, ProductFilter, ProductId, Query, ShardId, ShardResponse,
+    BuyerId, Command, GroupId, IdempotencyScope, ProductFilter, ProductId, Query, Refusal, ShardId,
+    ShardResponse,
 };
 use futures_util::future::try_join_all;
 
@@ -19,9 +20,10 @@ use crate::port::{Inventory, SubmitError};
 use crate::problem::{Code, Problem};
 use crate::responses;
 
-/// How often a stock reduction gathers units that buyers then take before it is applied.
-const GATHERINGS_MAX: u32 = 8;
-/// First pause before a stock reduction is repeated. The leader rejects a request that it cannot date after its last
+/// Time after its arrival in which a stock reduction is repeated if buyers take the gathered units. A repeat is dated
+/// anew, so it would pass the refusal of a client's retry. Clients are assumed not to retry sooner.
+const REPEAT_WINDOW: Duration = Duration::from_millis(100);
+/// Pause before a stock reduction is repeated. The leader rejects a request that it cannot date after its last
 /// refusal of the same idempotency key, and it dates in milliseconds.
 const REPEAT_PAUSE: Duration = Duration::from_millis(25);
 /// The number of a group's products whose lanes are updated concurrently.
@@ -162,7 +164,9 @@ impl<P: Ports> Context<P> {
         if lanes == 1 {
             return self.submit(shard, command, Some(scope), deadline).await;
         }
-        for gathering in 0..GATHERINGS_MAX {
+        let arrived_at = self.arrival_time(deadline);
+        let mut dated_at = arrived_at;
+        loop {
             let others = self.report_lanes(id, lanes, deadline).await?;
             let first = self.read_lane(id, 0, deadline).await?;
             let stock = merge(others.iter().chain(first.as_deref())).ok_or_else(Problem::internal)?.stock;
@@ -172,25 +176,33 @@ impl<P: Ports> Context<P> {
                 StockChange::OnHand(units) => (stock.available + stock.held).saturating_sub(units),
             };
             let is_possible = removed <= stock.available;
+            if dated_at > arrived_at + REPEAT_WINDOW {
+                let refusal = Refusal::StockCommitted { held: stock.held, sold: stock.sold };
+                return Err(if is_possible { units_taken() } else { refusal.into() });
+            }
             if is_possible && removed > 0 {
                 // Lane 0 also gets its share of the rest, because its buyers take units meanwhile.
                 let units = removed + (stock.available - removed) / u64::from(lanes);
                 let gathered = with_deadline(deadline, inventory.gather_units(id, units, deadline)).await;
                 gathered.and_then(Result::ok).ok_or(SubmitError::Unavailable)?;
             }
-            match self.submit(shard, command.clone(), Some(scope.clone()), deadline).await {
+            match self.submit_delayed(shard, (command.clone(), scope.clone()), dated_at, deadline).await {
                 Err(problem) if is_possible && problem.code() == Code::StockCommitted => {}
                 // A node that was just paused dates the request before this loop's own refusal.
-                Err(problem) if gathering > 0 && problem.code() == Code::Unavailable => {}
+                Err(problem) if dated_at > arrived_at && problem.code() == Code::Unavailable => {}
                 result => return result,
             }
-            tokio::time::sleep(REPEAT_PAUSE * (gathering + 1)).await;
+            tokio::time::sleep(REPEAT_PAUSE).await;
+            dated_at = Instant::now();
         }
-        Err(Problem::from(SubmitError::Unavailable).detail(
-            "buyers took the units while they were collected from the product's lanes; the request had no effect, so \
-             retry, or pause the product first",
-        ))
     }
+}
+
+fn units_taken() -> Problem {
+    Problem::from(SubmitError::Unavailable).detail(
+        "buyers took the units while they were collected from the product's lanes; the request had no effect, so \
+         retry, or pause the product first",
+    )
 }
 
 fn lanes_behind() -> Problem {

@@ -33,6 +33,13 @@ impl Inventory for NodeInventory {
         self.node.router().request_without_timeout(shard, ShardOp::Command(command, scope), deadline.into())
     }
 
+    async fn submit_delayed(&self, submission: Submission) -> Result<CommandResult, SubmitError> {
+        let Submission { shard, command, scope, arrived_at, deadline } = submission;
+        let (op, age) = (ShardOp::Command(command, scope), arrived_at.elapsed());
+        self.node.record_gateway_latency(shard, age, 1);
+        self.node.router().request_delayed(shard, op, age, deadline.into()).await
+    }
+
     async fn submit_all(&self, submission: BatchSubmission) -> Vec<Result<CommandResult, SubmitError>> {
         let BatchSubmission { shard, commands, arrived_at, deadline } = submission;
         self.node.record_gateway_latency(shard, arrived_at.elapsed(), commands.len());
@@ -78,7 +85,12 @@ impl Inventory for NodeInventory {
         self.node.sync_lanes(product, deadline.into()).await
     }
 
-    async fn gather_units(&self, product: &ProductId, units: u64, deadline: Instant) -> Result<(), SubmitError> {
+    async fn gather_units(
+        &self,
+        product: &ProductId,
+        units: u64,
+        deadline: Instant,
+    ) -> Result<(), SubmitError> {
         self.node.gather_units(product, units, deadline.into()).await
     }
 
@@ -143,10 +155,7 @@ impl Inventory for NodeInventory {
                 // A reader that skips to the newest event gets the earlier state from the list endpoints, so
                 // their cache must be refreshed.
                 self.lists.invalidate();
-                return Ok(EventPage {
-                    after: newest.map_err(read_error)?,
-                    events: Vec::new(),
-                });
+                return Ok(EventPage { after: newest.map_err(read_error)?, events: Vec::new() });
             }
         };
         Ok(EventPage { after, events: self.node.read_events(shard, after, limit).await.map_err(read_error)? })

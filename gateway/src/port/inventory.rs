@@ -44,6 +44,13 @@ pub trait Inventory: Send + Sync + 'static {
         submission: Submission,
     ) -> impl Future<Output = Result<CommandResult, SubmitError>> + Send;
 
+    /// Like [`Inventory::submit`], for a command that had to wait for other work. It is `Unavailable` if its
+    /// idempotency key was refused after [`Submission::arrived_at`].
+    fn submit_delayed(
+        &self,
+        submission: Submission,
+    ) -> impl Future<Output = Result<CommandResult, SubmitError>> + Send;
+
     /// Like [`Inventory::submit`], for several commands of one shard. Starts them in order, and returns one
     /// result for each. A command that is unfinished at the deadline does not affect the others' results.
     fn submit_all(

@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use crate::backend::{Fault, Gate};
 use crate::fixture::{ADMIN, Fixture, open_mode};
 
 /// Creates `shoe` with 10 units, which are all in lane 1. That is the home lane of `dora` and `frank`.
@@ -36,6 +37,24 @@ async fn reads_edits_and_adjustments_show_the_whole_product() {
     let refused =
         adjust("lost", json!({ "delta": -3, "reason": "lost" })).await.assert_problem(409, "stock_committed");
     assert_eq!((&refused["held"], &refused["sold"]), (&json!(2), &json!(1)));
+}
+
+#[tokio::test]
+async fn slow_reduction_has_no_effect_after_its_retry_was_refused() {
+    let (shop, gate) = (shop_with_lanes().await, Gate::new());
+    let adjust = |key: &str, delta: i64| {
+        let body = json!({ "delta": delta, "reason": "recount" });
+        shop.post("/v1/products/shoe/stock-adjustments").token(ADMIN).key(key).json(&body)
+    };
+    shop.backend.inject(Fault::Blocked(gate.clone()));
+    let slow = tokio::spawn(adjust("lost", -11).send());
+    gate.wait_for_arrival().await;
+    adjust("lost", -11).await.assert_problem(409, "stock_committed");
+    adjust("found", 5).await.assert_status(201);
+    gate.release_one();
+    slow.await.expect("the request does not panic").assert_problem(503, "unavailable");
+    assert_eq!(shop.backend.product_view("shoe").stock.total, 15);
+    adjust("lost", -11).await.assert_status(201);
 }
 
 #[tokio::test]

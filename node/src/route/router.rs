@@ -115,6 +115,21 @@ impl Router {
         self.send_with_retries(shard, op, (self.pause_detector.earliest_arrival(now), now), false, deadline)
     }
 
+    /// Like [`Router::request_without_timeout`], for a request that arrived `age` ago. The leader rejects it if it has
+    /// refused its idempotency key since.
+    pub fn request_delayed(
+        &self,
+        shard: ShardId,
+        op: ShardOp,
+        age: Duration,
+        deadline: Instant,
+    ) -> impl Future<Output = Result<CommandResult, SubmitError>> {
+        let now = ClockReading::now();
+        let arrived_us = now.boot_us.saturating_sub(u64::try_from(age.as_micros()).unwrap_or(u64::MAX));
+        let boot_ms = self.pause_detector.earliest_arrival(now).boot_ms.min(arrived_us / 1_000);
+        self.send_with_retries(shard, op, (ClockReading { boot_ms, ..now }, now), false, deadline)
+    }
+
     /// Like [`Router::request`] for many operations, whose results are returned in order.
     ///
     /// Usually the first send decides every operation. That send therefore needs no future per operation, and

@@ -3,6 +3,7 @@
 
 mod access;
 mod cluster;
+mod delayed;
 mod fast_failover;
 #[path = "../../../payment/tests/provider/fixtures.rs"]
 mod fixtures;

@@ -33,6 +33,18 @@ impl Inventory for FakeBackend {
         self.submit_for_order(submission).await
     }
 
+    async fn submit_delayed(&self, submission: Submission) -> Result<CommandResult, SubmitError> {
+        let key = submission.scope.as_ref().expect("a delayed command has a key").key.clone();
+        if self.state().refused_at.get(&key).is_some_and(|&refused_at| submission.arrived_at <= refused_at) {
+            return Err(SubmitError::Unavailable);
+        }
+        let result = self.submit(submission).await?;
+        if matches!(result, CommandResult::Refused(_)) {
+            self.state().refused_at.insert(key, Instant::now());
+        }
+        Ok(result)
+    }
+
     async fn submit_all(&self, submission: BatchSubmission) -> Vec<Result<CommandResult, SubmitError>> {
         let BatchSubmission { shard, commands, arrived_at, deadline } = submission;
         let results = commands.into_iter().map(|(command, scope)| async move {

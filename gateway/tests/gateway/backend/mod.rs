@@ -59,6 +59,8 @@ struct State {
     not_ready_reason: Option<String>,
     should_fail_lists: bool,
     should_fail_syncs: bool,
+    /// When each idempotency key of a delayed command was last refused.
+    refused_at: BTreeMap<String, std::time::Instant>,
     queue_delay: Duration,
     provider: FakeProvider,
     access: access::AccessState,

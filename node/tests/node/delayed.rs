@@ -1,0 +1,34 @@
+//! Requests that are sent some time after they arrived.
+
+use engine::command::AdjustStock;
+use engine::{AdjustmentId, Command, CommandResult, IdempotencyScope, Refusal, SubmitError};
+use node::shard::request::ShardOp;
+use tokio::time::Instant;
+
+use crate::cluster::{Cluster, SHARD, TEST_TIMEOUT, product, put_products, wait_until};
+
+fn adjust(delta: i64) -> ShardOp {
+    let (id, reason) = (AdjustmentId::new(SHARD, 1, 1), "recount".parse().unwrap());
+    let command = Command::AdjustStock(AdjustStock { id, product: product(0).product, delta, reason });
+    let scope = IdempotencyScope { principal: "admin".into(), route: "POST /".into(), key: "key".into() };
+    ShardOp::Command(command, Some(scope))
+}
+
+#[tokio::test(flavor = "local")]
+async fn delayed_request_is_fenced_by_a_refusal_after_its_arrival() {
+    let cluster = Cluster::start().await;
+    put_products(&cluster.leader, 0..1).await;
+    let (arrived_at, router) = (Instant::now(), cluster.leader.router());
+    let deadline = arrived_at + TEST_TIMEOUT;
+    wait_until("the key is refused", async || {
+        let result = router.request(SHARD, adjust(-8), deadline).await;
+        matches!(result, Ok(CommandResult::Refused(Refusal::StockCommitted { .. })))
+    })
+    .await;
+    // Lets log time pass the refusal, so that a request that is dated now would be granted.
+    put_products(&cluster.leader, 1..500).await;
+    // The fence covers the key, whatever the command.
+    let result = router.request_delayed(SHARD, adjust(-1), arrived_at.elapsed(), deadline).await;
+    assert!(matches!(result, Err(SubmitError::Unavailable)), "{result:?}");
+    cluster.stop().await;
+}
