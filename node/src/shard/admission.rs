@@ -156,6 +156,8 @@ impl<R> LeaderState<R> {
         };
         let product = &attempt.reserve.product;
         match engine.check_attempt(attempt, proposal.key.is_some()) {
+            // The home lane decides, so the key is not fenced here.
+            Err(refusal @ Refusal::WrongLane { .. }) => self.refuse(ctx, None, smallvec![waiter], &refusal),
             Err(refusal) if !is_lane_short(engine, product, &refusal) => {
                 self.refuse(ctx, proposal.key.as_ref(), smallvec![waiter], &refusal);
             }
@@ -214,6 +216,9 @@ impl<R> LeaderState<R> {
     /// If the state refuses the request anyway, that refusal is returned; otherwise `Superseded` is.
     /// `Superseded` promises that no request with the key has taken effect so far. Like a refusal, it
     /// therefore fences the key and waits for a leadership check.
+    ///
+    /// `WrongLane` would send the request on to its home lane, which does not know that this shard refused the key
+    /// before the product existed.
     fn reject_superseded(
         &mut self,
         engine: &Shard,
@@ -223,7 +228,10 @@ impl<R> LeaderState<R> {
         waiter: Waiter<R>,
     ) {
         match command.attempt().map(|attempt| (attempt.reserve, engine.check_attempt(attempt, true))) {
-            Some((reserve, Err(refusal))) if !is_lane_short(engine, &reserve.product, &refusal) => {
+            Some((reserve, Err(refusal)))
+                if !is_lane_short(engine, &reserve.product, &refusal)
+                    && !matches!(refusal, Refusal::WrongLane { .. }) =>
+            {
                 self.refuse(ctx, Some(key), smallvec![waiter], &refusal);
             }
             _ => self.fence_and_reply(

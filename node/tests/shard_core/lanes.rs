@@ -214,3 +214,36 @@ fn purchase_needs_a_payment_slot_once_its_units_arrive() {
     assert!(is_not_executed(shard.replies.get("bob"), NotExecutedReason::Overloaded));
     assert_eq!((admission.slots_held(), shard.available()), (1, 1));
 }
+
+#[test]
+fn attempt_that_was_refused_before_the_product_existed_is_not_sent_to_its_home_lane() {
+    let mut shard = Harness::new();
+    shard.elect();
+    shard.commit_all();
+    execute(&mut shard, Command::ActivateRules(ActivateRules { version: 2 }));
+    let is_elsewhere = |id: &String| home_lane(&shoe(), &id.parse().expect("valid id"), 2) == 1;
+    let buyer =
+        (0..100).map(|suffix| format!("ann-{suffix}")).find(is_elsewhere).expect("half of all ids match");
+    let attempt = |shard: &mut Harness, key: &str, sent_at: LogTime| {
+        let op = shard.reserve_op(&buyer, key, 1);
+        let request = Request { sent_at, ..shard.request(op) };
+        shard.send(request, "attempt");
+        shard.flush();
+        while !shard.pending_checks.is_empty() {
+            shard.finish_check(true);
+        }
+        shard.replies.remove("attempt")
+    };
+    let sent_at = shard.now();
+    assert_eq!(attempt(&mut shard, "refused", sent_at), Some(Reply::Refused(Refusal::NotFound)));
+    shard.put_with_lanes("shoe", 5, PaymentMode::External, 2);
+    assert!(is_not_executed(attempt(&mut shard, "refused", sent_at).as_ref(), NotExecutedReason::Superseded));
+    for _ in 0..2 {
+        let reply = attempt(&mut shard, "other", sent_at);
+        assert_eq!(
+            reply,
+            Some(Reply::Refused(Refusal::WrongLane { lanes: 2 })),
+            "this refusal fences nothing"
+        );
+    }
+}
