@@ -8,7 +8,10 @@ use std::path::Path;
 
 use engine::archive::ArchivedOrder;
 use engine::command::Register;
-use engine::{Batch, Command, EventBlock, INITIAL_RULES_VERSION, Proposal, Shard, codec};
+use engine::lane::{LaneUsage, SyncLane, Transfer};
+use engine::{
+    Batch, Command, EventBlock, INITIAL_RULES_VERSION, ProductId, Proposal, SaleTerms, Shard, codec,
+};
 
 use crate::fixtures::{self, START};
 use crate::sample::{
@@ -122,6 +125,46 @@ fn reads_format_1_register() {
     }
     let loaded = load(&read_sample("snapshot-1-register.hex", || chunks(&shard)));
     assert_eq!((loaded.hash(), loaded.register()), (shard.hash(), shard.register()));
+}
+
+/// Lane 0 has a settled transfer, one in transit and a report. Lane 1 has received the first transfer.
+#[test]
+fn reads_format_1_lanes() {
+    let product: ProductId = fixtures::text("shoe");
+    let run = |shard: &mut Shard, command: Command| {
+        fixtures::apply(shard, START, [Proposal::new(command)]).assert_done();
+    };
+    let mut lanes = [Shard::new(SHARD), Shard::new(SHARD)];
+    for shard in &mut lanes {
+        run(shard, fixtures::INIT);
+        run(shard, fixtures::ACTIVATE_RULES_2);
+    }
+    let put = fixtures::put_product("shoe", SaleTerms { lanes: 3, ..fixtures::sale_terms(1_000, 2) });
+    run(&mut lanes[0], put);
+    let source = lanes[0].lane_terms(&product).expect("lane 0 exists");
+    let transfer = |to, units| Transfer { product: product.clone(), from: 0, to, number: 1, units };
+    let usage = LaneUsage { lane: 1, held: 2, sold: 3, version: 4 };
+    let steps = [
+        (1, Command::SyncLane(Box::new(SyncLane { lane: 1, source }))),
+        (0, Command::SendUnits(transfer(1, 300))),
+        (1, Command::ReceiveUnits(transfer(1, 300))),
+        (0, Command::SettleUnits(transfer(1, 300))),
+        (0, Command::SendUnits(transfer(2, 7))),
+        (0, Command::ReportLanes(product.clone(), vec![usage])),
+    ];
+    let proposals = steps.iter().map(|(_, command)| Proposal::new(command.clone())).collect();
+    let batch = Batch { now: START, rules_version: 2, proposals };
+    let stored = read_sample("batch-1-lanes.hex", || vec![codec::encode(&batch)]);
+    assert_eq!(codec::decode(&stored[0]), Ok(batch));
+
+    for (lane, command) in steps {
+        run(&mut lanes[lane], command);
+    }
+    for (lane, shard) in lanes.iter().enumerate() {
+        let loaded = load(&read_sample(&format!("snapshot-1-lane-{lane}.hex"), || chunks(shard)));
+        assert_eq!((loaded.hash(), loaded.lane(&product)), (shard.hash(), shard.lane(&product)));
+        assert_eq!(loaded.product(&product), shard.product(&product));
+    }
 }
 
 fn load(chunks: &[Vec<u8>]) -> Shard {
