@@ -60,7 +60,8 @@ pub(super) fn conflict(conflict: AccessConflict) -> Problem {
         }
         AccessConflict::Lanes => {
             "a group cannot have both a queue or draw and a product with `lanes` above 1, because those control \
-             the units of one shard; give the product with lanes its own group"
+             the units of one shard; archive the group's products that have lanes, or create the new product or \
+             queue in another group (the part of a product's id before the first dot)"
         }
     };
     Problem::new(Code::Conflict, detail)

@@ -207,7 +207,8 @@ fn conflict(state: ConflictState) -> Problem {
             return Problem::new(
                 Code::Conflict,
                 "a group cannot have both `max_per_buyer_in_group` and a product with `lanes` above 1, because the \
-                 limit is counted on one shard; remove the group limit, or give the product with lanes its own group",
+                 limit is counted on one shard and includes the orders of archived products; do without the group \
+                 limit, or create the new product in another group (the part of its id before the first dot)",
             );
         }
         ConflictState::LanesWithWaitlist => {

@@ -4,6 +4,7 @@ use super::conflict;
 use crate::shard::Shard;
 use crate::state::Slot;
 use crate::state::access_list::{Draw, ListKind, Queue, SlotUsage};
+use crate::state::product::Product;
 use crate::types::access::{
     AccessConflict, AccessField, DrawPhase, DrawProgress, DrawSettings, ListId, Mode, QueuePatch,
     QueueSettings,
@@ -57,7 +58,12 @@ fn check_replaceable(shard: &Shard, product: Slot, mode: &Mode, force: bool) -> 
         return Err(Refusal::Invalid(Field::Access(AccessField::DrawClosesAt)));
     }
     let is_restricted = *mode != Mode::Open;
-    if is_restricted && shard.products.has_lanes_in_group_of(product) {
+    // An archived product never sells again, so a queue or draw need not control its units.
+    let sells_in_lanes = |member: &Product| member.lane.is_some() && !member.archived;
+    if is_restricted
+        && shard.products.has_lanes_in_group_of(product)
+        && shard.products.in_group_of(product).any(sells_in_lanes)
+    {
         return Err(conflict(AccessConflict::Lanes));
     }
     let waiting = |id| u64::from(shard.access.index(id).waiting.len());
