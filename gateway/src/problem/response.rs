@@ -130,7 +130,7 @@ impl Problem {
         self
     }
 
-    pub(crate) fn detail(mut self, detail: &'static str) -> Problem {
+    pub(crate) fn detail(mut self, detail: impl Into<Cow<'static, str>>) -> Problem {
         self.detail = detail.into();
         self
     }

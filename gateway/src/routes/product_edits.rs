@@ -7,7 +7,7 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use engine::command::{ChangeStatus, PutProduct, SaveProduct, StatusChange};
 use engine::view::ProductView;
-use engine::{Command, ProductId};
+use engine::{Command, ProductId, ProductStatus};
 
 use super::products::ETAG;
 use super::table::{RouteGroup, RouteTable};
@@ -111,13 +111,20 @@ async fn replace<P: Ports>(
     context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
     context.check_lane_count(input.terms.lanes)?;
     price_limits::check(context.ports.payments(), &input.terms)?;
+    let (stock, lanes) = (input.terms.stock, input.terms.lanes);
     let result = if input.has_only_terms() || precondition == Precondition::Absent {
         let if_revision = required_revision(&context, &id, call.deadline, &precondition).await?;
         context.submit_edit(&id, build_command(&id, input, None, if_revision), None, call.deadline).await
     } else {
         compare_and_swap(&context, &id, &precondition, call.deadline, |_| Ok(input.clone())).await
     };
-    respond(result, &context.signer())
+    match result {
+        Err(problem) if problem.code() == Code::Conflict && problem.has_current_status() => {
+            let stored = context.read_lane(&id, 0, call.deadline).await?;
+            Err(explain_conflict(problem, stored.as_deref(), stock, lanes))
+        }
+        result => respond(result?, &context.signer()),
+    }
 }
 
 /// Changes only the given fields.
@@ -138,8 +145,8 @@ async fn update<P: Ports>(
         }
         Ok(input)
     };
-    let result = compare_and_swap(&context, &id, &precondition, call.deadline, edit).await;
-    respond(result, &context.signer())
+    let output = compare_and_swap(&context, &id, &precondition, call.deadline, edit).await?;
+    respond(output, &context.signer())
 }
 
 /// Pauses, resumes or archives a product.
@@ -221,8 +228,8 @@ fn build_command(
     }
 }
 
-fn respond(result: Result<CommandOutput, Problem>, signer: &UrlSigner<'_>) -> Result<Response, Problem> {
-    let (product, created) = responses::expect_product(result.map_err(explain_conflict)?.response)?;
+fn respond(output: CommandOutput, signer: &UrlSigner<'_>) -> Result<Response, Problem> {
+    let (product, created) = responses::expect_product(output.response)?;
     let status = if created { StatusCode::CREATED } else { StatusCode::OK };
     let response = responses::product(status, &product, signer);
     Ok(if created {
@@ -265,15 +272,22 @@ fn check_addressable(id: &ProductId) -> Result<(), Problem> {
     }
 }
 
-/// Replaces the detail of a conflict with its possible causes, which the product's status alone does not
-/// reveal.
-fn explain_conflict(problem: Problem) -> Problem {
-    match problem.code() {
-        Code::Conflict if problem.has_current_status() => problem.detail(
-            "`stock` (the initial stock) and `lanes` cannot be changed after creation, and an archived or \
-             frozen product cannot be changed at all; to change the stock, use the stock-adjustments \
-             endpoint or `flashsale product adjust`",
-        ),
+/// Names the field in which a refused `PUT` differs from the `stored` product. The conflict itself has only the
+/// product's status, which explains it only if the product is archived or frozen.
+fn explain_conflict(problem: Problem, stored: Option<&ProductView>, stock: u64, lanes: u16) -> Problem {
+    let is_editable =
+        |stored: &&ProductView| !matches!(stored.status, ProductStatus::Archived | ProductStatus::Frozen);
+    match stored.filter(is_editable) {
+        Some(ProductView { id, terms, .. }) if terms.lanes != lanes => problem.detail(format!(
+            "`lanes` cannot be changed, and {id} has {0}; repeat that number in the request, or pass `--lanes {0}` \
+             to `flashsale product put`",
+            terms.lanes
+        )),
+        Some(ProductView { id, terms, .. }) if terms.stock != stock => problem.detail(format!(
+            "`stock` (the initial stock) cannot be changed, and {id} was created with {}; repeat that number in the \
+             request, and change the stock with the stock-adjustments endpoint or `flashsale product adjust`",
+            terms.stock
+        )),
         _ => problem,
     }
 }

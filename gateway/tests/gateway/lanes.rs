@@ -76,5 +76,9 @@ async fn incompatible_settings_are_refused_with_the_reason() {
     shop.put_product("shoe.42", limit).await.assert_detail(409, "conflict", &["`lanes`", "group limit"]);
     let waitlist = shop.patch_product("shoe", &json!({ "waitlist": true })).await;
     waitlist.assert_detail(409, "conflict", &["`lanes`", "`waitlist`"]);
-    shop.put_product("shoe", json!({})).await.assert_detail(409, "conflict", &["`lanes` cannot be changed"]);
+    shop.put_product("shoe", json!({})).await.assert_detail(
+        409,
+        "conflict",
+        &["`lanes` cannot be changed", "--lanes 3"],
+    );
 }

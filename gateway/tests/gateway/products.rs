@@ -79,7 +79,7 @@ async fn put_updates_fields_except_initial_stock() {
         assert_eq!(json[name], expected, "{name}");
     }
     let conflict = shop.put_product("phone", json!({ "stock": 11 })).await;
-    conflict.assert_detail(409, "conflict", &["`stock`"]);
+    conflict.assert_detail(409, "conflict", &["`stock`", "phone was created with"]);
     assert_eq!(conflict.json()["current_status"], "open");
 }
 

@@ -47,6 +47,9 @@ pub(crate) struct UpdateArgs {
     /// Read the changes from a JSON file: a body of `PATCH /v1/products/ID`.
     #[arg(long, value_name = "FILE")]
     file: Option<PathBuf>,
+    /// Parsed only to explain why it is refused.
+    #[arg(long, value_name = "COUNT", hide = true)]
+    lanes: Option<u16>,
     #[command(flatten)]
     fields: Fields,
     #[command(flatten)]
@@ -150,6 +153,12 @@ async fn find_product(api: &Api, id: &str) -> Result<Option<Value>, Error> {
 }
 
 pub(super) async fn update(args: UpdateArgs) -> Result<(), Error> {
+    if args.lanes.is_some() {
+        return Err(Error::Usage(
+            "the number of lanes cannot be changed; create another product with `flashsale product put --lanes`"
+                .to_owned(),
+        ));
+    }
     let body = build_body(&args.fields, args.file.as_deref())?;
     if body == json!({}) {
         return Err(Error::Usage("nothing to update; pass a field, such as --price".to_owned()));
