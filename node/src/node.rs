@@ -64,6 +64,8 @@ pub struct Node {
     pub(crate) beacon_fetch_stats: Arc<FetchStats>,
     /// The task that opens and deletes replicas.
     pub(crate) lifecycle: JoinHandle<()>,
+    /// Cancelled at the start of shutdown, so that no replica opens afterwards.
+    pub(crate) lifecycle_stop: CancellationToken,
     pub(crate) tasks: TaskTracker,
     pub(crate) stop: CancellationToken,
     /// Cancelled at the start of shutdown. Disables leader balancing and incoming leadership transfers.
@@ -172,6 +174,7 @@ impl Node {
     /// early if no peer is connected, as when the whole cluster stops at once.
     pub async fn transfer_leadership(&self) {
         self.draining.cancel();
+        self.lifecycle_stop.cancel();
         tokio::select! {
             () = leadership::transfer_all(&self.replicas, &self.peers) => {}
             () = self.wait_until_isolated() => tracing::info!("skipping leadership transfer: no peer is connected"),

@@ -162,7 +162,7 @@ impl Node {
         };
         let disk_shortage = disk_monitor.published.subscribe();
         let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
-        let draining = stop.child_token();
+        let (draining, lifecycle_stop) = (stop.child_token(), stop.child_token());
         let mirror = Mirror::new(
             &config,
             replicas.clone(),
@@ -226,7 +226,8 @@ impl Node {
             is_short_of_memory,
             beacon,
             beacon_fetch_stats: Arc::default(),
-            lifecycle: spawn_local(abort_on_panic(lifecycle.run(stop.clone()))),
+            lifecycle: spawn_local(abort_on_panic(lifecycle.run(lifecycle_stop.clone()))),
+            lifecycle_stop,
             tasks,
             stop,
             draining,

@@ -47,7 +47,8 @@ impl Lifecycle {
         Ok(())
     }
 
-    /// Runs until `stop` is cancelled. It then finishes what it has begun, and leaves the replicas open.
+    /// Runs until `stop` is cancelled at the start of shutdown. It then finishes what it has begun, and leaves the
+    /// replicas open.
     pub(crate) async fn run(self, stop: CancellationToken) {
         join_all(self.replicas.slots().iter().map(|slot| self.run_slot(slot, &stop))).await;
     }
@@ -69,7 +70,7 @@ impl Lifecycle {
         let Some(replica) = slot.replica() else {
             stop.run_until_cancelled(slot.open_requests.notified()).await?;
             return Some(if self.deps.config.role() == Role::Storage {
-                self.open(slot).await
+                self.open(slot, stop).await
             } else {
                 Ok(())
             });
@@ -84,7 +85,7 @@ impl Lifecycle {
         // Only a confirmation that follows the stop counts. Until then, the leader could have added the replica
         // again and relied on what it acknowledged.
         let Some(removal_index) = stop.run_until_cancelled(self.confirm_removal(slot.shard)).await? else {
-            return Some(self.open(slot).await);
+            return Some(self.open(slot, stop).await);
         };
         let mut result = Ok(());
         if !is_unused(slot) {
@@ -121,7 +122,11 @@ impl Lifecycle {
         members.log_index.filter(|_| !members.contains(self.deps.config.node))
     }
 
-    async fn open(&self, slot: &Slot) -> Result<(), Error> {
+    async fn open(&self, slot: &Slot, stop: &CancellationToken) -> Result<(), Error> {
+        // Shutdown itself can end the wait that led here.
+        if stop.is_cancelled() {
+            return Ok(());
+        }
         self.store.prepare_to_open(slot).await.map_err(Error::Deletion)?;
         let state = SavedState::load(&self.deps.snapshots, &self.deps.config, slot.shard).await?;
         self.start(slot, state).await?;
