@@ -14,8 +14,8 @@ use crate::{
 
 /// Sells limited stock under heavy load, without overselling or duplicate orders, even when nodes fail.
 ///
-/// Run `flashsale demo` for a demonstration, `flashsale up` for a local cluster, or `flashsale serve` on 1,
-/// 3, 5 or 7 machines for production.
+/// Run `flashsale demo` for a demonstration, `flashsale up` for a local cluster, or `flashsale serve` on each
+/// machine for production. Failover needs at least three.
 #[derive(Debug, Parser)]
 #[command(name = "flashsale", version, max_term_width = 100, disable_help_subcommand = true)]
 pub(crate) struct CommandLine {

@@ -109,7 +109,17 @@ impl Call {
 /// A request to one node that ended without a definite response.
 struct NodeFailure {
     reason: String,
-    is_retryable: bool,
+    kind: FailureKind,
+}
+
+/// Ordered by how far the request got.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum FailureKind {
+    NotConnected,
+    /// No response came from a node, although a proxy may have answered.
+    NotAnswered,
+    /// A node answered with 503 or 504.
+    Unavailable,
 }
 
 impl Api {
@@ -148,7 +158,7 @@ impl Api {
         let start = Instant::now();
         loop {
             let mut reasons = Vec::new();
-            let mut is_retryable = false;
+            let mut furthest = FailureKind::NotConnected;
             let first = self.preferred_node.load(Ordering::Relaxed);
             for (index, node) in self.nodes.iter().enumerate().cycle().skip(first).take(self.nodes.len()) {
                 match self.call_node(node, &call).await? {
@@ -157,13 +167,17 @@ impl Api {
                         return reply.error_for_status(&call.resource());
                     }
                     Err(failure) => {
-                        is_retryable |= failure.is_retryable;
+                        furthest = furthest.max(failure.kind);
                         reasons.push(format!("{}: {}", base_url(node), failure.reason));
                     }
                 }
             }
-            if !is_retryable || start.elapsed() > RETRY_TIMEOUT {
-                return Err(Error::NoResponse { reasons: reasons.join("; ") });
+            if furthest == FailureKind::NotConnected || start.elapsed() > RETRY_TIMEOUT {
+                let reasons = reasons.join("; ");
+                return Err(match furthest {
+                    FailureKind::Unavailable => Error::Unavailable { reasons },
+                    FailureKind::NotConnected | FailureKind::NotAnswered => Error::NoResponse { reasons },
+                });
             }
             tokio::time::sleep(RETRY_DELAY).await;
         }
@@ -230,22 +244,29 @@ impl Api {
             Ok(Ok(reply)) => reply,
             Ok(Err(failure)) => return Ok(Err(failure)),
             Err(_) => {
-                return Ok(Err(NodeFailure { reason: timeout_message(REQUEST_TIMEOUT), is_retryable: true }));
+                let reason = timeout_message(REQUEST_TIMEOUT);
+                return Ok(Err(NodeFailure { reason, kind: FailureKind::NotAnswered }));
             }
         };
         // 503 means that the request was not executed. 504 means that its outcome is unknown, but every
         // `Call` is safe to retry.
         if matches!(reply.status, 503 | 504) {
-            return Ok(Err(NodeFailure { reason: reply.summary(), is_retryable: true }));
+            let is_from_node = reply.body.get("code").is_some();
+            let kind = if is_from_node { FailureKind::Unavailable } else { FailureKind::NotAnswered };
+            return Ok(Err(NodeFailure { reason: reply.summary(), kind }));
         }
         Ok(Ok(reply))
     }
 
     async fn send(&self, node: &Uri, request: Request) -> Result<Reply, NodeFailure> {
         let response = self.http.execute(request).await;
-        let response = response
-            .map_err(|error| NodeFailure { reason: root_cause(&error), is_retryable: !error.is_connect() })?;
-        Reply::receive(node, response).await.map_err(|reason| NodeFailure { reason, is_retryable: true })
+        let response = response.map_err(|error| NodeFailure {
+            reason: root_cause(&error),
+            kind: if error.is_connect() { FailureKind::NotConnected } else { FailureKind::NotAnswered },
+        })?;
+        Reply::receive(node, response)
+            .await
+            .map_err(|reason| NodeFailure { reason, kind: FailureKind::NotAnswered })
     }
 
     fn build_request(&self, node: &Uri, call: &Call) -> Result<Request, Error> {

@@ -7,7 +7,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::responses::{ClusterStatus, Member, Replica, Shard};
+use super::responses::{ClusterStatus, Member, Node, Replica, Shard};
 use super::table::Table;
 use super::{Api, Call, Error, Target, cluster_change, replace};
 use crate::config::NO_FAILOVER_WARNING;
@@ -55,8 +55,15 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
 async fn check(target: &Target) -> Result<(), Error> {
     let (json, status) = best_status(target).await?;
     let shards: Vec<String> = leaderless_shards(&status).map(|shard| format!("shard {}", shard.id)).collect();
+    let result = if shards.is_empty() {
+        Ok(())
+    } else if leaderless_shards(&status).all(has_reachable_quorum) {
+        Err(Error::NoLeader { node: status.answered_by, shards: shards.join(", ") })
+    } else {
+        Err(Error::NoQuorum { shards: shards.join(", ") })
+    };
     output::line(if target.json { json } else { format_status(status) });
-    if shards.is_empty() { Ok(()) } else { Err(Error::NoQuorum { shards: shards.join(", ") }) }
+    result
 }
 
 /// Queries all nodes and prefers a status in which every shard has a leader, because an isolated node sees no
@@ -72,7 +79,7 @@ async fn best_status(target: &Target) -> Result<(String, ClusterStatus), Error> 
         match view {
             Ok(Ok(view)) if leaderless_shards(&view.1).next().is_none() => return Ok(view),
             Ok(Ok(view)) => degraded = Some(view),
-            Ok(Err(Error::NoResponse { reasons })) => failures.push(reasons),
+            Ok(Err(Error::NoResponse { reasons } | Error::Unavailable { reasons })) => failures.push(reasons),
             Ok(Err(error)) => last_error = Some(error),
             Err(_) => failures.push(format!("{url}: no response within {} s", CHECK_TIMEOUT.as_secs())),
         }
@@ -132,12 +139,33 @@ fn format_status(cluster: ClusterStatus) -> String {
             (cluster_change::describe(change), cluster_change::format_progress(change));
         sections.push(format!("in progress: {description}\n{progress}"));
     }
-    if cluster.nodes.len() == 1 {
-        sections.push(format!("warning: {NO_FAILOVER_WARNING}"));
-    } else if cluster.shards.iter().any(|shard| shard.members.len() == 1) && cluster.change.is_none() {
-        sections.push(format!("warning: {SINGLE_REPLICA_WARNING}"));
-    }
+    sections.extend(warnings(&cluster));
     sections.join("\n\n")
+}
+
+/// Returns a line for each unreachable node, and one if the cluster has no failover.
+pub(super) fn warnings(cluster: &ClusterStatus) -> Vec<String> {
+    let unreachable = cluster.nodes.iter().filter(|node| !node.reachable);
+    let mut lines = Vec::from_iter(unreachable.map(|node| unreachable_warning(cluster.answered_by, node)));
+    if cluster.nodes.len() == 1 {
+        lines.push(format!("warning: {NO_FAILOVER_WARNING}"));
+    } else if cluster.shards.iter().any(|shard| shard.members.len() == 1) && cluster.change.is_none() {
+        lines.push(format!("warning: {SINGLE_REPLICA_WARNING}"));
+    }
+    lines
+}
+
+fn unreachable_warning(observer: u64, Node { id, peer, recorded_peer, .. }: &Node) -> String {
+    let remedy = match recorded_peer {
+        Some(recorded) => format!(
+            "that address is from node {observer}'s configuration, but the cluster has recorded {recorded}; unless \
+             node {id} has moved, correct the configuration and restart node {observer}"
+        ),
+        None => {
+            "it is still a member, so start it or, if it is permanently lost, replace or remove it".to_owned()
+        }
+    };
+    format!("warning: node {observer} cannot reach node {id} at {peer}: {remedy}")
 }
 
 /// Formats a shard's members, with the role of each one that is not a plain voter.
@@ -186,6 +214,13 @@ mod tests {
         assert_eq!(format_leader(&shard(Some(2), &[0, 0])), "2");
         assert_eq!(format_leader(&shard(None, &[0, 0])), "none");
         assert_eq!(format_leader(&shard(None, &[0])), "no quorum");
+    }
+
+    #[test]
+    fn unreachable_node_shows_an_overridden_address() {
+        let node = serde_json::json!({ "id": 4, "http": "", "peer": "d:1", "recorded_peer": "d:2", "reachable": false });
+        let warning = unreachable_warning(5, &serde_json::from_value(node).expect("a valid node"));
+        assert!(warning.contains("node 4 at d:1") && warning.contains("has recorded d:2"), "{warning}");
     }
 
     #[test]

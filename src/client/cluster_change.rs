@@ -6,12 +6,16 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use serde_json::{Value, json};
 
 use super::replace::parse_duration;
-use super::responses::{ClusterChange, ShardMove};
+use super::responses::{ClusterChange, ClusterStatus, ShardMove};
 use super::table::Table;
-use super::{Call, Error, Target};
+use super::{Api, Call, Error, Target, cluster};
 use crate::output;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
+/// How long a completed change waits for the status from which it prints warnings.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
+const SINGLE_REPLICA_WARNING: &str = "warning: each shard would have one replica, so the loss of a node would lose its \
+     shards; with three or more storage nodes, use `--replicas 3` in `add-node` or `rebalance`";
 
 /// Adds nodes and moves a share of the replicas to them; exits with status 1 if that does not complete.
 ///
@@ -76,6 +80,9 @@ struct Options {
 }
 
 fn parse_node(text: &str) -> Result<(u32, String), &'static str> {
+    if text.contains('/') {
+        return Err("expected the peer address as HOST:PORT, not a URL, such as 4=10.0.0.4:9080");
+    }
     let node =
         text.split_once('=').and_then(|(id, peer)| Some((id.trim().parse().ok()?, peer.trim().to_owned())));
     node.ok_or("expected a node id and its peer address, such as 4=10.0.0.4:9080")
@@ -110,7 +117,7 @@ async fn run(mut body: Value, options: Options) -> Result<(), Error> {
     let (started_at, mut last_status) = (Instant::now(), None);
     loop {
         let reply = match api.call(call.clone()).await {
-            Err(Error::NoResponse { reasons }) if last_status.is_some() => {
+            Err(Error::NoResponse { reasons } | Error::Unavailable { reasons }) if last_status.is_some() => {
                 return Err(Error::ChangeUnobserved { reasons });
             }
             reply => reply?,
@@ -119,6 +126,10 @@ async fn run(mut body: Value, options: Options) -> Result<(), Error> {
         let change: ClusterChange = reply.json()?;
         if change.done {
             output::line(if target.json { text } else { format!("done: {}", describe(&change)) });
+            // After a removal, the responding node may be the one that is exiting.
+            if change.node.is_none() {
+                print_warnings(&api).await;
+            }
             return Ok(());
         }
         let status = format_progress(&change);
@@ -130,6 +141,16 @@ async fn run(mut body: Value, options: Options) -> Result<(), Error> {
         }
         last_status = Some(status);
         tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Prints the warnings of `cluster status`, if it is available. The change has succeeded in any case.
+async fn print_warnings(api: &Api) {
+    let reply = tokio::time::timeout(STATUS_TIMEOUT, api.call(Call::get("/v1/cluster"))).await;
+    if let Ok(Ok(status)) = reply.map(|reply| reply?.json::<ClusterStatus>()) {
+        for warning in cluster::warnings(&status) {
+            output::note(warning);
+        }
     }
 }
 
@@ -158,7 +179,11 @@ fn format_plan(change: &ClusterChange) -> String {
     for ShardMove { shard, from, to, .. } in &change.moves {
         table.row([shard, &format_ids(from), &format_ids(to)]);
     }
-    format!("{heading}\n\n{}", table.render())
+    let mut sections = vec![heading, table.render()];
+    if change.moves.iter().any(|shard_move| shard_move.to.len() == 1) {
+        sections.push(SINGLE_REPLICA_WARNING.to_owned());
+    }
+    sections.join("\n\n")
 }
 
 fn format_ids(ids: &[u64]) -> String {
@@ -169,8 +194,10 @@ fn format_ids(ids: &[u64]) -> String {
 /// wait for their turn, so an active one is preferred.
 pub(super) fn format_progress(change: &ClusterChange) -> String {
     let unfinished = || change.moves.iter().filter(|shard_move| shard_move.stage != "done");
-    let total = change.moves.len();
-    let summary = format!("{} of {total} shards moved", total - unfinished().count());
+    let summary = match change.moves.len() {
+        0 => "no replica moves".to_owned(),
+        total => format!("{} of {total} shards moved", total - unfinished().count()),
+    };
     let shown = unfinished().min_by_key(|shard_move| shard_move.stage == "waiting");
     match change.waiting.clone().or_else(|| shown.map(describe_stage)) {
         Some(detail) => format!("{summary}; {detail}"),
@@ -185,6 +212,7 @@ fn describe_stage(shard_move: &ShardMove) -> String {
         ("catching_up", ..) => "a new replica is starting to catch up".to_owned(),
         ("handing_over", ..) => "transferring leadership".to_owned(),
         ("swapping", ..) => format!("changing the voters to {}", format_ids(&shard_move.to)),
+        ("waiting", Some(reason), _) if reason == "queued" => reason.clone(),
         ("waiting", Some(reason), _) => format!("waiting: {reason}"),
         (stage, ..) => stage.to_owned(),
     };
@@ -209,5 +237,14 @@ mod tests {
         );
         change.waiting = Some("node 3 does not respond".to_owned());
         assert_eq!(format_progress(&change), "1 of 3 shards moved; node 3 does not respond");
+        assert!(!format_plan(&change).contains("warning"));
+        change.moves[0].to = vec![2];
+        assert!(format_plan(&change).ends_with(SINGLE_REPLICA_WARNING));
+    }
+
+    #[test]
+    fn peer_address_is_not_a_url() {
+        assert_eq!(parse_node("4 = [::1]:9080"), Ok((4, "[::1]:9080".to_owned())));
+        assert!(parse_node("4=http://10.0.0.4:9080").is_err());
     }
 }

@@ -19,6 +19,9 @@ pub(crate) enum Error {
          which can be repeated"
     )]
     NoResponse { reasons: String },
+    /// A node was reached, but answered only with 503 or 504.
+    #[error("{reasons}; `flashsale cluster status` shows which nodes and shards are available")]
+    Unavailable { reasons: String },
     #[error("{status} {code}: {detail}")]
     Refused { status: u16, code: String, detail: String },
     #[error("cannot parse the response from {url}: {reason}")]
@@ -50,6 +53,11 @@ pub(crate) enum Error {
     Output { source: std::io::Error },
     #[error("no quorum for {shards}; restart the stopped nodes or restore the network between them")]
     NoQuorum { shards: String },
+    #[error(
+        "node {node} finds no leader for {shards}, although it reaches a quorum; check that it can reach every \
+         node at the peer address shown, or repeat the check after the election"
+    )]
+    NoLeader { node: u64, shards: String },
     #[error("the audit found {count} violations")]
     Violations { count: usize },
     #[error(transparent)]

@@ -62,6 +62,8 @@ pub(crate) struct Node {
     pub(crate) id: u64,
     pub(crate) http: String,
     pub(crate) peer: String,
+    /// The peer address in the membership, if the responding node's configuration has another.
+    pub(crate) recorded_peer: Option<String>,
     pub(crate) reachable: bool,
     /// Older servers omit it.
     pub(crate) role: Option<String>,

@@ -61,7 +61,9 @@ pub(crate) async fn verify(
     let mut reachable = Vec::new();
     for node in nodes {
         match retry_check(CATCH_UP_TIMEOUT, async || audit_violations(&node.api, workload).await).await {
-            Err(Error::Client(client::Error::NoResponse { reasons })) => report.unreachable.push(reasons),
+            Err(Error::Client(
+                client::Error::NoResponse { reasons } | client::Error::Unavailable { reasons },
+            )) => report.unreachable.push(reasons),
             violations => {
                 let name = &node.name;
                 let violations = violations?.into_iter().map(|violation| format!("{name}: {violation}"));

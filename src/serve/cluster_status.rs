@@ -41,10 +41,13 @@ pub(super) async fn collect(node: &Node, configured_http: &BTreeMap<u64, String>
             listed.map_or((configured.role, configured.zone), |listed| (listed.role, listed.zone.clone()));
         let reported_http = topology.http_addresses.get(&id);
         let http = reported_http.or_else(|| configured_http.get(&id)).or(listed.map(|listed| &listed.http));
+        let configured_peer = config.members.get(&id);
+        let is_overridden = !peer.is_empty() && configured_peer.is_some_and(|configured| *configured != peer);
         NodeStatus {
             id,
             http: http.cloned().unwrap_or_default(),
-            peer: config.members.get(&id).cloned().unwrap_or(peer),
+            peer: configured_peer.unwrap_or(&peer).clone(),
+            recorded_peer: is_overridden.then_some(peer),
             reachable: reported_http.is_some() || pids.contains_key(&id),
             pid: pids.get(&id).copied(),
             role: match role {

@@ -15,7 +15,7 @@ pub(crate) enum Error {
     Listen { listener: &'static str, node: u64, address: SocketAddr, cause: io::Error },
     #[error("node {node} cannot start: {cause}")]
     Node { node: u64, cause: node::Error },
-    #[error("node {node} is no longer a member of this cluster: {reason}")]
+    #[error("node {node} cannot run in this cluster: {reason}")]
     RejectedByPeer { node: u64, reason: String },
     #[error("cannot create the trace exporter: {0}")]
     TraceExporter(#[source] opentelemetry_otlp::ExporterBuildError),

@@ -122,6 +122,8 @@ pub struct NodeStatus {
     pub http: String,
     /// The address that other nodes connect to.
     pub peer: String,
+    /// The peer address that the cluster has recorded, if the responding node's configuration has another.
+    pub recorded_peer: Option<String>,
     /// Whether the responding node could reach this node.
     pub reachable: bool,
     /// The node's process ID, if known.

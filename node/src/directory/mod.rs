@@ -21,6 +21,7 @@ use raft::members::Members;
 use raft::peer::{PeerRegistry, Peers};
 use raft::types::NodeId;
 use tokio::sync::watch;
+use tracing::warn;
 
 use self::feed::Feed;
 use self::store::{Store, Stored};
@@ -47,6 +48,8 @@ struct Inner {
     stored: Stored,
     /// For each shard, the voter that [`Directory::call_replica`] tries first, or 0 before the first call.
     sources: Box<[AtomicU64]>,
+    /// The nodes that [`Directory::warn_about_overrides`] has logged.
+    logged_overrides: Mutex<BTreeSet<NodeId>>,
 }
 
 impl Directory {
@@ -74,6 +77,7 @@ impl Directory {
             store,
             stored,
             sources: (0..config.shards).map(|_| AtomicU64::new(0)).collect(),
+            logged_overrides: Mutex::default(),
         }));
         directory.connect(&directory.0.stored.addresses);
         if let Some(layout) = directory.0.stored.layout.clone() {
@@ -124,7 +128,9 @@ impl Directory {
         if layout.cluster != self.0.config.cluster || !self.view().set_layout(&layout) {
             return;
         }
-        self.connect(&layout.nodes.iter().map(|(&id, node)| (id, node.peer.clone())).collect());
+        let addresses = layout.nodes.iter().map(|(&id, node)| (id, node.peer.clone())).collect();
+        self.warn_about_overrides(&addresses);
+        self.connect(&addresses);
         self.0.feed.send_modify(|feed| feed.set_layout(layout));
         self.0.changes.send_replace(());
     }
@@ -159,6 +165,27 @@ impl Directory {
         }
         let leader = known.leader.map(|leader| leader.node);
         slot.leader.send_if_modified(|current| std::mem::replace(current, leader) != leader);
+    }
+
+    /// Warns once about each unconnected node whose configured address differs from the `recorded` one.
+    fn warn_about_overrides(&self, recorded: &BTreeMap<NodeId, String>) {
+        let Inner { config, peers, logged_overrides, .. } = &*self.0;
+        for (&node, recorded) in recorded.iter().filter(|(node, _)| **node != config.node) {
+            if let Some(configured) = config.members.get(&node)
+                && !recorded.is_empty()
+                && configured != recorded
+                && !peers.connected_nodes().contains(&node)
+                && logged_overrides.lock().unwrap_or_else(PoisonError::into_inner).insert(node)
+            {
+                warn!(
+                    node,
+                    %configured,
+                    %recorded,
+                    "the configuration and the cluster have different peer addresses for a node; the configured \
+                     one is used, so correct it and restart unless that node has moved"
+                );
+            }
+        }
     }
 
     /// Connects to the nodes in `addresses`. A configured address takes precedence, so that a node can move.

@@ -92,6 +92,7 @@ impl Directory {
             if let Some(layout) = self.layout() {
                 addresses.retain(|node, _| !layout.nodes.contains_key(node));
             }
+            self.warn_about_overrides(&addresses);
             self.connect(&addresses);
             self.0.changes.send_replace(());
         }

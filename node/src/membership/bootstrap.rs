@@ -119,10 +119,11 @@ async fn bootstrap_groups(
 fn log_wait_reason(config: &Config, cluster_exists: bool) {
     let node = config.node;
     if cluster_exists {
+        let peer = config.members.get(&node).map_or("HOST:PORT", String::as_str);
         info!(
             node,
-            "the cluster already exists; add this node with `flashsale cluster replace --new {node}` in place of \
-             another, or with `flashsale cluster add-node`"
+            "the cluster already exists; add this node with `flashsale cluster add-node {node}={peer}`, or in \
+             place of another with `flashsale cluster replace --old ID --new {node} --peer {peer}`"
         );
     } else if !config.can_found() {
         warn!(

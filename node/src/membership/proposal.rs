@@ -48,7 +48,7 @@ pub(crate) fn propose(current: &Layout, request: &ClusterChange, survey: &Survey
         ClusterChange::Rebalance { replicas } => layout.replicas = replicas.unwrap_or(layout.replicas),
     }
     let nodes = layout.storage_nodes(&leaving);
-    check_counts(&layout, nodes.len(), request)?;
+    check_counts(&layout, nodes.len(), request, survey)?;
     let voters = Vec::from_iter(survey.members.iter().map(Members::target_voters));
     let placement = placement::plan(&voters, &nodes, layout.replicas);
     layout.leaders = placement.iter().map(|shard| shard.leader).collect();
@@ -57,7 +57,7 @@ pub(crate) fn propose(current: &Layout, request: &ClusterChange, survey: &Survey
     for (shard, (planned, members)) in moves.iter().zip(&survey.members).enumerate() {
         // The moves of a superseded change must be cleaned up in any case, so its successor waits instead.
         if !planned.is_complete(members) && !is_superseding {
-            check_availability(shard, members, planned, request, survey)?;
+            check_availability(current, shard, planned, request, survey)?;
         }
     }
     layout.change =
@@ -122,7 +122,8 @@ fn add_nodes(layout: &mut Layout, nodes: &BTreeMap<NodeId, String>, survey: &Sur
         }
         let report = survey.report(id).map_err(|reason| {
             format!(
-                "node {id} cannot join: {reason}; start it with this cluster's name and node list, and retry"
+                "node {id} cannot join: {reason}; check that {peer} is its peer address (`peer.advertise`), and \
+                 that it runs with this cluster's name and node list"
             )
         })?;
         layout.nodes.insert(id, LayoutNode { peer: peer.clone(), ..report.node.clone() });
@@ -164,7 +165,12 @@ fn check_origin(layout: &Layout, id: NodeId, report: &NodeReport, survey: &Surve
     Ok(())
 }
 
-fn check_counts(layout: &Layout, storage_count: usize, request: &ClusterChange) -> Result<(), String> {
+fn check_counts(
+    layout: &Layout,
+    storage_count: usize,
+    request: &ClusterChange,
+    survey: &Survey,
+) -> Result<(), String> {
     let replicas = layout.replicas;
     if !Config::REPLICA_COUNTS.contains(&replicas) {
         return Err(format!(
@@ -180,6 +186,11 @@ fn check_counts(layout: &Layout, storage_count: usize, request: &ClusterChange) 
         ClusterChange::Remove { node } if storage_count == 0 => {
             Err(format!("node {node} is the only storage node: add another one first"))
         }
+        // Lowering the replica count may need the node, so it is no remedy here.
+        ClusterChange::Remove { node } if !survey.is_reachable(*node) => Err(format!(
+            "removing node {node} would leave {storage_count} storage nodes for {replicas} replicas: {}",
+            replacement_remedy(*node)
+        )),
         ClusterChange::Remove { node } => Err(format!(
             "removing node {node} would leave {storage_count} storage nodes for {replicas} replicas: add a node \
              first, use `flashsale cluster replace`, or lower the count with `flashsale cluster rebalance \
@@ -192,14 +203,23 @@ fn check_counts(layout: &Layout, storage_count: usize, request: &ClusterChange) 
     }
 }
 
+/// Returns how to get rid of a lost node that the cluster has too few storage nodes to remove.
+fn replacement_remedy(node: NodeId) -> String {
+    format!(
+        "replace it with `flashsale cluster replace --old {node}`, or add a storage node with `flashsale cluster \
+         add-node` and then remove node {node}"
+    )
+}
+
 /// Refuses to move a shard if nodes that do not respond would block the move or leave it without a quorum.
 fn check_availability(
+    current: &Layout,
     shard: usize,
-    members: &Members,
     planned: &PlannedMove,
     request: &ClusterChange,
     survey: &Survey,
 ) -> Result<(), String> {
+    let members = &survey.members[shard];
     let removed = if let ClusterChange::Remove { node } = request { Some(*node) } else { None };
     let find_silent = |nodes: &BTreeSet<NodeId>| {
         let others = nodes.iter().filter(|&&node| Some(node) != removed);
@@ -230,10 +250,16 @@ fn check_availability(
     };
     // Of two lost nodes, one has to be removed first, although the other would receive some of its replicas.
     match find_silent(&needed).filter(|_| removed.is_none_or(|node| survey.is_reachable(node))) {
-        Some((node, reason)) => Err(format!(
-            "node {node} is not responding ({reason}), and shard {shard} needs it: bring it back, or remove it \
-             first with `flashsale cluster remove-node {node}`"
-        )),
+        Some((node, reason)) => {
+            let remedy = if current.storage_nodes(&[node].into()).len() < usize::from(current.replicas) {
+                replacement_remedy(node)
+            } else {
+                format!("remove it first with `flashsale cluster remove-node {node}`")
+            };
+            Err(format!(
+                "node {node} is not responding ({reason}), and shard {shard} needs it: bring it back, or {remedy}"
+            ))
+        }
         None => Ok(()),
     }
 }

@@ -55,8 +55,9 @@ struct RegistryData {
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RegisterError {
     #[error(
-        "node {node} is registered with a different data directory: it cannot rejoin without that data, \
-         which may include acknowledged writes; restore access to its original directory"
+        "node {node} is registered with a different data directory: restore access to its original directory, \
+         which on a storage node may hold acknowledged writes; if that is lost, the node needs an unused id: use \
+         `flashsale cluster replace` for a storage node, or `remove-node` and `add-node` for a gateway"
     )]
     InstanceMismatch { node: NodeId },
     #[error(

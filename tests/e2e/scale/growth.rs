@@ -194,6 +194,8 @@ async fn unsafe_changes_are_refused() {
     let mut others = voters[0].iter().copied().filter(|&node| node != 1);
     let (stopped, needed) = (others.next().expect("three voters"), others.next().expect("three voters"));
     cluster.kill(&[stopped]);
+    let printed = cluster.cli(&[1], "cluster status").await.stdout;
+    assert!(printed.contains(&format!("warning: node 1 cannot reach node {stopped} at")), "{printed}");
     assert_refused(&cluster, &format!("cluster remove-node {needed}"), &["quorum"]).await;
     cluster.start_node(stopped);
     cluster.wait_until_changed().await;

@@ -1471,6 +1471,8 @@ export interface components {
             pid?: number | null;
             /** @description Whether the responding node could reach this node. */
             reachable: boolean;
+            /** @description The peer address that the cluster has recorded, if the responding node's configuration has another. */
+            recorded_peer?: string | null;
             /** @description Whether the node can hold replicas. */
             role: components["schemas"]["NodeRole"];
             /** @description The node's zone, if it has one. */

@@ -33,6 +33,7 @@ impl ClusterAdmin for FakeBackend {
                 id: 1,
                 http: "http://127.0.0.1:8080".to_owned(),
                 peer: "127.0.0.1:9080".to_owned(),
+                recorded_peer: None,
                 reachable: true,
                 pid: None,
                 role: NodeRole::Storage,

@@ -113,7 +113,7 @@ fn node_of_another_cluster_is_refused() {
         cluster.assert_refuses(&add(&[id], None), "data from another cluster");
     }
     cluster.stop(8);
-    cluster.assert_refuses(&add(&[8], None), "cannot join: connection refused");
+    cluster.assert_refuses(&add(&[8], None), "cannot join: connection refused; check that node-8:9080 is");
     // An empty node learns this cluster's memberships as soon as it connects.
     cluster.report(9).members[0] = group(&[1, 2, 3].into());
     cluster.start(&add(&[9], None));
@@ -125,6 +125,12 @@ fn only_the_lost_node_can_be_removed_while_it_is_needed() {
     cluster.stop(2);
     cluster.assert_refuses(&remove(3), "node 2 is not responding");
     assert_eq!(cluster.start(&remove(2)), [1, 3, 4]);
+    let mut cluster = Cluster::new(3, 3);
+    cluster.stop(2);
+    for request in [remove(2), ClusterChange::Rebalance { replicas: Some(1) }] {
+        cluster.assert_refuses(&request, "replace --old 2`, or add a storage node");
+    }
+    cluster.start(&add(&[4], None));
     let mut cluster = Cluster::new(3, 1);
     cluster.stop(2);
     cluster.assert_refuses(&remove(2), "the only replica of shard 1");

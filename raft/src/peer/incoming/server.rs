@@ -14,7 +14,7 @@ use tokio_util::task::TaskTracker;
 
 use super::Handler;
 use super::pending_handshakes::{HandshakePermit, PendingHandshakes};
-use super::session::serve;
+use super::session::{CloseReason, serve};
 use crate::peer::counters::increment;
 use crate::peer::log_limiter::LogLimiter;
 use crate::peer::stream::{Established, FrameReader, HelloError, accept_hello};
@@ -166,6 +166,11 @@ impl<H: Handler> Acceptor<H> {
         increment(&self.counters.disconnects);
         if reason.is_protocol_violation() {
             increment(&self.counters.protocol_violations);
+        }
+        // A single call closes its connection too. The outgoing connection to a member logs its outage.
+        if matches!(reason, CloseReason::Closed | CloseReason::Stopping) {
+            tracing::debug!(node, %address, %reason, "closed");
+            return;
         }
         self.warn_limited(&format!("the connection from node {node} at {address} closed: {reason}"));
     }
