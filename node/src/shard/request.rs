@@ -102,7 +102,8 @@ pub enum NotExecutedReason {
     /// A queue or the payment provider is at capacity.
     Overloaded,
     /// A later request with the same idempotency key was, or may have been, refused, or the leader stopped
-    /// waiting for units from other lanes. No request sent so far with that key has taken effect in this shard, or will.
+    /// waiting for units from other lanes. No request sent so far with that key has taken effect in this
+    /// shard, or will.
     Superseded,
 }
 
