@@ -23,7 +23,7 @@ use crate::{Node, call};
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Node {
-    /// Records whether this node is short of memory. Within a second or two, every leader follows it.
+    /// Records whether this node is short of memory. Within a second or two, its shards' leaders know it.
     pub fn set_memory_shortage(&self, is_short: bool) {
         self.is_short_of_memory.store(is_short, Ordering::Relaxed);
     }

@@ -69,7 +69,7 @@ impl MemoryMonitor {
             (false, true) => error!(
                 used_bytes,
                 limit_bytes,
-                "this node is short of memory, so the cluster refuses new holds; give it more memory and restart \
+                "this node is short of memory, so its shards refuse new holds; give it more memory and restart \
                  it, or archive finished products and lower `history.archive_after`; with `storage.prefault_bytes`, \
                  usage falls only at a restart"
             ),

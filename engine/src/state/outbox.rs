@@ -2,7 +2,7 @@
 //!
 //! Under rules version 1, it also holds the events that a consumer has not acknowledged, encoded in append-only
 //! pages. A page is dropped as a whole, when all consumers have acknowledged it or the outbox is full. Later
-//! versions keep events only in each node's journal.
+//! versions keep events only in each replica's journal.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

@@ -18,8 +18,8 @@ mod verifier;
 pub use access::{BeaconError, FairAccess};
 pub use audit::{AuditReport, ProductAudit, ReplicaHash, ShardAudit};
 pub use cluster_admin::{
-    ClusterAdmin, ClusterStatus, Cut, CutShard, MemberRole, MemberStatus, NodeRole, NodeStatus, ReplicaStatus,
-    ShardSnapshot, ShardStatus, SnapshotExportError,
+    ClusterAdmin, ClusterStatus, Cut, CutShard, MemberRole, MemberStatus, NodeRole, NodeStatus,
+    ReplicaStatus, ShardSnapshot, ShardStatus, SnapshotExportError,
 };
 pub use cluster_change::{
     ClusterChange, ClusterChangeError, ClusterChangeStatus, ClusterChangeType, MoveStage, NewNode, ShardMove,

@@ -173,7 +173,7 @@ fn next_step(
     }
     let mut target_voters = voters;
     target_voters.remove(&old);
-    // Require only a quorum of the remaining voters: a cluster of five or seven may have lost several nodes.
+    // Require only a quorum of the remaining voters: a shard with five or seven may have lost several.
     if !members.is_quorum(&(&(&target_voters & connected_to_new) & connected)) {
         if let Some(missing) = target_voters.difference(connected_to_new).next() {
             return wait(format!("node {missing} cannot reach node {new} yet"));

@@ -2,7 +2,8 @@
 
 use engine::command::{
     AbandonPayment, ActivateRules, AdjustStock, Cancel, ChangeGroup, ChangeStatus, ChangeStock, Checkout,
-    Confirm, GroupChange, InitShard, Pay, Purchase, PutProduct, Register, Release, Reserve, ReturnUnits, SaveProduct,
+    Confirm, GroupChange, InitShard, Pay, Purchase, PutProduct, Register, Release, Reserve, ReturnUnits,
+    SaveProduct,
 };
 use engine::saga::{PaymentOptions, PaymentParams};
 use engine::view::ReservationStatus;

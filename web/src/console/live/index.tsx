@@ -90,15 +90,15 @@ function Problems({ stats, error }: { stats: Stats; error: unknown }): JSX.Eleme
     }
     if (!stats.not_reached.length) return null;
     const one = stats.not_reached.length === 1;
-    const hasMajority = stats.nodes.length > stats.not_reached.length;
+    // The statistics do not include the placement. With three replicas, any two nodes may hold a shard's majority.
     return (
-        <Notice tone={hasMajority ? "warning" : "danger"}>
+        <Notice tone={one ? "warning" : "danger"}>
             <b>
                 {label(nodeNames(stats.not_reached))} {one ? "is" : "are"} not responding.
             </b>{" "}
-            {hasMajority
+            {one
                 ? "Attempts and latency cover only the other nodes."
-                : "Nothing can be bought while a majority of the nodes is down."}{" "}
+                : "Nothing can be bought from a shard while a majority of its replicas is down."}{" "}
             <a href={href(["cluster"])}>View the cluster</a>
         </Notice>
     );
