@@ -366,7 +366,7 @@ impl InventoryActor {
         let poll = async move { clock_poller.poll_quorum(reading, own_time).await };
         ctx.spawn(wrap_future(poll).map(|times, actor: &mut InventoryActor, ctx| {
             if times.is_none() {
-                warn!(shard = %actor.deps.shard, "cannot read the clocks of a quorum of nodes");
+                warn!(shard = %actor.deps.shard, "cannot read the clocks of a quorum of replicas");
             }
             actor.handle_message(ctx, Message::NodeTimes(times.unwrap_or_default()));
         }));
