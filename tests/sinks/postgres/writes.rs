@@ -51,6 +51,11 @@ async fn events_of_every_type_update_their_rows() {
     let refunds = "SELECT order_id, amount, restock, status, source FROM flashsale.refunds";
     assert_eq!(query(&admin, refunds).await, format!("{order}|300|f|succeeded|api"));
     assert_eq!(query(&admin, "SELECT * FROM flashsale.stock").await, "shoe|10|7|2|1");
+    // With lanes, the total can be older than the holds and orders.
+    for (total, expected) in [(2, "shoe|2|0|1|1"), (0, "shoe|0|0|0|0")] {
+        query(&admin, &format!("UPDATE flashsale.products SET total_stock = {total}")).await;
+        assert_eq!(query(&admin, "SELECT * FROM flashsale.stock").await, expected);
+    }
 
     let Some(EventPayload::Return(returned)) = shop.events.iter().rev().nth(1).map(|event| &event.payload)
     else {

@@ -124,14 +124,16 @@ CREATE TABLE IF NOT EXISTS flashsale.refunds (
 CREATE INDEX IF NOT EXISTS refunds_by_order ON flashsale.refunds (order_id);
 
 -- Holds and orders emit no product event, so columns in `products` for these counts would be out of date.
+-- The counts are capped like those of the API: a product's lanes are written independently, so the rows can
+-- show units as taken before they show the restock or release that supplied them.
 CREATE OR REPLACE VIEW flashsale.stock AS
 SELECT id AS product_id, total_stock AS total, total_stock - held - sold AS available, held, sold
 FROM flashsale.products AS product,
     LATERAL (
-        SELECT coalesce(sum(quantity), 0) AS held FROM flashsale.reservations
-        WHERE product_id = product.id AND cluster = product.cluster AND status IN ('held', 'paying')
-    ) AS holds,
-    LATERAL (
-        SELECT coalesce(sum(quantity - returned_quantity), 0) AS sold FROM flashsale.orders
+        SELECT least(coalesce(sum(quantity - returned_quantity), 0), total_stock) AS sold FROM flashsale.orders
         WHERE product_id = product.id AND cluster = product.cluster
-    ) AS sales;
+    ) AS sales,
+    LATERAL (
+        SELECT least(coalesce(sum(quantity), 0), total_stock - sold) AS held FROM flashsale.reservations
+        WHERE product_id = product.id AND cluster = product.cluster AND status IN ('held', 'paying')
+    ) AS holds;
