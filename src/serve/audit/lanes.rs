@@ -35,8 +35,20 @@ pub(super) fn count(lanes: &[AuditedLane<'_>]) -> u16 {
     lanes.first().map_or(1, |lane| u16::try_from(lane.view.neighbours.len()).unwrap_or(u16::MAX))
 }
 
-/// Returns the whole product's row, which names the replica of lane 0. Returns `None` if that was not audited.
+/// Returns whether units were ever sent to a lane that was not audited. All units start in lane 0, so otherwise
+/// the missing lanes are empty, like those that are still being created.
+fn has_unread_units(lanes: &[AuditedLane<'_>]) -> bool {
+    let is_unread = |index: usize| lanes.iter().all(|lane| usize::from(lane.view.lane) != index);
+    let mut neighbours = lanes.iter().flat_map(|lane| lane.view.neighbours.iter().enumerate());
+    neighbours.any(|(index, neighbour)| neighbour.last_sent > 0 && is_unread(index))
+}
+
+/// Returns the whole product's row, which names the replica of lane 0. Returns `None` if that lane, or another
+/// that may have units, was not audited: its held and sold units would count as available.
 pub(super) fn merge(lanes: &[AuditedLane<'_>]) -> Option<ProductAudit> {
+    if has_unread_units(lanes) {
+        return None;
+    }
     let first = lanes.iter().find(|lane| lane.view.lane == 0)?;
     let sum = |field: fn(&EngineAudit) -> u64| {
         lanes.iter().map(|lane| field(lane.audit)).fold(0, u64::saturating_add)

@@ -1,7 +1,8 @@
 //! Tests for combining replica reports.
 
+use engine::lane::{LaneView, Neighbour};
 use engine::snapshot::OpenAlarm;
-use engine::{OrderId, PaymentAudit, ReservationId};
+use engine::{Extension, OrderId, PaymentAudit, ReservationId};
 use gateway::port::{self, AlarmKind};
 
 use super::*;
@@ -78,6 +79,28 @@ fn minority_fails() {
 fn hash_mismatch_is_violation() {
     let diverged = audit_hashes(&[&[(1, 5), (2, 6)]]);
     assert!(!diverged.ok && diverged.violations[0].contains("states differ"), "{:?}", diverged.violations);
+}
+
+/// Returns the reports of a shard with one of two lanes, which has sold all its `units`.
+fn lane_reports(lane: u16, units: u64, exported: i64) -> Vec<ReplicaReport> {
+    let stock = Stock { total: units, sold: units, ..Stock::default() };
+    let second = Neighbour { last_sent: u64::from(exported > 0), ..Neighbour::default() };
+    let neighbours = vec![Neighbour::default(), second];
+    let view = LaneView { lane, stock, exported, terms_version: 1, gain_count: 0, neighbours };
+    let mut report = report(1, 5);
+    let product = &mut report.audit.as_mut().expect("the report has audit data").products[0];
+    (product.lane, product.stock, product.counted_sold) = (Extension(Some(Box::new(view))), stock, units);
+    vec![report]
+}
+
+#[test]
+fn product_has_no_row_if_an_unread_lane_may_have_units() {
+    let rows = |shards: Vec<Vec<ReplicaReport>>| {
+        Vec::from_iter(audit_reports(shards).products.iter().map(|row| [row.total, row.available, row.sold]))
+    };
+    assert_eq!(rows(vec![lane_reports(0, 3, 2), lane_reports(1, 2, -2)]), [[5, 0, 5]]);
+    assert!(rows(vec![lane_reports(0, 3, 2), Vec::new()]).is_empty());
+    assert_eq!(rows(vec![lane_reports(0, 5, 0), Vec::new()]), [[5, 0, 5]]);
 }
 
 fn alarm(number: u64) -> OpenAlarm {
