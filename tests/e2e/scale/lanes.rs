@@ -4,11 +4,14 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cluster::{
-    Api, ApiRequest, ApiResponse, Cluster, NODES, Product, ReserveAttempt, Settings, cancel, until,
+    Api, ApiRequest, ApiResponse, Cluster, NODES, Product, ReserveAttempt, Settings, cancel, confirm, refund,
+    return_units, until,
 };
 use futures_util::future::{join, join_all};
 use serde_json::{Value, json};
 use tokio::sync::Notify;
+
+use crate::streams::EventStream;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -105,7 +108,28 @@ async fn any_buyer_can_take_all_units_and_edits_reach_every_lane() {
     let restock =
         admin_post(api, "stock-adjustments", "found", json!({ "total": 3, "reason": "found" })).await;
     assert_eq!(restock.body["delta"], 1, "{restock:?}");
-    assert_eq!(reserve(api, 3, ("bob", "last"), 1).await.status, 201);
+    let mut hold = reserve(api, 3, ("bob", "last"), 1).await;
+    assert_eq!(hold.status, 201, "{hold:?}");
+
+    // The stream sums the lanes, and a unit that is refunded or returned in one lane is sold in another.
+    let mut stream = EventStream::open(cluster.ports.http(1), "/v1/products/shoe/stock/stream", "").await;
+    stream.wait_for("held", 3).await;
+    for (buyer, next, is_refund) in [("bob", "alice", true), ("alice", "bob", false)] {
+        let paid = api.call(2, &confirm(hold.text("id"), buyer)).await;
+        assert!(paid.is_success(), "{paid:?}");
+        stream.wait_for("sold", 1).await;
+        let order = paid.text("order_id");
+        let request = if is_refund {
+            refund(order, "refund", json!({ "restock": true }))
+        } else {
+            return_units(order, "return", 1)
+        };
+        let freed = api.call(2, &request).await;
+        assert!(freed.is_success(), "{freed:?}");
+        stream.wait_for("available", 1).await;
+        hold = reserve(api, 3, (next, "freed"), 1).await;
+        assert_eq!(hold.status, 201, "{hold:?}");
+    }
 
     let paused = admin_post(api, "pause", "pause", json!({})).await;
     assert_eq!(counts(&paused.body["current_stock"]), [3, 0, 3].map(Some), "{paused:?}");

@@ -44,15 +44,27 @@ async fn wait_for_orders(cluster: &Cluster, admin: &Client, count: usize) {
     .await;
 }
 
+/// Waits until the view `stock` has these values of `total`, `available` and `sold` for `product`.
+async fn wait_for_stock(admin: &Client, product: &str, expected: &str) {
+    let sql = format!("SELECT total, available, sold FROM flashsale.stock WHERE product_id = '{product}'");
+    until_empty(&format!("the stock is {expected}"), WAIT_TIMEOUT, async || {
+        let stock = query(admin, &sql).await;
+        if stock == expected { Vec::new() } else { vec![stock] }
+    })
+    .await;
+}
+
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn a_sink_added_later_follows_a_failover_a_replay_and_an_erasure() {
     let server = Server::start().await;
     let (mut cluster, admin) = (Cluster::start(Settings::light()).await, server.admin().await);
     let products = [0, 1, 2].map(|shard| Product::on_shard(shard, "shoe", 100));
-    for product in &products {
-        cluster.api.put_product(product).await;
+    for (product, lanes) in products.iter().zip([1, 1, 3]) {
+        let response = cluster.api.put_product_with(product, json!({ "lanes": lanes })).await;
+        assert!(response.is_success(), "{response:?}");
     }
+    let with_lanes = &products[2].id;
     sell(&cluster, &products, 0..5).await;
 
     let config = std::fs::read_to_string(cluster.config_path()).expect("the configuration is readable");
@@ -61,6 +73,10 @@ async fn a_sink_added_later_follows_a_failover_a_replay_and_an_erasure() {
     cluster.kill(&NODES);
     cluster.start_and_wait(&NODES).await;
     wait_for_orders(&cluster, &admin, 15).await;
+    wait_for_stock(&admin, with_lanes, "100|95|5").await;
+    let restock =
+        ApiRequest::post(format!("/v1/products/{with_lanes}/stock-adjustments")).admin().key("restock");
+    assert!(cluster.api.call(1, &restock.body(json!({ "delta": 10, "reason": "found" }))).await.is_success());
 
     // The lock keeps the leader's transaction open until the leader is killed.
     query(&admin, "BEGIN; LOCK flashsale.orders").await;
@@ -70,6 +86,7 @@ async fn a_sink_added_later_follows_a_failover_a_replay_and_an_erasure() {
     query(&admin, "COMMIT").await;
     sell(&cluster, &products, 10..15).await;
     wait_for_orders(&cluster, &admin, 45).await;
+    wait_for_stock(&admin, with_lanes, "110|95|15").await;
     cluster.start_and_wait(&[leader]).await;
 
     for Product { id, .. } in &products {
@@ -84,6 +101,7 @@ async fn a_sink_added_later_follows_a_failover_a_replay_and_an_erasure() {
     query(&admin, "DROP TABLE flashsale.orders CASCADE").await;
     cluster.cli(&NODES, "sink replay reports --from oldest").await.assert_success();
     wait_for_orders(&cluster, &admin, 45).await;
+    wait_for_stock(&admin, with_lanes, "110|95|15").await;
     let traces = "SELECT count(*) FROM flashsale.orders WHERE orders::text LIKE '%\"buyer-3\"%' OR buyer_id = 'buyer-3'";
     assert_eq!(query(&admin, traces).await, "0");
     assert!(cluster.nodes.iter().all(|node| node.log_count(PASSWORD) == 0));
