@@ -55,7 +55,7 @@ pub(crate) struct RunOptions {
 }
 
 fn parse_nodes(text: &str) -> Result<u64, &'static str> {
-    text.parse().ok().filter(|nodes| [1, 3, 5, 7].contains(nodes)).ok_or("expected 1, 3, 5 or 7 nodes")
+    text.parse().ok().filter(|nodes| [1, 3, 5, 7].contains(nodes)).ok_or("expected 1, 3, 5 or 7 replicas")
 }
 
 fn parse_bug(name: &str) -> Result<Bug, String> {
