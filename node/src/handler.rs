@@ -137,6 +137,10 @@ impl Handler for NodeHandler {
         }
     }
 
+    fn knows_node(&self, node: NodeId) -> bool {
+        self.peers.address(node).is_some() || self.registry.replacements().is_replacement(node)
+    }
+
     fn may_vote_for(&self, shard: u16, last_log_id: Option<LogId>) -> bool {
         let tombstone = self.replicas.slot(ShardId(shard)).and_then(Slot::tombstone);
         tombstone.is_none_or(|tombstone| tombstone.allows_vote_for(last_log_id))

@@ -80,8 +80,8 @@ fn take_superseded(
         }
         (Some(change), ..) => Err(change.conflict()),
         (None, _, Some((old, new))) => Err(format!(
-            "node {new} is still replacing node {old}: rerun `flashsale cluster replace --old {old} --new {new}` \
-             until it completes"
+            "node {new} is still replacing node {old}: rerun `flashsale cluster replace --old {old} --new {new} \
+             --peer HOST:PORT` until it completes"
         )),
         (None, _, None) => Ok(None),
     }
@@ -144,9 +144,12 @@ fn add_nodes(layout: &mut Layout, nodes: &BTreeMap<NodeId, String>, survey: &Sur
 fn check_origin(layout: &Layout, id: NodeId, report: &NodeReport, survey: &Survey) -> Result<(), String> {
     let (theirs, ours) = (report.members.len(), survey.members.len());
     if theirs != ours {
+        // A node that has dialled it has also registered its directory.
+        let is_id_used = survey.reports.values().flatten().any(|other| other.connected.contains(&id));
+        let suffix = if is_id_used { " and an unused id" } else { "" };
         return Err(format!(
             "node {id} has {theirs} shards, but this cluster has {ours}: correct `cluster.shards` and start it \
-             with an empty directory"
+             with an empty directory{suffix}"
         ));
     }
     let is_known = |node| {
@@ -206,8 +209,8 @@ fn check_counts(
 /// Returns how to get rid of a lost node that the cluster has too few storage nodes to remove.
 fn replacement_remedy(node: NodeId) -> String {
     format!(
-        "replace it with `flashsale cluster replace --old {node}`, or add a storage node with `flashsale cluster \
-         add-node` and then remove node {node}"
+        "replace it with `flashsale cluster replace --old {node} --new ID --peer HOST:PORT`, or add a storage \
+         node with `flashsale cluster add-node` and then remove node {node}"
     )
 }
 

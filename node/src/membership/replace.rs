@@ -24,7 +24,7 @@ use crate::membership::change::{self, MembershipChangeRequest, PriorState, Repla
 use crate::membership::claim::Claim;
 use crate::membership::layout::Layout;
 use crate::membership::preflight::{self, ReplacementPreflight};
-use crate::membership::status::{self, PeerShardStatus, STATUS_TIMEOUT, StatusRequest};
+use crate::membership::status::{self, PeerShardStatus, PeerStatus, STATUS_TIMEOUT, StatusRequest};
 use crate::replica::Replica;
 use crate::{Node, Role, call};
 
@@ -102,6 +102,11 @@ impl Node {
             if let Some(reason) = start.await? {
                 return Ok(waiting_progress(&involved, &reason));
             }
+            if !self.config.members.contains_key(&new) {
+                self.peers.set_address(new, &replacement.address);
+                // Connecting fails only during shutdown.
+                drop(self.peers.connect_all());
+            }
             blockers = preflight.blockers(&outgoing, new);
         }
         let connected_to_new = preflight.connected_to(new);
@@ -161,17 +166,15 @@ impl Node {
             ReplaceError::Refused(format!("node {new} cannot join: {reason}{hint}"))
         };
         let request = StatusRequest { include_secrets: true };
-        let is_connected = self.peers.connected_nodes().contains(new);
-        if !is_connected || self.peers.address(*new).as_deref() != Some(address) {
-            let probe_result = self.peers.probe(*new, address).await;
-            probe_result.map_err(|error| refuse(error.to_string()))?;
-            if !self.config.members.contains_key(new) {
-                self.peers.set_address(*new, address);
-            }
+        let (body, deadline) = (Bytes::from(codec::encode(&request)), Instant::now() + STATUS_TIMEOUT);
+        let response = self.coordinator.call_newcomer(*new, address, call::NODE_STATUS, body, deadline).await;
+        let response = response.map_err(|error| refuse(error.to_string()))?;
+        let status = codec::decode::<PeerStatus>(&response).map_err(|error| refuse(error.to_string()))?;
+        // A configured address takes precedence, so it must work too.
+        if self.config.members.get(new).is_some_and(|configured| configured != address) {
+            let fetched = status::fetch(&self.peers, *new, request, deadline).await;
+            fetched.map_err(|error| refuse(error.to_string()))?;
         }
-        let deadline = Instant::now() + STATUS_TIMEOUT;
-        let status = status::fetch(&self.peers, *new, request, deadline).await;
-        let status = status.map_err(|error| refuse(error.to_string()))?;
         if status.shards.len() != preflight.members.len() {
             let (theirs, ours) = (status.shards.len(), preflight.members.len());
             return Err(refuse(format!("it has {theirs} shards, but this cluster has {ours}")));
@@ -182,8 +185,8 @@ impl Node {
         };
         let prior_states: Vec<PriorState> = status.shards.into_iter().map(prior_state).collect();
         if !is_started {
-            if self.coordinator.fetch_report(*new).await.is_ok_and(|report| report.node.role == Role::Gateway)
-            {
+            let report = self.coordinator.visit_newcomer(*new, address).await;
+            if report.is_ok_and(|report| report.node.role == Role::Gateway) {
                 return Err(refuse(
                     "it is a gateway and holds no shards; give it the role \"storage\"".to_owned(),
                 ));
@@ -259,7 +262,8 @@ impl Node {
         let outdated = outdated.first().map(|_| new).into_iter().chain(outdated.iter().copied());
         let update = ReplacementUpdate { history, started_pair: Some((old, new)) };
         for node in outdated {
-            match self.send_update(node, &update, deadline).await {
+            let address = (node == new).then_some(replacement.address.as_str());
+            match self.send_update(node, address, &update, deadline).await {
                 Ok(None) => {}
                 Ok(Some(conflict)) => return Err(ReplaceError::Refused(conflict)),
                 Err(reason) => {
@@ -273,10 +277,12 @@ impl Node {
     }
 
     /// Sends a replacement update to `node`. Returns `Ok(Some(reason))` if it conflicts with that node's
-    /// history, and `Err` if it was not persisted for another reason.
+    /// history, and `Err` if it was not persisted for another reason. Only a node that has yet to be accepted
+    /// needs an `address`.
     async fn send_update(
         &self,
         node: NodeId,
+        address: Option<&str>,
         update: &ReplacementUpdate,
         deadline: Instant,
     ) -> Result<Option<String>, String> {
@@ -285,7 +291,11 @@ impl Node {
             return result.map_err(|refusal| refusal.to_string());
         }
         let body = Bytes::from(codec::encode(update));
-        let response = self.peers.call(node, 0, call::REPLACEMENT_HISTORY, body, deadline).await;
+        let kind = call::REPLACEMENT_HISTORY;
+        let response = match address {
+            Some(address) => self.coordinator.call_newcomer(node, address, kind, body, deadline).await,
+            None => self.peers.call(node, 0, kind, body, deadline).await,
+        };
         let response = response.map_err(|error| error.to_string())?;
         codec::decode(&response).map_err(|error| error.to_string())
     }
@@ -335,7 +345,7 @@ impl Node {
         };
         let mut without_replicas = &(&self.directory.nodes() - &other_members) - &outgoing;
         without_replicas.remove(&self.config.node);
-        let send = |node: NodeId| self.send_update(node, &update, deadline);
+        let send = |node: NodeId| self.send_update(node, None, &update, deadline);
         let (results, _) = tokio::join!(
             join_all(other_members.iter().copied().map(send)),
             join_all(without_replicas.into_iter().map(send))
@@ -345,7 +355,7 @@ impl Node {
         let mut persisted_on: BTreeSet<NodeId> = persisted_on.chain([self.config.node]).collect();
         let has_quorum = persisted_on.remove(&new) && persisted_on.len() * 2 > other_members.len() + 1;
         let error = results.into_iter().find_map(Result::err).filter(|_| !has_quorum);
-        let local_result = self.send_update(self.config.node, &update, deadline).await;
+        let local_result = self.send_update(self.config.node, None, &update, deadline).await;
         let error = error.or(local_result.err());
         error.map(|reason| {
             format!("not enough nodes have recorded that {} retired: {reason}", subject_phrase(&outgoing))

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use engine::codec;
 use futures_util::future::join_all;
 use raft::members::Members;
-use raft::peer::{Error, Refusal};
+use raft::peer::{CallKind, Error, Refusal};
 use raft::replacement_history::ReplacementHistory;
 use raft::types::NodeId;
 use tokio::time::Instant;
@@ -99,15 +99,28 @@ impl Coordinator {
     }
 
     /// Fetches the report of a node that is not a member, without recording anything about it.
-    async fn visit_newcomer(&self, node: NodeId, peer: &str) -> Result<NodeReport, String> {
-        let is_connected =
-            self.peers.connected_nodes().contains(&node) && self.peers.address(node).as_deref() == Some(peer);
-        if is_connected || node == self.config.node {
-            return self.fetch_report(node).await;
+    pub(super) async fn visit_newcomer(&self, node: NodeId, peer: &str) -> Result<NodeReport, String> {
+        if node == self.config.node {
+            return Ok(self.local_report());
         }
-        decode_report(
-            self.peers.call_once(node, peer, call::NODE_REPORT, Instant::now() + STATUS_TIMEOUT).await,
-        )
+        let deadline = Instant::now() + STATUS_TIMEOUT;
+        decode_report(self.call_newcomer(node, peer, call::NODE_REPORT, Bytes::new(), deadline).await)
+    }
+
+    /// Calls a node that may yet be refused. This leaves no address, connection or registration on either node.
+    pub(super) async fn call_newcomer(
+        &self,
+        node: NodeId,
+        peer: &str,
+        kind: CallKind,
+        body: Bytes,
+        deadline: Instant,
+    ) -> Result<Bytes, Error> {
+        if self.peers.connected_nodes().contains(&node) && self.peers.address(node).as_deref() == Some(peer) {
+            self.peers.call(node, 0, kind, body, deadline).await
+        } else {
+            self.peers.call_once(node, peer, kind, body, deadline).await
+        }
     }
 }
 

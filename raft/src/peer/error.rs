@@ -21,6 +21,13 @@ pub enum Error {
     /// There is no connection. Nothing was sent.
     #[error("node {node} is unreachable, request not sent: {reason}")]
     Unreachable { node: NodeId, reason: Arc<str> },
+    /// The node has retired this node's id, or knows it with another data directory. Nothing was sent. Only
+    /// [`Peers::call_once`](super::Peers::call_once) returns this.
+    #[error(
+        "node {node} belongs to another cluster of the same name, and a new node needs an empty directory and an \
+         unused id"
+    )]
+    OtherCluster { node: NodeId },
     /// The connection stayed at its in-flight limit until the deadline. Nothing was sent.
     #[error("too many requests in flight to node {node}, request not sent: try again later")]
     Overloaded { node: NodeId },
@@ -59,6 +66,7 @@ impl Error {
         match self {
             Self::NoAddress { .. }
             | Self::Unreachable { .. }
+            | Self::OtherCluster { .. }
             | Self::Overloaded { .. }
             | Self::TooLarge { .. } => false,
             Self::Refused { refusal, .. } => refusal.is_outcome_unknown(),

@@ -2,8 +2,8 @@
 //!
 //! A node that lost its data may have forgotten a vote or an entry that counted towards a quorum. If it
 //! rejoined under its old id, acknowledged writes could be lost and two leaders could be elected in one term.
-//! Each node therefore records a peer's instance id before their first exchange, and rejects that node id
-//! from any other data directory.
+//! Each node therefore records a peer's instance id before their first Raft message, or earlier if it knows the
+//! peer as a node of its cluster. It then rejects that node id from any other data directory.
 //!
 //! The registry also records each node replacement before it starts, and the replaced node's id once it
 //! completes. Such a retired id is never accepted again.
@@ -36,6 +36,8 @@ pub struct PeerRegistry(Arc<Inner>);
 
 struct Inner {
     own_instance: u128,
+    /// See [`PeerRegistry::detached`].
+    is_detached: bool,
     /// The persisted state. Readers are not blocked by a slow write.
     data: watch::Sender<RegistryData>,
     /// Serializes writers.
@@ -102,26 +104,33 @@ impl PeerRegistry {
     pub fn open(disk: Arc<dyn Disk>, dir: &Path, instance: Uuid) -> Result<PeerRegistry, RegistryReadError> {
         let file = AtomicFile { magic: MAGIC, path: dir.join(FILE_NAME) };
         let data = file.read::<RegistryData>(&*disk)?.unwrap_or_default();
-        Ok(PeerRegistry::new(instance.as_u128(), data, Some((disk, file))))
+        Ok(PeerRegistry::new(instance.as_u128(), data, Some((disk, file)), false))
     }
 
     /// Creates a non-durable registry that uses the node id as its instance id.
     pub fn in_memory(node: NodeId) -> PeerRegistry {
-        PeerRegistry::new(u128::from(node), RegistryData::default(), None)
+        PeerRegistry::new(u128::from(node), RegistryData::default(), None, false)
     }
 
     fn new(
         own_instance: u128,
         data: RegistryData,
         storage: Option<(Arc<dyn Disk>, AtomicFile)>,
+        is_detached: bool,
     ) -> PeerRegistry {
         let (data, eviction) = (watch::Sender::new(data), watch::Sender::new(None));
-        PeerRegistry(Arc::new(Inner { own_instance, data, write_lock: Mutex::default(), storage, eviction }))
+        let write_lock = Mutex::default();
+        PeerRegistry(Arc::new(Inner { own_instance, is_detached, data, write_lock, storage, eviction }))
     }
 
-    /// Returns a non-durable copy whose registrations and eviction do not affect this registry.
+    /// Returns a non-durable copy whose registrations and eviction do not affect this registry. A
+    /// connection that is dialled with it is a *probe*, which the other node does not register either.
     pub(crate) fn detached(&self) -> PeerRegistry {
-        PeerRegistry::new(self.0.own_instance, self.0.data.borrow().clone(), None)
+        PeerRegistry::new(self.0.own_instance, self.0.data.borrow().clone(), None, true)
+    }
+
+    pub(crate) fn is_detached(&self) -> bool {
+        self.0.is_detached
     }
 
     pub(crate) fn own_instance(&self) -> u128 {
@@ -138,6 +147,15 @@ impl PeerRegistry {
     /// Marks this node as evicted, because it was replaced or is registered with a different data directory.
     pub fn evict(&self, reason: &str) {
         self.0.eviction.send_replace(Some(reason.to_owned()));
+    }
+
+    pub(crate) fn is_evicted(&self) -> bool {
+        self.0.eviction.borrow().is_some()
+    }
+
+    /// Verifies the instance id of `node`, without registering a new node.
+    pub(crate) fn verify(&self, node: NodeId, instance: u128) -> Result<(), RegisterError> {
+        self.0.data.borrow().verify(node, instance).unwrap_or(Ok(()))
     }
 
     /// Verifies the instance id of `node`. A new node is registered durably before this returns, which

@@ -9,7 +9,7 @@ use raft::peer::{CallKind, Direction, Error, FrameKind, Options, PeerRegistry, P
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 
-use crate::support::handler::{ECHO, INLINE, OVERSIZED, PANIC, SLEEP, TestHandler};
+use crate::support::handler::{ECHO, INLINE, OVERSIZED, PANIC, SHARD, SLEEP, TestHandler, WAITING_NODE};
 use crate::support::node::{ANY_PORT, call, listen, peers_for, start_server};
 use crate::support::{CALL_TIMEOUT_MS, TEST_TIMEOUT, deadline_in_ms, options, wait_until};
 
@@ -284,20 +284,37 @@ async fn shutdown_stops_calls_and_listener() {
 
 /// Node 2 belongs to another cluster of the same name, which has its own node 1.
 #[tokio::test]
-async fn node_of_another_cluster_cannot_evict_a_visitor() {
+async fn visit_to_another_cluster_has_no_effect() {
     let (server, _) = start_server(options(2), ANY_PORT).await;
-    let namesake =
-        peers_for(Options { registry: PeerRegistry::in_memory(99), ..options(1) }, 2, server.address());
-    call(&namesake, ECHO).await.expect("node 2 registers its own node 1");
-
     let (own_options, address) = (options(1), server.address().to_string());
     let (registry, peers) = (own_options.registry.clone(), Peers::new(own_options, []));
-    let probed = peers.probe(2, &address).await;
-    let called = peers.call_once(2, &address, ECHO, deadline_in_ms(CALL_TIMEOUT_MS)).await;
-    for error in [probed.expect_err("rejected"), called.expect_err("rejected")] {
-        assert!(error.to_string().contains("different data directory"), "{error}");
-    }
+    let visit = || peers.call_once(2, &address, ECHO, Bytes::new(), deadline_in_ms(CALL_TIMEOUT_MS));
+    visit().await.expect("node 2 has not met its own node 1 yet");
+
+    let namesake =
+        peers_for(Options { registry: PeerRegistry::in_memory(99), ..options(1) }, 2, server.address());
+    call(&namesake, ECHO).await.expect("node 2 has not registered the visitor");
+    assert_eq!(visit().await, Err(Error::OtherCluster { node: 2 }));
     assert_eq!(registry.wait_for_eviction().now_or_never(), None);
+    assert_eq!(peers.address(2), None);
     namesake.shutdown().await;
+    server.shutdown().await;
+}
+
+#[tokio::test]
+async fn waiting_node_is_registered_at_its_first_raft_message() {
+    let (server, _) = start_server(options(2), ANY_PORT).await;
+    let [first, second, third] = [11, 12, 13].map(|instance| {
+        let registry = PeerRegistry::in_memory(instance);
+        peers_for(Options { registry, ..options(WAITING_NODE) }, 2, server.address())
+    });
+    call(&first, ECHO).await.expect("a waiting node can make calls");
+    first.shutdown().await;
+    let vote = second.fetch_vote(2, SHARD, deadline_in_ms(CALL_TIMEOUT_MS)).await;
+    vote.expect("the first directory was not registered");
+    let error = call(&third, ECHO).await.expect_err("the second directory was registered");
+    assert!(error.to_string().contains("different data directory"), "{error}");
+    second.shutdown().await;
+    third.shutdown().await;
     server.shutdown().await;
 }

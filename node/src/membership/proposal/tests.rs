@@ -98,7 +98,7 @@ fn cluster_grows_and_shrinks_one_change_at_a_time() {
     assert!(cluster.layout.has_completed(&remove(3)) && cluster.layout.nodes.keys().eq(&[1, 2, 4, 5]));
     cluster.assert_refuses(&add(&[3], None), "cannot be reused");
     cluster.survey.replacements = ReplacementHistory::from_pair(2, 6);
-    cluster.assert_refuses(&add(&[7], None), "--old 2 --new 6");
+    cluster.assert_refuses(&add(&[7], None), "--old 2 --new 6 --peer HOST:PORT`");
 }
 
 #[test]
@@ -106,6 +106,8 @@ fn node_of_another_cluster_is_refused() {
     let mut cluster = Cluster::new(3, 3);
     cluster.report(4).members.pop();
     cluster.assert_refuses(&add(&[4], None), "has 5 shards");
+    cluster.report(1).connected.insert(4);
+    cluster.assert_refuses(&add(&[4], None), "an empty directory and an unused id");
     cluster.report(5).members[0] = group(&[5].into());
     cluster.report(6).members[0] = group(&[20].into());
     cluster.report(7).layout_version = 1;
@@ -128,7 +130,7 @@ fn only_the_lost_node_can_be_removed_while_it_is_needed() {
     let mut cluster = Cluster::new(3, 3);
     cluster.stop(2);
     for request in [remove(2), ClusterChange::Rebalance { replicas: Some(1) }] {
-        cluster.assert_refuses(&request, "replace --old 2`, or add a storage node");
+        cluster.assert_refuses(&request, "replace --old 2 --new ID --peer HOST:PORT`, or add a storage node");
     }
     cluster.start(&add(&[4], None));
     let mut cluster = Cluster::new(3, 1);

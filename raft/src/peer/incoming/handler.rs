@@ -40,6 +40,12 @@ pub trait Handler: Send + Sync + 'static {
     /// and its sender retries. Must be cheap: it runs in the connection's read loop.
     fn on_unknown_shard(&self, _shard: u16, _is_from_leader: bool) {}
 
+    /// Returns whether this node knows `node` as a node of its cluster. The instance id of any other node is not
+    /// registered until it sends a Raft message. Must be cheap: it runs in the connection's read loop.
+    fn knows_node(&self, _node: NodeId) -> bool {
+        true
+    }
+
     /// Returns whether openraft may consider a vote or pre-vote for a candidate whose log ends at the given id.
     fn may_vote_for(&self, _shard: u16, _last_log_id: Option<LogId>) -> bool {
         true

@@ -1,6 +1,7 @@
 //! Serves one incoming peer connection, dispatching its frames by kind.
 
 use std::collections::HashMap;
+use std::io::ErrorKind;
 use std::iter;
 use std::sync::Arc;
 
@@ -16,9 +17,10 @@ use super::handler::{Handler, IncomingCall};
 use super::receive_snapshot::{IncomingSnapshot, TransferInfo, TransferLimits, TransferPart};
 use super::requests::{RaftRequest, handle_call, handle_raft_request};
 use super::responder::{CallResponder, Responder, ResponseSink};
+use crate::peer::registry::RegisterError;
 use crate::peer::stream::{
     Body, Established, Frame, FrameKind, FrameReader, Header, InflightBudget, OutgoingFrame, Priority,
-    ReadError, body_bytes_max, send_queue, write_frames,
+    ReadError, Unregistered, body_bytes_max, send_queue, write_frames,
 };
 use crate::peer::wire::{self, DecodeError, check_sender};
 use crate::peer::{CallKind, Counters, Options, Refusal};
@@ -38,6 +40,8 @@ pub(super) enum CloseReason {
     Stopping,
     #[error("the peer was replaced and is no longer a member")]
     Retired,
+    #[error(transparent)]
+    Registry(#[from] RegisterError),
     #[error("malformed {kind:?} frame: {error}")]
     Malformed { kind: FrameKind, error: DecodeError },
     #[error("expected a request, got a {0:?} frame")]
@@ -49,7 +53,12 @@ impl CloseReason {
         match self {
             Self::Read(error) => error.is_protocol_violation(),
             Self::Malformed { .. } | Self::NotARequest(_) => true,
-            Self::Closed | Self::Write(_) | Self::IdleTimeout | Self::Stopping | Self::Retired => false,
+            Self::Closed
+            | Self::Write(_)
+            | Self::IdleTimeout
+            | Self::Stopping
+            | Self::Retired
+            | Self::Registry(_) => false,
         }
     }
 }
@@ -58,6 +67,8 @@ impl CloseReason {
 struct Session<H> {
     handler: Arc<H>,
     from: NodeId,
+    /// `None` once the peer is registered.
+    unregistered: Option<Unregistered>,
     options: Arc<Options>,
     response_sink: Arc<ResponseSink>,
     raft_budget: InflightBudget,
@@ -91,6 +102,7 @@ where
     let mut session = Session {
         handler,
         from: established.node,
+        unregistered: established.unregistered,
         response_sink: Arc::new(ResponseSink { send_queue, counters }),
         raft_budget: InflightBudget::new(options.raft_requests_max, options.raft_bytes_max),
         call_budget: InflightBudget::new(options.calls_max, options.call_bytes_max),
@@ -138,6 +150,17 @@ impl<H: Handler> Session<H> {
         Ok(())
     }
 
+    /// Dispatches one frame, after registering the peer if it takes part in Raft or belongs to the cluster. Its
+    /// pings repeat this check, so a waiting node is registered soon after it is added.
+    async fn dispatch_unregistered(&mut self, peer: Unregistered, frame: Frame) -> Result<(), CloseReason> {
+        let is_raft = !matches!(frame.header.kind, FrameKind::Ping | FrameKind::Call);
+        if is_raft || (!peer.is_probe && self.handler.knows_node(self.from)) {
+            self.options.registry.register(self.from, peer.instance).await?;
+            self.unregistered = None;
+        }
+        self.dispatch(frame)
+    }
+
     async fn read_loop<R: AsyncRead + Unpin>(&mut self, mut reader: FrameReader<R>) -> CloseReason {
         let mut ticks = interval(self.options.ping_interval);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -147,11 +170,17 @@ impl<H: Handler> Session<H> {
                 frame = reader.next() => match frame {
                     Ok(Some(frame)) => {
                         silent_intervals = 0;
-                        if let Err(reason) = self.dispatch(frame).and_then(|()| self.dispatch_buffered(&mut reader)) {
+                        let dispatched = match self.unregistered {
+                            None => self.dispatch(frame).and_then(|()| self.dispatch_buffered(&mut reader)),
+                            Some(peer) => self.dispatch_unregistered(peer, frame).await,
+                        };
+                        if let Err(reason) = dispatched {
                             return reason;
                         }
                     }
                     Ok(None) => return CloseReason::Closed,
+                    // Peers close a TLS connection without `close_notify`.
+                    Err(ReadError::Io(error)) if error.kind() == ErrorKind::UnexpectedEof => return CloseReason::Closed,
                     Err(error) => return error.into(),
                 },
                 Some(finished) = self.tasks.join_next() => self.reap(finished),

@@ -11,7 +11,6 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::dial::dial;
 use super::link::{Request, SentRequest, call_body, decode_response};
 use super::match_index::MatchIndex;
 use super::peer::{Peer, RefusedDialTimes};
@@ -109,20 +108,8 @@ impl Peers {
         lock(&self.inner.match_indexes).retain(|(id, _), _| *id != node);
     }
 
-    /// Checks that `node` is at `address` by connecting and disconnecting. Like [`Peers::call_once`], it has
-    /// no lasting effect on this node.
-    ///
-    /// # Errors
-    /// Fails if the address is unreachable or the handshake fails, for example because a different node is
-    /// there.
-    pub async fn probe(&self, node: NodeId, address: &str) -> Result<(), Error> {
-        let dialled =
-            dial(&self.detached_options(), node, &address.into(), self.inner.counters.clone()).await;
-        dialled.map(drop).map_err(|error| Error::Unreachable { node, reason: error.to_string().into() })
-    }
-
-    /// Sends one call without a body to the node at `address`, over a connection of its own. This node records
-    /// nothing, and is not evicted if that node belongs to a cluster that has used this node's id.
+    /// Sends one call to the node at `address`, over a connection of its own. Neither node registers the other,
+    /// and this node is not evicted if that node belongs to a cluster that has used this node's id.
     ///
     /// # Errors
     /// Fails if the address is unreachable, the handshake fails, or the node refuses the call.
@@ -131,15 +118,15 @@ impl Peers {
         node: NodeId,
         address: &str,
         kind: CallKind,
+        body: Bytes,
         deadline: Instant,
     ) -> Result<Bytes, Error> {
-        let peers = Peers::new(self.detached_options(), [(node, address.to_owned())]);
+        let options = Options { registry: self.options().registry.detached(), ..self.options().clone() };
+        let peers = Peers::new(options, [(node, address.to_owned())]);
         let _disconnect = peers.inner.stop.clone().drop_guard();
-        peers.call(node, 0, kind, Bytes::new(), deadline).await
-    }
-
-    fn detached_options(&self) -> Options {
-        Options { registry: self.options().registry.detached(), ..self.options().clone() }
+        let response = peers.call(node, 0, kind, body, deadline).await;
+        // The peer's own reason would blame this node's data directory.
+        if peers.options().registry.is_evicted() { Err(Error::OtherCluster { node }) } else { response }
     }
 
     /// Returns the currently connected nodes. A node is not connected until it is first dialled.

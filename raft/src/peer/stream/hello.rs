@@ -1,7 +1,8 @@
 //! The hello exchange: the handshake on a peer connection, which verifies that it joins the intended nodes.
 //!
 //! The dialler sends its own node id and the id that it expects. The acceptor either welcomes it, or sends a
-//! rejection and closes the connection.
+//! rejection and closes the connection. The dialler registers the acceptor's instance id here. The acceptor only
+//! verifies the dialler's, and leaves the registration to the session; see [`Unregistered`].
 
 use std::time::Duration;
 
@@ -22,6 +23,9 @@ const MAGIC: [u8; 8] = *b"flashpee";
 /// Protocol version, sent in the hello. A newer release may fall back to this version for older peers.
 const PROTOCOL_VERSION: u16 = 1;
 const HELLO_BYTES_MAX: usize = 1024;
+/// Request id of a hello frame that opens a probe. It is in the header because release 0.1.0 ignores that field,
+/// but cannot decode a longer [`Hello`].
+const PROBE_REQUEST_ID: u64 = 1;
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Hello {
@@ -67,11 +71,22 @@ pub(crate) enum HelloError {
     Registry(#[from] RegisterError),
 }
 
+/// A dialler that this node may not have registered yet. It must be registered before its first Raft message.
+/// Registering every dialler would use up the ids of waiting nodes and of other clusters' nodes.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Unregistered {
+    pub(crate) instance: u128,
+    /// Whether the dialler only inspects this node, and may belong to another cluster of the same name.
+    pub(crate) is_probe: bool,
+}
+
 /// A connection that has completed the hello exchange.
 #[derive(Debug)]
 pub(crate) struct Established<R, W> {
     /// The node at the other end.
     pub(crate) node: NodeId,
+    /// `None` on an outgoing connection.
+    pub(crate) unregistered: Option<Unregistered>,
     pub(crate) reader: FrameReader<R>,
     pub(crate) writer: W,
 }
@@ -96,7 +111,8 @@ where
         to,
         instance: options.registry.own_instance(),
     };
-    write(&mut writer, FrameKind::Hello, codec::encode(&hello)).await?;
+    let request_id = if options.registry.is_detached() { PROBE_REQUEST_ID } else { 0 };
+    write(&mut writer, Header::bare(FrameKind::Hello, request_id), codec::encode(&hello)).await?;
     let response = reader.next().await?.ok_or(HelloError::Closed)?;
     let welcome = match response.header.kind {
         FrameKind::Welcome => decode_welcome(&response, &hello)?,
@@ -106,7 +122,7 @@ where
     options.registry.register(welcome.from, welcome.instance).await?;
     let node = welcome.from;
     reader.set_limit(options.frame_bytes_max);
-    Ok(Established { node, reader, writer })
+    Ok(Established { node, unregistered: None, reader, writer })
 }
 
 /// Reads the hello on an incoming connection, then welcomes or rejects the peer. A peer whose certificate
@@ -127,24 +143,26 @@ where
     if certificate.is_some_and(|certificate| !tls::names_node(certificate, &options.cluster, hello.from)) {
         return Err(HelloError::CertificateMismatch { from: hello.from, cluster: options.cluster.clone() });
     }
-    if let Err(error) = validate(&hello, options).await {
+    if let Err(error) = validate(&hello, options) {
         let is_permanent = matches!(&error, HelloError::Registry(cause) if cause.is_permanent());
         let rejection = HelloRejection { reason: error.to_string(), is_permanent };
-        write(&mut writer, FrameKind::Reject, codec::encode(&rejection)).await?;
+        write(&mut writer, Header::bare(FrameKind::Reject, 0), codec::encode(&rejection)).await?;
         writer.shutdown().await?;
         return Err(error);
     }
+    let is_probe = first.header.request_id == PROBE_REQUEST_ID;
+    let unregistered = Some(Unregistered { instance: hello.instance, is_probe });
     let instance = options.registry.own_instance();
     let welcome = Hello { from: hello.to, to: hello.from, instance, ..hello };
-    write(&mut writer, FrameKind::Welcome, codec::encode(&welcome)).await?;
+    write(&mut writer, Header::bare(FrameKind::Welcome, 0), codec::encode(&welcome)).await?;
     reader.set_limit(options.frame_bytes_max);
-    Ok(Established { node: welcome.to, reader, writer })
+    Ok(Established { node: welcome.to, unregistered, reader, writer })
 }
 
-async fn validate(hello: &Hello, options: &Options) -> Result<(), HelloError> {
+fn validate(hello: &Hello, options: &Options) -> Result<(), HelloError> {
     match describe_mismatch(hello, options) {
         Some(mismatch) => Err(HelloError::Mismatch(mismatch)),
-        None => Ok(options.registry.register(hello.from, hello.instance).await?),
+        None => Ok(options.registry.verify(hello.from, hello.instance)?),
     }
 }
 
@@ -206,8 +224,8 @@ fn handle_rejection(response: &Frame, options: &Options) -> HelloError {
     }
 }
 
-async fn write<W: AsyncWrite + Unpin>(writer: &mut W, kind: FrameKind, body: Vec<u8>) -> std::io::Result<()> {
-    let (head, body) = OutgoingFrame::new(Header::bare(kind, 0), smallvec![Bytes::from(body)]).into_parts();
+async fn write<W: AsyncWrite + Unpin>(writer: &mut W, header: Header, body: Vec<u8>) -> std::io::Result<()> {
+    let (head, body) = OutgoingFrame::new(header, smallvec![Bytes::from(body)]).into_parts();
     let bytes: Vec<u8> = head.into_iter().chain(body.into_iter().flatten()).collect();
     writer.write_all(&bytes).await?;
     writer.flush().await

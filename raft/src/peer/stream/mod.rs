@@ -17,7 +17,7 @@ pub(crate) use frame::{Body, Frame, Header, OutgoingFrame, body_bytes, body_byte
 pub(crate) use hello::Hello;
 #[cfg(feature = "fuzzing")]
 pub(crate) use hello::HelloRejection;
-pub(crate) use hello::{Established, HelloError, accept_hello, send_hello};
+pub(crate) use hello::{Established, HelloError, Unregistered, accept_hello, send_hello};
 pub(crate) use read::{FrameReader, ReadError};
 pub(crate) use send_queue::{Priority, SendQueue, send_queue};
 pub(crate) use write::write_frames;

@@ -20,6 +20,8 @@ pub(crate) enum HandshakeError {
     WrongName,
     #[error("the peer rejected this node's certificate ({0:?})")]
     Rejected(AlertDescription),
+    #[error("it does not offer the peer protocol: this is a client address, not a peer address")]
+    ClientAddress,
     #[error("the peer does not use TLS")]
     NotTls,
     #[error("the peer closed the connection during the TLS handshake; it may not use TLS")]
@@ -49,6 +51,9 @@ impl From<io::Error> for HandshakeError {
                 _ => HandshakeError::Failed(error),
             },
             Some(Error::InvalidMessage(InvalidMessage::InvalidContentType)) => HandshakeError::NotTls,
+            Some(Error::AlertReceived(AlertDescription::NoApplicationProtocol)) => {
+                HandshakeError::ClientAddress
+            }
             Some(Error::AlertReceived(alert)) => HandshakeError::Rejected(*alert),
             _ => HandshakeError::Failed(error),
         }
@@ -63,5 +68,16 @@ impl HandshakeError {
             Error::AlertReceived(alert) => Some(HandshakeError::Rejected(*alert)),
             _ => None,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn alert_of_an_https_listener_does_not_blame_the_certificate() {
+        let alert = io::Error::other(Error::AlertReceived(AlertDescription::NoApplicationProtocol));
+        assert!(matches!(HandshakeError::from(alert), HandshakeError::ClientAddress));
     }
 }

@@ -28,6 +28,9 @@ pub(crate) const INLINE: CallKind = CallKind(5);
 /// The only shard that test nodes host.
 pub(crate) const SHARD: u16 = 7;
 
+/// The only node that test nodes do not know as a node of their cluster.
+pub(crate) const WAITING_NODE: NodeId = 404;
+
 #[derive(Default)]
 pub(crate) struct TestHandler {
     raft: Mutex<Option<Raft<Types, MemoryStateMachine>>>,
@@ -83,6 +86,10 @@ impl Handler for TestHandler {
 
     fn vote(&self, shard: u16) -> Option<Option<Vote>> {
         (shard == SHARD).then_some(None)
+    }
+
+    fn knows_node(&self, node: NodeId) -> bool {
+        node != WAITING_NODE
     }
 
     async fn receive_snapshot(&self, _shard: u16, _meta: &SnapshotMeta) -> io::Result<MemorySink> {
