@@ -1,5 +1,6 @@
 //! `flashsale cluster`: cluster status and membership.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use clap::Subcommand;
@@ -143,7 +144,7 @@ fn format_status(cluster: ClusterStatus) -> String {
     sections.join("\n\n")
 }
 
-/// Returns a line for each unreachable node, and one if the cluster has no failover.
+/// Returns a line for each unreachable node, and for each weakness of the placement.
 pub(super) fn warnings(cluster: &ClusterStatus) -> Vec<String> {
     let unreachable = cluster.nodes.iter().filter(|node| !node.reachable);
     let mut lines = Vec::from_iter(unreachable.map(|node| unreachable_warning(cluster.answered_by, node)));
@@ -152,7 +153,47 @@ pub(super) fn warnings(cluster: &ClusterStatus) -> Vec<String> {
     } else if cluster.shards.iter().any(|shard| shard.members.len() == 1) && cluster.change.is_none() {
         lines.push(format!("warning: {SINGLE_REPLICA_WARNING}"));
     }
+    if cluster.change.is_none() {
+        lines.extend(cluster.nodes.iter().filter_map(|node| gateway_warning(node, &cluster.shards)));
+        lines.extend(zone_warning(cluster));
+    }
     lines
+}
+
+fn gateway_warning(node: &Node, shards: &[Shard]) -> Option<String> {
+    let holds_replicas = shards.iter().flat_map(|shard| &shard.members).any(|member| member.node == node.id);
+    (holds_replicas && node.role.as_deref() == Some("gateway")).then(|| {
+        format!(
+            "warning: node {} is a gateway, but still holds replicas; run `flashsale cluster rebalance` to move \
+             them, or restart it with the role \"storage\"",
+            node.id
+        )
+    })
+}
+
+/// Warns if the storage nodes span several zones, but the loss of one would stop a replicated shard.
+fn zone_warning(cluster: &ClusterStatus) -> Option<String> {
+    let storage_nodes = cluster.nodes.iter().filter(|node| node.role.as_deref() != Some("gateway"));
+    let zone_of: BTreeMap<u64, &str> =
+        storage_nodes.filter_map(|node| Some((node.id, node.zone.as_deref()?))).collect();
+    let zones: BTreeSet<&str> = zone_of.values().copied().collect();
+    if zones.len() < 2 {
+        return None;
+    }
+    let is_settled =
+        |shard: &&Shard| shard.members.len() > 1 && shard.members.iter().all(|member| member.role == "voter");
+    let (shard, zone) = cluster.shards.iter().filter(is_settled).find_map(|shard| {
+        let has_majority = |zone: &&str| {
+            let in_zone =
+                shard.members.iter().filter(|member| zone_of.get(&member.node).copied() == Some(*zone));
+            in_zone.count() * 2 > shard.members.len()
+        };
+        Some((shard.id, zones.iter().copied().find(has_majority)?))
+    })?;
+    Some(format!(
+        "warning: zone {zone} holds a majority of the replicas of shard {shard}, so its loss would stop that shard; \
+         spread the storage nodes evenly over at least three zones, then run `flashsale cluster rebalance`"
+    ))
 }
 
 fn unreachable_warning(observer: u64, Node { id, peer, recorded_peer, .. }: &Node) -> String {
@@ -221,6 +262,28 @@ mod tests {
         let node = serde_json::json!({ "id": 4, "http": "", "peer": "d:1", "recorded_peer": "d:2", "reachable": false });
         let warning = unreachable_warning(5, &serde_json::from_value(node).expect("a valid node"));
         assert!(warning.contains("node 4 at d:1") && warning.contains("has recorded d:2"), "{warning}");
+    }
+
+    #[test]
+    fn weak_placement_is_reported() {
+        let warnings_for = |zones: [&str; 3], role: &str| {
+            let node = |(id, zone): (u64, &str)| Node {
+                id,
+                http: String::new(),
+                peer: String::new(),
+                recorded_peer: None,
+                reachable: true,
+                role: Some(if id == 3 { role } else { "storage" }.to_owned()),
+                zone: Some(zone.to_owned()),
+            };
+            let (nodes, shards) = ((1..).zip(zones).map(node).collect(), vec![shard(Some(1), &[0, 0, 0])]);
+            warnings(&ClusterStatus { name: String::new(), answered_by: 1, nodes, shards, change: None })
+                .concat()
+        };
+        assert_eq!(warnings_for(["a", "b", "c"], "storage"), "");
+        assert_eq!(warnings_for(["a", "a", "a"], "storage"), "");
+        assert!(warnings_for(["c", "b", "c"], "storage").contains("zone c holds a majority"));
+        assert!(warnings_for(["a", "b", "c"], "gateway").contains("node 3 is a gateway, but still holds"));
     }
 
     #[test]

@@ -145,7 +145,7 @@ async fn run(mut body: Value, options: Options) -> Result<(), Error> {
 }
 
 /// Prints the warnings of `cluster status`, if it is available. The change has succeeded in any case.
-async fn print_warnings(api: &Api) {
+pub(super) async fn print_warnings(api: &Api) {
     let reply = tokio::time::timeout(STATUS_TIMEOUT, api.call(Call::get("/v1/cluster"))).await;
     if let Ok(Ok(status)) = reply.map(|reply| reply?.json::<ClusterStatus>()) {
         for warning in cluster::warnings(&status) {

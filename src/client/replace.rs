@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 
 use super::responses::{Replacement, ReplacementShard};
-use super::{Call, Error, Target};
+use super::{Call, Error, Target, cluster_change};
 use crate::output;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
@@ -60,6 +60,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
         if progress.done {
             let message = format!("node {new} has replaced node {old} in every shard");
             output::line(if target.json { text } else { message });
+            cluster_change::print_warnings(&api).await;
             return Ok(());
         }
         if started_at.elapsed() > within {

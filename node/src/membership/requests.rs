@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use engine::{INITIAL_RULES_VERSION, ShardId};
+use futures_util::future::join_all;
 use raft::members::Members;
 use raft::types::NodeId;
 use tokio::time::timeout;
@@ -64,20 +65,27 @@ impl Node {
         Box::pin(self.coordinator.submit(request, is_dry_run)).await
     }
 
-    /// Returns the newest layout that this node knows, and the progress of its change. Needs no quorum.
+    /// Returns the newest layout that this node knows, and the progress of its change. Needs no quorum. The nodes
+    /// that respond have their present zone and role, which the stored layout adopts only with the next change.
     ///
     /// # Errors
     /// Fails if this node knows no node of the cluster.
     pub async fn cluster_layout(&self) -> Result<(Layout, ChangeProgress), ChangeError> {
         let coordinator = &self.coordinator;
-        let layout = match self.directory.layout() {
+        let mut layout = match self.directory.layout() {
             Some(layout) => Layout::clone(&layout),
             None => coordinator.derive_layout(&coordinator.known_members()),
         };
         if layout.nodes.is_empty() {
             return Err(ChangeError::Unavailable("this node has not reached the cluster yet".to_owned()));
         }
-        let progress = coordinator.progress(&layout).await;
+        let reports = Vec::from_iter(layout.nodes.keys().map(|&node| coordinator.fetch_report(node)));
+        let (progress, reports) = tokio::join!(coordinator.progress(&layout), join_all(reports));
+        for (node, report) in layout.nodes.values_mut().zip(reports) {
+            if let Ok(report) = report {
+                (node.zone, node.role) = (report.node.zone, report.node.role);
+            }
+        }
         Ok((layout, progress))
     }
 }

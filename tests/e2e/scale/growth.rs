@@ -188,7 +188,19 @@ async fn unsafe_changes_are_refused() {
     cluster.wait_until_ready().await;
     assert_refused(&cluster, add_5, &["node 5", "cluster \"another\""]).await;
     assert_refused(&cluster, add_6, &["node 6", "data from another cluster"]).await;
+    let replace = format!("cluster replace --old 2 --new 6 --peer {}", cluster.ports.peer(6));
+    assert_refused(&cluster, &replace, &["node 6", "a different history"]).await;
     cluster.kill(&[5, 6]);
+
+    // The refusals have not used up the id, and neither does an empty node that only waits.
+    for starts in 1..=2 {
+        cluster.start_joining(&[6], Role::Storage).await;
+        let node = cluster.node(6);
+        let is_accepted = || ready(node.log_count("the cluster already exists") == starts);
+        until("the cluster accepts the connections of node 6", TIMEOUT, is_accepted).await;
+        cluster.kill(&[6]);
+        std::fs::remove_dir_all(cluster.data_dir(6)).expect("the data directory is removed");
+    }
 
     // With one replica of shard 0 down, its quorum needs both others.
     let mut others = voters[0].iter().copied().filter(|&node| node != 1);
@@ -197,6 +209,16 @@ async fn unsafe_changes_are_refused() {
     let printed = cluster.cli(&[1], "cluster status").await.stdout;
     assert!(printed.contains(&format!("warning: node 1 cannot reach node {stopped} at")), "{printed}");
     assert_refused(&cluster, &format!("cluster remove-node {needed}"), &["quorum"]).await;
+    // A new role moves nothing, but the status shows it.
+    let (text, section) = (std::fs::read_to_string(cluster.config_path()), format!("\nid = {stopped}\n"));
+    let text = text.expect("file is read").replace(&section, &format!("{section}role = \"gateway\"\n"));
+    let as_gateway = cluster.file("as-gateway.toml");
+    std::fs::write(&as_gateway, text).expect("file is written");
+    cluster.start_node_with(stopped, &as_gateway);
+    let warning = format!("warning: node {stopped} is a gateway, but still holds replicas");
+    let is_reported = async || cluster.cli(&[1], "cluster status").await.stdout.contains(&warning);
+    until("the status reports the new role", TIMEOUT, is_reported).await;
+    cluster.kill(&[stopped]);
     cluster.start_node(stopped);
     cluster.wait_until_changed().await;
     assert_eq!(cluster.voters().await, voters);
