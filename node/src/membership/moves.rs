@@ -55,27 +55,28 @@ impl Coordinator {
         Ok(view.take(replica, next_step, successors).await)
     }
 
-    /// Checks that a quorum of the `target` voters is connected to all `incoming` nodes, so that the group can
-    /// elect a leader without the present one.
-    async fn check_connections(
+    /// Checks that every `incoming` node and every other `target` voter have connected to each other, and so have
+    /// registered each other's data directory. A quorum is not enough: a voter that was down would accept the
+    /// first directory that it meets, and could form a quorum with a node that has since lost its data.
+    pub(crate) async fn check_connections(
         &self,
         target: &BTreeSet<NodeId>,
         incoming: &BTreeSet<NodeId>,
     ) -> Result<(), ReplaceStage> {
+        if incoming.is_empty() {
+            return Ok(());
+        }
         let find_fault = |node: NodeId| async move {
             let connected = match self.fetch_report(node).await {
                 Ok(report) => report.connected,
                 Err(reason) => return Some(format!("node {node} is not responding ({reason})")),
             };
-            let missing = incoming.iter().find(|&&other| other != node && !connected.contains(&other))?;
+            let needed = if incoming.contains(&node) { target } else { incoming };
+            let missing = needed.iter().find(|&&other| other != node && !connected.contains(&other))?;
             Some(format!("node {node} cannot reach node {missing} yet"))
         };
-        let faults =
-            Vec::from_iter(join_all(target.iter().copied().map(find_fault)).await.into_iter().flatten());
-        match faults.first() {
-            Some(fault) if faults.len() * 2 >= target.len() => Err(ReplaceStage::Waiting(fault.clone())),
-            _ => Ok(()),
-        }
+        let fault = join_all(target.iter().copied().map(find_fault)).await.into_iter().flatten().next();
+        fault.map_or(Ok(()), |fault| Err(ReplaceStage::Waiting(fault)))
     }
 }
 
@@ -117,7 +118,7 @@ fn next_step(
     let is_ready =
         |node: &NodeId| lags.get(node).copied().flatten().is_some_and(|lag| lag <= PROMOTION_LAG_MAX);
     let ready = BTreeSet::from_iter(target.keys().copied().filter(is_ready));
-    // Every incoming node is needed, but only a quorum of the others: the change may be removing lost nodes.
+    // Every incoming node must have caught up, but only a quorum of the others.
     let has_quorum = is_quorum(std::slice::from_ref(&target_voters), &ready);
     let awaited = target_voters.difference(&ready).find(|node| !has_quorum || !voters.contains(node));
     if let Some(node) = awaited {
@@ -196,7 +197,7 @@ mod tests {
         let lagging = ChangeStep::Report(ReplaceStage::CatchingUp(Some(PROMOTION_LAG_MAX + 1)));
         assert_eq!(step(&[(1, 0), (2, 0), (4, PROMOTION_LAG_MAX + 1)]), lagging);
         assert!(matches!(step(&[(1, 0), (2, 0)]), ChangeStep::Report(ReplaceStage::Waiting(_))));
-        assert!(matches!(step(&[(1, 0), (4, 0)]), ChangeStep::Change(..)), "node 2 may be down");
+        assert!(matches!(step(&[(1, 0), (4, 0)]), ChangeStep::Change(..)), "node 2 may lag");
         let shrinking = self::step(&members(&[&[1, 2, 3, 4, 5]], &[]), &[1, 2, 3], 1, &[(1, 0)]);
         assert!(matches!(shrinking, ChangeStep::Report(ReplaceStage::Waiting(_))), "{shrinking:?}");
     }

@@ -53,8 +53,20 @@ pub(crate) fn propose(current: &Layout, request: &ClusterChange, survey: &Survey
     let placement = placement::plan(&voters, &nodes, layout.replicas);
     layout.leaders = placement.iter().map(|shard| shard.leader).collect();
     let moves = voters.into_iter().zip(placement).map(|(from, shard)| PlannedMove { from, to: shard.voters });
-    let moves = Vec::from_iter(moves);
-    for (shard, (planned, members)) in moves.iter().zip(&survey.members).enumerate() {
+    let mut moves = Vec::from_iter(moves);
+    for (shard, (planned, members)) in moves.iter_mut().zip(&survey.members).enumerate() {
+        // Adding a node is the first step in removing a lost one, so it skips the moves that would wait for that.
+        if matches!(request, ClusterChange::Add { .. })
+            && planned.from.len() == planned.to.len()
+            && planned.from.intersection(&planned.to).any(|&node| !survey.is_reachable(node))
+            && planned.from.iter().all(|node| nodes.contains_key(node))
+            && let Some(&responding) = planned.from.iter().find(|&&node| survey.is_reachable(node))
+        {
+            planned.to.clone_from(&planned.from);
+            if !planned.to.contains(&layout.leaders[shard]) {
+                layout.leaders[shard] = responding;
+            }
+        }
         // The moves of a superseded change must be cleaned up in any case, so its successor waits instead.
         if !planned.is_complete(members) && !is_superseding {
             check_availability(current, shard, planned, request, survey)?;
@@ -246,13 +258,12 @@ fn check_availability(
         }
     }
     let target_responding = planned.to.iter().filter(|&&node| survey.is_reachable(node)).count();
-    let needed = if target_responding * 2 > planned.to.len() {
-        &planned.to - &planned.from
-    } else {
-        planned.to.clone()
-    };
+    // An incoming node must connect to every other voter.
+    if planned.to.is_subset(&planned.from) && target_responding * 2 > planned.to.len() {
+        return Ok(());
+    }
     // Of two lost nodes, one has to be removed first, although the other would receive some of its replicas.
-    match find_silent(&needed).filter(|_| removed.is_none_or(|node| survey.is_reachable(node))) {
+    match find_silent(&planned.to).filter(|_| removed.is_none_or(|node| survey.is_reachable(node))) {
         Some((node, reason)) => {
             let remedy = if current.storage_nodes(&[node].into()).len() < usize::from(current.replicas) {
                 replacement_remedy(node)

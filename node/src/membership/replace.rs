@@ -177,7 +177,10 @@ impl Node {
         }
         if status.shards.len() != preflight.members.len() {
             let (theirs, ours) = (status.shards.len(), preflight.members.len());
-            return Err(refuse(format!("it has {theirs} shards, but this cluster has {ours}")));
+            return Err(refuse(format!(
+                "it has {theirs} shards, but this cluster has {ours}: correct `cluster.shards` and start it with an \
+                 empty directory"
+            )));
         }
         let prior_state = |shard: PeerShardStatus| PriorState {
             is_voter: shard.members.is_some_and(|members| members.is_voter(*new)),

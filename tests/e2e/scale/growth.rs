@@ -137,7 +137,7 @@ async fn journal_and_archive_move_away_and_back() {
 
 #[tokio::test]
 async fn change_resumes_after_a_crash_and_a_lost_new_node_is_removed() {
-    let mut cluster = Cluster::start(Settings { spare_nodes: &[4, 5], ..Settings::small() }).await;
+    let mut cluster = Cluster::start(Settings { spare_nodes: &[4, 5, 6], ..Settings::small() }).await;
     let load = start_sale(&cluster).await;
     cluster.start_joining(&[4], Role::Storage).await;
     assert_eq!(cluster.start_adding(&[4]).await["done"], false);
@@ -165,6 +165,16 @@ async fn change_resumes_after_a_crash_and_a_lost_new_node_is_removed() {
     cluster.start_adding(&[5]).await;
     cluster.kill(&[5]);
     cluster.remove_node(5).await;
+
+    // A node can be added while another is lost, but shares no shard with it.
+    cluster.kill(&[3]);
+    cluster.api.client.set_members([1, 2, 4]);
+    cluster.start_joining(&[6], Role::Storage).await;
+    cluster.cli(&[1], &cluster.add_node_args(&[6])).await.assert_success();
+    let voters = cluster.voters().await;
+    assert!(!voters.iter().any(|voters| voters.contains(&3) && voters.contains(&6)), "{voters:?}");
+    cluster.api.client.set_members([1, 2, 4, 6]);
+    cluster.remove_node(3).await;
     load.wait_for_grants(20).await;
     load.stop_and_check(&cluster).await;
 }

@@ -133,6 +133,15 @@ fn only_the_lost_node_can_be_removed_while_it_is_needed() {
         cluster.assert_refuses(&request, "replace --old 2 --new ID --peer HOST:PORT`, or add a storage node");
     }
     cluster.start(&add(&[4], None));
+    cluster.complete();
+    let has_both = |members: &Members| members.contains(2) && members.contains(4);
+    assert!(!cluster.survey.members.iter().any(has_both), "node 4 cannot connect to node 2");
+    let mut leaders = cluster.survey.members.iter().zip(&cluster.layout.leaders);
+    assert!(leaders.all(|(members, &leader)| members.is_voter(leader)));
+    assert_eq!(cluster.start(&remove(2)), [1, 3, 4]);
+    let mut cluster = Cluster::new(3, 3);
+    cluster.stop(2);
+    cluster.assert_refuses(&add(&[4, 5], Some(5)), "node 2 is not responding");
     let mut cluster = Cluster::new(3, 1);
     cluster.stop(2);
     cluster.assert_refuses(&remove(2), "the only replica of shard 1");

@@ -248,6 +248,20 @@ async fn replica_that_is_added_again_while_it_stops_keeps_its_data() {
     cluster.stop_all().await;
 }
 
+/// Otherwise node 3 could later form a quorum with an emptied node 4, whose directory it has never registered.
+#[tokio::test(flavor = "local")]
+async fn promotion_waits_for_a_voter_that_is_down() {
+    let mut cluster = Cluster::start(4, 3).await;
+    let (target, incoming) = (BTreeSet::from([2, 3, 4]), BTreeSet::from([4]));
+    let check =
+        async |cluster: &Cluster| cluster.nodes[&2].coordinator.check_connections(&target, &incoming).await;
+    wait_until("the voters have connected", async || check(&cluster).await.is_ok()).await;
+    cluster.stop(3).await;
+    let stage = format!("{:?}", check(&cluster).await.expect_err("nodes 2 and 4 are not enough"));
+    assert!(stage.contains("node 3 is not responding"), "{stage}");
+    cluster.stop_all().await;
+}
+
 #[tokio::test(flavor = "local")]
 async fn unavailable_shard_does_not_keep_another_node_loading() {
     let mut cluster = Cluster::start(2, 1).await;
