@@ -65,6 +65,8 @@ pub(crate) enum HelloError {
     Mismatch(String),
     #[error("the peer claims to be node {from} of cluster {cluster:?}, but its certificate does not match")]
     CertificateMismatch { from: NodeId, cluster: String },
+    #[error("node {from} of another cluster of the same name checked whether it can add this node")]
+    ForeignProbe { from: NodeId },
     #[error(transparent)]
     Tls(#[from] tls::HandshakeError),
     #[error(transparent)]
@@ -143,14 +145,19 @@ where
     if certificate.is_some_and(|certificate| !tls::names_node(certificate, &options.cluster, hello.from)) {
         return Err(HelloError::CertificateMismatch { from: hello.from, cluster: options.cluster.clone() });
     }
+    let is_probe = first.header.request_id == PROBE_REQUEST_ID;
     if let Err(error) = validate(&hello, options) {
         let is_permanent = matches!(&error, HelloError::Registry(cause) if cause.is_permanent());
         let rejection = HelloRejection { reason: error.to_string(), is_permanent };
         write(&mut writer, Header::bare(FrameKind::Reject, 0), codec::encode(&rejection)).await?;
         writer.shutdown().await?;
-        return Err(error);
+        // The reason would blame this cluster's node with the same id.
+        return Err(if is_probe && is_permanent {
+            HelloError::ForeignProbe { from: hello.from }
+        } else {
+            error
+        });
     }
-    let is_probe = first.header.request_id == PROBE_REQUEST_ID;
     let unregistered = Some(Unregistered { instance: hello.instance, is_probe });
     let instance = options.registry.own_instance();
     let welcome = Hello { from: hello.to, to: hello.from, instance, ..hello };
