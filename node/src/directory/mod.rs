@@ -96,6 +96,12 @@ impl Directory {
         local.newer(self.view().shard(shard).members.clone())
     }
 
+    /// Returns whether this node may have been removed from `shard`. Its own leadership proves nothing: a leader
+    /// that is transferring sends no heartbeats, so it may never learn of the next term.
+    pub(crate) fn may_be_removed(&self, shard: ShardId) -> bool {
+        !self.members(shard).newer(self.view().shard(shard).members.clone()).contains(self.0.config.node)
+    }
+
     /// Returns whether the group of `shard` is known to exist on any node.
     pub(crate) fn knows(&self, shard: ShardId) -> bool {
         self.0.stored.existing.contains(&shard.0) || self.members(shard).log_index.is_some()

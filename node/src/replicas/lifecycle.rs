@@ -100,11 +100,10 @@ impl Lifecycle {
     }
 
     async fn wait_for_removal(&self, slot: &Slot) {
-        let node = self.deps.config.node;
         loop {
             sleep(CHECK_INTERVAL).await;
             // The leader may stop replicating to a removed voter before that voter has the entry that removes it.
-            let is_in_doubt = !slot.is_serving() || !self.directory.members(slot.shard).contains(node);
+            let is_in_doubt = !slot.is_serving() || self.directory.may_be_removed(slot.shard);
             if is_in_doubt && !self.may_be_downgraded() && self.confirm_removal(slot.shard).await.is_some() {
                 return;
             }
