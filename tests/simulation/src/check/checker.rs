@@ -220,7 +220,12 @@ impl InvariantChecker {
                 violations.extend(edits::violations(&effects));
                 coverage::counters(&effects).for_each(|counter| self.timeline.increment(counter));
                 self.payments.on_events(&effects.events);
-                violations.extend(self.lanes.violations(now, &effects, &self.timeline));
+                violations.extend(self.lanes.violations(
+                    now,
+                    (shard, log_id.index),
+                    &effects,
+                    &self.timeline,
+                ));
                 violations.extend(effects.limit_violations);
                 self.lanes.record_terms(reference.state());
                 let delivery = self.delivery.get_mut(&shard).expect("every shard has a delivery check");
@@ -235,6 +240,9 @@ impl InvariantChecker {
                     }
                 }
             }
+        }
+        if node == log_id.leader_id.node_id {
+            self.lanes.on_applied_by_leader(now, shard, log_id.index);
         }
         let expected = self.reference(shard).entry(log_id.index).map(|entry| entry.hash);
         violations.extend(expected.filter(|expected| *expected != hash).map(|expected| {

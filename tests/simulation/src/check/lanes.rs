@@ -1,15 +1,15 @@
 //! Checks each product with lanes as a whole (I20). The other checks treat each lane as a product of its shard.
 //!
-//! The lanes have no common log. Their entries are ordered by the time of their first apply, from which every
-//! linearizable read shows them. The product's total comes from its events and the units in transit from the
-//! logged commands, independently of the lanes' counters.
+//! The lanes have no common log, so their entries are ordered by the time of their first apply. A follower can apply
+//! an entry before the leader, whose reads show it only then. The product's total comes from its events and the
+//! units in transit from the logged commands, independently of the lanes' counters.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use engine::lane::{LaneTerms, Transfer};
 use engine::view::{RefundStatus, ReservationStatus};
 use engine::{
-    Command, Event, EventPayload, OrderId, Outcome, ProductId, Refusal, ReservationId, Shard, Stock,
+    Command, Event, EventPayload, OrderId, Outcome, ProductId, Refusal, ReservationId, Shard, ShardId, Stock,
 };
 use node::shard::request::ShardOp;
 
@@ -38,11 +38,19 @@ struct WholeProduct {
     terms: BTreeMap<u16, LaneTerms>,
     /// The number of the last transfer from one lane to another, and its units until they are received.
     transfers: BTreeMap<(u16, u16), (u64, u64)>,
-    /// The units that no buyer has, by virtual time.
-    available: Versions<u64>,
+    /// The units that no buyer has.
+    available: u64,
+    /// The increases of `available` that no leader has applied yet, by shard and log index.
+    pending_gains: BTreeMap<(ShardId, u64), u64>,
+    /// `available` without the pending gains, by virtual time.
+    visible: Versions<u64>,
 }
 
 impl WholeProduct {
+    fn record_visible(&mut self, now: u64) {
+        self.visible.push(now, self.available.saturating_sub(self.pending_gains.values().sum()));
+    }
+
     fn in_transit(&self) -> u64 {
         self.transfers.values().map(|(_, units)| units).sum()
     }
@@ -68,13 +76,22 @@ impl WholeProduct {
 impl LaneCheck {
     /// Returns the units that no buyer has, or `None` if the product does not exist.
     pub(crate) fn available(&self, product: &ProductId) -> Option<u64> {
-        self.products.get(product)?.available.latest().copied()
+        self.products.get(product).map(|product| product.available)
     }
 
-    /// Processes an entry that was first applied at `now`.
+    /// Records that the node which proposed the entry at `index` has applied it, and so all earlier ones.
+    pub(super) fn on_applied_by_leader(&mut self, now: u64, shard: ShardId, index: u64) {
+        for product in self.products.values_mut() {
+            product.pending_gains.retain(|entry, _| entry.0 != shard || entry.1 > index);
+            product.record_visible(now);
+        }
+    }
+
+    /// Processes an entry, given by its shard and index, that was first applied at `now`.
     pub(super) fn violations(
         &mut self,
         now: u64,
+        entry: (ShardId, u64),
         effects: &EntryEffects<'_>,
         timeline: &RunTimeline,
     ) -> Vec<String> {
@@ -116,7 +133,12 @@ impl LaneCheck {
                     product.total, product.stocks
                 ));
             }
-            product.available.push(now, product.total.saturating_sub(taken));
+            let available = product.total.saturating_sub(taken);
+            if available > product.available {
+                product.pending_gains.insert(entry, available - product.available);
+            }
+            product.available = available;
+            product.record_visible(now);
         }
         violations
     }
@@ -179,7 +201,7 @@ impl LaneCheck {
             records.iter().filter(|record| matches!(record.refusal(), Some(Refusal::SoldOut { .. })));
         let violations = refused.filter_map(|record| {
             let (id, units) = self.requested_units(&record.op)?;
-            let (available, from, to) = (&self.products.get(id)?.available, record.invoked_at, record.completed_at?);
+            let (available, from, to) = (&self.products.get(id)?.visible, record.invoked_at, record.completed_at?);
             timeline.increment("lanes: sold-out refusals");
             available.first_match(from, to, |&available| available < u64::from(units)).is_none().then(|| {
                 format!(
