@@ -30,7 +30,13 @@ where
     E: Fn(&Error) -> RPCError<Types> + Send + 's,
 {
     let options = peers.options().clone();
-    let link = peers.peer(follower.node)?.wait_for_link(Instant::now() + options.backoff_max).await?;
+    let (peer, deadline) = (peers.peer(follower.node), Instant::now() + options.backoff_max);
+    // A stale leader can have a retired follower. openraft backs off only when `input` is polled, so it would retry
+    // in a busy loop.
+    if matches!(peer, Err(Error::NoAddress { .. })) {
+        tokio::time::sleep_until(deadline).await;
+    }
+    let link = peer?.wait_for_link(deadline).await?;
     let stream = AppendStream {
         link,
         input: Some(input),
