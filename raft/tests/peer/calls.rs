@@ -1,5 +1,6 @@
 //! Calls between two nodes, and their failure modes.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -125,17 +126,18 @@ async fn oversized_request_is_not_sent() {
 async fn calls_over_client_limit_wait_then_fail_unsent() {
     let (server, handler) = start_server(options(2), ANY_PORT).await;
     let peers = peers_for(Options { calls_max: 2, ..options(1) }, 2, server.address());
-    let slow = [(); 2].map(|()| spawn_sleep(&peers, 1_000));
+    let slow = [(); 2].map(|()| spawn_sleep(&peers, 60_000));
     wait_until("both calls are running", async || handler.running() == 2).await;
+    let mut queued = pin!(call(&peers, ECHO));
+    assert_eq!(queued.as_mut().now_or_never(), None);
     let error = peers.call(2, 0, ECHO, Bytes::new(), deadline_in_ms(50)).await.unwrap_err();
     assert_eq!(error, Error::Overloaded { node: 2 });
     assert!(!error.is_outcome_unknown());
-    let queued = call(&peers, ECHO).await;
-    assert!(queued.is_ok(), "a slot frees up when the slow calls time out: {queued:?}");
-    assert_eq!(handler.running_max(), 2);
-    for call in slow {
-        assert!(call.await.unwrap().is_err());
-    }
+    assert_eq!(server.counters().calls(ECHO), 0);
+
+    slow[0].abort();
+    queued.await.expect("the cancelled call frees its slot");
+    assert_eq!(server.counters().calls(ECHO), 1);
     peers.shutdown().await;
     server.shutdown().await;
 }
