@@ -1,7 +1,5 @@
 //! Log behaviour in the absence of faults.
 
-use std::time::Duration;
-
 use futures_util::TryStreamExt;
 use openraft::storage::{RaftLogReader, RaftLogStorage};
 use raft::disk::SimDisk;
@@ -170,8 +168,8 @@ async fn evicted_entries_are_read_from_segments() {
         append(&mut shard1, entries(1, index..index + 1, 1000)).await.unwrap();
         append(&mut shard2, entries(2, index..index + 1, 100)).await.unwrap();
     }
-    let stats = log.stats();
-    assert!(stats.cached_bytes <= 20_000, "{stats:?}");
+    // The writer evicts after it has acknowledged the append.
+    wait_until("the cache is within its limit", || log.stats().cached_bytes <= 20_000).await;
     assert_eq!(read_all(&mut shard1).await, entries(1, 0..200, 1000));
     assert_eq!(read_all(&mut shard2).await, entries(2, 0..200, 100));
     assert_eq!(shard1.try_get_log_entries(17..=18).await.unwrap(), entries(1, 17..19, 1000));
@@ -231,12 +229,7 @@ async fn full_queue_applies_backpressure() {
             tokio::spawn(async move { append(&mut shard, entries(1, 0..1, 1000)).await })
         })
         .collect();
-    let filled = async {
-        while log.stats().queued_bytes < 9000 {
-            tokio::task::yield_now().await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(10), filled).await.expect("queue fills while syncs are stalled");
+    wait_until("the queue fills while syncs are stalled", || log.stats().queued_bytes >= 9000).await;
     for _ in 0..100 {
         tokio::task::yield_now().await;
     }

@@ -48,7 +48,8 @@ async fn real_disk_rotates_frees_and_detects_corruption() {
 
     let oldest = RealDisk.list(&dir).unwrap().into_iter().find(|name| name.ends_with(".log")).unwrap();
     assert_ne!(oldest, "00000000000000000001.log");
-    RealDisk.open(&dir.join(&oldest)).unwrap().write_at(9000, b"damage").unwrap();
+    // The first frame is only one page long if the writer took a purge without the next entry.
+    RealDisk.open(&dir.join(&oldest)).unwrap().write_at(5000, b"damage").unwrap();
     let error = open().err().unwrap().to_string();
     assert!(error.contains(&oldest) && error.contains("byte 4096"), "{error}");
 }

@@ -3,6 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use bytes::Bytes;
 use openraft::EntryPayload;
@@ -112,6 +113,15 @@ pub(crate) async fn start_append(log: &mut ShardLog, entries: Vec<Entry>) -> io:
 /// Appends and waits for the sync.
 pub(crate) async fn append(log: &mut ShardLog, entries: Vec<Entry>) -> io::Result<()> {
     start_append(log, entries).await?.await.expect("sync callback always runs")
+}
+
+pub(crate) async fn wait_until(description: &str, mut condition: impl FnMut() -> bool) {
+    let wait = tokio::time::timeout(Duration::from_secs(20), async {
+        while !condition() {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+    });
+    assert!(wait.await.is_ok(), "timed out waiting until {description}");
 }
 
 /// Creates a log with 40 entries across several segments. Its last frame spans several pages.

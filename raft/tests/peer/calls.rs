@@ -63,6 +63,8 @@ async fn concurrent_calls_share_one_connection() {
 #[tokio::test]
 async fn deadline_cancels_caller_and_handler() {
     let (server, handler, peers) = start_server_and_client().await;
+    // A deadline that expires while connecting gives a different error.
+    call(&peers, ECHO).await.unwrap();
     let error = peers.call(2, 0, SLEEP, Bytes::new(), deadline_in_ms(100)).await.unwrap_err();
     assert!(matches!(
         error,

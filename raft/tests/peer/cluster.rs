@@ -109,11 +109,13 @@ impl Cluster {
 #[tokio::test]
 async fn three_nodes_elect_a_leader_and_replicate_in_order() {
     let cluster = Cluster::start().await;
-    let leader = cluster.leader().await;
     let padded = |number: usize| payload(&format!("{number:>width$}", width = number * 50));
     let payloads: Vec<Payload> = (0..300).map(padded).collect();
+    // A new leader refuses writes until a quorum has acknowledged it.
+    cluster.write(&payloads[0]).await;
+    let leader = cluster.leader().await;
     let raft = &cluster.nodes[&leader].raft;
-    let mut written = raft.client_write_many(payloads.clone()).await.unwrap();
+    let mut written = raft.client_write_many(payloads[1..].iter().cloned()).await.unwrap();
     while let Some(written) = written.next().await {
         written.unwrap().unwrap();
     }

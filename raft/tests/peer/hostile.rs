@@ -118,7 +118,8 @@ async fn invalid_frame_length_closes_connection_immediately() {
 
 #[tokio::test]
 async fn silent_peer_is_closed_at_hello_timeout() {
-    let (server, _) = start_server(options(2), ANY_PORT).await;
+    let limits = Options { connect_timeout: Duration::from_millis(500), ..options(2) };
+    let (server, _) = start_server(limits, ANY_PORT).await;
     let started_at = Instant::now();
     let mut silent = connect(&server).await;
     write_and_await_close(&mut silent, &[]).await;

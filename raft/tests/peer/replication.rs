@@ -118,16 +118,14 @@ async fn append_stream_backs_off_while_node_is_down_then_recovers() {
     assert!(started_at.elapsed() < elapsed + Duration::from_millis(50));
 
     let node = Node::start(FOLLOWER, &address, disk, &[].into()).await;
-    let restarted_at = Instant::now();
+    let mut attempts = 0;
     wait_until("appends succeed again", async || {
+        attempts += 1;
         network.stream_append(single(append(0..1, 1)), rpc_option()).await.is_ok()
     })
     .await;
-    assert!(
-        restarted_at.elapsed() < Duration::from_millis(500),
-        "reconnected after {:?}",
-        restarted_at.elapsed()
-    );
+    // Each attempt waits for up to 100 ms. Unlike elapsed time, their number excludes a pause of this process.
+    assert!(attempts <= 5, "reconnected after {attempts} attempts");
     peers.shutdown().await;
     node.stop().await;
 }

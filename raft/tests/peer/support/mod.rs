@@ -24,7 +24,7 @@ pub(crate) const CALL_TIMEOUT_MS: u64 = 5_000;
 /// Returns options with short timeouts.
 pub(crate) fn options(node: NodeId) -> Options {
     Options {
-        connect_timeout: Duration::from_millis(500),
+        connect_timeout: Duration::from_millis(CALL_TIMEOUT_MS),
         ping_interval: Duration::from_millis(100),
         // Longer than the test timeout, so that a chunk timeout cannot mask a missing cancellation.
         snapshot_chunk_timeout: 2 * TEST_TIMEOUT,

@@ -13,7 +13,7 @@ use raft::types::{Entry, LeaderId, LogId, NodeId, Payload, Types, Vote};
 use super::handler::SHARD;
 use super::node::{ANY_PORT, Disk, Node};
 use super::state_machine::MemorySnapshot;
-use super::{TEST_TIMEOUT, options};
+use super::{TEST_TIMEOUT, options, wait_until};
 
 pub(crate) const LEADER: NodeId = 1;
 pub(crate) const FOLLOWER: NodeId = 2;
@@ -35,7 +35,10 @@ impl Pair {
         Self { node, peers }
     }
 
+    /// Connects first, because an append stream waits only `backoff_max` for a connection.
     pub(crate) async fn network_for<S: SnapshotSource>(&self, shard: u16) -> Network<S> {
+        self.peers.connect_all().unwrap();
+        wait_until("the follower is connected", async || self.peers.connected_nodes() == [FOLLOWER]).await;
         NetworkFactory::new(self.peers.clone(), shard, SharedMembership::default())
             .new_client(FOLLOWER, &BasicNode::default())
             .await
