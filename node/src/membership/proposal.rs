@@ -262,13 +262,19 @@ fn check_availability(
     if planned.to.is_subset(&planned.from) && target_responding * 2 > planned.to.len() {
         return Ok(());
     }
-    // Of two lost nodes, one has to be removed first, although the other would receive some of its replicas.
-    match find_silent(&planned.to).filter(|_| removed.is_none_or(|node| survey.is_reachable(node))) {
+    let can_also_remove = |node: NodeId| {
+        let leaving = removed.into_iter().chain([node]).collect();
+        current.storage_nodes(&leaving).len() >= usize::from(current.replicas)
+    };
+    // Of two lost nodes, one has to be removed first. Its moves wait until the second removal supersedes them,
+    // so that removal must leave enough nodes too.
+    let removes_lost_node = removed.is_some_and(|node| !survey.is_reachable(node));
+    match find_silent(&planned.to).filter(|&(node, _)| !(removes_lost_node && can_also_remove(node))) {
         Some((node, reason)) => {
-            let remedy = if current.storage_nodes(&[node].into()).len() < usize::from(current.replicas) {
-                replacement_remedy(node)
-            } else {
+            let remedy = if can_also_remove(node) {
                 format!("remove it first with `flashsale cluster remove-node {node}`")
+            } else {
+                replacement_remedy(node)
             };
             Err(format!(
                 "node {node} is not responding ({reason}), and shard {shard} needs it: bring it back, or {remedy}"

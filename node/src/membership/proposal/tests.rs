@@ -149,6 +149,20 @@ fn only_the_lost_node_can_be_removed_while_it_is_needed() {
 }
 
 #[test]
+fn two_lost_nodes_are_removed_only_after_two_are_added() {
+    let mut cluster = Cluster::new(5, 5);
+    cluster.stop(4);
+    cluster.stop(5);
+    cluster.start(&add(&[6], None));
+    cluster.complete();
+    cluster.assert_refuses(&remove(5), "replace --old 4 --new ID");
+    cluster.start(&add(&[7], None));
+    cluster.complete();
+    cluster.start(&remove(5));
+    assert_eq!((cluster.start(&remove(4)), cluster.layout.replicas), (vec![1, 2, 3, 6, 7], 5));
+}
+
+#[test]
 fn removal_of_a_lost_node_supersedes_any_change() {
     let mut cluster = Cluster::new(1, 1);
     cluster.start(&add(&[2, 3], Some(3)));
