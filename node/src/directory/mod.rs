@@ -99,7 +99,10 @@ impl Directory {
     /// Returns whether this node may have been removed from `shard`. Its own leadership proves nothing: a leader
     /// that is transferring sends no heartbeats, so it may never learn of the next term.
     pub(crate) fn may_be_removed(&self, shard: ShardId) -> bool {
-        !self.members(shard).newer(self.view().shard(shard).members.clone()).contains(self.0.config.node)
+        let own_id = self.0.config.node;
+        // The local membership may have a higher index and still be outdated, if a new leader truncated it.
+        let reported = self.view().shard(shard).members.clone();
+        !self.members(shard).contains(own_id) || (reported.log_index.is_some() && !reported.contains(own_id))
     }
 
     /// Returns whether the group of `shard` is known to exist on any node.

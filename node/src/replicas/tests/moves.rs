@@ -298,3 +298,27 @@ async fn replacement_and_change_never_start_together() {
     assert_ne!(is_replacing, changed.is_ok(), "{replaced:?}, {changed:?}");
     cluster.stop_all().await;
 }
+
+/// A leader that is transferring sends no heartbeats, so only its successor could tell it of the next term.
+#[tokio::test(flavor = "local")]
+async fn removed_leader_that_misses_the_next_term_deletes_its_replica() {
+    let cluster = Cluster::start(3, 3).await;
+    cluster.make_leader(1).await;
+    let raft = cluster.slot(1).replica().unwrap().raft.clone();
+    wait_until("the followers have caught up", async || {
+        [2, 3].into_iter().all(|node| leadership::lag(&raft, node) == Some(0))
+    })
+    .await;
+    drop(raft);
+    // Node 1 still reaches the others, but they dial a listener that never responds.
+    let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    for node in [2, 3] {
+        let peers = &cluster.nodes[&node].peers;
+        peers.set_address(1, &silent.local_addr().unwrap().to_string());
+        wait_until("node 1 is unreachable", async || !peers.connected_nodes().contains(&1)).await;
+    }
+    cluster.set_voters(2, &[2, 3]).await;
+    assert!(cluster.slot(1).leader_info.borrow().is_none());
+    wait_until("node 1 routes to its successor", async || *cluster.slot(1).leader.borrow() == Some(2)).await;
+    cluster.stop_all().await;
+}
