@@ -215,10 +215,10 @@ impl Router {
     ) -> impl Future<Output = Result<CommandResult, SubmitError>> {
         async move {
             let mut route = self.routes.get(usize::from(shard.0)).ok_or(SubmitError::Unavailable)?;
+            // `arrived_at` is backdated after a process pause, which would shorten the wait.
+            let wait_until_ms = send_time.boot_ms + ACTIVATION_WAIT_MS;
             while !route.has_rules_for(&op) {
-                if send_time.boot_ms.saturating_sub(arrived_at.boot_ms) >= ACTIVATION_WAIT_MS
-                    || Instant::now() >= deadline
-                {
+                if send_time.boot_ms >= wait_until_ms || Instant::now() >= deadline {
                     return Ok(CommandResult::Refused(Refusal::NotReady));
                 }
                 sleep(BACKOFF_MAX).await;
