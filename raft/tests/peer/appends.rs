@@ -9,7 +9,7 @@ use openraft::errors::RPCError;
 use openraft::network::{RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendError, StreamAppendResult};
 use raft::members::{Members, SharedMembership};
-use raft::peer::{FrameKind, NetworkFactory};
+use raft::peer::{FrameKind, NetworkFactory, Peers};
 use raft::types::Types;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
@@ -19,7 +19,7 @@ use crate::support::pair::{
     Appends, FOLLOWER, LEADER, Pair, append, appends, entry, log_id, rpc_option, send_all, single,
 };
 use crate::support::state_machine::MemorySnapshot;
-use crate::support::{TEST_TIMEOUT, wait_until};
+use crate::support::{TEST_TIMEOUT, options, wait_until};
 
 type Responses<'a> = BoxStream<'a, Result<StreamAppendResult<Types>, RPCError<Types>>>;
 
@@ -215,4 +215,18 @@ async fn oversized_append_is_trimmed() {
         "{error}"
     );
     pair.stop().await;
+}
+
+/// openraft opens the next stream immediately, so a failure without a pause would be a busy loop.
+#[tokio::test(start_paused = true)]
+async fn stream_to_retired_follower_fails_after_a_pause() {
+    let peers = Peers::new(options(LEADER), []);
+    let mut factory =
+        NetworkFactory::<MemorySnapshot>::new(peers.clone(), SHARD, SharedMembership::default());
+    let mut network = factory.new_client(FOLLOWER, &BasicNode::default()).await;
+    peers.remove(FOLLOWER);
+    let started_at = Instant::now();
+    let opened = network.stream_append(appends(Vec::new()), rpc_option()).await;
+    assert!(matches!(opened, Err(RPCError::Unreachable(_))));
+    assert!(started_at.elapsed() >= options(LEADER).backoff_max);
 }
