@@ -137,6 +137,12 @@ impl LaneCheck {
             if available > product.available {
                 product.pending_gains.insert(entry, available - product.available);
             }
+            // A later loss in the same shard first takes the units that its leader has yet to apply.
+            let mut loss = product.available.saturating_sub(available);
+            for (_, gain) in product.pending_gains.range_mut((entry.0, 0)..entry).rev() {
+                let cancelled = loss.min(*gain);
+                (*gain, loss) = (*gain - cancelled, loss - cancelled);
+            }
             product.available = available;
             product.record_visible(now);
         }
