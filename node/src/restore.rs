@@ -24,7 +24,8 @@ pub use crate::backup::journal_page::JournalPage;
 use crate::directory::store::mark_all_existing;
 use crate::shard::state_machine;
 
-const COPY_BYTES: usize = 1 << 20;
+/// Size of each read when a file is copied or checksummed.
+const READ_CHUNK_BYTES: usize = 1 << 20;
 
 /// Error restoring a data directory. A failed restore leaves no partial directory at the target path.
 #[derive(Debug, thiserror::Error)]
@@ -60,9 +61,11 @@ pub struct VerifiedSnapshot {
     pub event_sequence: u64,
     /// Sequence number up to which every webhook and sink had acknowledged the events.
     pub acknowledged: u64,
-    /// False under rules version 1, whose snapshots contain the pending events.
+    /// Whether the shard's events must be backed up from its journal (the event files on disk). False under
+    /// version 1 of the state machine's rules, whose snapshots contain the undelivered events.
     pub needs_journal: bool,
     pub archive_files: Vec<Arc<ArchiveFile>>,
+    /// The shard's lane of each product that has lanes. A lane is one shard's share of a product's stock.
     pub lanes: Vec<(ProductId, LaneView)>,
 }
 
@@ -72,7 +75,8 @@ pub struct BackupFiles {
     pub dir: PathBuf,
     /// One file per shard, in shard order.
     pub snapshots: Vec<PathBuf>,
-    /// Journal and archive files, in directories named after their shard. Their paths are relative, and the same in `dir` and in a data directory.
+    /// Journal files (events) and archive files (old orders), in directories named after their shard. Their
+    /// paths are relative, and the same in `dir` and in a data directory.
     pub history: Vec<PathBuf>,
 }
 
@@ -82,7 +86,7 @@ pub fn crc32c(bytes: &[u8]) -> u32 {
 
 /// Returns the size and CRC-32C of the file at `path`. Blocks the thread.
 pub fn measure_file(path: &Path) -> io::Result<(u64, u32)> {
-    let (mut file, mut buffer, mut bytes, mut crc32c) = (File::open(path)?, vec![0; COPY_BYTES], 0, 0);
+    let (mut file, mut buffer, mut bytes, mut crc32c) = (File::open(path)?, vec![0; READ_CHUNK_BYTES], 0, 0);
     loop {
         let len = file.read(&mut buffer)?;
         if len == 0 {
@@ -113,8 +117,8 @@ pub fn verify_snapshot(path: &Path, shard: ShardId) -> Result<VerifiedSnapshot, 
     })
 }
 
-/// Atomically creates the data directory of the node in `config`, with the shards that a new cluster places on
-/// it. Blocks the thread.
+/// Atomically creates the data directory of the node in `config`, with the shards that a new cluster places
+/// on it. Blocks the thread.
 ///
 /// # Errors
 /// Fails if the directory is not empty, a snapshot is invalid or the nodes are too few, and on I/O errors.
@@ -139,13 +143,14 @@ pub fn restore(config: &Config, backup: &BackupFiles) -> Result<(), Error> {
     let owner = Owner { cluster: config.cluster.clone(), node: config.node, shards: config.shards };
     let data_dir = DataDir::open(&disk, &staging, &owner)?;
     let store = SnapshotStore::open(Arc::clone(&disk), &data_dir.snapshot_dir())?;
-    let founding = config.founding_placement();
-    if founding.iter().any(|placement| !placement.voters.contains(&config.node)) {
-        // Otherwise, if none of a shard's nodes was restored, they would create it anew and empty.
+    let placements = config.founding_placement();
+    if placements.iter().any(|placement| !placement.voters.contains(&config.node)) {
+        // Record that every shard already exists. Without this record, if none of a shard's own nodes was
+        // restored, those nodes would bootstrap it again as an empty shard.
         mark_all_existing(Arc::clone(&disk), &staging, config.shards)
             .map_err(io_error("write to", &staging))?;
     }
-    let shards = (0..).map(ShardId).zip(&backup.snapshots).zip(founding);
+    let shards = (0..).map(ShardId).zip(&backup.snapshots).zip(placements);
     for ((shard, path), placement) in shards.filter(|(_, placement)| placement.voters.contains(&config.node))
     {
         let mut members = config.members.clone();
@@ -196,7 +201,7 @@ fn copy_snapshot(
     let mut writer = store.create(shard, initial_meta(index, members))?;
     let mut offset = 0;
     loop {
-        let bytes = file.read_at(offset, COPY_BYTES)?;
+        let bytes = file.read_at(offset, READ_CHUNK_BYTES)?;
         if bytes.is_empty() {
             break;
         }

@@ -102,7 +102,8 @@ impl Node {
             ..log::Options::default()
         };
         let snapshots = SnapshotStore::open(disk.clone(), &data_dir.snapshot_dir())?;
-        // The snapshots start loading first, on other threads, because opening the log blocks this one on the disk.
+        // The snapshots start loading first, on other threads, because opening the log blocks this thread on
+        // disk I/O.
         let (states, log) = try_join(SavedState::load_all(&snapshots, &config), async {
             let log = Log::open(disk.clone(), &data_dir.log_dir(), options)?;
             data_dir.mark_log_created(&*disk)?;

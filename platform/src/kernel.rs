@@ -5,8 +5,8 @@ use std::io;
 
 use rustix::time::{ClockId, clock_gettime};
 
-/// `CLOCK_MONOTONIC` stops during suspend on Linux, but not on macOS and OpenBSD. `Instant` cannot be used,
-/// because it stops on both Linux and macOS.
+/// The clock that keeps running while the system is suspended. `CLOCK_MONOTONIC` stops during suspend on
+/// Linux, but not on macOS and OpenBSD. `Instant` cannot be used, because it stops on both Linux and macOS.
 const BOOT_CLOCK: ClockId = cfg_select! {
     any(target_os = "linux", target_os = "android") => ClockId::Boottime,
     _ => ClockId::Monotonic,
@@ -16,10 +16,11 @@ const BOOT_CLOCK: ClockId = cfg_select! {
 pub const CLOCK_COUNTS_SUSPEND: bool =
     cfg!(any(target_os = "linux", target_os = "android", target_vendor = "apple", target_os = "openbsd"));
 
-/// Returns monotonic microseconds since boot, including suspend if [`CLOCK_COUNTS_SUSPEND`]. On Linux it costs
-/// one vDSO call.
+/// Returns monotonic microseconds since boot, including suspend if [`CLOCK_COUNTS_SUSPEND`]. On Linux it
+/// costs one vDSO call.
 ///
-/// A node must notice a suspend, or it would treat requests that waited in socket buffers as new (ADR 5).
+/// A node must notice a suspend, or it would treat requests that waited in socket buffers as new (see
+/// `docs/adr/0005-refusals.md`).
 #[inline]
 pub fn boot_micros() -> u64 {
     let time = clock_gettime(BOOT_CLOCK);

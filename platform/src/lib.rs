@@ -3,8 +3,8 @@
 //! [`Platform`] covers tuning and monitoring. It has a Linux and a portable implementation, and
 //! `FLASHSALE_PLATFORM=portable` selects the portable one on Linux.
 //!
-//! Correctness depends on [`boot_micros`] and [`drop_cache`]. The right call for each depends on the kernel, so
-//! they are chosen at compile time and ignore the variable.
+//! Correctness depends on [`boot_micros`] and [`drop_cache`]. The right system call for each depends on the
+//! kernel, so it is chosen at compile time, regardless of `FLASHSALE_PLATFORM`.
 //!
 //! Syncs need no wrapper. On macOS, where `fsync` leaves data in the drive's cache, [`File::sync_all`] and
 //! [`File::sync_data`] use `F_FULLFSYNC`. `rustix::fs::fsync` does not, so do not use it.
@@ -24,7 +24,7 @@ use std::{env, io};
 
 pub use kernel::{CLOCK_COUNTS_SUSPEND, boot_micros, drop_cache};
 
-const VARIABLE: &str = "FLASHSALE_PLATFORM";
+const PLATFORM_ENV_VAR: &str = "FLASHSALE_PLATFORM";
 
 /// The implementations in this build. The first is the default.
 const AVAILABLE: &[&dyn Platform] = &[
@@ -34,7 +34,7 @@ const AVAILABLE: &[&dyn Platform] = &[
 ];
 
 static SELECTED: LazyLock<Result<&dyn Platform, UnknownPlatform>> =
-    LazyLock::new(|| find(&env::var_os(VARIABLE).unwrap_or_default().to_string_lossy()));
+    LazyLock::new(|| find_platform(&env::var_os(PLATFORM_ENV_VAR).unwrap_or_default().to_string_lossy()));
 
 /// Tuning and monitoring facilities. The implementation has no effect on stored data or the peer protocol.
 pub trait Platform: Sync {
@@ -90,7 +90,7 @@ pub struct ProcessUsage {
 
 /// `FLASHSALE_PLATFORM` names no implementation in this build.
 #[derive(Clone, Debug, thiserror::Error)]
-#[error("{VARIABLE} is {value:?}; unset it, or set it to {choices}")]
+#[error("{PLATFORM_ENV_VAR} is {value:?}; unset it, or set it to {choices}")]
 pub struct UnknownPlatform {
     value: String,
     choices: String,
@@ -106,7 +106,7 @@ pub fn current() -> &'static dyn Platform {
     *SELECTED.as_ref().unwrap_or(&AVAILABLE[0])
 }
 
-fn find(value: &str) -> Result<&'static dyn Platform, UnknownPlatform> {
+fn find_platform(value: &str) -> Result<&'static dyn Platform, UnknownPlatform> {
     let name = value.trim();
     let mut available = AVAILABLE.iter().copied();
     available.find(|platform| name.is_empty() || name.eq_ignore_ascii_case(platform.name())).ok_or_else(
@@ -127,7 +127,7 @@ mod tests {
 
     #[test]
     fn empty_value_selects_the_default_and_case_is_ignored() {
-        let name = |value| find(value).ok().map(Platform::name);
+        let name = |value| find_platform(value).ok().map(Platform::name);
         let expected = [Some(AVAILABLE[0].name()), Some("portable"), None];
         assert_eq!(["", " Portable\n", "posix"].map(name), expected);
     }

@@ -13,9 +13,11 @@ use rustix::time::{ClockId, clock_gettime};
 
 use crate::{Platform, ProcessUsage};
 
-/// `OPEN_MAX` on macOS. Its hard limit is usually unlimited, but a higher soft limit may be rejected or ignored.
-const OPEN_FILES: u64 = 10_240;
-/// Also covers data that is sent but not acknowledged, so a much smaller buffer would slow large responses.
+/// The soft limit on open files to request, which is `OPEN_MAX` on macOS. The hard limit there is usually
+/// unlimited, but a higher soft limit may be rejected or ignored.
+const OPEN_FILES_TARGET: u64 = 10_240;
+/// The size of the socket's send buffer, which bounds unsent data. The buffer also holds data that is sent
+/// but not acknowledged, so a much smaller buffer would slow large responses.
 const SEND_BUFFER_BYTES: usize = 64 << 10;
 
 pub(crate) struct Portable;
@@ -42,7 +44,7 @@ impl Platform for Portable {
 
     fn raise_open_file_limit(&self) -> io::Result<()> {
         let limit = getrlimit(Resource::Nofile);
-        let wanted = limit.maximum.map_or(OPEN_FILES, |maximum| maximum.min(OPEN_FILES));
+        let wanted = limit.maximum.map_or(OPEN_FILES_TARGET, |maximum| maximum.min(OPEN_FILES_TARGET));
         if limit.current.is_some_and(|current| current < wanted) {
             setrlimit(Resource::Nofile, Rlimit { current: Some(wanted), ..limit })?;
         }

@@ -1,8 +1,9 @@
 //! What a node remembers of a replica that it has deleted.
 //!
-//! Raft assumes that a member never forgets its log. A member that missed some membership changes may still
-//! count this node as a voter, and with this node's empty log the two could form a quorum of that old
-//! membership and overwrite committed entries. The tombstone prevents that. The node's vote stays in the log.
+//! Raft assumes that a member never forgets its log. A stale member that missed some membership changes may
+//! still count this node as a voter. With an empty log, this node would vote for that member, so the two
+//! could form a quorum of the old membership and overwrite committed entries. The tombstone prevents that.
+//! The node's Raft vote is not part of the tombstone: it stays in the log store.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -21,11 +22,13 @@ const MAGIC: [u8; 8] = *b"FLASHTOM";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tombstone {
-    /// The newest entry of any deleted replica of the shard.
+    /// The newest log entry that any of this node's deleted replicas of the shard had.
     pub last_log_id: Option<LogId>,
-    /// Index of a committed membership that excluded this node after it had last acknowledged an entry.
+    /// Log index of a committed membership that excludes this node, and that follows the node's last
+    /// acknowledgement of an entry.
     pub removal_index: u64,
-    /// Whether the shard's data belongs to a later replica. Otherwise it is left over and must be removed.
+    /// Whether the shard's data on disk belongs to a replica that was opened after the deletion. If not, the
+    /// data is left over from the deleted replica and must be removed.
     pub is_reopened: bool,
 }
 
@@ -35,8 +38,9 @@ impl Tombstone {
         candidate_last_log_id >= self.last_log_id
     }
 
-    /// Returns whether the membership entry `log_id` follows the removal. A reopened replica replays the earlier
-    /// ones, and must neither start an election nor serve because one of them lists it.
+    /// Returns whether the membership entry `log_id` is newer than this node's removal. A reopened replica
+    /// replays older memberships too, and must neither start an election nor serve just because an older
+    /// membership lists it.
     pub fn precedes_membership(&self, log_id: Option<LogId>) -> bool {
         log_id > self.last_log_id && log_id.is_some_and(|log_id| log_id.index > self.removal_index)
     }
@@ -108,7 +112,7 @@ mod tests {
     const FORMAT_1: &[u8] = b"FLASHTOM\x46\x9d\xc4\x5d\x01\x01\x04\x02\xfb\x2c\x01\xfb\x2d\x01\x01";
 
     #[test]
-    fn file_has_format_1() {
+    fn file_encoding_is_stable() {
         let disk = SimDisk::new();
         let store = TombstoneStore::new(disk.process_handle(), Path::new("/data"));
         let last_log_id = Some(LogId { leader_id: LeaderId { term: 4, node_id: 2 }, index: 300 });

@@ -1,4 +1,5 @@
-//! Corrects the route of a reservation request for a product with lanes. The sender chooses the lane from its
+//! Redirects a reservation request that reached the wrong lane. A lane is one shard's share of a product's
+//! stock, and each buyer reserves from one fixed lane, the home lane. The sender chooses the lane from its
 //! product cache, which may not have a new product yet.
 //!
 //! This is part of the router because the request must keep its arrival time: the client may meanwhile have
@@ -9,13 +10,15 @@ use engine::{Command, CommandResult, OrderId, Refusal, ReservationId, ShardId, S
 
 use crate::shard::request::ShardOp;
 
+/// What the router does after one send of an operation.
 pub(super) enum Next {
     Reply(Result<CommandResult, SubmitError>),
-    /// Send the operation to this shard, to which its ids now belong.
+    /// Send the operation again, to this shard. Its reservation and order ids already refer to the shard.
     Resend(ShardId),
 }
 
-/// Decides what follows the `result` of `op`.
+/// Decides whether to return `result` or to resend `op` to the buyer's home lane. For a resend, rewrites the
+/// reservation and order ids in `op`, because they contain the shard.
 #[inline]
 pub(super) fn after(
     op: &mut ShardOp,
@@ -38,7 +41,8 @@ pub(super) fn after(
             lane_shard(product, home_lane(product, &reserve.buyer, lanes), shard_count)
         }
         _ if reservation.shard() == product.shard(shard_count) => return Next::Reply(result),
-        // Only a known product is routed to another lane, so that lane is still being created.
+        // The request went to a lane other than lane 0, which happens only if the product exists. `NotFound`
+        // therefore means that this lane is still being created.
         _ => reservation.shard(),
     };
     if shard == reservation.shard() {
@@ -56,8 +60,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn attempt_moves_to_its_home_lane_which_is_never_an_unknown_product() {
-        // Of 16 lanes, this buyer's is lane 2.
+    fn request_moves_to_its_home_lane_where_not_found_becomes_unavailable() {
+        // With 16 lanes, this buyer's home lane is lane 2.
         let (product, buyer) = ("shoe.42".parse().expect("valid id"), "buyer-0".parse().expect("valid id"));
         let [first, home] = [0, 2].map(|lane| lane_shard(&product, lane, 16));
         let (reservation, order) = (ReservationId::new(first, 1, 2), OrderId::new(first, 1, 3));

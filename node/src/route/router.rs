@@ -74,14 +74,15 @@ impl Router {
         Router { routes: routes.into(), lane_control_routes: lane_control_routes.into(), pause_detector }
     }
 
-    /// Returns a router for the reads and transfers that attempts at a short lane wait for. A forwarded batch is
-    /// answered as a whole and the calls in flight are limited, so these must not share a forwarder with attempts.
+    /// Returns a router for the reads and stock transfers that refill a lane (one shard's share of a
+    /// product's stock). Reservation requests wait for these operations, so the two must not share a
+    /// forwarder: a forwarded batch is answered as a whole, and the number of calls in flight is limited.
     pub(crate) fn for_lane_control(&self) -> Router {
         Router { routes: Arc::clone(&self.lane_control_routes), ..self.clone() }
     }
 
-    /// Returns whether this process was just paused, so that requests are dated to the start of the pause
-    /// (see [`PauseDetector`]). A leader elected since then rejects those with an idempotency key.
+    /// Returns whether this process was just paused. Requests are then dated to the start of the pause (see
+    /// [`PauseDetector`]), and a leader elected after that time rejects them if they have an idempotency key.
     pub fn was_recently_paused(&self) -> bool {
         self.pause_detector.is_backdating(ClockReading::now())
     }
@@ -115,8 +116,8 @@ impl Router {
         self.send_with_retries(shard, op, (self.pause_detector.earliest_arrival(now), now), false, deadline)
     }
 
-    /// Like [`Router::request_without_timeout`], for a request that arrived `age` ago. The leader rejects it if it has
-    /// refused its idempotency key since.
+    /// Like [`Router::request_without_timeout`], for a request that arrived `age` ago. The leader rejects the
+    /// request if it has refused the same idempotency key after that arrival.
     pub fn request_delayed(
         &self,
         shard: ShardId,
@@ -132,8 +133,8 @@ impl Router {
 
     /// Like [`Router::request`] for many operations, whose results are returned in order.
     ///
-    /// Usually the first send decides every operation. That send therefore needs no future per operation, and
-    /// retries start once it is complete or turns out to be slow.
+    /// Usually the first send yields the result of every operation, so it is done without a future per
+    /// operation. Retries start once the first send is complete or turns out to be slow.
     pub async fn request_all(
         &self,
         shard: ShardId,
@@ -178,14 +179,14 @@ impl Router {
                 (index, self.send_with_retries(shard, op, times, may_have_executed, deadline).await)
             });
         }
-        // A late reply must not cost the caller the results that are already known.
+        // At the timeout, still return the results that are known. The others remain `OutcomeUnknown`.
         while let Ok(Some((index, result))) = timeout_at(deadline + RESPONSE_GRACE, unsettled.next()).await {
             results[index] = result;
         }
         results
     }
 
-    /// Decides what follows one send of `op` to `shard`.
+    /// Decides whether to reply or to resend after one send of `op` to `shard`.
     #[inline]
     fn after_send(
         &self,
@@ -200,7 +201,8 @@ impl Router {
         }
     }
 
-    /// `may_have_executed` says whether an earlier send of `op` had an unknown outcome.
+    /// Sends `op` until it has a result or `deadline` passes. `may_have_executed` says whether an earlier
+    /// send of `op` had an unknown outcome.
     #[expect(
         clippy::manual_async_fn,
         reason = "an `async fn` would store `op` twice in every request's future"

@@ -1,4 +1,4 @@
-//! One send of an operation to its shard's leader, which is on this node or another.
+//! Sends an operation once to its shard's leader, which may be local or remote.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -27,7 +27,7 @@ pub struct Route {
     pub inbox: Arc<Inbox>,
     /// The leader as known to this node.
     pub leader: watch::Receiver<Option<NodeId>>,
-    /// Cached term, clock and secret of the leader.
+    /// The leader's term and clock, and the shard's secret for fingerprinting idempotency keys.
     pub leader_cache: Arc<LeaderCache>,
     /// Forwarder for a remote leader.
     pub forwarder: Forwarder,
@@ -55,21 +55,21 @@ pub(super) enum SendOutcome {
     Definite(CommandResult),
     /// This send was not executed and can be retried.
     NotExecuted,
-    /// The leader may have refused a later request with the same idempotency key, or it stopped waiting for units
-    /// from other lanes. Neither this send nor any earlier one was executed.
+    /// The leader may have refused a later request with the same idempotency key, or it stopped waiting for
+    /// stock from other shards. Neither this send nor any earlier send was executed.
     Superseded,
     Overloaded,
     Unknown,
 }
 
 impl Route {
-    /// Returns whether the shard's rules version allows `op`. A leader on an older release would fail to decode
-    /// the whole forwarded batch.
+    /// Returns whether the shard's rules version (version of the state machine's logic) supports `op`. If
+    /// `op` were sent anyway, a leader on an older release would fail to decode the whole forwarded batch.
     pub(super) fn has_rules_for(&self, op: &ShardOp) -> bool {
         op.required_rules() <= self.stats.active_rules()
     }
 
-    /// Returns the leader, if a request can be addressed to it without a call.
+    /// Returns the leader, or `None` if it is unknown or its term and clock must first be fetched.
     pub(super) fn cached_target(&self, now: ClockReading) -> Option<Target> {
         if let Some(leader) = self.leader_cache.local(now) {
             return Some(Target { leader, is_local: true });
@@ -147,8 +147,8 @@ impl Future for PendingSend<'_> {
 }
 
 impl SendOutcome {
-    /// Returns the result of `op`, or `None` if it should be sent again. `may_have_executed` records whether any
-    /// of its sends had an unknown outcome.
+    /// Returns the result of `op`, or `None` if it should be sent again. `may_have_executed` records whether
+    /// any of its sends had an unknown outcome.
     pub(super) fn settle(
         self,
         op: &ShardOp,
@@ -181,7 +181,8 @@ fn build_request(
     timeout: Duration,
 ) -> Request {
     let now = cached.now(send_time);
-    // If the leader's report arrived after `send_time` was read, `now` is as of that report.
+    // If the leader's clock reading arrived after `send_time` was read, `now` is the time of that reading, so
+    // measure the request's age up to then.
     let age_ms = send_time.boot_ms.max(cached.received_at_ms).saturating_sub(arrived_at.boot_ms);
     // The leader's clock may run up to 0.1% fast, so backdate by an extra 0.2%.
     let sent_at = LogTime(now.0.saturating_sub(age_ms + age_ms / 500));

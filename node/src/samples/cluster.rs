@@ -1,5 +1,6 @@
-//! Samples of the calls that spread the directory and change the cluster. The layout has the same encoding in
-//! the register of shard 0 and in the `directory` file.
+//! Encoding samples of the peer calls that change the cluster or spread the directory (the leader and members
+//! of every shard). The layout (the cluster's nodes and the change in progress) has the same encoding in
+//! these calls, in the replicated state of shard 0 and in the `directory` file.
 
 use std::collections::BTreeMap;
 

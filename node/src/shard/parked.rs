@@ -1,5 +1,8 @@
-//! Parked requests, which wait in arrival order for units: either until it is known whether an uncommitted
-//! request takes them, or until their lane's coordinator has answered ([`super::shortage`]).
+//! Parked requests, which wait in arrival order for units of stock.
+//!
+//! A request waits either to learn whether an uncommitted request takes the units, or because its lane (this
+//! shard's share of the product's stock) has too few units. In the second case, the leader sends an inquiry
+//! to the coordinator of the product's lanes, which can move units here ([`super::shortage`]).
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -12,7 +15,8 @@ use super::shortage::Inquiry;
 /// Maximum number of parked requests per shard.
 pub(super) const PARKED_MAX: usize = 100_000;
 
-/// Per-product FIFO queues of parked requests. Only the head of each queue is checked against the stock again.
+/// Per-product FIFO queues of parked requests. Only the head of each queue is checked against the stock
+/// again.
 #[derive(Debug)]
 pub(super) struct ParkedRequests<R> {
     /// No queue is empty.
@@ -27,7 +31,8 @@ pub(super) struct ParkedRequests<R> {
 /// The parked requests of one product, each with its sequence number.
 #[derive(Debug)]
 pub(super) struct ParkedQueue<R> {
-    /// Requests that were proposed and found their lane short of units. They arrived before all in `waiting`.
+    /// Requests that were proposed, but found too few units in their lane when they were applied. They
+    /// arrived before every request in `waiting`.
     returned: VecDeque<(u64, PendingProposal<R>)>,
     waiting: VecDeque<(u64, PendingProposal<R>)>,
     pub(super) inquiry: Option<Inquiry>,
@@ -68,7 +73,8 @@ impl<R> ParkedRequests<R> {
         self.next_sequence
     }
 
-    /// Returns a number above that of every request parked so far, and below that of every later one.
+    /// Allocates a sequence number, which is higher than those of all requests parked so far and lower than
+    /// those of all later requests.
     pub(super) fn take_sequence(&mut self) -> u64 {
         self.next_sequence += 1;
         self.next_sequence - 1
@@ -76,18 +82,18 @@ impl<R> ParkedRequests<R> {
 
     /// Appends a request to its product's queue.
     pub(super) fn park(&mut self, product: ProductId, pending: PendingProposal<R>) {
-        let (sequence, queue) = self.prepare(product, pending.proposal.not_after);
+        let (sequence, queue) = self.count_new_request(product, pending.proposal.not_after);
         queue.waiting.push_back((sequence, pending));
     }
 
-    /// Parks a request that has been proposed before, ahead of those that have not.
+    /// Parks a request that has been proposed before, ahead of the requests that were never proposed.
     pub(super) fn park_returned(&mut self, product: ProductId, pending: PendingProposal<R>) {
-        let (sequence, queue) = self.prepare(product, pending.proposal.not_after);
+        let (sequence, queue) = self.count_new_request(product, pending.proposal.not_after);
         queue.returned.push_back((sequence, pending));
     }
 
     /// Counts a new request, and returns its sequence number and its queue.
-    fn prepare(&mut self, product: ProductId, deadline: LogTime) -> (u64, &mut ParkedQueue<R>) {
+    fn count_new_request(&mut self, product: ProductId, deadline: LogTime) -> (u64, &mut ParkedQueue<R>) {
         self.len += 1;
         self.earliest_deadline = self.earliest_deadline.min(deadline);
         let empty = || ParkedQueue { returned: VecDeque::new(), waiting: VecDeque::new(), inquiry: None };
@@ -98,7 +104,8 @@ impl<R> ParkedRequests<R> {
         self.queues.get_mut(product)?.inquiry.as_mut()
     }
 
-    /// Records the answer to inquiry `number`, unless the requests that it was for are gone.
+    /// Records the answer to inquiry `number`, unless the requests that caused the inquiry are no longer
+    /// parked.
     pub(super) fn record_answer(&mut self, product: &ProductId, number: u64, bound: Option<StockBound>) {
         if let Some(inquiry) = self.inquiry_mut(product) {
             inquiry.record_answer(number, bound);
@@ -115,7 +122,8 @@ impl<R> ParkedRequests<R> {
         });
     }
 
-    /// Removes the requests whose deadline has passed, in O(n) if there may be any.
+    /// Removes the requests whose deadline has passed. Scans all requests only once `earliest_deadline` has
+    /// passed.
     pub(super) fn take_expired(&mut self, now: LogTime) -> Vec<PendingProposal<R>> {
         let mut expired = Vec::new();
         if now <= self.earliest_deadline {

@@ -1,8 +1,9 @@
 //! Handles requests whose lane has too few units. A lane is one shard's share of a product's stock.
 //!
-//! Other lanes may still have units, so the engine's `SoldOut` is not the answer. The leader parks the request
-//! and sends one inquiry for all that wait to the product's coordinator ([`crate::lanes`]). The coordinator
-//! either moves units to this lane, or proves that the whole product had too few after the inquiry was sent.
+//! Other lanes may still have units, so the engine's `SoldOut` is not final. The leader parks the request,
+//! and sends the product's coordinator ([`crate::lanes`]) one inquiry on behalf of all parked requests. The
+//! coordinator either moves units to this lane, or proves that the whole product had too few units at some
+//! time after the inquiry was sent.
 
 use std::collections::BTreeSet;
 
@@ -15,15 +16,17 @@ use super::leader_state::LeaderState;
 use super::message::{Action, Context};
 use super::request::NotExecutedReason;
 
-/// The newest request for units that a product's parked requests have caused.
+/// The latest request for units that was sent to the coordinator on behalf of a product's parked requests.
 #[derive(Debug)]
 pub(super) struct Inquiry {
     /// Parked requests with a lower sequence number arrived before the inquiry was sent.
     number: u64,
     is_answered: bool,
+    /// The upper bound on the whole product's available stock, if the coordinator's answer proved a bound.
     bound: Option<StockBound>,
-    /// The keys that were used again since. A duplicate shares the parked request's result, and the bound may be
-    /// older than the duplicate.
+    /// The idempotency keys of the duplicate requests that arrived after the inquiry was sent. A duplicate
+    /// shares the parked request's result, and `bound` may be older than the duplicate, so `bound` must not
+    /// refuse these keys.
     repeated_keys: BTreeSet<[u8; 16]>,
 }
 
@@ -48,13 +51,14 @@ pub(super) fn is_lane_short(engine: &Shard, product: &ProductId, refusal: &Refus
     engine.has_lanes() && matches!(refusal, Refusal::SoldOut { .. }) && engine.lane_count(product) > 1
 }
 
-/// Like [`is_lane_short`] for an applied command. Returns its product.
+/// Returns the product of an applied `command`, if [`is_lane_short`] is true for its `refusal`.
 pub(super) fn short_lane(engine: &Shard, command: &Command, refusal: &Refusal) -> Option<ProductId> {
     let product = engine.has_lanes().then(|| requested_product(engine, command))??;
     is_lane_short(engine, &product, refusal).then_some(product)
 }
 
-/// Returns a claim on the units that `command` sends to another lane, so that no later request counts on them.
+/// Returns a claim that sets aside the units that `command` sends to another lane, so that they are not
+/// promised to a later request.
 pub(super) fn outgoing_claim(engine: &Shard, command: &Command) -> Option<Claim> {
     let Command::SendUnits(transfer) = command else { return None };
     Some(engine.stock_availability(&transfer.product, u32::try_from(transfer.units).ok()?)?.claim)
@@ -84,7 +88,8 @@ fn edited_hold(engine: &Shard, command: &Command) -> Option<ReservationView> {
 }
 
 impl<R> LeaderState<R> {
-    /// Parks a request that found its lane short of units when it was applied. Its key stays in flight.
+    /// Parks a request that found too few units in its lane when it was applied. Its idempotency key stays in
+    /// flight.
     pub(super) fn park_again(
         &mut self,
         ctx: &mut Context<'_, R>,
@@ -108,7 +113,8 @@ impl<R> LeaderState<R> {
         }
     }
 
-    /// Sends an inquiry for each lane whose first parked request lacks units, unless one is pending.
+    /// Sends an inquiry for each lane that has too few units for its first parked request, unless the lane's
+    /// previous inquiry is still unanswered.
     pub(super) fn request_units(&mut self, engine: &Shard, ctx: &mut Context<'_, R>) {
         if !engine.has_lanes() || self.parked.len() == 0 {
             return;
@@ -121,7 +127,8 @@ impl<R> LeaderState<R> {
             let (Some(lane), Some((_, head))) = (engine.lane(product), queue.head()) else { return };
             let quantity = u64::from(requested_units(engine, &head.proposal.command));
             if quantity > lane.stock.available {
-                // Counting one unit for each other request avoids a scan. The coordinator adds a share anyway.
+                // Assume that each request behind the first needs one unit, to avoid scanning the queue. An
+                // estimate is enough, because the coordinator adds a share of the spare stock anyway.
                 let demand = Demand { lane: lane.lane, quantity, extra: queue.len() as u64 - 1 };
                 ctx.actions.push(Action::RequestUnits { product: product.clone(), number, demand });
                 let repeated_keys = BTreeSet::new();

@@ -1,4 +1,7 @@
-//! Shuffles, draws and local reads on a cluster.
+//! Waiting queues and draws (lotteries) on a cluster: shuffling a queue, deciding a draw, and polling a local
+//! replica.
+//!
+//! A draw is decided by a signature from a randomness beacon, which the leader fetches from a relay.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
@@ -17,14 +20,14 @@ use tokio::time::Instant;
 
 use crate::cluster::{Cluster, SHARD, TEST_TIMEOUT, TIMING, product, put_products, stats, wait_until};
 
-/// The time that buyers have to join before an opening or a closing.
+/// The time that buyers have to join before a queue opens or a draw closes.
 const JOIN_PERIOD: LogDuration = LogDuration(3_000);
 
 fn beacon() -> LocalBeacon {
     LocalBeacon::new([1; 32], 1_700_000_000, 1)
 }
 
-/// A relay that signs with its beacon, and is unavailable without one.
+/// A relay that signs with its beacon, and is unavailable while the beacon is `None`.
 #[derive(Default)]
 struct TestRelay(Mutex<Option<LocalBeacon>>);
 
@@ -41,7 +44,8 @@ impl Relay for TestRelay {
     }
 }
 
-/// Starts a cluster with three products. Node 1 decides one entry per command, so that it can be interrupted.
+/// Starts a cluster with three products. Node 1 records the result of only one draw entry per Raft command,
+/// so that a test can interrupt its draw.
 async fn start(relays: Vec<Arc<dyn Relay>>) -> Cluster {
     let cluster = Cluster::start_with(TIMING, |node, _| Env {
         beacon: Beacon { chain: beacon().chain(), relays: relays.clone() },
@@ -120,7 +124,8 @@ async fn verify_when_done(node: &Node, number: usize) {
     wait_until("the draw is done", async || progress(node, number).await.phase == DrawPhase::Done).await;
     let snapshot = node.inspect(SHARD, move |engine| engine.draw_snapshot(&group(number))).await;
     let proof = node::access::proof(snapshot.flatten().unwrap().read()).unwrap();
-    // On a busy machine, the commitment can take longer than the second that these draws allow.
+    // These draws allow one second to publish the commitment (the hash of the entries). A busy machine can
+    // take longer, so ignore whether the commitment was late.
     let proof = draw::Proof { late: false, ..proof };
     proof.verify(&beacon().chain(), &VerifyOptions { ticket: None, commitment: None }).unwrap();
     assert_eq!(proof.winners.unwrap().len(), progress(node, number).await.winners as usize);
@@ -153,7 +158,7 @@ async fn leader_shuffles_each_queue_with_its_own_seed() {
 }
 
 #[tokio::test(flavor = "local")]
-async fn new_leader_resumes_an_allocation() {
+async fn new_leader_finishes_a_partly_decided_draw() {
     const BUYERS: u16 = 600;
     let Cluster { leader, followers, data_dir: _data_dir } = start(vec![TestRelay::new(beacon())]).await;
     enter_draw(&leader, 0, BUYERS).await;
@@ -217,7 +222,7 @@ async fn repeated_joins_add_no_log_entries() {
     let cluster = start(Vec::new()).await;
     open_queue(&cluster.leader, 0, None).await;
     join_queue(&cluster.leader, 0, 20).await;
-    // Empty batches advance log time, so count the commands.
+    // The leader also appends empty batches to advance the shard's clock, so count commands, not log entries.
     let proposed = || stats(&cluster.leader).batch_commands.sum();
     let proposed_before = proposed();
     let places = join_queue(&cluster.leader, 0, 20).await;

@@ -25,9 +25,10 @@ async fn delayed_request_is_fenced_by_a_refusal_after_its_arrival() {
         matches!(result, Ok(CommandResult::Refused(Refusal::StockCommitted { .. })))
     })
     .await;
-    // Lets log time pass the refusal, so that a request that is dated now would be granted.
+    // Advance the shard's clock past the refusal, so that a request that arrived now would be accepted.
     put_products(&cluster.leader, 1..500).await;
-    // The fence covers the key, whatever the command.
+    // The leader fences (rejects) every request with this idempotency key that arrived before the refusal,
+    // even if its command differs.
     let result = router.request_delayed(SHARD, adjust(-1), arrived_at.elapsed(), deadline).await;
     assert!(matches!(result, Err(SubmitError::Unavailable)), "{result:?}");
     cluster.stop().await;

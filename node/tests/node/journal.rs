@@ -1,4 +1,5 @@
-//! The event journal in clusters whose nodes restart, fall behind, lose files and are replaced.
+//! The journal (the files that hold a shard's events) in clusters whose nodes restart, fall behind, lose
+//! files and are replaced.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -20,8 +21,8 @@ use tokio::time::Instant;
 use crate::cluster::{SHARD, TEST_TIMEOUT, config, product, put_products, stats, wait_until};
 
 const SINK: &str = "sink-test";
-/// A size limit that gives the smallest segments, of 64 KiB.
-const SMALL_LIMIT: u64 = 512 << 10;
+/// A limit on the journal's size that results in the smallest segment size, 64 KiB.
+const SMALL_JOURNAL_BYTES: u64 = 512 << 10;
 
 /// Nodes that purge their whole log at each snapshot, so that only the journal has the earlier events.
 struct JournalCluster {
@@ -42,7 +43,7 @@ impl JournalCluster {
             addresses: BTreeMap::new(),
             data_dir: tempfile::tempdir().unwrap(),
             nodes: BTreeMap::new(),
-            retention: Retention { max_bytes: SMALL_LIMIT, ..Retention::default() },
+            retention: Retention { max_bytes: SMALL_JOURNAL_BYTES, ..Retention::default() },
             max_rules: engine::MAX_RULES_VERSION,
         };
         configure(&mut cluster);
@@ -100,7 +101,7 @@ impl JournalCluster {
     /// Returns the events of node 1, after checking that they are complete.
     async fn events(&self) -> Vec<Event> {
         let events = self.nodes[&1].read_events(SHARD, 0, usize::MAX).await.unwrap();
-        assert!(events.iter().map(|event| event.sequence).eq(1..=newest_event(&self.nodes[&1])));
+        assert!(events.iter().map(|event| event.sequence).eq(1..=newest_event_sequence(&self.nodes[&1])));
         events
     }
 
@@ -126,7 +127,7 @@ impl JournalCluster {
     }
 }
 
-fn newest_event(node: &Node) -> u64 {
+fn newest_event_sequence(node: &Node) -> u64 {
     *stats(node).watch_event_sequence().borrow()
 }
 
@@ -146,7 +147,8 @@ async fn follower_fetches_events_after_snapshot_install_and_damage() {
     let mut cluster = JournalCluster::start(3, |_| {}).await;
     put_products(&cluster.nodes[&1], 0..100).await;
     cluster.wait_for_events(3, &cluster.events().await).await;
-    // openraft postpones a purge while it is sending those entries, so the follower can catch up from the log.
+    // openraft postpones a purge while it is sending those entries, so the follower may catch up from the log
+    // instead of a snapshot. Repeat until it installs a snapshot.
     let mut batches = (0..5).map(|round| 100 + round * 2_400..2_500 + round * 2_400);
     let events = loop {
         cluster.stop_node(3).await;
@@ -218,11 +220,11 @@ async fn age_limit_waits_for_acknowledgement() {
     let resume_after = node.oldest_event_cursor(SHARD).await.unwrap();
     assert!((1..=sequence).contains(&resume_after), "{resume_after}");
 
-    // Replaying the log does not bring them back.
+    // Replaying the log does not bring the dropped events back.
     cluster.stop_node(1).await;
     cluster.start_node(1).await;
     let node = &cluster.nodes[&1];
-    wait_until("the log is replayed", async || newest_event(node) == events.len() as u64).await;
+    wait_until("the log is replayed", async || newest_event_sequence(node) == events.len() as u64).await;
     assert_eq!(node.read_events(SHARD, 0, 1).await, Err(ReadError::Missed { resume_after }));
     assert!(node.read_events(SHARD, sequence, usize::MAX).await.unwrap() == events[2_000..]);
     cluster.stop().await;
@@ -240,7 +242,7 @@ async fn size_limit_drops_unacknowledged_events() {
     })
     .await;
     assert_eq!(journal_stats(node).unacknowledged_bytes, journal_stats(node).bytes);
-    assert_eq!(node.read_events(SHARD, newest_event(node) - 10, 100).await.unwrap().len(), 10);
+    assert_eq!(node.read_events(SHARD, newest_event_sequence(node) - 10, 100).await.unwrap().len(), 10);
     cluster.stop().await;
 }
 
@@ -273,6 +275,8 @@ async fn new_node_votes_only_once_it_has_every_event() {
     cluster.stop().await;
 }
 
+/// Under rules version 1 (the first version of the state machine), a snapshot holds the events in an outbox.
+/// After an upgrade, they must move to the journal.
 #[tokio::test(flavor = "local")]
 async fn snapshot_of_rules_1_imports_its_outbox() {
     let mut cluster = JournalCluster::start(1, |cluster| cluster.max_rules = 1).await;
@@ -280,7 +284,7 @@ async fn snapshot_of_rules_1_imports_its_outbox() {
     let events = cluster.events().await;
     cluster.snapshot_all().await;
     cluster.stop_node(1).await;
-    // The previous release has no journal.
+    // Simulate the data directory of the previous release, which has no journal.
     std::fs::remove_dir_all(cluster.journal_dir(1)).unwrap();
     cluster.max_rules = 2;
     cluster.start_node(1).await;

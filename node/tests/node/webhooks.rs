@@ -57,15 +57,16 @@ async fn request_is_signed_and_needs_a_timely_2xx() {
     assert_eq!(send("hang", Duration::from_millis(50)).await, Err(timed_out));
 }
 
+/// The channel through which the test decides the result of a delivery.
 type Verdict = oneshot::Sender<Result<(), DeliveryError>>;
 
 /// A destination that wants every `step`th event, two at a time, and lets the test decide each delivery.
-struct Scripted {
+struct ScriptedDestination {
     step: u64,
     deliveries: mpsc::Sender<(Vec<u64>, Position, Verdict)>,
 }
 
-impl Destination for Scripted {
+impl Destination for ScriptedDestination {
     fn batch_events_max(&self) -> usize {
         2
     }
@@ -84,10 +85,11 @@ impl Destination for Scripted {
     }
 }
 
-struct Receiver(mpsc::Receiver<(Vec<u64>, Position, Verdict)>);
+struct DeliveryReceiver(mpsc::Receiver<(Vec<u64>, Position, Verdict)>);
 
-impl Receiver {
-    /// Asserts the wanted events of the next delivery, which waits for the returned verdict.
+impl DeliveryReceiver {
+    /// Asserts that the next delivery has the `expected` wanted events. That delivery blocks until the test
+    /// sends its result on the returned [`Verdict`].
     async fn expect(&mut self, expected: &[u64]) -> (Position, Verdict) {
         let (sequences, after, verdict) = timeout(TEST_TIMEOUT, self.0.recv()).await.unwrap().unwrap();
         assert_eq!(sequences, expected);
@@ -111,18 +113,18 @@ async fn wait_for_cursor(node: &Node, shard: ShardId, cursor: u64) {
         .await;
 }
 
-/// Creates `backlog` events, then runs `test` while every node delivers to a [`Scripted`] destination.
-async fn with_delivery(step: u64, backlog: usize, test: impl AsyncFnOnce(&Cluster, Receiver)) {
+/// Creates `backlog` events, then runs `test` while every node delivers to a [`ScriptedDestination`].
+async fn with_delivery(step: u64, backlog: usize, test: impl AsyncFnOnce(&Cluster, DeliveryReceiver)) {
     let cluster = Cluster::start().await;
     let (consumer, (deliveries, received)) = (consumer(), mpsc::channel(1));
-    let (configured, destination) = (BTreeSet::from([consumer.cursor_name()]), Scripted { step, deliveries });
+    let (configured, destination) = (BTreeSet::from([consumer.cursor_name()]), ScriptedDestination { step, deliveries });
     let run = async {
         wait_for_cursor(&cluster.leader, SHARD, 0).await;
         put_products(&cluster.leader, 0..backlog).await;
         let loops = cluster.nodes().map(|node| delivery::deliver(node, &consumer, &destination, POLICY));
         tokio::select! {
             _ = futures_util::future::join_all(loops) => panic!("delivery ended"),
-            () = test(&cluster, Receiver(received)) => {}
+            () = test(&cluster, DeliveryReceiver(received)) => {}
         }
     };
     tokio::select! {
@@ -183,7 +185,7 @@ async fn new_leader_resumes_from_acknowledged_cursor() {
 }
 
 #[tokio::test(flavor = "local")]
-async fn replay_interrupts_a_delivery_and_only_now_skips_events() {
+async fn replay_interrupts_a_delivery_and_only_replay_from_now_skips_events() {
     with_delivery(1, 3, async |cluster, mut receiver| {
         let name = consumer().cursor_name();
         let replay = |start| cluster.followers[0].replay(&name, start, Instant::now() + TEST_TIMEOUT);
@@ -207,9 +209,9 @@ async fn replay_interrupts_a_delivery_and_only_now_skips_events() {
 }
 
 /// A destination that stores only its cursor.
-struct StoredCursor(AtomicU64);
+struct CursorOnlyDestination(AtomicU64);
 
-impl Destination for StoredCursor {
+impl Destination for CursorOnlyDestination {
     fn batch_events_max(&self) -> usize {
         100
     }
@@ -231,7 +233,7 @@ impl Destination for StoredCursor {
 #[tokio::test(flavor = "local")]
 async fn idle_shard_notices_that_the_destination_lost_events() {
     let cluster = Cluster::start().await;
-    let (consumer, destination) = (consumer(), StoredCursor(AtomicU64::new(0)));
+    let (consumer, destination) = (consumer(), CursorOnlyDestination(AtomicU64::new(0)));
     let configured = BTreeSet::from([consumer.cursor_name()]);
     let test = async {
         wait_for_cursor(&cluster.leader, SHARD, 0).await;

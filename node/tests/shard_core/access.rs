@@ -1,4 +1,4 @@
-//! Admission of requests to join a queue.
+//! How the leader handles requests to join a queue of waiting buyers.
 
 use engine::access::{AccessCommand, JoinRequest, ListName, Mode, QueueSettings};
 use engine::command::ActivateRules;
@@ -9,13 +9,13 @@ use node::shard::request::{NotExecutedReason, Reply, ShardOp};
 use crate::harness::Harness;
 use crate::{is_done, is_not_executed};
 
-fn access(command: AccessCommand) -> ShardOp {
+fn access_op(command: AccessCommand) -> ShardOp {
     ShardOp::Command(Command::Access(Box::new(command)), None)
 }
 
 fn join(buyer: &str, group: &str) -> ShardOp {
     let request = JoinRequest::Queue(group.parse().expect("valid id"));
-    access(AccessCommand::Join(buyer.parse().expect("valid id"), request))
+    access_op(AccessCommand::Join(buyer.parse().expect("valid id"), request))
 }
 
 /// Returns a leader with a queue for `shoe`, which `ann` has joined.
@@ -32,7 +32,7 @@ fn leader_with_queue() -> Harness {
     });
     for op in [
         ShardOp::Command(Command::ActivateRules(ActivateRules { version: 2 }), None),
-        access(AccessCommand::SetMode { group: "shoe".parse().expect("valid id"), mode, force: false }),
+        access_op(AccessCommand::SetMode { group: "shoe".parse().expect("valid id"), mode, force: false }),
         join("ann", "shoe"),
     ] {
         shard.submit("setup", op);
@@ -49,7 +49,7 @@ fn repeated_and_refused_joins_need_a_leadership_check_but_no_log_entry() {
     let queue = ListName::Queue("shoe".parse().expect("valid id"));
     shard.submit("again", join("ann", "shoe"));
     shard.submit("unknown group", join("ann", "hat"));
-    shard.submit("no place", access(AccessCommand::Leave("bob".parse().expect("valid id"), queue)));
+    shard.submit("no place", access_op(AccessCommand::Leave("bob".parse().expect("valid id"), queue)));
     shard.flush();
     assert!(shard.proposed.is_empty() && shard.replies.is_empty());
     shard.finish_check(true);

@@ -1,4 +1,8 @@
-//! Requests at a lane that is short of units. The shard has lane 0 of two, and the test acts as the coordinator.
+//! Requests at a lane that has too few units. A lane is one shard's share of a product's stock, and each
+//! buyer reserves from one fixed lane, the home lane.
+//!
+//! The shard under test has lane 0 of two. The test acts as the coordinator, which answers the shard's
+//! inquiry for units by moving units or by proving an upper bound on the whole product's available stock.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -18,7 +22,7 @@ fn shoe() -> ProductId {
     "shoe".parse().expect("valid id")
 }
 
-/// Returns a buyer whose id starts with `name` and whose home is lane 0.
+/// Returns a buyer whose id starts with `name` and whose home lane is lane 0.
 fn buyer(name: &str) -> String {
     let is_at_home = |id: &String| home_lane(&shoe(), &id.parse().expect("valid id"), 2) == 0;
     (0..100).map(|suffix| format!("{name}-{suffix}")).find(is_at_home).expect("half of all ids match")
@@ -32,11 +36,12 @@ fn lane_leader(mut shard: Harness, stock: u64, payment: PaymentMode) -> Harness 
     shard
 }
 
+/// Returns the leader of lane 0, with `stock` units.
 fn lane(stock: u64) -> Harness {
     lane_leader(Harness::new(), stock, PaymentMode::External)
 }
 
-/// Commits `command`, and whatever it lets the leader propose.
+/// Commits `command`, and any parked requests that it unblocks.
 fn execute(shard: &mut Harness, command: Command) {
     shard.submit("command", ShardOp::Command(command, None));
     shard.flush();
@@ -44,7 +49,7 @@ fn execute(shard: &mut Harness, command: Command) {
     assert!(is_done(shard.replies.remove("command").as_ref(), false));
 }
 
-fn receive(shard: &mut Harness, number: u64, units: u64) {
+fn receive_units(shard: &mut Harness, number: u64, units: u64) {
     execute(shard, Command::ReceiveUnits(Transfer { product: shoe(), from: 1, to: 0, number, units }));
 }
 
@@ -53,7 +58,7 @@ fn reserve(shard: &mut Harness, name: &'static str, quantity: u32) {
     shard.submit(name, op);
 }
 
-/// Returns proof that the whole product has `available` units.
+/// Returns proof that the whole product has at most `available` units.
 fn bound(available: u64) -> Option<StockBound> {
     let stock = Stock { total: available, available, ..Stock::default() };
     let view =
@@ -63,7 +68,8 @@ fn bound(available: u64) -> Option<StockBound> {
     rebalancer.on_round(&views, &[]).bound
 }
 
-/// Answers the oldest request for units and confirms the refusals. Returns the request's demand.
+/// Answers the oldest request for units, and completes the leadership checks that refusals wait for. Returns
+/// the request's demand.
 fn answer(shard: &mut Harness, bound: Option<StockBound>) -> Demand {
     let (number, demand) = shard.unit_requests.remove(0);
     shard.handle(Message::UnitsAnswered { product: shoe(), number, bound });
@@ -84,7 +90,7 @@ fn short_lane_asks_once_and_serves_in_arrival_order() {
     shard.flush();
     assert!(shard.proposed.is_empty() && shard.pending_checks.is_empty(), "bob does not overtake ann");
     assert_eq!(shard.unit_requests.len(), 1);
-    receive(&mut shard, 1, 2);
+    receive_units(&mut shard, 1, 2);
     assert_eq!(shard.replies.keys().copied().collect::<Vec<_>>(), ["ann", "bob"]);
     assert!(shard.replies.values().all(|reply| is_done(Some(reply), false)));
     assert_eq!(answer(&mut shard, None), Demand { lane: 0, quantity: 2, extra: 2 });
@@ -113,7 +119,8 @@ fn bound_refuses_only_larger_requests_that_arrived_before_the_inquiry() {
     answer(&mut shard, bound(0));
     assert!(is_sold_out(shard.replies.get("eve")) && !shard.replies.contains_key("fay"));
 
-    // A delayed duplicate of a refused request is fenced, and the lane's own shortage is not its reason.
+    // A delayed duplicate of a refused request is fenced: it is rejected as superseded, not refused as sold
+    // out because of this lane's shortage.
     let op = shard.reserve_op(&buyer("ann"), "key", 2);
     let delayed = Request { sent_at: START, ..shard.request(op) };
     shard.send(delayed, "ann delayed");
@@ -152,7 +159,7 @@ fn request_without_units_or_proof_ends_halfway_to_its_deadline() {
     shard.advance_ms(200);
     shard.finish_check(true);
     assert!(is_not_executed(shard.replies.get("ann"), NotExecutedReason::Superseded));
-    receive(&mut shard, 1, 1);
+    receive_units(&mut shard, 1, 1);
     assert!(is_done(shard.replies.get("bob"), false));
 }
 
@@ -177,7 +184,8 @@ fn shortage_found_when_applying_parks_attempts_and_edits() {
     };
     let [ann, bob] = ["ann", "bob"].map(|name| shard.hold(name, &buyer(name), "key"));
     shard.replies.clear();
-    // An edit claims nothing, so the leader proposes all three for the last unit.
+    // An edit sets no units aside before it commits, so the leader proposes both edits and cyd's request,
+    // although only one unit is left.
     shard.submit("ann", edit(ann));
     reserve(&mut shard, "cyd", 1);
     shard.submit("bob", edit(bob));
@@ -185,7 +193,7 @@ fn shortage_found_when_applying_parks_attempts_and_edits() {
     shard.flush();
     shard.commit_all();
     assert_eq!(shard.replies.keys().copied().collect::<Vec<_>>(), ["ann"]);
-    receive(&mut shard, 1, 2);
+    receive_units(&mut shard, 1, 2);
     assert!(is_done(shard.replies.get("cyd"), false) && is_done(shard.replies.get("bob"), false));
     answer(&mut shard, bound(0));
     assert!(is_sold_out(shard.replies.get("dan")));
@@ -207,9 +215,9 @@ fn purchase_needs_a_payment_slot_once_its_units_arrive() {
     shard.purchase("ann", "shoe", &buyer("ann"), "key");
     shard.purchase("bob", "shoe", &buyer("bob"), "key");
     assert_eq!(admission.slots_held(), 0);
-    receive(&mut shard, 1, 1);
+    receive_units(&mut shard, 1, 1);
     admission.is_closed.store(true, Ordering::Relaxed);
-    receive(&mut shard, 2, 1);
+    receive_units(&mut shard, 2, 1);
     assert!(is_done(shard.replies.get("ann"), false));
     assert!(is_not_executed(shard.replies.get("bob"), NotExecutedReason::Overloaded));
     assert_eq!((admission.slots_held(), shard.available()), (1, 1));

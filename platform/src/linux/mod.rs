@@ -24,7 +24,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::{Platform, ProcessUsage, boot_micros};
 
-/// `TCP_NOTSENT_LOWAT` in bytes. The default allows megabytes.
+/// Maximum unsent bytes in a socket (`TCP_NOTSENT_LOWAT`). The default allows megabytes.
 const UNSENT_BYTES_MAX: u32 = 4 << 10;
 
 pub(crate) struct Linux;
@@ -81,8 +81,8 @@ impl Platform for Linux {
         read_usage().map_err(io::Error::other)
     }
 
-    /// Uses the original path and arguments. This preserves the process name, and the dynamic loader if it was
-    /// invoked explicitly.
+    /// Uses the original path and arguments. This preserves the process name, and the dynamic loader if it
+    /// was invoked explicitly.
     fn own_command(&self) -> io::Result<Command> {
         let cmdline = fs::read("/proc/self/cmdline")?;
         let mut args =

@@ -9,10 +9,11 @@ use thread_priority::{
 const DEFAULT_POLICY: ThreadSchedulePolicy = ThreadSchedulePolicy::Normal(NormalThreadSchedulePolicy::Other);
 const BATCH_POLICY: ThreadSchedulePolicy = ThreadSchedulePolicy::Normal(NormalThreadSchedulePolicy::Batch);
 
-/// Switches the current thread, and the threads and processes that it spawns, to `SCHED_BATCH` (docs/performance.md).
+/// Switches the current thread, and the threads and processes that it spawns, to `SCHED_BATCH`
+/// (docs/performance.md).
 ///
-/// A woken thread then waits for the running one to block or use up its time slice, instead of preempting it.
-/// This has no effect while a CPU is idle. A non-default policy chosen by the user is kept.
+/// A woken thread then waits for the running thread to block or use up its time slice, instead of preempting
+/// it. This has no effect while a CPU is idle. A non-default policy chosen by the user is kept.
 pub(super) fn use_batch_policy() -> Result<(), Error> {
     if thread_schedule_policy()? != DEFAULT_POLICY {
         return Ok(());

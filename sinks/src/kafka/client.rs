@@ -13,25 +13,27 @@ use super::{Message, Options, SendError};
 pub(super) type Client = ThreadedProducer<Context>;
 
 /// A message's index in its batch, and the error if the broker did not store it.
-pub(super) type Report = (usize, Option<Code>);
+pub(super) type DeliveryReport = (usize, Option<Code>);
 
 const SETTINGS: [(&str, &str); 12] = [
     ("enable.idempotence", "true"),
     ("acks", "all"),
-    // By default, librdkafka continues with a partition's later messages after the broker refuses one.
+    // By default, librdkafka continues with a partition's later messages after the broker refuses a message.
     ("enable.gapless.guarantee", "true"),
-    // Messages that expire one by one would leave gaps too. The caller discards the whole client instead.
+    // No timeout per message, because an expired message would leave a gap too. After a timeout, the caller
+    // discards the whole client instead.
     ("message.timeout.ms", "0"),
-    // The Java client's partitioner.
+    // Maps keys to the same partitions as the Java client does.
     ("partitioner", "murmur2_random"),
-    // librdkafka includes LZ4.
+    // LZ4 is built into librdkafka, so it needs no extra library.
     ("compression.type", "lz4"),
     ("queue.buffering.max.kbytes", "32768"),
-    // The broker applies its size limit to whole record batches, and librdkafka does not split a refused one.
+    // Keep record batches small: the broker applies its size limit to a whole batch, and librdkafka does not
+    // split a refused batch.
     ("batch.size", "131072"),
-    // Above any event's size, so that only the broker's limit applies, which the operator can raise.
+    // Larger than any event, so that only the broker's size limit applies. The operator can raise that limit.
     ("message.max.bytes", "16777216"),
-    // These two are below the send timeout, so that its error can name the cause.
+    // The next two timeouts are shorter than the send timeout, so that a failed send can name the cause.
     ("topic.metadata.propagation.max.ms", "5000"),
     ("socket.connection.setup.timeout.ms", "8000"),
     ("socket.keepalive.enable", "true"),
@@ -65,7 +67,7 @@ pub(super) fn create(client_id: &str, options: &Options) -> Result<Client, SendE
             })?;
             config.set(format!("ssl.{key}.location"), path.to_string_lossy());
         }
-        // Without a password, OpenSSL would prompt on the terminal for that of an encrypted key.
+        // Set a dummy password. Without it, OpenSSL would prompt on the terminal if the key is encrypted.
         config.set("ssl.key.password", "none");
     }
     if let Some(sasl) = &options.sasl {
@@ -107,7 +109,8 @@ impl ClientContext for Context {
         let reason = reason.rsplit_once(" (after ").map_or(reason, |(reason, _)| reason);
         let (code, reason) = match error.rdkafka_error_code().unwrap_or(Code::Unknown) {
             Code::AllBrokersDown => (Code::AllBrokersDown, format!("no response from {}", self.brokers)),
-            // In TLS 1.3 the broker refuses a client certificate after the handshake, which is a transport error.
+            // In TLS 1.3 the broker refuses a client certificate after the handshake, which is a transport
+            // error.
             _ if reason.contains("SSL alert") => (Code::SSL, reason.to_owned()),
             code => (code, reason.to_owned()),
         };
@@ -125,7 +128,7 @@ impl ClientContext for Context {
 }
 
 impl ProducerContext for Context {
-    type DeliveryOpaque = Box<(usize, mpsc::Sender<Report>)>;
+    type DeliveryOpaque = Box<(usize, mpsc::Sender<DeliveryReport>)>;
 
     fn delivery(&self, result: &DeliveryResult<'_>, opaque: Self::DeliveryOpaque) {
         let (index, reports) = *opaque;

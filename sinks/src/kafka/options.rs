@@ -6,7 +6,7 @@ use std::net::Ipv6Addr;
 use std::path::PathBuf;
 use std::str::FromStr;
 
-/// The type that selects the reservation events of new holds.
+/// A pseudo event type that selects only the reservation events that create a hold (an unpaid reservation).
 pub const INVENTORY_RESERVED: &str = "inventory-reserved";
 
 /// The keys of [`Options::topics`]: the event types and [`INVENTORY_RESERVED`].
@@ -25,7 +25,8 @@ pub const TYPES: [&str; 12] = [
     "draw_loss",
 ];
 
-/// The types that have no default topic. A missing topic would stop a sink that does not expect them.
+/// The event types that are sent only if a topic is configured for them. A default topic might not exist on
+/// the broker, which would stop a sink whose operator does not expect these events.
 const OPT_IN_TYPES: [&str; 4] = ["admission", "offer", "draw_win", "draw_loss"];
 
 /// Kafka's limit on the length of a topic name.
@@ -35,7 +36,8 @@ const TOPIC_CHARS_MAX: usize = 249;
 pub struct Options {
     /// Bootstrap addresses, each `HOST` or `HOST:PORT`.
     pub brokers: Vec<String>,
-    /// The topic for each of the [`TYPES`] to send. If it is empty, each type that has a default topic is sent there.
+    /// The topic for each of the [`TYPES`] to send. If the map is empty, every type that has a default topic
+    /// is sent to that topic.
     pub topics: BTreeMap<String, String>,
     pub tls: Option<Tls>,
     pub sasl: Option<Sasl>,

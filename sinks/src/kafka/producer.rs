@@ -1,4 +1,4 @@
-//! Sends batches of messages so that no message is stored before an earlier one with its topic and key.
+//! Sends batches of messages to Kafka. Messages with the same topic and key are stored in order.
 
 use std::collections::{BTreeSet, HashSet};
 use std::convert::Infallible;
@@ -15,9 +15,10 @@ use super::Options;
 use super::client::{self, Client};
 
 const SEND_TIMEOUT: Duration = Duration::from_secs(10);
-/// librdkafka has no notification for free space in its queue.
+/// Interval between retries while librdkafka's queue is full. It has no notification for free space.
 const QUEUE_POLL_INTERVAL: Duration = Duration::from_millis(10);
-const CHECK_STEP: Duration = Duration::from_millis(200);
+/// Timeout of each blocking call in [`Producer::check`].
+const CHECK_CALL_TIMEOUT: Duration = Duration::from_millis(200);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -75,15 +76,16 @@ impl Producer {
         Producer { shared, _closed: AwaitClose(Mutex::new(closed)) }
     }
 
-    /// Sends the messages whose index is not in `stored`, and adds those that all in-sync replicas stored. To
-    /// retry after an error, pass the same `messages` and `stored`.
+    /// Sends the messages whose index is not in `stored`. Adds a message's index to `stored` once all in-sync
+    /// replicas have stored it. To retry after an error, pass the same `messages` and `stored`.
     pub async fn send(
         &self,
         messages: &[Message<'_>],
         stored: &mut BTreeSet<usize>,
     ) -> Result<(), SendError> {
-        // The broker refuses a record batch that follows a refused one, but only in a partition where it has
-        // stored a message of this client. So the first message of each key must succeed before the rest go.
+        // After refusing a record batch, the broker also refuses the later batches, which preserves the
+        // order. But it does so only in a partition where it has already stored a message from this client.
+        // So the first message of each key must succeed before the rest are sent.
         let mut keys = HashSet::new();
         let (first, rest): (Vec<usize>, Vec<usize>) = (0..messages.len())
             .filter(|index| !stored.contains(index))
@@ -107,7 +109,7 @@ impl Producer {
         while Instant::now() < deadline {
             // Wait in short steps, because a blocking call cannot be cancelled at shutdown.
             let connection = Arc::clone(&attempt.connection);
-            let is_connected = move || connection.client().client().fetch_cluster_id(CHECK_STEP).is_some();
+            let is_connected = move || connection.client().client().fetch_cluster_id(CHECK_CALL_TIMEOUT).is_some();
             if tokio::task::spawn_blocking(is_connected).await.unwrap_or(false) {
                 attempt.has_succeeded = true;
                 return Ok(());
@@ -128,7 +130,8 @@ impl Producer {
     }
 }
 
-/// Queues the messages at `indexes` in order, up to the first that fails, and waits for their reports.
+/// Queues the messages at `indexes` in order, until a message cannot be queued, and waits for their delivery
+/// reports.
 async fn send_all(
     client: &Client,
     messages: &[Message<'_>],
@@ -170,11 +173,11 @@ async fn send_all(
     }
 }
 
-/// Adds `message` to the client's queue, and waits while that is full.
+/// Adds `message` to the client's queue, waiting while the queue is full.
 async fn enqueue(
     client: &Client,
     message: &Message<'_>,
-    report_to: Box<(usize, mpsc::Sender<client::Report>)>,
+    report_to: Box<(usize, mpsc::Sender<client::DeliveryReport>)>,
 ) -> Result<(), Code> {
     let headers = message.headers.iter().map(|(key, value)| Header { key, value: Some(value) });
     let mut record = BaseRecord::with_opaque_to(message.topic, report_to)
@@ -191,8 +194,8 @@ async fn enqueue(
     }
 }
 
-/// A send in progress. If it fails or is cancelled, later sends use a new connection, and the old one discards
-/// its queue once the concurrent sends have finished.
+/// A send in progress. If it fails or is cancelled, later sends use a new connection. The old connection
+/// discards its queue once the concurrent sends have finished.
 struct Attempt<'a> {
     shared: &'a Shared,
     connection: Arc<Connection>,

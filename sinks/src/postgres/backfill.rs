@@ -1,7 +1,8 @@
-//! Copies a shard's current state and archive, in many small transactions.
+//! Backfill: copies a shard's current state and its archive of old orders to PostgreSQL, in many small
+//! transactions.
 //!
-//! The cursor has no sequence number meanwhile, so no events are applied, and an interrupted backfill starts
-//! again. Only the backfill that began last may write.
+//! During a backfill, the shard's cursor has no sequence number, so no events are applied, and an interrupted
+//! backfill starts again. Only the backfill that began last may write.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +24,8 @@ const ROWS_PER_SCAN: usize = 10_000;
 pub trait ShardState: Sync {
     fn snapshot(&self) -> impl Future<Output = Result<StateSnapshot, Error>> + Send;
 
-    /// Reads the orders of `file` that were not restored, with erased buyers redacted.
+    /// Reads the orders of `file`, except those that have returned to the shard's memory. Erased buyers are
+    /// redacted.
     fn read_archive_file(
         &self,
         file: &ArchiveFile,
@@ -31,7 +33,7 @@ pub trait ShardState: Sync {
     ) -> impl Future<Output = Result<Vec<ArchivedOrder>, Error>> + Send;
 }
 
-/// Returns the sequence number of the last event that the copied rows reflect.
+/// Backfills `shard`, and returns the sequence number of the last event that the copied rows reflect.
 pub(super) async fn run(
     database: &Database,
     writer: &Writer,
@@ -49,7 +51,7 @@ pub(super) async fn run(
     let backfill = Backfill { database, writer, shard, id };
     let snapshot = backfill.copy_archive(state).await?;
     let (sequence, erasures) = (snapshot.event_sequence(), snapshot.erasures());
-    backfill.copy_memory(snapshot).await?;
+    backfill.copy_in_memory_state(snapshot).await?;
     for table in rows::BUYER_TABLES.into_iter().filter(|_| !erasures.is_empty()) {
         backfill.apply_missed_erasures(table, sequence, &erasures).await?;
     }
@@ -91,7 +93,7 @@ impl Backfill<'_> {
         transaction.commit().await
     }
 
-    /// Returns a snapshot whose archive files have all been copied.
+    /// Copies the archived orders, and returns a snapshot whose archive files have all been copied.
     async fn copy_archive(&self, state: &impl ShardState) -> Result<StateSnapshot, Error> {
         let mut copied = BTreeSet::new();
         'snapshots: loop {
@@ -104,7 +106,8 @@ impl Backfill<'_> {
                 }
                 let orders = match state.read_archive_file(file, &erasures).await {
                     Ok(orders) => orders,
-                    // The file was rewritten and deleted. A newer snapshot has the orders that left it.
+                    // The file was rewritten and deleted. Continue with a newer snapshot, which has any
+                    // orders that moved out of the file.
                     Err(_) if state.snapshot().await?.archive().file(number) != Some(file) => {
                         continue 'snapshots;
                     }
@@ -123,12 +126,13 @@ impl Backfill<'_> {
         }
     }
 
-    async fn copy_memory(&self, snapshot: StateSnapshot) -> Result<(), Error> {
+    async fn copy_in_memory_state(&self, snapshot: StateSnapshot) -> Result<(), Error> {
         let (cluster, shard, sequence) = (self.writer.cluster.clone(), self.shard, snapshot.event_sequence());
         let (sender, mut receiver) = mpsc::channel(1);
         // The thread ends early if the receiver is dropped.
         let producer = spawn_blocking(move || {
-            // Lane 0 has the whole product's terms and total, and the other lanes have no row.
+            // If a product's stock is split over shards (lanes), only lane 0 writes the product's row,
+            // because it has the whole product's settings and total stock.
             let products = snapshot.product_views().filter_map(|view| engine::lanes::merge([&view]));
             upserts(&cluster, shard, sequence, products)
                 .chain(upserts(&cluster, shard, sequence, snapshot.order_views()))
@@ -142,8 +146,8 @@ impl Backfill<'_> {
         producer.await.map_err(interrupted)
     }
 
-    /// Clears erased buyers from the rows that were not rewritten, such as old reservations. The cluster keeps
-    /// only hashes of erased buyers, so each row's buyer must be looked up.
+    /// Clears erased buyers from the rows that were not rewritten, such as old reservations. The cluster
+    /// keeps only hashes of erased buyers, so each row's buyer must be looked up.
     async fn apply_missed_erasures(
         &self,
         table: &str,
@@ -174,7 +178,8 @@ impl Backfill<'_> {
         }
     }
 
-    /// Ends the holds that the shard no longer has, because they ended in missed events over a day ago.
+    /// Marks open reservations as paid or expired if the shard no longer has them. They ended over a day ago,
+    /// and the sink missed those events.
     async fn end_missed_holds(&self, sequence: u64) -> Result<(), Error> {
         let update = Statement::new(format!(
             "WITH ended AS (

@@ -14,15 +14,18 @@ use super::{Error, Options, tls};
 
 const CONNECTIONS_MAX: usize = 4;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// The time after which the client gives up on a transaction. The SQL below repeats it.
+/// The time after which the client gives up on a transaction. Keep the two 30s values in the SQL below equal
+/// to it.
 const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(30);
-/// The server ends the transaction of a frozen leader before the next leader gives up waiting for its locks.
+/// Begins a transaction. The idle timeout is shorter than the lock timeout, so the server ends the
+/// transaction of a frozen leader before the next leader gives up waiting for its locks.
 const BEGIN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED;
     SET LOCAL application_name = 'flashsale sink';
     SET LOCAL idle_in_transaction_session_timeout = '5s';
     SET LOCAL lock_timeout = '8s';
     SET LOCAL statement_timeout = '30s'";
-/// No server timeout applies to a client that froze while it was sending a statement.
+/// Ends the sink's sessions whose transaction has outlasted [`TRANSACTION_TIMEOUT`]. This is needed because
+/// no server timeout applies to a client that froze while it was sending a statement.
 const END_ABANDONED_TRANSACTIONS: &str = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity
     WHERE application_name = 'flashsale sink' AND usename = current_user AND datname = current_database()
         AND xact_start < now() - interval '30s'";
@@ -53,7 +56,7 @@ impl Statement {
     }
 }
 
-/// The engine's limits keep all amounts and counts in range.
+/// Converts `number` to a PostgreSQL `bigint`. The engine's limits keep all amounts and counts in range.
 pub(super) fn bigint(number: u64) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
 }
@@ -91,7 +94,8 @@ impl Database {
     }
 }
 
-/// Dropping it without a commit closes the connection, whose state is unknown, and the server rolls back.
+/// An open transaction. Dropping it without a commit closes the connection, whose state is unknown, and the
+/// server rolls back.
 pub(super) struct Transaction<'a> {
     database: &'a Database,
     /// `None` only after the commit.
@@ -106,7 +110,7 @@ impl Transaction<'_> {
             parameters.map(|(value, sql_type)| (&**value as &(dyn ToSql + Sync), sql_type.clone())).collect();
         let result = self.wait(self.client().query_typed(&statement.sql, &parameters)).await;
         if matches!(result, Err(Error::Locked)) {
-            // If this fails, the retry runs it again.
+            // If this cleanup fails, the caller's retry hits the lock again and repeats it.
             let _ = self.execute_script(&format!("ROLLBACK; {END_ABANDONED_TRANSACTIONS}")).await;
         }
         result

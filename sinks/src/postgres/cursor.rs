@@ -7,10 +7,10 @@ use tracing::warn;
 use super::connection::{Statement, Transaction, bigint};
 use super::{Error, Position, schema};
 
-/// A sink of a cluster. A schema has one writer.
+/// Identifies a sink and its cluster. Only one writer may write to a schema.
 #[derive(Clone, Debug)]
 pub struct Writer {
-    /// Random for each new cluster, and kept by a restore.
+    /// An id that is chosen at random for each new cluster, and kept by a restore.
     pub origin: String,
     /// The cluster's name, which a restore changes.
     pub cluster: String,
@@ -18,8 +18,8 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// Becomes the schema's writer if it has none, or if its writer is the cluster that this one was restored
-    /// from. The caller must have locked the schema.
+    /// Becomes the schema's writer if the schema has no writer, or if this cluster was restored from a backup
+    /// of the current writer's cluster. The caller must have locked the schema.
     pub(super) async fn claim(&self, transaction: &Transaction<'_>) -> Result<(), Error> {
         let insert = "INSERT INTO flashsale.writer (origin, cluster, sink) VALUES ($1, $2, $3)
             ON CONFLICT DO NOTHING";
@@ -57,6 +57,8 @@ impl Writer {
         Err(Error::Refused(format!("the PostgreSQL schema flashsale {conflict}")))
     }
 
+    /// Returns the value of the cursors' `history` column, which identifies the writer that a cursor belongs
+    /// to.
     fn history(&self) -> String {
         format!("{}/{}/{}", self.origin, self.cluster, self.sink)
     }
@@ -72,7 +74,8 @@ pub(super) struct Cursor {
 }
 
 impl Cursor {
-    /// Locks the shard's cursor until the transaction ends. Returns `None` if `writer` has none.
+    /// Locks the shard's cursor until the transaction ends. Returns `None` if `writer` has no cursor for the
+    /// shard.
     pub(super) async fn lock(
         transaction: &Transaction<'_>,
         writer: &Writer,
@@ -118,8 +121,9 @@ impl Cursor {
         (self.sequence, self.replay_count) == (Some(position.sequence), position.replay_count)
     }
 
-    /// Refuses a replica that has applied only the events up to `sequence` if the rows reflect later ones. It
-    /// may not know of an erasure, so it must neither backfill nor move the cursor back.
+    /// Fails if the rows reflect events after `sequence`, the last event that the local replica has applied.
+    /// Such a stale replica may not know that a buyer was erased, so it must neither backfill nor move the
+    /// cursor back.
     pub(super) fn check_not_ahead_of(&self, sequence: u64) -> Result<(), Error> {
         if self.newest_sequence <= sequence {
             return Ok(());

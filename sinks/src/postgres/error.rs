@@ -22,7 +22,7 @@ pub enum Error {
          pg_stat_activity and end its transaction"
     )]
     Locked,
-    /// Call [`super::Sink::resume`].
+    /// The stored cursor is not where the caller expected it. Call [`super::Sink::resume`] to continue.
     #[error("the cursor in PostgreSQL has moved")]
     CursorMoved,
 }

@@ -22,9 +22,10 @@ pub use error::Error;
 pub use options::{InvalidUrl, Options};
 use tokio::sync::Semaphore;
 
-/// Larger batches are hardly faster, and hold more memory.
+/// Maximum events per transaction. Larger batches are hardly faster, and hold more memory.
 pub const BATCH_EVENTS_MAX: usize = 2_000;
-/// Each backfill holds a snapshot and a thread. The remaining connections stay free for other shards' events.
+/// Maximum number of shards that backfill (copy their whole state) at once. Each backfill holds a snapshot
+/// and a thread. The limit also leaves connections free for other shards' events.
 const CONCURRENT_BACKFILLS: usize = 2;
 
 /// A position in one shard's events.
@@ -82,8 +83,10 @@ impl Sink {
         }
     }
 
-    /// Applies consecutive `events` and advances the cursor, in one transaction. If they do not directly
-    /// follow `after`, or there are none because all were missed, the next [`Sink::resume`] backfills instead.
+    /// Applies consecutive `events` and advances the cursor, in one transaction.
+    ///
+    /// If events were missed, `events` is empty or does not directly follow `after`. Nothing is applied then,
+    /// and the next [`Sink::resume`] backfills instead.
     pub async fn write(&self, writer: &Writer, after: Position, events: &[Event]) -> Result<(), Error> {
         let result = self.try_write(writer, after, events).await;
         if let Err(Error::MissingTable(_)) = result {

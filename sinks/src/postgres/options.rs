@@ -108,7 +108,7 @@ impl FromStr for Options {
             )));
         }
 
-        // Prisma's URLs name the default schema, which does not concern the sink's tables.
+        // Prisma's URLs contain `schema=public`. Accept that, although it does not affect the sink's tables.
         if find("schema").is_some_and(|schema| !["public", "flashsale"].contains(&schema)) {
             return Err(InvalidUrl(
                 "the tables are always in the schema flashsale; remove `schema`".to_owned(),
@@ -164,7 +164,8 @@ impl FromStr for Options {
 fn split_url(url: &str) -> Option<Vec<(String, String)>> {
     let (location, query) = url.split_once('?').unwrap_or((url, ""));
     let (authority, database) = location.split_once('/').unwrap_or((location, ""));
-    // This is the rest of a password with a slash, which must not be mistaken for a name and logged.
+    // An `@` here means that the password contains an unescaped slash. The rest of the password must not be
+    // mistaken for a database name and logged.
     if database.contains('@') {
         return None;
     }
@@ -183,7 +184,7 @@ fn split_url(url: &str) -> Option<Vec<(String, String)>> {
     pairs.map(|pair| pair.map(|(key, value)| (key.to_owned(), percent_decode(value)))).collect()
 }
 
-/// Unlike in a form, `+` stands for itself.
+/// Decodes percent escapes. Unlike in form encoding, `+` does not stand for a space.
 fn percent_decode(text: &str) -> String {
     let escaped = text.replace('+', "%2B").replace('&', "%26").replace('=', "%3D");
     form_urlencoded::parse(escaped.as_bytes()).map(|(decoded, _)| decoded).collect()

@@ -1,6 +1,7 @@
 //! Builds the statements that write rows: one for each table, with one array parameter for each column.
 //!
-//! PostgreSQL cannot store NUL in text. The engine's text types and metadata refuse it, also when decoded.
+//! PostgreSQL cannot store NUL in text. No check is needed here, because the engine's text types and metadata
+//! reject NUL, even when they are decoded.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
@@ -13,12 +14,13 @@ use super::tables::{Column, Record};
 
 /// The tables that have a buyer's id and metadata.
 pub(super) const BUYER_TABLES: [&str; 2] = ["reservations", "orders"];
-/// The end of the year 9999. Later times are stored as this one, because PostgreSQL refuses the largest.
+/// The latest time that is stored: the end of the year 9999. Later times are clamped to it, because
+/// PostgreSQL cannot represent the largest `LogTime` values.
 const TIME_MAX: LogTime = LogTime(253_402_300_799_999);
 
 /// Returns the statements that apply `events`, in order.
 pub(super) fn apply_events(cluster: &str, shard: ShardId, events: &[Event]) -> Vec<Statement> {
-    // An event has its object's whole state, so only the last one for each row is written.
+    // An event has its object's whole state, so only the last event for each row is written.
     let (mut products, mut reservations) = (BTreeMap::new(), BTreeMap::new());
     let (mut orders, mut refunds) = (BTreeMap::new(), BTreeMap::new());
     let (mut totals, mut erasures) = (BTreeMap::<&str, _>::new(), BTreeMap::<&str, _>::new());
@@ -32,7 +34,8 @@ pub(super) fn apply_events(cluster: &str, shard: ShardId, events: &[Event]) -> V
             EventPayload::Return(view) => _ = orders.insert(view.order.id, (sequence, &view.order)),
             EventPayload::Refund(view) => _ = refunds.insert(view.id, (sequence, &**view)),
             EventPayload::Erasure(buyer) => _ = erasures.insert(buyer, sequence),
-            // The tables have no queues or draws. The hold of an offer or a win has its own event.
+            // Queues, waitlists and draws (lotteries) have no tables. A reservation that a waitlist or draw
+            // creates has its own event.
             EventPayload::Access(_) => {}
         }
     }
@@ -47,8 +50,9 @@ pub(super) fn apply_events(cluster: &str, shard: ShardId, events: &[Event]) -> V
     writes.into_iter().chain(erasures).flatten().collect()
 }
 
-/// Writes views with distinct ids, each with the sequence number of the event that it reflects. It keeps a
-/// row that reflects a later event, which happens in a replay. Returns `None` if there are no views.
+/// Returns a statement that writes `rows`, or `None` if there are no rows. Each row is a view with a distinct
+/// id, and the sequence number of the event that the view reflects. A stored row that reflects a later event
+/// is kept, which happens in a replay.
 pub(super) fn upsert<'a, R: Record>(
     cluster: &str,
     shard: ShardId,
@@ -122,8 +126,9 @@ fn set_total_stock(totals: &BTreeMap<&str, (u64, u64)>) -> Option<Statement> {
     })
 }
 
-/// Clears each buyer's rows from before the erasure with the given sequence number. That includes all rows
-/// that the cluster wrote before it was restored, whose sequence numbers are not comparable.
+/// Returns a statement that removes erased buyers' ids and metadata from `table`. `erasures` maps each buyer
+/// to the sequence number of the erasure, and only older rows are cleared. Rows that were written before the
+/// cluster was restored always count as older, because their sequence numbers are not comparable.
 pub(super) fn erase(
     table: &str,
     cluster: &str,

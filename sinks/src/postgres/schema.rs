@@ -3,25 +3,25 @@
 use super::Error;
 use super::connection::{Statement, Transaction};
 
-/// A migration's version is its position, from 1. Never change one that is released.
+/// The migrations. A migration's version is its position, from 1. Never change a released migration.
 const MIGRATIONS: [&str; 1] = [include_str!("migrations/0001_tables.sql")];
 const TABLES: [&str; 6] = ["writer", "cursors", "products", "reservations", "orders", "refunds"];
 /// The key of the advisory lock: "flashsal" in ASCII.
 const LOCK_KEY: i64 = i64::from_be_bytes(*b"flashsal");
-const INSPECT: &str = "SELECT current_setting('server_encoding'),
+const SELECT_ENCODING_AND_TABLES: &str = "SELECT current_setting('server_encoding'),
     EXISTS (SELECT FROM pg_namespace WHERE nspname = 'flashsale'),
     ARRAY(SELECT tablename::text FROM pg_tables WHERE schemaname = 'flashsale')";
-const CREATE_MIGRATIONS: &str = "CREATE TABLE flashsale.migrations (
+const CREATE_MIGRATIONS_TABLE: &str = "CREATE TABLE flashsale.migrations (
     version integer PRIMARY KEY, applied_at timestamptz NOT NULL DEFAULT now())";
 pub(super) const SELECT_VERSION: &str = "SELECT coalesce(max(version), 0) FROM flashsale.migrations";
 
-/// Locks the schema until the transaction ends, applies pending migrations, and returns whether there were any.
-/// A dropped table is re-created only if `may_repair`, because the operator may prefer to restore it.
+/// Locks the schema until the transaction ends, applies pending migrations, and returns whether there were
+/// any. A dropped table is re-created only if `may_repair`, because the operator may prefer to restore it.
 pub(super) async fn prepare(transaction: &Transaction<'_>, may_repair: bool) -> Result<bool, Error> {
     transaction.execute(&Statement::new(format!("SELECT pg_advisory_xact_lock({LOCK_KEY})"))).await?;
-    let row = transaction.execute(&Statement::new(INSPECT)).await?.remove(0);
+    let row = transaction.execute(&Statement::new(SELECT_ENCODING_AND_TABLES)).await?.remove(0);
     let (encoding, has_schema, tables): (String, bool, Vec<String>) = (row.get(0), row.get(1), row.get(2));
-    // Otherwise one buyer's text could stop delivery during a sale.
+    // With another encoding, a single character that it cannot store could stop delivery during a sale.
     if encoding != "UTF8" {
         return Err(Error::Refused(format!(
             "the PostgreSQL database has the encoding {encoding}, which cannot store all text; create it with \
@@ -34,7 +34,7 @@ pub(super) async fn prepare(transaction: &Transaction<'_>, may_repair: bool) -> 
     }
     let is_missing = |name: &str| !tables.iter().any(|table| table == name);
     if is_missing("migrations") {
-        transaction.execute_script(CREATE_MIGRATIONS).await?;
+        transaction.execute_script(CREATE_MIGRATIONS_TABLE).await?;
     }
     let mut version = check_version(transaction.execute(&Statement::new(SELECT_VERSION)).await?[0].get(0))?;
     let missing = TABLES.into_iter().find(|table| is_missing(table));

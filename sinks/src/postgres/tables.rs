@@ -51,7 +51,7 @@ impl Record for ProductView {
         Text("status", |product| {
             Some(match product.status {
                 ProductStatus::Scheduled => "scheduled",
-                // No event marks a change between these two.
+                // Selling out and reopening emit no product event, so a stored `sold_out` could be stale.
                 ProductStatus::Open | ProductStatus::SoldOut => "open",
                 ProductStatus::Paused => "paused",
                 ProductStatus::Frozen => "frozen",

@@ -69,7 +69,8 @@ impl ServerCertVerifier for Verifier {
             return Ok(ServerCertVerified::assertion());
         }
         let parsed = ParsedCertificate::try_from(certificate)?;
-        // libpq accepts a self-signed certificate as its own root. rustls refuses one that is marked as a CA.
+        // libpq accepts a self-signed certificate as its own root, but rustls refuses a server certificate
+        // that is marked as a CA. So skip the chain check if the certificate itself is trusted.
         if !self.trusted.iter().any(|trusted| trusted == certificate) {
             let algorithms = self.algorithms.all;
             verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, intermediates, now, algorithms)?;

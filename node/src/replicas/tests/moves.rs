@@ -30,7 +30,7 @@ use crate::{ClusterChange, Node, Replacement};
 
 const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A cluster with one shard, founded by node 1.
+/// A cluster with one shard, bootstrapped by node 1.
 struct Cluster {
     nodes: BTreeMap<NodeId, Node>,
     members: BTreeMap<NodeId, String>,
@@ -85,6 +85,7 @@ impl Cluster {
         }
     }
 
+    /// Returns the node's state for the shard, which exists whether or not the node has a replica.
     fn slot(&self, node: NodeId) -> &Slot {
         self.nodes[&node].replicas.slot(SHARD).unwrap()
     }
@@ -103,7 +104,8 @@ impl Cluster {
         .await;
     }
 
-    /// Has `leader` make `voters` the only members. Waits until they serve and the others have deleted the shard.
+    /// Makes `voters` the only members, through `leader`. Waits until they serve the shard and the other
+    /// nodes have deleted their replicas.
     async fn set_voters(&self, leader: NodeId, voters: &[NodeId]) {
         self.make_leader(leader).await;
         let raft = self.slot(leader).replica().unwrap().raft.clone();
@@ -149,7 +151,8 @@ async fn wait_until(description: &str, mut condition: impl AsyncFnMut() -> bool)
     wait.await.unwrap_or_else(|_| panic!("timed out waiting until {description}"));
 }
 
-/// Nodes 2 and 3 would be a quorum of the only membership that node 3 knows.
+/// Node 3 is down while it and node 2 are removed, so it still sees {1, 2, 3} as the voters. Node 2 has
+/// deleted its log. If it granted its vote, node 3 would become leader with a stale log.
 #[tokio::test(flavor = "local")]
 async fn emptied_replica_does_not_elect_a_stale_member() {
     let mut cluster = Cluster::start(3, 3).await;
@@ -182,7 +185,8 @@ async fn emptied_replica_does_not_elect_a_stale_member() {
     cluster.stop_all().await;
 }
 
-/// The log starts with a membership in which node 1 is a quorum by itself.
+/// Node 1 is removed and deletes its replica, then receives the first log entries again. They contain a
+/// membership in which node 1 is the only voter, but it must neither elect itself nor serve.
 #[tokio::test(flavor = "local")]
 async fn emptied_replica_ignores_the_memberships_that_it_replays() {
     let cluster = Cluster::start(2, 1).await;
@@ -235,20 +239,21 @@ async fn replica_that_is_added_again_while_it_stops_keeps_its_data() {
     cluster.set_voters(1, &[1, 2]).await;
     let (leader, replica) = (cluster.slot(1).replica().unwrap(), cluster.slot(2).replica().unwrap());
     // The replica cannot finish stopping until this future is dropped.
-    let mut user = Box::pin(replica.while_open(pending::<()>()));
-    assert_eq!(user.as_mut().now_or_never(), None);
+    let mut stop_blocker = Box::pin(replica.while_open(pending::<()>()));
+    assert_eq!(stop_blocker.as_mut().now_or_never(), None);
     leader.raft.change_membership(BTreeSet::from([1]), false).await.unwrap();
     wait_until("the replica is stopping", async || cluster.slot(2).replica().is_none()).await;
     let learner = BTreeMap::from([(2, BasicNode::new(&cluster.members[&2]))]);
     leader.raft.change_membership(ChangeMembers::AddNodes(learner), false).await.unwrap();
-    drop(user);
+    drop(stop_blocker);
 
     cluster.set_voters(1, &[1, 2]).await;
     assert!(!cluster.slot(2).has_tombstone());
     cluster.stop_all().await;
 }
 
-/// Otherwise node 3 could later form a quorum with an emptied node 4, whose directory it has never registered.
+/// Node 4 must not become a voter while node 3 is down. Node 3 would not learn the id of node 4's data
+/// directory, so it could not detect a later loss of that data and could form a quorum with the empty node.
 #[tokio::test(flavor = "local")]
 async fn promotion_waits_for_a_voter_that_is_down() {
     let mut cluster = Cluster::start(4, 3).await;
@@ -272,8 +277,11 @@ async fn unavailable_shard_does_not_keep_another_node_loading() {
     cluster.stop_all().await;
 }
 
+/// A node replacement first writes a claim to the register (a compare-and-set value in shard 0), which blocks
+/// other cluster changes. An abandoned claim expires. If a replacement and a rebalance race, exactly one
+/// starts.
 #[tokio::test(flavor = "local")]
-async fn replacement_and_change_never_start_together() {
+async fn node_replacement_and_rebalance_never_start_together() {
     let cluster = Cluster::start(4, 3).await;
     let (first, second) = (&cluster.nodes[&1], &cluster.nodes[&2]);
     let change = ClusterChange::Rebalance { replicas: Some(1) };

@@ -1,4 +1,6 @@
 //! Scenarios for changes made outside flashsale: partial captures, refunds in the dashboard, and disputes.
+//!
+//! A sync reads an order's captured amount, refunds and disputes from the provider.
 
 use engine::LogTime;
 use engine::saga::{ObservedPayment, ProviderResult, Task, TaskStep};
@@ -14,7 +16,7 @@ fn sync() -> TaskStep {
     TaskStep::Sync { intent: intent_id("pi_1"), order: order() }
 }
 
-fn syncing() -> CoreHarness {
+fn harness_with_sync_task() -> CoreHarness {
     CoreHarness::with_task(Task { pending_event: Some(1), ..task(sync()) }, START)
 }
 
@@ -55,7 +57,7 @@ fn partial_capture_reports_its_amount() {
 
 #[test]
 fn sync_reports_all_pages_of_refunds_oldest_first_and_the_disputes() {
-    let mut harness = syncing();
+    let mut harness = harness_with_sync_task();
     harness.respond(Endpoint::GetIntent, captured_intent(1_200));
     harness.respond(Endpoint::ListRefunds, refund_page(&[dashboard_refund("re_3", "pending", 3)], true));
     let next_page = harness.respond_with_refunds(&[
@@ -83,8 +85,8 @@ fn sync_reports_all_pages_of_refunds_oldest_first_and_the_disputes() {
 }
 
 #[test]
-fn event_during_a_sync_causes_another() {
-    let mut harness = syncing();
+fn event_during_a_sync_causes_a_second_sync() {
+    let mut harness = harness_with_sync_task();
     harness.respond(Endpoint::GetIntent, captured_intent(PRICE));
     harness.deliver_event(sync(), 2);
     harness.respond_with_refunds(&[]);
@@ -96,7 +98,7 @@ fn event_during_a_sync_causes_another() {
 
 #[test]
 fn failed_read_restarts_the_sync() {
-    let mut harness = syncing();
+    let mut harness = harness_with_sync_task();
     harness.respond(Endpoint::GetIntent, captured_intent(PRICE));
     harness.respond_with_refunds(&[dashboard_refund("re_1", "pending", 1)]);
     harness.respond(Endpoint::ListDisputes, timed_out());
@@ -136,7 +138,7 @@ fn reduced_refund_has_its_own_idempotency_key() {
 }
 
 #[test]
-fn key_without_access_to_disputes_delays_only_disputed_payments() {
+fn api_key_without_access_to_disputes_delays_only_disputed_payments() {
     for is_disputed in [false, true] {
         let mut harness = CoreHarness::with_task(Task { pending_event: Some(1), ..task(sync()) }, DEADLINE);
         let charge = json!({"latest_charge": {"id": "ch_1", "disputed": is_disputed}});
