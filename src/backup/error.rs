@@ -39,11 +39,13 @@ pub(crate) enum Error {
     #[error(
         "the snapshots of product {product} are inconsistent: {cause}; run `flashsale audit` and take a new backup"
     )]
+    /// The snapshots disagree about a product whose stock is split over several shards (lanes).
     InconsistentLanes { product: ProductId, cause: CutError },
     #[error(
         "cannot download the capture of shard {shard} ({reason}); check `flashsale cluster status` and the nodes' \
          logs, then take a new backup"
     )]
+    /// A named snapshot (a capture) that a node took for this backup can no longer be downloaded.
     CaptureLost { shard: u16, reason: String },
     #[error(transparent)]
     Files(#[from] node::restore::Error),

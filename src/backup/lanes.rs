@@ -1,4 +1,5 @@
-//! Checks that a backup's snapshots are a consistent cut across the lanes of each product.
+//! Checks that a backup's snapshots form a consistent cut. A product's stock can be split over several shards
+//! (lanes), and their snapshots must agree on the stock moved between them.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +8,8 @@ use node::restore::VerifiedSnapshot;
 
 use super::Error;
 
-/// Fails if restoring `snapshots` would duplicate or lose a unit, or leave a lane newer than lane 0.
+/// Fails if restoring `snapshots` would duplicate or lose a unit, or leave a lane with newer product settings
+/// than lane 0.
 pub(crate) fn check<'a>(snapshots: impl IntoIterator<Item = &'a VerifiedSnapshot>) -> Result<(), Error> {
     let mut products = BTreeMap::<_, Vec<_>>::new();
     for (product, lane) in snapshots.into_iter().flat_map(|snapshot| &snapshot.lanes) {

@@ -1,4 +1,6 @@
 //! The backup manifest. It is written last, so its presence means that the backup is complete.
+//!
+//! For each shard, it lists a snapshot, journal files (events) and archive files (old orders).
 
 use std::collections::BTreeSet;
 use std::fs::{File, OpenOptions};
@@ -14,9 +16,9 @@ use super::{Error, lanes, private};
 
 const FILE_NAME: &str = "manifest.json";
 /// The format of a backup that has only snapshots. Releases without a journal can restore it.
-const SNAPSHOTS_FORMAT: u32 = 1;
+const SNAPSHOTS_ONLY_FORMAT: u32 = 1;
 /// The format that adds journal and archive files.
-const FORMAT: u32 = 2;
+const HISTORY_FORMAT: u32 = 2;
 
 /// The source cluster and files of a backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,7 +51,8 @@ pub(crate) struct Shard {
     pub(crate) crc32c: u32,
     /// The last log index included in the snapshot.
     pub(crate) log_index: u64,
-    /// The journal up to the snapshot's last event. Empty lists are omitted, which keeps format 1's checksums.
+    /// The journal up to the snapshot's last event. Empty lists are not serialized, so that the checksum of a
+    /// format 1 manifest stays the same.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     journal: Vec<HistoryFile>,
     /// The archive files that the snapshot lists.
@@ -118,7 +121,7 @@ impl Shard {
 
 impl HistoryFile {
     fn verify(&self, dir: &Path, shard: u16) -> Result<(), Error> {
-        // A restore writes to this path, so it must not name any other place.
+        // A restore writes to this path, so it must stay inside the shard's journal or archive directory.
         let has_name = matches!(self.file.components().next_back(), Some(Component::Normal(_)));
         let is_in = |parent: &PathBuf| self.file.parent() == Some(parent);
         if !has_name || ![journal_dir(shard), archive_dir(shard)].iter().any(is_in) {
@@ -147,7 +150,7 @@ struct ManifestFile {
 impl Manifest {
     pub(crate) fn new(cluster: String, nodes: Vec<Node>, shards: Vec<Shard>) -> Manifest {
         let has_history = shards.iter().flat_map(Shard::history).next().is_some();
-        let format = if has_history { FORMAT } else { SNAPSHOTS_FORMAT };
+        let format = if has_history { HISTORY_FORMAT } else { SNAPSHOTS_ONLY_FORMAT };
         let taken_at = humantime::format_rfc3339_millis(std::time::SystemTime::now()).to_string();
         let version = env!("CARGO_PKG_VERSION").to_owned();
         Manifest { format, cluster, taken_at, version, nodes, shards }
@@ -193,9 +196,9 @@ impl Manifest {
             serde_json::from_str(&text).map_err(|error| invalid(error.to_string()))?;
         let ManifestFile { manifest, crc32c } = contents;
         // Checked first, because the checksum of a newer format covers fields that this version ignores.
-        if !(SNAPSHOTS_FORMAT..=FORMAT).contains(&manifest.format) {
+        if !(SNAPSHOTS_ONLY_FORMAT..=HISTORY_FORMAT).contains(&manifest.format) {
             return Err(invalid(format!(
-                "unsupported format {}; this version supports formats up to {FORMAT}",
+                "unsupported format {}; this version supports formats up to {HISTORY_FORMAT}",
                 manifest.format
             )));
         }
@@ -235,7 +238,7 @@ pub(crate) fn archive_path(shard: u16, id: ArchiveFileId) -> PathBuf {
     archive_dir(shard).join(node::archive::file_name(id))
 }
 
-/// Returns the files in `subdir` of `dir`, relative to `dir`. A directory that does not exist has none.
+/// Returns the files in `subdir` of `dir`, relative to `dir`. A missing directory counts as empty.
 pub(crate) fn list(dir: &Path, subdir: &Path) -> Result<BTreeSet<PathBuf>, Error> {
     let path = dir.join(subdir);
     let entries = match std::fs::read_dir(&path) {

@@ -1,4 +1,5 @@
-//! `flashsale access`: shows and sets the way in which buyers get a group's units.
+//! `flashsale access`: shows and sets how buyers get the units of a group of products: directly, through a
+//! queue or by a draw (lottery).
 
 mod admit;
 mod display;
@@ -122,7 +123,8 @@ impl Group {
         format!("/v1/groups/{}{suffix}", encode_segment(&self.name))
     }
 
-    /// Sends a request that returns the group's mode and lists, and prints them.
+    /// Sends a request that returns the group's mode and the state of its queue or draw, and prints the
+    /// response.
     async fn call_and_print(&self, call: Call) -> Result<(), Error> {
         self.target.call_and_print(call, display::format_access).await
     }
@@ -142,8 +144,8 @@ impl ModeChange {
 }
 
 impl Opening {
-    /// Adds the settings to `body`. Fails if omitting --opens-at would open a scheduled queue or draw, because
-    /// that cannot be undone.
+    /// Adds the settings to `body`. Fails if omitting --opens-at would open a scheduled queue or draw,
+    /// because opening cannot be undone.
     async fn apply(&self, body: &mut Value, group: &Group, mode: &str) -> Result<(), Error> {
         body["message"] = json!(self.message);
         match &self.opens_at {
@@ -163,7 +165,8 @@ impl Opening {
     }
 }
 
-/// Converts the value of `flag` to UTC. Besides the forms of a product's times, it can be `in 10m`.
+/// Converts the value of `flag` to UTC. Accepts the same time formats as the product commands, and relative
+/// times such as `in 10m`.
 fn api_time(flag: &str, text: &str, zone: Option<&TimeZone>) -> Result<Value, Error> {
     let time = match text.trim().to_lowercase().strip_prefix("in ") {
         Some(delay) => parse_seconds(delay).and_then(|seconds| {

@@ -23,7 +23,7 @@ pub(crate) enum Command {
 }
 
 pub(super) async fn run(Command::Erase { id, target }: Command) -> Result<(), Error> {
-    // A path cannot carry the ids `.` and `..`, and proxies log it.
+    // The id goes in the body, because a path cannot carry the ids `.` and `..`, and proxies log paths.
     let call = Call::post("/v1/buyers/erase", Some(json!({ "buyer_id": id })));
     target.call_and_print(call, |IgnoredAny| format!("buyer {id} is erased")).await
 }

@@ -171,7 +171,8 @@ fn gateway_warning(node: &Node, shards: &[Shard]) -> Option<String> {
     })
 }
 
-/// Warns if the storage nodes span several zones, but the loss of one would stop a replicated shard.
+/// Warns if the storage nodes span several zones, but the loss of a single zone would stop a replicated
+/// shard.
 fn zone_warning(cluster: &ClusterStatus) -> Option<String> {
     let storage_nodes = cluster.nodes.iter().filter(|node| node.role.as_deref() != Some("gateway"));
     let zone_of: BTreeMap<u64, &str> =
@@ -209,7 +210,7 @@ fn unreachable_warning(observer: u64, Node { id, peer, recorded_peer, .. }: &Nod
     format!("warning: node {observer} cannot reach node {id} at {peer}: {remedy}")
 }
 
-/// Formats a shard's members, with the role of each one that is not a plain voter.
+/// Formats a shard's members, with the role of each member that is not a plain voter.
 fn format_members(shard: &Shard) -> String {
     let member = |Member { node, role }: &Member| match role.as_str() {
         "voter" => node.to_string(),

@@ -12,7 +12,7 @@ use super::{Api, Call, Error, Target, cluster};
 use crate::output;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
-/// How long a completed change waits for the status from which it prints warnings.
+/// Timeout for fetching the cluster status after a completed change, in order to print its warnings.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 const SINGLE_REPLICA_WARNING: &str = "warning: each shard would have one replica, so the loss of a node would lose its \
      shards; with three or more storage nodes, use `--replicas 3` in `add-node` or `rebalance`";
@@ -190,8 +190,8 @@ fn format_ids(ids: &[u64]) -> String {
     ids.iter().map(u64::to_string).collect::<Vec<_>>().join(", ")
 }
 
-/// Formats progress as one line: the number of finished moves, and the stage of an unfinished one. Most moves
-/// wait for their turn, so an active one is preferred.
+/// Formats progress as one line: the number of finished moves, and the stage of one unfinished move. Most
+/// moves wait for their turn, so an active move is preferred.
 pub(super) fn format_progress(change: &ClusterChange) -> String {
     let unfinished = || change.moves.iter().filter(|shard_move| shard_move.stage != "done");
     let summary = match change.moves.len() {

@@ -82,7 +82,8 @@ pub(crate) fn run(command: Command) -> Result<(), Error> {
     })
 }
 
-/// Separate from [`run`], because `flashsale draw` also has a subcommand that needs no cluster.
+/// Runs a `flashsale draw` subcommand that calls a cluster. It is separate from [`run`], because
+/// `flashsale draw` also has a subcommand that needs no cluster.
 pub(crate) fn run_draw(command: DrawCommand) -> Result<(), Error> {
     block_on(access::draw::run(command))
 }

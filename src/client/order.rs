@@ -145,7 +145,7 @@ struct Return {
     id: String,
     order_id: String,
     quantity: u64,
-    /// The order's total, including this return.
+    /// The total units returned from the order, including this return.
     returned_quantity: u64,
 }
 

@@ -1,4 +1,5 @@
-//! The `[draw]` section: the randomness beacon that decides draws.
+//! The `[draw]` section: the public randomness beacon (a drand chain) that decides draws (lotteries), and the
+//! relays that serve its signatures.
 
 use draw::Chain;
 use http::Uri;
@@ -9,7 +10,8 @@ use super::values::has_credentials;
 
 const CHAIN_FILE: &str = "draw.chain_file";
 const BEACON_URLS: &str = "draw.beacon_urls";
-/// The leader tries the relays in turn, so their number bounds the duration of an attempt.
+/// Maximum number of relays. The leader tries them in turn, so their number bounds the time that fetching a
+/// signature can take.
 const RELAYS_MAX: usize = 16;
 
 #[derive(Clone, Debug)]
@@ -43,7 +45,7 @@ fn read_chain(settings: &Settings) -> Result<Chain, Error> {
     Chain::from_info_json(json.as_bytes()).map_err(|error| reject(error.to_string()))
 }
 
-/// Allows plain HTTP to any host, because every signature is verified.
+/// Parses a relay's URL. Plain HTTP is allowed to any host, because every signature is verified.
 fn parse_relay_url(text: &str) -> Option<Uri> {
     // The HTTP client's parser is stricter, for example about ports.
     let url: Uri = reqwest::Url::parse(text).ok()?.as_str().parse().ok()?;

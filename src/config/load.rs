@@ -51,8 +51,9 @@ impl Config {
         Ok(config)
     }
 
-    /// Returns this single-node configuration with the node's peer port, which lets it add nodes while it runs.
-    /// The node can run without the port, so a problem with it is only a warning.
+    /// Returns this single-node configuration with the node's peer port open, so that nodes can be added
+    /// without a restart. The node can run without the port, so the caller reports an error only as a
+    /// warning.
     fn with_single_peer_port(&self, settings: &Settings) -> Result<Config, Error> {
         let (mut config, id) = (self.clone(), self.nodes[0].id);
         config.nodes[0].peer = Some(nodes::read_listener(settings, &format!("node.{id}.peer"))?);

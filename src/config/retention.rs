@@ -1,4 +1,4 @@
-//! The `[events]` and `[history]` sections: how long events stay on disk, and orders in memory.
+//! The `[events]` and `[history]` sections: how long events stay on disk, and how long orders stay in memory.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use super::error::Error;
 use super::settings::Settings;
 use super::values::{convert, duration, number};
 
-/// About 100 years.
+/// The longest retention that can be configured: about 100 years.
 const AGE_MAX_MS: u64 = 36_525 * 86_400_000;
 
 /// Reads `[events]`. Without `keep_events`, nothing needs an event once it is acknowledged.

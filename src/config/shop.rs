@@ -39,7 +39,8 @@ struct ShopSection {
     captcha: Option<CaptchaService>,
 }
 
-/// Returns `None` if the sale page is off. `config` has the other sections.
+/// Reads `[shop]`, or returns `None` if the sale page is off. `config` holds the other sections, already
+/// read.
 pub(super) fn read(settings: &Settings, config: &Config) -> Result<Option<ShopConfig>, Error> {
     let ShopSection { enabled, groups, name, logo_url, color, login_url, checkout_url, contact, captcha } =
         settings.section("shop")?;
@@ -92,8 +93,9 @@ fn groups<'de, D: Deserializer<'de>>(input: D) -> Result<Option<BTreeSet<GroupId
     })
 }
 
-/// Deserializes optional text with `parse`. Blank text counts as not set, so a variable can unset a value.
-fn optional<'de, D: Deserializer<'de>>(
+/// Deserializes optional text with `parse`. Blank text counts as not set, so an environment variable can
+/// unset a value.
+fn optional_text<'de, D: Deserializer<'de>>(
     input: D,
     parse: fn(&str) -> Option<String>,
 ) -> Result<Option<String>, D::Error> {
@@ -104,16 +106,16 @@ fn optional<'de, D: Deserializer<'de>>(
 }
 
 fn name<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error> {
-    optional(input, |name| {
+    optional_text(input, |name| {
         (name.chars().count() <= NAME_CHARACTERS_MAX && !name.contains(char::is_control))
             .then(|| name.to_owned())
     })
 }
 
-/// The page navigates to these URLs, so another scheme such as `javascript:` would run code on it. Every buyer
-/// can read them, so they must not have credentials.
+/// Accepts only HTTP and HTTPS URLs without credentials. The page navigates to these URLs, so another scheme
+/// such as `javascript:` would run code on it, and every buyer can read them.
 fn web_url<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error> {
-    optional(input, |text| {
+    optional_text(input, |text| {
         let url = Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"))?;
         let is_public = url.username().is_empty() && url.password().is_none();
         (is_public && url.as_str().len() <= URL_BYTES_MAX).then(|| url.into())
@@ -121,7 +123,7 @@ fn web_url<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Err
 }
 
 fn color<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error> {
-    optional(input, parse_color)
+    optional_text(input, parse_color)
 }
 
 /// Converts `#rrggbb` or `#rgb`, with or without `#`, or `rgb(r, g, b)` to `#rrggbb`.

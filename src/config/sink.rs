@@ -136,7 +136,8 @@ fn parse_topics(settings: &Settings, key: &str, pairs: &[String]) -> Result<BTre
     Ok(topics)
 }
 
-/// Setting a PEM file enables TLS, so that a forgotten `tls = true` cannot cause a plaintext connection.
+/// Reads a Kafka sink's TLS settings. Setting a PEM file enables TLS, so that a forgotten `tls = true` cannot
+/// cause a plaintext connection.
 fn read_tls(settings: &Settings, section: &str, flag: Option<bool>) -> Result<Option<kafka::Tls>, Error> {
     let path = |name: &str| {
         let key = format!("{section}.{name}");

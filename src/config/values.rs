@@ -31,7 +31,8 @@ pub(super) fn duration<'de, D: Deserializer<'de>, const MIN_MS: u64, const MAX_M
     convert(input, |text: String| humantime::parse_duration(&text).ok().filter(|time| range.contains(time)))
 }
 
-/// Parses a size like "10GiB" or "1.5 GB" into bytes. A bare K, M, G or T is binary, as in systemd and Docker.
+/// Parses a size like "10GiB" or "1.5 GB" into bytes. A bare K, M, G or T is binary, as in systemd and
+/// Docker.
 pub(super) fn parse_size(text: &str) -> Option<u64> {
     let text = text.trim().to_ascii_lowercase();
     let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
@@ -54,7 +55,8 @@ pub(super) fn parse_size(text: &str) -> Option<u64> {
     u64::try_from(u128::from(digits) * unit_bytes / scale).ok()
 }
 
-/// Deserializes the name of a webhook or sink. It must fit in a consumer name together with a prefix.
+/// Deserializes the name of a webhook or sink. The length limit leaves room for the prefix that is added to
+/// form the name of its event consumer.
 pub(super) fn consumer_name<'de, D: Deserializer<'de>>(input: D) -> Result<String, D::Error> {
     convert(input, |name: String| (name.len() <= 48).then_some(name))
 }

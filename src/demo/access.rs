@@ -1,4 +1,7 @@
-//! The demo's sale through a queue or a draw.
+//! The demo's sale through a queue or a draw (lottery), the two access modes.
+//!
+//! A draw is decided by one round of a randomness beacon. Before that round is due, the cluster must publish
+//! a commitment: a hash of the entries and the stock.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -17,7 +20,7 @@ use crate::loadgen::{self, AccessBuyer, LoadGenerator, Visit};
 
 /// Interval between the reservation requests of buyers who ignore the queue or draw.
 const BYPASS_INTERVAL: Duration = Duration::from_millis(20);
-/// The time from closing to the beacon's round. A commitment that takes longer fails the demo.
+/// The time from the draw's closing to the beacon's round. The demo fails if the commitment takes longer.
 const DRAW_DELAY_SECONDS: u64 = 4;
 
 /// Returns the path of the product's group, followed by `suffix`.
@@ -29,15 +32,17 @@ pub(super) fn group_path(suffix: &str) -> String {
 pub(super) async fn set_mode(plan: &DemoPlan, mode: AccessMode, api: &Api) -> Result<(), Error> {
     let buyers = u64::from(plan.buyers);
     let join_time = Duration::from_millis(3_000 + buyers) + plan.delay(Pace::join_period);
-    let joined_at = format!("{:.3}", Timestamp::now() + join_time);
+    let join_deadline = format!("{:.3}", Timestamp::now() + join_time);
     let max_active = plan.stock / if plan.pace.is_some() { 4 } else { 2 };
     let access = match mode {
-        // Buyers poll three times per admission period, so a longer one bounds the total rate.
+        // Buyers poll three times per admission period, so the period grows with the number of buyers to
+        // bound the total poll rate.
         AccessMode::Queue => json!({
-            "mode": mode, "opens_at": joined_at, "max_active": max_active, "admission_seconds": 3 + buyers / 500,
+            "mode": mode, "opens_at": join_deadline, "max_active": max_active,
+            "admission_seconds": 3 + buyers / 500,
         }),
         AccessMode::Draw => {
-            json!({ "mode": mode, "closes_at": joined_at, "draw_delay_seconds": DRAW_DELAY_SECONDS })
+            json!({ "mode": mode, "closes_at": join_deadline, "draw_delay_seconds": DRAW_DELAY_SECONDS })
         }
     };
     api.call(Call::put(group_path("/access"), access)).await?;
@@ -61,7 +66,8 @@ pub(super) async fn drive(plan: DemoPlan, mode: AccessMode, api: &Api, generator
     }
     let started_at = generator.stats.borrow().started_at;
     let has_time = || started_at.elapsed() < plan.sale_timeout();
-    // These buyers must all be refused. Their requests also measure the failover.
+    // These extra buyers bypass the queue or draw, and must all be refused. Their requests also measure the
+    // failover time.
     for outsider in u64::from(plan.buyers).. {
         loadgen::reserve(generator, Visit::first(outsider)).await;
         if mode == AccessMode::Draw && !drawn.is_cancelled() && is_drawn(api, generator).await {
@@ -82,7 +88,7 @@ pub(super) async fn drive(plan: DemoPlan, mode: AccessMode, api: &Api, generator
     }
 }
 
-/// Polls the public status of the draw, and saves its commitment if the round is not due yet.
+/// Returns whether the draw is done. Also saves the draw's commitment if the beacon's round is not due yet.
 async fn is_drawn(api: &Api, generator: &LoadGenerator) -> bool {
     let Ok(draw) = api.call(Call::get(group_path("/draw"))).await.and_then(|reply| reply.json::<Draw>())
     else {

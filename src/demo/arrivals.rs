@@ -1,6 +1,6 @@
-//! The demo's arrival schedule: a slow warm-up, a ramp to the peak rate, and finally the buyers who got
-//! no unit and try again. With `--watch`, the pace sets the arrivals instead of the warm-up and the ramp. With
-//! `--rate`, an open-loop schedule replaces the ramp.
+//! The demo's arrival schedule: a slow warm-up, a ramp to the peak rate, and finally the returning buyers,
+//! who got no unit and try again. With `--watch`, a slower schedule ([`super::pace`]) replaces the warm-up
+//! and the ramp. With `--rate`, an open-loop schedule replaces the ramp.
 
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -38,7 +38,8 @@ pub(super) async fn drive(plan: DemoPlan, generator: &Rc<LoadGenerator>) {
         let schedule = Schedule { rate: rate.into(), attempts, buyers, stop: CancellationToken::new() };
         schedule.run_arrivals(generator).await;
     } else {
-        // Attempts that are still in flight would be missing from the rate, and batches hold thousands.
+        // Wait for the outstanding requests before ending the phase, or the measured rate would omit them.
+        // With batches, thousands can be in flight.
         let LoadProgress { arrived, completed, .. } = &*generator.progress;
         while generator.waiting_count() > 0 || (plan.batch_size.is_some() && completed.get() < arrived.get())
         {
@@ -49,7 +50,8 @@ pub(super) async fn drive(plan: DemoPlan, generator: &Rc<LoadGenerator>) {
     send_returning_buyers(generator, started_at + plan.sale_timeout()).await;
 }
 
-/// Returns the number of buyers sent: all of them, or with `--rate` those of the warm-up.
+/// Sends first-time buyers and returns how many were sent: all buyers, or with `--rate` only the warm-up's
+/// buyers.
 async fn send_new_buyers(plan: &DemoPlan, generator: &Rc<LoadGenerator>, started_at: Instant) -> u32 {
     let peak_rate = if plan.batch_size.is_some() { BATCHED_PEAK_RATE } else { PEAK_RATE };
     let mut ticks = interval(TICK);
@@ -60,7 +62,7 @@ async fn send_new_buyers(plan: &DemoPlan, generator: &Rc<LoadGenerator>, started
         ticks.tick().await;
         let now = Instant::now();
         warming_up = warming_up && is_warming_up(plan, generator, started_at);
-        // The warm-up of an open loop only makes room for the kill.
+        // With `--rate`, the warm-up runs only to give the demo time to kill the leader.
         if plan.rate.is_some() && !(warming_up && plan.kills_leader) {
             break;
         }

@@ -1,4 +1,4 @@
-//! Checks that a sale through a queue or a draw was fair, using only what its buyers could see.
+//! Checks that a sale through a queue or a draw (lottery) was fair, using only what its buyers could see.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -13,16 +13,16 @@ use crate::client::Call;
 use crate::loadgen::{self, AccessStats, BuyerRecord, ClientStats};
 use crate::up::LocalCluster;
 
-/// One fault can affect every buyer.
+/// Maximum number of violations to report, because one fault can affect every buyer.
 const VIOLATIONS_MAX: usize = 10;
 
-/// Its JSON field names are a stable interface.
+/// The result of the fairness check. Its JSON field names are a stable interface.
 #[derive(Debug, Serialize)]
 pub(super) struct FairnessReport {
     mode: AccessMode,
     ok: bool,
     pub(super) violations: Vec<String>,
-    /// The buyers who got a place or an entry.
+    /// The buyers who joined the queue or entered the draw.
     joined: usize,
     polls: u64,
     /// The buyers who were admitted, or won.
@@ -31,7 +31,8 @@ pub(super) struct FairnessReport {
     offers: usize,
     /// The buyers who got a hold or an order in any other way.
     bypassed: usize,
-    /// Whether the draw's commitment was saved before its round was due. Null for a queue.
+    /// Whether the demo saw the draw's commitment (the hash of its entries) before the randomness that
+    /// decides the draw was due. Null for a queue.
     timing_checked: Option<bool>,
 }
 

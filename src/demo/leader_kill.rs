@@ -30,11 +30,11 @@ pub(super) async fn kill_and_restart(
     spared_node: Option<u64>,
 ) -> Result<Option<u64>, Error> {
     let api = cluster.api()?;
-    // At full speed, the moment to kill is too short for a request, so the leader is looked up early. In a slow
-    // sale, it could change in between.
-    let is_time_to_look =
+    // At full speed, the right moment to kill passes faster than a request, so look up the leader early. In a
+    // slow sale, look it up just before the kill, because it could change in the meantime.
+    let is_time_to_find_leader =
         || if plan.pace.is_some() { should_kill(plan, progress) } else { progress.granted.get() > 0 };
-    if !plan.kills_leader || !wait_until(plan, is_time_to_look).await {
+    if !plan.kills_leader || !wait_until(plan, is_time_to_find_leader).await {
         return Ok(None);
     }
     let Some(leader) = wait_for_leader(&api, spared_node).await? else { return Ok(None) };
@@ -53,8 +53,11 @@ pub(super) async fn kill_and_restart(
     Ok(Some(leader))
 }
 
-/// Returns whether at least a third of the stock has been granted, more than a fifth is available, and some
-/// but not all holds are being paid for. In a slow sale without a draw, half of the stock must have been granted.
+/// Returns whether the sale has reached the moment to kill the leader.
+///
+/// In an open sale at full speed, at least a third of the stock must have been granted, more than a fifth
+/// must be available, and some but not all holds must be in payment. In a slow sale without a draw (lottery),
+/// half of the stock must have been granted.
 fn should_kill(plan: &DemoPlan, progress: &LoadProgress) -> bool {
     if plan.pace.is_some() && plan.access != Some(AccessMode::Draw) {
         return progress.granted.get() * 2 >= i64::from(plan.stock);
@@ -82,7 +85,8 @@ async fn wait_until(plan: &DemoPlan, condition: impl Fn() -> bool) -> bool {
     true
 }
 
-/// Waits for a leader other than `spared_node`, which leads only until the shard returns to its assigned node.
+/// Waits for a leader other than `spared_node`. That node leads only temporarily, until leadership returns to
+/// the shard's preferred leader.
 async fn wait_for_leader(api: &Api, spared_node: Option<u64>) -> Result<Option<u64>, Error> {
     let start = Instant::now();
     while start.elapsed() < WAIT_TIMEOUT {

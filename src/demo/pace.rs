@@ -6,7 +6,8 @@ const DURATION_MIN: Duration = Duration::from_secs(2);
 const DURATION_MAX: Duration = Duration::from_secs(30 * 60);
 /// The fraction of the duration after which the units are gone and the remaining buyers rush in.
 const SOLD_OUT_AT: f64 = 0.65;
-/// The buyers that it takes to sell a unit, because a quarter abandon or cancel their hold.
+/// The average number of buyers needed to sell one unit, given that a quarter abandon or cancel their
+/// reservation.
 const BUYERS_PER_SALE: f64 = 1.3;
 
 /// The time over which buyers arrive. All other delays are proportional to it.
@@ -25,12 +26,12 @@ impl Pace {
         self.0
     }
 
-    /// Returns the wait before the sale if no user can press Enter.
+    /// Returns the delay before the sale starts, for when there is no terminal on which to wait for Enter.
     pub(super) fn countdown(self) -> Duration {
         Duration::from_secs((self.0.as_secs() / 10).min(5))
     }
 
-    /// Returns the time over which buyers join a queue or enter a draw.
+    /// Returns the time over which buyers join a queue or enter a draw (lottery).
     pub(super) fn join_period(self) -> Duration {
         self.0 / 3
     }
@@ -45,7 +46,8 @@ impl Pace {
         self.0 / 8
     }
 
-    /// Returns the provider requests per second that pay for `stock` units without queueing.
+    /// Returns the payment provider's rate limit, in requests per second, that is needed to pay for `stock`
+    /// units without queueing.
     pub(super) fn payment_rate(self, stock: u32) -> u32 {
         u32::try_from(u64::from(stock) * 10 / self.0.as_secs()).unwrap_or(u32::MAX)
     }

@@ -1,4 +1,5 @@
-//! The demo's parameters. A hold is a reservation that has not been paid for yet.
+//! The demo's parameters. A hold is a reservation that has not been paid for yet. The access mode is the way
+//! in which buyers get units: directly (open mode), through a queue or by a draw (lottery).
 
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
@@ -12,12 +13,14 @@ use crate::up::SimulatorOptions;
 
 /// Minimum buyers per unit, because not every granted hold is paid for.
 const BUYERS_PER_UNIT: u32 = 5;
-/// The largest sale through a queue or a draw. Every buyer needs a write, and holds are granted together.
+/// Maximum stock and buyers of a sale through a queue or a draw. They are low because every buyer needs a
+/// write to join, and many holds are granted at once.
 const ACCESS_STOCK_MAX: u32 = 500;
 const ACCESS_BUYERS_MAX: u32 = 10_000;
 /// The longest time over which buyers may arrive with `--rate`.
 const ARRIVAL_SECS_MAX: u32 = 3_600;
-/// Keeps the provider's rate limits within the range that the configuration accepts.
+/// Maximum requests per second for each provider endpoint. It keeps the provider's rate limits within the
+/// range that the configuration accepts.
 const ENDPOINT_RATE_MAX: u32 = 25_000;
 
 /// The faults injected at the provider simulator.
@@ -122,7 +125,8 @@ pub(super) struct DemoPlan {
     pub(super) access: Option<AccessMode>,
     /// `None` for a sale at full speed.
     pub(super) pace: Option<Pace>,
-    /// Arrivals per second in open loop. `None` adapts them to the cluster or the pace.
+    /// Arrivals per second in open loop. With `None`, arrivals follow `pace`, or else the rate that the
+    /// cluster can serve.
     pub(super) rate: Option<u32>,
     pub(super) batch_size: Option<usize>,
     pub(super) stock: u32,
@@ -222,8 +226,8 @@ impl DemoPlan {
         }
     }
 
-    /// Returns provider options with low fault rates, and rate limits high enough to pay for the stock within
-    /// a minute, or at the pace.
+    /// Returns provider options with low fault rates, and rate limits high enough to pay for the whole stock
+    /// within a minute, or as fast as a `--watch` sale needs.
     pub(super) fn provider_options(&self) -> Result<SimulatorOptions, Error> {
         let faults = FaultScript::parse(&format!("seed = {}\n{FAULTS}", self.seed));
         let defaults = SimulatorOptions::default();

@@ -1,4 +1,4 @@
-//! Formats a group's mode, queue and draw as text.
+//! Formats a product group's sale mode, queue and draw (lottery) as text.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ pub(super) struct Access {
     group: String,
     mode: String,
     queue: Option<Queue>,
-    /// The latest draw, which outlasts draw mode.
+    /// The latest draw. It is still reported after the group has left draw mode.
     draw: Option<Draw>,
     waitlisted: u64,
 }
@@ -98,7 +98,7 @@ pub(super) fn format_draw(draw: Draw) -> String {
 
 fn queue_lines(queue: Queue) -> [Line; 9] {
     let Queue { state, waiting, max_waiting, active, max_active, admitted_total, no_show_total, .. } = queue;
-    // Other states take precedence over `paused`, and would hide it.
+    // The server reports other states in preference to `paused`, so show the pause next to them.
     let state = if queue.paused && state != "paused" { format!("{state}, paused") } else { state };
     let rate = queue.admit_per_minute.map_or("unlimited".to_owned(), |rate| format!("{rate} per minute"));
     [

@@ -1,4 +1,7 @@
 //! The subcommands of `flashsale draw` that call a cluster.
+//!
+//! A draw is a verifiable lottery. It is decided by the signature that a public randomness beacon (drand)
+//! publishes for a numbered round. Relays serve these signatures over HTTP.
 
 use std::fs::File;
 use std::io::{self, IsTerminal};
@@ -13,7 +16,7 @@ use super::{Group, display};
 use crate::client::{Call, Error, input};
 use crate::output;
 
-/// Far more than the size of a relay's response.
+/// Maximum size of the file that `--file` names. A relay's response is far smaller.
 const BEACON_BYTES_MAX: usize = 1 << 16;
 
 #[derive(Debug, Subcommand)]
@@ -62,14 +65,14 @@ pub(in crate::client) async fn run(command: Command) -> Result<(), Error> {
     }
 }
 
-/// Downloads to a temporary file first. A transfer may start again on another node, and a failed one must
-/// neither print half a proof nor replace an earlier file.
+/// Downloads the proof to `out` or stdout, through a temporary file. A download may start again on another
+/// node, and a failed download must neither print half a proof nor replace an earlier file.
 async fn download_proof(group: &Group, out: Option<PathBuf>) -> Result<(), Error> {
     let failed = |path: PathBuf| |source| Error::Write { path, source };
     let mut proof = tempfile::NamedTempFile::new().map_err(failed(std::env::temp_dir()))?;
     group.target.api()?.download(&Call::get(group.path("/draw/proof")), proof.path()).await?;
     let Some(path) = out else {
-        // An entrant may not trust the server, so a terminal gets escaped text.
+        // The user may be a participant who does not trust the server, so escape the text on a terminal.
         let printed = match io::stdout().is_terminal() {
             true => io::read_to_string(proof).map(output::line),
             false => io::copy(&mut proof, &mut io::stdout()).map(drop),
@@ -97,7 +100,8 @@ fn read_beacon(path: &Path) -> Result<Value, Error> {
     parse_beacon(&UTF_8.decode(&bytes).0).map_err(invalid)
 }
 
-/// Builds the request body. It includes a relay's round, so that the cluster can report a wrong one.
+/// Builds the request body. If `text` is a relay's response, the body includes its round, so that the cluster
+/// can report a wrong round.
 fn parse_beacon(text: &str) -> Result<Value, String> {
     if text.trim_start().starts_with('{') {
         let Beacon { round, signature } =

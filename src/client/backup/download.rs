@@ -1,4 +1,8 @@
-//! Downloads all shards: those that have lanes from one consistent cut, and each other shard on its own.
+//! Downloads all shards.
+//!
+//! A product's stock can be split over several shards (lanes). Those shards are downloaded from one
+//! consistent cut: a set of snapshots that agree on the stock moved between them. Other shards are
+//! independent.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -15,11 +19,13 @@ use crate::output;
 
 /// Maximum number of snapshots of a shard that are tried.
 const ATTEMPTS_MAX: u32 = 8;
-/// Number of attempts after which a gap is kept. With a short retention, a busy shard always has one.
-const GAP_ATTEMPTS_MAX: u32 = 3;
-/// Time for the leader to rewrite archive files. It is multiplied by the number of attempts so far.
+/// Attempts after which the backup accepts that some events are missing. If event retention is short, a busy
+/// shard always deletes some events before they are downloaded.
+const EVENT_GAP_ATTEMPTS_MAX: u32 = 3;
+/// Delay before the next attempt, so that the leader can rewrite archive files. It is multiplied by the
+/// number of attempts so far.
 const REWRITE_DELAY: Duration = Duration::from_secs(1);
-/// Time for transfers to proceed between two cuts.
+/// Delay before the next cut, so that stock transfers between lanes can finish.
 const CUT_DELAY: Duration = Duration::from_millis(500);
 
 #[derive(Deserialize)]
@@ -30,6 +36,7 @@ struct Cut {
 #[derive(Deserialize)]
 struct CutShard {
     id: u16,
+    /// The name of the shard's snapshot in the cut.
     capture: String,
 }
 
@@ -51,7 +58,8 @@ impl<'a> Download<'a> {
             match self.download_from_cut(attempts).await {
                 Ok(true) => break,
                 Ok(false) => {}
-                // A product got lanes during the backup, a leader changed, or a node with a capture failed.
+                // A product was split into lanes during the backup, a leader changed, or a node failed before
+                // its snapshot was downloaded.
                 Err(Error::Backup(
                     error @ (backup::Error::InconsistentLanes { .. } | backup::Error::CaptureLost { .. }),
                 )) if attempts < ATTEMPTS_MAX => {
@@ -65,7 +73,8 @@ impl<'a> Download<'a> {
         Ok(self.complete.iter().map(describe).collect::<Result<_, _>>()?)
     }
 
-    /// Takes a cut and downloads its shards, then the missing ones. Returns `false` if a newer cut is needed.
+    /// Takes a cut and downloads its shards, then every other shard that is not complete yet. Returns `false`
+    /// if a newer cut is needed.
     async fn download_from_cut(&mut self, attempts: u32) -> Result<bool, Error> {
         let cut = match self.api.call(Call::post("/v1/cluster/cuts", None)).await {
             Ok(reply) => reply.json::<Cut>()?.shards,
@@ -73,8 +82,8 @@ impl<'a> Download<'a> {
             Err(Error::Refused { status: 404, .. }) => Vec::new(),
             Err(error) => return Err(error),
         };
-        let captures = cut.into_iter().map(|shard| (shard.id, Some(shard.capture))).collect();
-        if !self.download_together(captures, attempts).await? {
+        let named_snapshots = cut.into_iter().map(|shard| (shard.id, Some(shard.capture))).collect();
+        if !self.download_together(named_snapshots, attempts).await? {
             return Ok(false);
         }
         for shard in 0..self.shard_count {
@@ -88,21 +97,24 @@ impl<'a> Download<'a> {
         Ok(true)
     }
 
-    /// Downloads the shards, each from its capture if it has one. Returns `false` if newer snapshots are needed,
-    /// because the cluster has deleted data that belongs to one of these. That is an error in the last attempt.
+    /// Downloads the shards, each from the named snapshot, or from a new snapshot if the name is `None`.
+    ///
+    /// Returns `false` if newer snapshots are needed, because the cluster has deleted or is about to rewrite
+    /// data that a snapshot refers to. The last attempt returns an error instead.
     async fn download_together(
         &mut self,
         shards: Vec<(u16, Option<String>)>,
         attempts: u32,
     ) -> Result<bool, Error> {
         let (api, out, mut snapshots) = (self.api, self.out, Vec::new());
-        for (shard, capture) in shards {
+        for (shard, snapshot_name) in shards {
             self.complete.remove(&shard);
             let download = ShardDownload { api, out, shard };
-            let snapshot = download.download_snapshot(capture).await?;
+            let snapshot = download.download_snapshot(snapshot_name).await?;
             snapshots.push((download, snapshot));
         }
-        // Continue after an outdated file, so that the next attempt is short and less likely to meet another.
+        // If the leader has yet to rewrite an archive file, still download the other files. The retry is then
+        // short, so it is less likely to find another such file.
         let mut outdated = None;
         for (download, snapshot) in &snapshots {
             outdated =
@@ -117,7 +129,7 @@ impl<'a> Download<'a> {
             return Ok(false);
         }
         for (download, snapshot) in snapshots.iter().filter(|(_, snapshot)| snapshot.needs_journal) {
-            if download.download_journal(snapshot, attempts < GAP_ATTEMPTS_MAX).await?
+            if download.download_journal(snapshot, attempts < EVENT_GAP_ATTEMPTS_MAX).await?
                 == Journal::SnapshotOutdated
             {
                 return Ok(false);

@@ -1,4 +1,5 @@
-//! Downloads one shard: a snapshot, then the archive files and events that belong to it.
+//! Downloads one shard: a snapshot, then the archive files (old orders) and the journal (events) that belong
+//! to it.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -29,22 +30,23 @@ pub(super) struct ShardDownload<'a> {
 #[derive(PartialEq)]
 pub(super) enum Journal {
     Downloaded,
-    /// Events that are pending in the snapshot were delivered and dropped since.
+    /// Some events that were undelivered at the time of the snapshot have since been delivered and deleted.
     SnapshotOutdated,
 }
 
 impl ShardDownload<'_> {
-    /// Downloads the snapshot of a cut, or else a new one, and removes the events of an earlier attempt.
-    pub(super) async fn download_snapshot(&self, capture: Option<String>) -> Result<VerifiedSnapshot, Error> {
+    /// Downloads the named snapshot, or a new snapshot if there is no name. Also removes the events that an
+    /// earlier attempt downloaded.
+    pub(super) async fn download_snapshot(&self, name: Option<String>) -> Result<VerifiedSnapshot, Error> {
         let (shard, journal) = (self.shard, self.out.join(manifest::journal_dir(self.shard)));
         if journal.exists() {
             std::fs::remove_dir_all(&journal).map_err(backup::Error::io("remove", &journal))?;
         }
         let path = self.out.join(manifest::shard_file_name(shard));
-        if capture.is_none() {
+        if name.is_none() {
             self.api.download(&self.call("snapshot"), &path).await?;
         } else {
-            let downloaded = self.api.download(&self.call("capture").query("name", capture), &path).await;
+            let downloaded = self.api.download(&self.call("capture").query("name", name), &path).await;
             downloaded.map_err(|error| match error {
                 Error::NoResponse { reasons: reason }
                 | Error::Refused { status: 404, detail: reason, .. } => {
@@ -56,14 +58,15 @@ impl ShardDownload<'_> {
         Ok(restore::verify_snapshot(&path, ShardId(shard)).map_err(backup::Error::from)?)
     }
 
-    /// Downloads the snapshot's archive files, keeping those that earlier attempts stored. Returns the name of
-    /// an outdated file, if there is one.
+    /// Downloads the snapshot's archive files, keeping the files that earlier attempts stored. If a file is
+    /// outdated (the leader has rewritten it or is about to), returns the name of such a file.
     pub(super) async fn download_archive(
         &self,
         snapshot: &VerifiedSnapshot,
     ) -> Result<Option<String>, Error> {
         let path_of = |id| manifest::archive_path(self.shard, id);
-        // A file with restored orders is about to be rewritten, and may name an erased buyer until then.
+        // A file from which orders have returned to memory (`restored`) is about to be rewritten, and may
+        // contain an erased buyer's id until then.
         let (current, outdated): (Vec<_>, Vec<_>) =
             snapshot.archive_files.iter().partition(|file| file.restored.is_empty());
         let mut outdated = outdated.first().map(|file| node::archive::file_name(file.id));
@@ -72,7 +75,8 @@ impl ShardDownload<'_> {
         for path in stored.difference(&wanted).map(|file| self.out.join(file)) {
             std::fs::remove_file(&path).map_err(backup::Error::io("remove", &path))?;
         }
-        // Continue after an outdated file, so that the next attempt is short and less likely to meet another.
+        // If a file is outdated, still download the other files. The retry is then short, so it is less
+        // likely to find another outdated file.
         for file in current.into_iter().filter(|file| !stored.contains(&path_of(file.id))) {
             let name = node::archive::file_name(file.id);
             let call = self.call("archive").query("file", Some(&name));
@@ -95,7 +99,7 @@ impl ShardDownload<'_> {
         Ok(outdated)
     }
 
-    /// Writes the retained events up to the snapshot's last one as journal segments.
+    /// Downloads the retained events up to the snapshot's last event, and writes them as journal segments.
     pub(super) async fn download_journal(
         &self,
         snapshot: &VerifiedSnapshot,
@@ -114,7 +118,8 @@ impl ShardDownload<'_> {
         downloaded
     }
 
-    /// Stops early if the receiver of `sender` has failed.
+    /// Downloads the snapshot's events and passes them to `sender`. Stops early if the receiving writer has
+    /// failed.
     async fn send_events(
         &self,
         snapshot: &VerifiedSnapshot,
@@ -148,7 +153,7 @@ impl ShardDownload<'_> {
         Ok(Journal::Downloaded)
     }
 
-    /// Returns a response of at most a few megabytes. `what` names it in an error.
+    /// Downloads a response into memory, so it must be at most a few megabytes. `what` names it in an error.
     async fn fetch(&self, call: &Call, what: &str) -> Result<Vec<u8>, Error> {
         let path = self.out.join(DOWNLOAD_FILE);
         let downloaded = self.api.download(call, &path).await.map_err(|error| match error {
