@@ -1,4 +1,7 @@
-//! `flashsale draw verify`: checks the proof of a draw offline.
+//! `flashsale draw verify`: checks the proof of a draw (lottery) offline.
+//!
+//! A draw first publishes its commitment, a hash of its entries and stock. A later signature from a beacon (a
+//! public source of randomness, which signs numbered rounds) then determines the winners.
 
 use std::fmt;
 use std::fs::File;
@@ -11,8 +14,10 @@ use serde::Serialize;
 
 use crate::output;
 
-/// About twice the size of a proof with 2 million entries that have the longest product ids and all win.
+/// Maximum size of a proof file. It is about twice the size of a proof with 2 million entries that have the
+/// longest product ids and all win.
 const PROOF_BYTES_MAX: u64 = 1 << 30;
+/// Maximum size of the beacon description that `--chain` names.
 const CHAIN_BYTES_MAX: u64 = 1 << 16;
 
 /// Checks the proof of a draw, without contacting a server.
@@ -111,7 +116,8 @@ fn display_name(path: &Path) -> PathBuf {
 /// Reads JSON in UTF-8 or UTF-16, and returns it as UTF-8 without a byte order mark.
 fn read_text(path: &Path, bytes_max: u64) -> Result<Vec<u8>, Error> {
     let bytes = read(path, bytes_max).map_err(|source| Error::Read { path: display_name(path), source })?;
-    // JSON starts with an ASCII character, so a zero byte shows UTF-16. `decode` prefers a byte order mark.
+    // JSON starts with an ASCII character, so a zero in the first two bytes indicates UTF-16. If there is a
+    // byte order mark, `decode` follows it instead of this guess.
     let encoding = match bytes[..] {
         [0, ..] => UTF_16BE,
         [_, 0, ..] => UTF_16LE,
@@ -135,7 +141,8 @@ fn read(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
     if length as u64 > bytes_max { Err(too_large()) } else { Ok(bytes) }
 }
 
-/// The text in a report needs no escaping: verification accepts only ids of letters, digits and `_.-`.
+/// The result of a successful verification. Its strings are safe to print without escaping, because
+/// verification accepts only ids of letters, digits and `_.-`.
 #[derive(Debug, Serialize)]
 struct Report {
     ok: bool,

@@ -1,4 +1,4 @@
-//! Input that both the `product` commands and the node's import preview interpret.
+//! Parsers and limits shared by the `product` commands and the node's import preview.
 
 use catalog::{ChargeLimits, StockMeaning};
 use jiff::Timestamp;

@@ -1,4 +1,5 @@
-//! The user who follows `demo --watch` in the console: the link, and the pauses before and after the sale.
+//! Interacts with the user who watches `demo --watch` in the web console: prints the console's link, and
+//! pauses before and after the sale.
 
 use std::io::IsTerminal;
 
@@ -21,13 +22,16 @@ impl Spectator {
         Spectator { pace, enter: std::io::stdin().is_terminal().then(read_enter) }
     }
 
-    /// Prints the console's link and waits until the sale may start. Returns the node that serves the link.
+    /// Prints the console's link and waits until the sale may start. Returns the id of the node that serves
+    /// the link. That node does not lead the product's shard, because the demo kills the leader.
     pub(super) async fn invite(&mut self, cluster: &LocalCluster) -> Result<u64, Error> {
         let (shard, leader) = find_leader(&cluster.api()?).await?;
-        // Shards are assigned to the nodes in turn, and leadership returns to the assigned node.
+        // Shards are assigned to the nodes in turn, and leadership returns to the assigned node. Avoid both
+        // that node and the current leader.
         let others = cluster.nodes.iter().cycle().skip(usize::from(shard.0) + 1);
         let node = others.take(2).find(|node| Some(node.id) != leader).expect("the demo has three nodes");
-        // The token is read-only, and its cluster is on loopback and ends with the demo.
+        // The token is safe to print: it is read-only, and the cluster listens on loopback and ends with the
+        // demo.
         let token = cluster.viewer_token.expose();
         output::note(format_args!("open the console: {}/console#token={token}", node.url()));
         if self.enter.is_some() {
@@ -57,7 +61,8 @@ impl Spectator {
     }
 }
 
-/// Reads on a detached thread, because a blocked read on the runtime's pool would delay the exit.
+/// Returns a channel that signals each press of Enter. Stdin is read on a detached thread, because a blocked
+/// read on the runtime's pool would delay the exit.
 fn read_enter() -> mpsc::Receiver<()> {
     let (sender, receiver) = mpsc::channel(1);
     std::thread::spawn(move || {

@@ -1,4 +1,5 @@
-//! Buyers of a group in queue or draw mode, and what the cluster tells them.
+//! Simulated buyers for a sale with a queue (waiting room) or a draw (lottery), and a record of the responses
+//! that they get. "Access" is the way in which buyers get to reserve.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -13,24 +14,26 @@ use super::generator::LoadGenerator;
 
 /// The interval at which the front of a waitlist polls for offers.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// One in this many winners of a draw has no valid card.
-const WINNERS_PER_FAILURE: u64 = 10;
+/// One in this many winners of a draw has no valid card, and so fails to pay.
+const WINNERS_PER_INVALID_CARD: u64 = 10;
 
 /// What the buyers of a queue or draw were told.
 #[derive(Debug, Default)]
 pub(crate) struct AccessStats {
-    /// The buyers who got a place or an entry, by id.
+    /// The buyers who joined the queue or entered the draw, by id.
     pub(crate) buyers: BTreeMap<String, BuyerRecord>,
     pub(crate) polls: u64,
-    /// The draw's commitment, if it was seen before the round was due.
+    /// The draw's commitment (the hash of its entries and stock), if it was seen before the random value that
+    /// decides the draw was due.
     pub(crate) commitment: Option<String>,
-    /// Responses that a correct cluster does not give, such as a lost place.
+    /// Responses that a correct cluster does not give, such as reporting that a queued buyer has no place.
     pub(crate) violations: Vec<String>,
     winners: u64,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct BuyerRecord {
+    /// The public id of the buyer's draw entry.
     pub(crate) ticket: Option<String>,
     /// Whether the queue admitted the buyer, or the buyer won the draw.
     pub(crate) is_selected: bool,
@@ -48,8 +51,9 @@ struct Entry {
     reservation_id: Option<String>,
 }
 
-/// A buyer of a product whose id is also its group. The methods return `None` if the buyer stops without a hold
-/// from a draw or a waitlist.
+/// A buyer who goes through a queue or draw. The product's id is also the name of its group.
+///
+/// The `use_*` methods return `Some` only if the draw or the waitlist gave the buyer a hold.
 pub(crate) struct AccessBuyer {
     generator: Rc<LoadGenerator>,
     visit: Visit,
@@ -104,14 +108,15 @@ impl AccessBuyer {
         self.record(|buyer| buyer.is_selected = true);
         {
             let winners = &mut self.generator.stats.borrow_mut().access.winners;
-            self.visit.has_valid_card = !winners.is_multiple_of(WINNERS_PER_FAILURE);
+            self.visit.has_valid_card = !winners.is_multiple_of(WINNERS_PER_INVALID_CARD);
             *winners += 1;
         }
         attempt::start_checkout(&self.generator, self.visit, &entry.reservation_id?);
         Some(())
     }
 
-    /// Polls the waitlist until there is an offer, and a last time after the sale.
+    /// Polls the waitlist until it offers a hold, and starts the checkout. Gives up after one last poll when
+    /// the sale has ended.
     async fn await_offer(&self) -> Option<()> {
         let mut is_sale_on = true;
         loop {
@@ -132,7 +137,7 @@ impl AccessBuyer {
         format!("/v1/products/{}/waitlist", self.generator.workload.product)
     }
 
-    /// Returns false if the sale ends first.
+    /// Sleeps for `duration`. Returns false if the sale ends first.
     async fn wait(&self, duration: Duration) -> bool {
         timeout(duration, self.generator.sale_ended.cancelled()).await.is_err()
     }
@@ -141,7 +146,8 @@ impl AccessBuyer {
         self.send("POST", path, body).await.ok()
     }
 
-    /// Reads a place or an entry that the cluster has acknowledged, so a failure is a violation.
+    /// Reads the buyer's entry in a queue, waitlist or draw. The cluster has acknowledged the entry, so a
+    /// failure is recorded as a violation.
     async fn poll(&self, path: &str) -> Option<Entry> {
         let result = self.send("GET", path, "").await;
         let stats = &mut self.generator.stats.borrow_mut().access;

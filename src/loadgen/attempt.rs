@@ -18,16 +18,17 @@ pub(super) struct AttemptResult<'a> {
     pub(super) status: u16,
     pub(super) code: Option<&'a str>,
     #[serde(borrow)]
-    pub(super) reservation: Option<Granted<'a>>,
+    pub(super) reservation: Option<GrantedHold<'a>>,
+    /// Whether a sold-out product's units may become available again.
     #[serde(default)]
     pub(super) may_return: bool,
-    /// Seconds to wait before a retry. Only the results of a batch have it.
+    /// Seconds to wait before a retry. Set only in the results of a batch.
     #[serde(default)]
     pub(super) retry_after: u64,
 }
 
 #[derive(Clone, Copy, Debug, Deserialize)]
-pub(super) struct Granted<'a> {
+pub(super) struct GrantedHold<'a> {
     id: &'a str,
 }
 
@@ -35,7 +36,7 @@ impl<'a> AttemptResult<'a> {
     pub(super) fn from_response(response: &'a RawResponse) -> AttemptResult<'a> {
         let mut result = AttemptResult { status: response.status, ..AttemptResult::default() };
         if response.status == 201 {
-            result.reservation = response.str_field("id").map(|id| Granted { id });
+            result.reservation = response.str_field("id").map(|id| GrantedHold { id });
         } else {
             result.code = response.str_field("code");
             result.may_return = result.code == Some("sold_out") && response.is_true("may_return");
@@ -65,7 +66,8 @@ pub(crate) fn start_reservation(generator: &Rc<LoadGenerator>, visit: Visit) {
     });
 }
 
-/// Sends a reservation request, and starts the checkout of a granted hold. Returns the definite response.
+/// Sends a reservation request, and starts the checkout of a granted hold. Returns the final response, or
+/// `None` if the retries timed out.
 pub(crate) async fn reserve(generator: &Rc<LoadGenerator>, visit: Visit) -> Option<RawResponse> {
     let build_request = || generator.requests.reserve(visit, &visit.buyer_id(&generator.workload));
     let retry_rejected = generator.workload.behavior == BuyerBehavior::Realistic;

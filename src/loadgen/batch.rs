@@ -1,6 +1,6 @@
-//! Sends attempts through `POST /v1/reservations/batch`.
+//! Sends attempts (reservation requests) through `POST /v1/reservations/batch`.
 //!
-//! Attempts wait in one queue. Each sender has its own connection, and they take turns to remove a batch. A
+//! Attempts wait in one queue. Sender tasks, each with its own connection, take turns to remove a batch. A
 //! refused attempt needs no task, timer or allocation of its own.
 
 use std::cell::{Cell, RefCell};
@@ -36,25 +36,26 @@ const WAITING_MAX: usize = 1_000_000;
 
 /// The attempts that are not in flight.
 pub(super) struct BatchQueue {
+    /// Maximum number of attempts in a batch.
     size: usize,
-    ready: RefCell<VecDeque<Pending>>,
+    ready: RefCell<VecDeque<PendingAttempt>>,
     /// The number of attempts that are waiting for the time of their retry.
     delayed: Cell<usize>,
     /// Held by the sender whose turn it is. The lock is fair, which spreads the batches over the nodes.
     turn: Mutex<()>,
-    /// Notifies that sender when it may have a batch to send.
+    /// Wakes the sender that holds `turn` when a batch may be ready.
     changed: Notify,
 }
 
 /// An attempt without a final result.
 #[derive(Clone, Copy)]
-struct Pending {
+struct PendingAttempt {
     visit: Visit,
     /// Latency is measured from here.
     arrived_at: Instant,
     first_sent_at: Option<Instant>,
     /// Whether an earlier send may have taken effect.
-    is_unknown: bool,
+    may_have_applied: bool,
 }
 
 #[derive(Deserialize)]
@@ -72,7 +73,7 @@ impl BatchQueue {
     pub(super) fn push(&self, visit: Visit) {
         let arrived_at = visit.scheduled_at.unwrap_or_else(Instant::now);
         let mut ready = self.ready.borrow_mut();
-        ready.push_back(Pending { visit, arrived_at, first_sent_at: None, is_unknown: false });
+        ready.push_back(PendingAttempt { visit, arrived_at, first_sent_at: None, may_have_applied: false });
         if ready.len() == 1 || ready.len() == self.size {
             self.changed.notify_one();
         }
@@ -87,8 +88,9 @@ impl BatchQueue {
         self.ready_count() + self.delayed.get() >= WAITING_MAX
     }
 
-    /// Waits until a batch is full or its oldest attempt has lingered, and moves it into `batch`.
-    async fn take(&self, batch: &mut Vec<Pending>) {
+    /// Waits until a batch is full or its oldest attempt has waited for [`LINGER`], and moves the attempts
+    /// into `batch`.
+    async fn take(&self, batch: &mut Vec<PendingAttempt>) {
         let _turn = self.turn.lock().await;
         while self.ready_count() < self.size {
             let send_at = self.ready.borrow().front().map(|oldest| oldest.arrived_at + LINGER);
@@ -103,7 +105,7 @@ impl BatchQueue {
     }
 
     /// Puts `attempts` at the front of the queue after `delay`. Their sender is free in the meantime.
-    fn retry_after(self: &Rc<Self>, delay: Duration, attempts: Vec<Pending>) {
+    fn retry_after(self: &Rc<Self>, delay: Duration, attempts: Vec<PendingAttempt>) {
         self.delayed.set(self.delayed.get() + attempts.len());
         let queue = Rc::clone(self);
         spawn_local(async move {
@@ -140,10 +142,11 @@ async fn send_batches(generator: Rc<LoadGenerator>, queue: Rc<BatchQueue>, mut c
     }
 }
 
-/// Records the final results and removes their attempts from `batch`. Returns when to retry the others.
+/// Records the final results and removes their attempts from `batch`. Returns the delay before the remaining
+/// attempts are retried.
 fn record_results(
     generator: &Rc<LoadGenerator>,
-    batch: &mut Vec<Pending>,
+    batch: &mut Vec<PendingAttempt>,
     outcome: &RetryOutcome,
 ) -> Duration {
     let count = batch.len();
@@ -154,10 +157,10 @@ fn record_results(
         let mut result = results.as_ref().map(|results| results[index]).map_err(|timeout| **timeout);
         index += 1;
         let first_sent_at = *pending.first_sent_at.get_or_insert(outcome.first_sent_at);
-        pending.is_unknown |= outcome.had_unknown_send || result.is_ok_and(|result| result.status == 504);
+        pending.may_have_applied |= outcome.had_unknown_send || result.is_ok_and(|result| result.status == 504);
         // After an unknown outcome, a 429 or 503 does not show whether the earlier send took effect.
         let is_final = match result {
-            Ok(result) if should_retry(result.status, retries_rejected || pending.is_unknown) => {
+            Ok(result) if should_retry(result.status, retries_rejected || pending.may_have_applied) => {
                 let wait = Duration::from_secs(result.retry_after);
                 if (done_at - first_sent_at).saturating_add(wait) < RETRY_TIMEOUT {
                     delay = delay.max(wait);
@@ -167,7 +170,7 @@ fn record_results(
             }
             result => result.is_ok(),
         };
-        if !is_final && pending.is_unknown {
+        if !is_final && pending.may_have_applied {
             result = Err(RetryTimeout::Unknown);
         }
         let timing = Timing { started_at: pending.arrived_at, last_sent_at: outcome.last_sent_at, done_at };
@@ -178,7 +181,7 @@ fn record_results(
     delay
 }
 
-/// Returns exactly `count` results. A refusal of the whole request is the result of each attempt.
+/// Returns exactly `count` results. If the whole request was refused, every attempt gets that refusal.
 fn parse_results(response: &RawResponse, count: usize) -> Vec<AttemptResult<'_>> {
     let unknown = || vec![AttemptResult { status: 504, ..AttemptResult::default() }; count];
     match response.status {
@@ -193,9 +196,11 @@ fn parse_results(response: &RawResponse, count: usize) -> Vec<AttemptResult<'_>>
     }
 }
 
-/// Checks that every node that responds accepts batches. During an upgrade, only some may.
+/// Checks that every node that responds accepts batches. During a rolling upgrade, older nodes may lack the
+/// endpoint.
 pub(crate) async fn check_batch_route(workload: &Workload, nodes: &[Endpoint]) -> Result<(), Error> {
-    // The only attempt is invalid, so nothing is reserved. The padding tests a proxy's limit on the body.
+    // The batch has one invalid attempt, so nothing is reserved. It is padded to the size of a full batch, to
+    // detect a proxy whose body size limit is too low.
     let requests = RequestFactory::new(workload);
     let bytes = requests.batch_bytes(workload.batch_size.unwrap_or(1));
     let request = requests.batch(&format!(r#"{{"attempts":[{{}}]}}{}"#, " ".repeat(bytes)));

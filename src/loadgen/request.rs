@@ -25,7 +25,7 @@ impl RawRequest {
 /// Builds requests from the parts that are fixed for a workload.
 pub(super) struct RequestFactory {
     reservations_path: String,
-    /// The JSON of an attempt in a batch, up to the buyer's number.
+    /// The JSON prefix of every attempt in a batch. It ends just before the number in the buyer's id.
     attempt_start: String,
     /// Header lines included in every request.
     headers: String,
@@ -76,7 +76,7 @@ impl RequestFactory {
         self.batch(&body)
     }
 
-    /// Returns a little more than the body length of a batch of `count` attempts.
+    /// Returns a slight overestimate of the body length of a batch of `count` attempts.
     pub(super) fn batch_bytes(&self, count: usize) -> usize {
         count * (self.attempt_start.len() + 64)
     }

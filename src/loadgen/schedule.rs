@@ -37,14 +37,14 @@ pub(crate) struct Schedule {
 pub(super) struct RateReport {
     /// Scheduled attempts per second.
     pub(super) offered: u64,
-    /// Served attempts per second, from the first scheduled time to the last result.
+    /// Served attempts per second, measured from the first scheduled arrival to the last result.
     pub(super) achieved: u64,
     /// The longest time by which the load generator itself was late for an arrival.
     lag_ms: u64,
 }
 
 impl Schedule {
-    /// Sends all reservation requests, then waits until each granted one is paid, cancelled or expired.
+    /// Sends all reservation requests, then waits until each granted hold is paid, cancelled or expired.
     pub(crate) async fn drive(self, generator: &Rc<LoadGenerator>) {
         self.run_arrivals(generator).await;
         generator.arrivals_done.cancel();
@@ -60,7 +60,8 @@ impl Schedule {
         while generator.progress.completed.get() < generator.progress.arrived.get() {
             tokio::time::sleep(TICK).await;
         }
-        // The last arrival's interval counts in full, or a short run could exceed the offered rate.
+        // Measure at least until the next arrival would have been due. Otherwise a short run could report a
+        // higher rate than was offered.
         let elapsed = Instant::now().max(self.scheduled_at(started_at, arrived)) - started_at;
         let mut stats = generator.stats.borrow_mut();
         stats.end_arrival_phase();
@@ -71,7 +72,7 @@ impl Schedule {
         });
     }
 
-    /// Returns the number of arrivals, and the longest delay of one past its scheduled time.
+    /// Starts the attempts on schedule. Returns their number, and the longest time by which any was late.
     async fn send_attempts(&self, generator: &Rc<LoadGenerator>, started_at: Instant) -> (u64, Duration) {
         let mut ticks = interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -147,8 +148,8 @@ mod tests {
         address
     }
 
-    /// Sends twice as many attempts as the node can serve. Measuring from the actual send would show 20 ms
-    /// for each.
+    /// Sends attempts at twice the rate that the node can serve, so they queue in the client. Measuring from
+    /// the actual send would wrongly show 20 ms for each attempt.
     #[tokio::test]
     async fn latency_includes_time_queued_before_send() {
         let workload = Workload {

@@ -1,4 +1,6 @@
-//! The gateway's backend for local reads of queues and draws, the beacon and proofs.
+//! The gateway's backend for queues (waiting rooms) and draws (lotteries). It reads their state locally,
+//! serves the proofs of draws, and checks signatures of the beacon (the public source of a draw's
+//! randomness).
 
 use std::sync::Arc;
 

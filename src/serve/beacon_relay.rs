@@ -1,4 +1,4 @@
-//! Fetches beacon rounds from drand's HTTP relays.
+//! Fetches rounds of the randomness beacon, which decide draws (lotteries), from drand's HTTP relays.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use tokio::sync::OnceCell;
 use crate::config::Config;
 use crate::outbound;
 
-/// A round is about 250 bytes.
+/// Maximum size of a relay's response. A valid response is about 250 bytes.
 const RESPONSE_BYTES_MAX: usize = 4 << 10;
 
 pub(super) fn beacon(config: &Config) -> Beacon {

@@ -76,9 +76,11 @@ impl ClusterAdmin for NodeClusterAdmin {
 
     /// Streams a snapshot that includes every write acknowledged so far.
     async fn snapshot(&self, shard: u16, deadline: Instant) -> Result<ShardSnapshot, SnapshotExportError> {
-        to_port(shard, self.node.download_snapshot(ShardId(shard), deadline.into()).await)
+        to_shard_snapshot(shard, self.node.download_snapshot(ShardId(shard), deadline.into()).await)
     }
 
+    /// Takes a consistent cut: snapshots of the shards that share a product's stock, which agree on the stock
+    /// moved between those shards. Returns the snapshots' names.
     async fn cut(&self) -> Result<Cut, SnapshotExportError> {
         let captures = self.node.cut_lanes().await.map_err(|error| {
             tracing::warn!(%error, "cannot take a cut across lanes");
@@ -89,6 +91,7 @@ impl ClusterAdmin for NodeClusterAdmin {
         Ok(Cut { shards: shards.collect() })
     }
 
+    /// Streams the snapshot that `cut` took under `name`.
     async fn capture(
         &self,
         shard: u16,
@@ -96,7 +99,7 @@ impl ClusterAdmin for NodeClusterAdmin {
         deadline: Instant,
     ) -> Result<ShardSnapshot, SnapshotExportError> {
         let id = CaptureId::parse(name).ok_or(SnapshotExportError::CaptureNotFound)?;
-        to_port(shard, self.node.download_capture(ShardId(shard), id, deadline.into()).await)
+        to_shard_snapshot(shard, self.node.download_capture(ShardId(shard), id, deadline.into()).await)
     }
 
     async fn journal_page(&self, shard: u16, after: u64, through: u64) -> Result<Bytes, SnapshotExportError> {
@@ -164,7 +167,7 @@ fn export_error(shard: u16, error: &BackupReadError) -> SnapshotExportError {
     }
 }
 
-fn to_port(
+fn to_shard_snapshot(
     shard: u16,
     result: Result<SnapshotDownload, BackupSnapshotError>,
 ) -> Result<ShardSnapshot, SnapshotExportError> {

@@ -1,4 +1,5 @@
-//! Builds the cluster status from the replicas' reports, the shards' memberships and the layout.
+//! Builds the cluster status from the replicas' reports, the shards' Raft memberships and the layout (the
+//! cluster's replicated list of nodes).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,7 +13,8 @@ use gateway::port::{
 use node::{ChangeProgress, Node, ReplaceStage, ReplicaReport, Role};
 use raft::members::Members;
 
-/// Operators need the status most during an outage, so it does not wait longer than this for the layout.
+/// Maximum wait for the layout. Operators need the status most during an outage, when the layout may be
+/// unreadable.
 const LAYOUT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Returns the status as seen by `node`. `configured_http` has the HTTP address of each configured node.
@@ -29,7 +31,8 @@ pub(super) async fn collect(node: &Node, configured_http: &BTreeMap<u64, String>
         .flat_map(|(_, reports)| reports.iter().map(|report| (report.node, report.pid)))
         .collect();
 
-    // Only the layout lists nodes without replicas, and only the memberships list a replacement in progress.
+    // Combine both sources. A node without replicas is only in the layout, and the new node of an unfinished
+    // replacement is only in the memberships.
     let listed =
         layout.iter().flat_map(|layout| &layout.nodes).map(|(&id, listed)| (id, listed.peer.clone()));
     let members = topology.members.values().flat_map(|members| members.addresses.clone());

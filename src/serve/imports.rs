@@ -9,13 +9,16 @@ use gateway::port::{
 
 use crate::product_input::{charge_limits, now, parse_decimal_separator, parse_stock_meaning, parse_time};
 
-/// Far below the command's limits, because a node shares its memory with a running sale.
+/// Limits on an imported file. They are far below the command's limits, because a node shares its memory with
+/// a running sale.
 const LIMITS: Limits =
     Limits { file_bytes: 16 << 20, expanded_bytes: 32 << 20, rows: 20_000, cells: 1_000_000 };
-/// Planning needs a copy of every existing product.
+/// Maximum number of products in a cluster that can preview an import. Planning copies every existing
+/// product.
 const PRODUCTS_MAX: usize = 50_000;
 
-/// Replacements, applied in order, for the remedies in `catalog`'s messages that name a flag or a command.
+/// Text replacements, applied in order, that adapt `catalog`'s messages to the API. The original messages
+/// suggest command-line flags and commands.
 const REMEDIES: [(&str, &str); 20] = [
     ("pass --", "set --"),
     ("--stock-is total or --stock-is on-hand to set it", "--stock-is to total or on_hand to change it"),
@@ -135,22 +138,23 @@ mod tests {
 
     use super::REMEDIES;
 
-    /// Returns the code below `path` that can produce an import's messages, without comments.
-    fn code(path: &Path) -> String {
+    /// Returns the source code under `path` that can produce an import's messages, without comments.
+    fn source_code(path: &Path) -> String {
         if path.file_stem().is_some_and(|name| name == "tests" || name == "buyers") {
             return String::new();
         }
         if let Ok(entries) = fs::read_dir(path) {
-            return entries.map(|entry| code(&entry.expect("a directory entry").path())).collect();
+            return entries.map(|entry| source_code(&entry.expect("a directory entry").path())).collect();
         }
         let text = fs::read_to_string(path).expect("a source file");
         text.split_inclusive('\n').filter(|line| !line.trim_start().starts_with("//")).collect()
     }
 
-    /// `catalog`'s messages are plain strings, so the compiler cannot tell when one no longer matches.
+    /// Checks [`REMEDIES`] against `catalog`'s source. The messages are plain strings, so the compiler cannot
+    /// tell when a replacement no longer matches.
     #[test]
     fn remedies_match_the_messages_of_catalog() {
-        let mut text = code(&Path::new(env!("CARGO_MANIFEST_DIR")).join("catalog/src"));
+        let mut text = source_code(&Path::new(env!("CARGO_MANIFEST_DIR")).join("catalog/src"));
         for (from, to) in REMEDIES {
             assert!(text.contains(from), "no message contains {from:?}; update REMEDIES");
             text = text.replace(from, to);

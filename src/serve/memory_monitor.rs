@@ -9,8 +9,8 @@ use prometheus_client::registry::Registry;
 use tracing::{error, info, warn};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// Usage at which a shortage starts, as a percentage of the limit. The rest is for the holds that are already
-/// admitted, their payments, and the pages that are copied during a snapshot.
+/// Usage at which a shortage starts, as a percentage of the limit. The remaining memory is for existing
+/// holds, their payments, and the pages that are copied during a snapshot.
 const SHORTAGE_PERCENT: u64 = 90;
 /// Usage below which a shortage ends. The gap keeps the node from switching at every poll.
 const RECOVERY_PERCENT: u64 = 85;

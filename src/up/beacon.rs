@@ -1,11 +1,12 @@
-//! The randomness beacon of a local cluster, with which draws work offline.
+//! A local randomness beacon, so that the draws (lotteries) of a local cluster work offline.
 
 use draw::{LocalBeacon, LocalRelay};
 
 use super::directory::{BEACON_CHAIN_FILE, BEACON_KEY_FILE};
 use super::{ClusterDir, Error};
 
-/// With a constant genesis, the stored key alone determines the chain, so draws continue after a restart.
+/// Unix time of the beacon's first round. It is constant, so the stored key alone determines the beacon's
+/// chain and draws continue after a restart.
 const GENESIS_SECONDS: u64 = 1_700_000_000;
 const PERIOD_SECONDS: u32 = 1;
 

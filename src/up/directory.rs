@@ -13,8 +13,9 @@ use crate::config::Secret;
 pub(crate) const DEFAULT_NODES: u64 = 3;
 pub(super) const NODES_MAX: u64 = 32;
 
-/// Besides these files, `up` writes only [`managed_dirs`] and the nodes' logs. Nothing else is ever deleted.
-const FILES: [&str; 12] = [
+/// The files that `up` writes, besides [`managed_dirs`] and the nodes' logs. `up` never deletes anything
+/// else.
+const MANAGED_FILES: [&str; 12] = [
     "cluster.toml",
     "admin.token",
     "service.token",
@@ -58,8 +59,8 @@ impl ClusterDir {
         Ok(directory)
     }
 
-    /// Returns the numbers of nodes and replicas to run. If the directory has node data, the requested ones must
-    /// match it.
+    /// Returns the numbers of nodes and replicas to run. If the directory has node data, the requested
+    /// numbers must match those of the previous run.
     pub(super) fn size(&self, nodes: Option<u64>, replicas: Option<u16>) -> Result<(u64, u16), Error> {
         let Some((stored_nodes, stored_replicas)) = self.stored_size() else {
             let nodes = nodes.unwrap_or(replicas.map_or(DEFAULT_NODES, u64::from).max(DEFAULT_NODES));
@@ -109,7 +110,8 @@ impl ClusterDir {
         self.file_path("cluster.toml")
     }
 
-    /// Returns the path of the local beacon's chain description, which verifying a draw needs.
+    /// Returns the path of the file that describes the local randomness beacon. Verifying a draw (lottery)
+    /// needs this file.
     pub(crate) fn beacon_chain_path(&self) -> PathBuf {
         self.file_path(BEACON_CHAIN_FILE)
     }
@@ -121,7 +123,8 @@ impl ClusterDir {
         written.map_err(Error::file(&path))
     }
 
-    /// Writes a token to the file `name` and returns it: `given` if set, else the stored one, else a new one.
+    /// Writes a token to the file `name` and returns it. The token is `given` if set, else the file's current
+    /// token, else a random token.
     pub(crate) fn ensure_token(&self, name: &str, given: Option<String>) -> Result<Secret, Error> {
         let path = self.file_path(name);
         let existing = match given {
@@ -167,7 +170,7 @@ fn managed_dirs() -> impl Iterator<Item = String> {
 
 fn managed_entries() -> impl Iterator<Item = String> {
     let logs = (1..=NODES_MAX).map(|node| format!("node-{node}.log"));
-    managed_dirs().chain(logs).chain(FILES.map(str::to_owned))
+    managed_dirs().chain(logs).chain(MANAGED_FILES.map(str::to_owned))
 }
 
 /// Rejects a directory that `up` did not create.

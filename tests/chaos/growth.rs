@@ -18,13 +18,14 @@ use futures_util::future::join_all;
 use serde_json::json;
 
 const STOCK: u64 = 1_000_000;
-/// Ids are never reused, so a long run starts a new cluster when these are used up.
+/// Ids of the nodes that can be added. Ids are never reused, so a long run starts a new cluster when it has
+/// used them all.
 const SPARE_NODES: &[u64] = &[4, 5, 6, 7, 8, 9, 10, 11, 12];
 const NODES_MIN: usize = 3;
 const NODES_MAX: usize = 6;
 const CUSTOMERS_AT_ONCE: usize = 4;
 /// Upper bound of the random delay between the start of a change and the kill.
-const DELAY_MS_MAX: u64 = 600;
+const KILL_DELAY_MS_MAX: u64 = 600;
 /// Upper bound of the random downtime.
 const DOWNTIME_MS_MAX: u64 = 1_500;
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -135,7 +136,7 @@ async fn shrink(cluster: &mut Cluster, probe: &mut AvailabilityProbe, rng: &mut 
 
 /// Kills the node that drives the change (40%), any one node (40%) or all nodes (20%), and restarts them.
 async fn kill_and_restart(cluster: &mut Cluster, probe: &mut AvailabilityProbe, rng: &mut TestRng) {
-    let_time_pass(Duration::from_millis(rng.below(DELAY_MS_MAX))).await;
+    let_time_pass(Duration::from_millis(rng.below(KILL_DELAY_MS_MAX))).await;
     let running = cluster.running_nodes();
     let victims = match rng.below(5) {
         0 | 1 => vec![cluster.leader_among(0, &running).await],
@@ -148,7 +149,7 @@ async fn kill_and_restart(cluster: &mut Cluster, probe: &mut AvailabilityProbe, 
     probe.assert_recovers(Instant::now()).await;
 }
 
-/// Checks that the journals moved with the replicas: every node serves an event for every order.
+/// Checks that the event journals moved with the replicas: every node serves an event for every order.
 async fn check_order_events(cluster: &Cluster, records: &[AttemptRecord]) {
     let orders: Vec<&str> = records.iter().filter_map(AttemptRecord::order).collect();
     assert!(!orders.is_empty(), "nothing was sold");

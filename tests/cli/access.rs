@@ -1,4 +1,5 @@
-//! Tests `flashsale access`, `queue`, `waitlist` and `draw` against a real node.
+//! Tests `flashsale access`, `queue`, `waitlist` and `draw` against a real node. `access` selects how buyers
+//! get units: openly, through a queue, or by a draw (lottery).
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Runs small demos through a queue and a draw, and with `--watch` and `--batch`. `.ci/run` runs the default demo.
+//! Runs small demos with a queue, with a draw (lottery), and with `--watch` and `--batch`. `.ci/run` runs the
+//! default demo.
 
 use std::collections::BTreeSet;
 use std::process::Stdio;
@@ -64,7 +65,8 @@ fn portable_platform_survives_the_leader_kill() {
 async fn watched_sale_is_gradual_and_its_console_outlives_the_leader() {
     let mut command = Command::new(env!("CARGO_BIN_EXE_flashsale"));
     command.args(["demo", "--watch=5s", "--stock", "40", "--buyers", "200", "--json"]).env_clear();
-    // A failed assertion kills the demo before it can delete its data.
+    // A failed assertion kills the demo before it can delete its data, so the test owns the temporary
+    // directory.
     let directory = tempfile::tempdir().expect("create temp dir");
     command.env("TMPDIR", directory.path()).env("FLASHSALE__STORAGE__SEGMENT_BYTES", "1048576");
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
@@ -82,8 +84,8 @@ async fn watched_sale_is_gradual_and_its_console_outlives_the_leader() {
     assert_eq!(pause.bearer_auth(token).send().await.expect("a response").status(), 403);
 
     let mut sold_counts = BTreeSet::new();
-    // The leader is killed at half of the stock. The wait ends early, because the demo stops soon after the
-    // last sale.
+    // The leader is killed when 20 of the 40 units are sold. Stop polling before the last sale, because the
+    // demo exits soon after it.
     while sold_counts.last() < Some(&32) {
         let response =
             http.get(format!("{url}/v1/products/demo-sneaker/stock")).bearer_auth(token).send().await;

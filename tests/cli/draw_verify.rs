@@ -1,4 +1,4 @@
-//! `flashsale draw verify`.
+//! Tests `flashsale draw verify`, which checks the proof of a draw (lottery) offline.
 
 use std::fs::{self, File};
 use std::process::Command;
@@ -66,8 +66,8 @@ fn text_from_the_proof_cannot_control_the_terminal() {
 
 #[test]
 fn a_proof_is_read_from_windows_files_and_stdin() {
-    let without_mark = PROOF.encode_utf16().flat_map(u16::to_le_bytes).collect();
-    for contents in windows_encodings(PROOF).into_iter().chain([without_mark]) {
+    let without_bom = PROOF.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    for contents in windows_encodings(PROOF).into_iter().chain([without_bom]) {
         assert_prints(&verify(contents, &[]), COMMITMENT);
     }
     let mut command = Command::new(env!("CARGO_BIN_EXE_flashsale"));

@@ -1,4 +1,4 @@
-//! Returns, and payments that change at the provider, as `order`, `audit` and `reconcile` show them.
+//! Tests how `order`, `audit` and `reconcile` show returns, and changes made to a payment at the provider.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -24,7 +24,8 @@ impl Shop {
         let provider = ProviderSimulator::start(&cluster, faults).await;
         cluster.start_all().await;
         let shop = Shop { cluster, provider };
-        // The next poll of the four accounts is minutes away, so it cannot affect a test.
+        // Wait for the first event poll of all four provider accounts. The next poll is minutes away, so it
+        // cannot affect a test.
         shop.await_metric("flashsale_payment_event_polls_total", "completed", 4).await;
         let product = Product { max_per_buyer: 3, ..Product::new("shoe", 10).with_provider_payment() };
         shop.cluster.api.put_product(&product).await;

@@ -10,7 +10,8 @@ use serde_json::{Value, json};
 
 use crate::runner::{assert_usage_error, flashsale, path_str};
 
-/// Well below the grace period after which `up` kills nodes that have not stopped.
+/// Time allowed for `up` to exit. It is well below the grace period after which `up` kills nodes that have
+/// not stopped.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 

@@ -13,22 +13,22 @@ const BATCH_SIZE: usize = 600;
 const BATCHES_PER_NODE: usize = 3;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Sends `attempts` as a batch, repeats those without a definite result, and returns the results in order.
+/// Sends `attempts` as a batch, resends those that got a 5xx result, and returns the results in order.
 async fn reserve_all(api: &Api, node: u64, attempts: &[ReserveAttempt]) -> Vec<Value> {
     let (mut results, started_at) = (vec![Value::Null; attempts.len()], Instant::now());
     loop {
-        let is_open = |result: &Value| result["status"].as_u64().is_none_or(|status| status >= 500);
-        let open: Vec<usize> = (0..attempts.len()).filter(|&index| is_open(&results[index])).collect();
-        let Some(&first) = open.first() else { return results };
+        let needs_retry = |result: &Value| result["status"].as_u64().is_none_or(|status| status >= 500);
+        let pending: Vec<usize> = (0..attempts.len()).filter(|&index| needs_retry(&results[index])).collect();
+        let Some(&first) = pending.first() else { return results };
         assert!(started_at.elapsed() < TIMEOUT, "no definite result: {}", results[first]);
-        let items = open.iter().map(|&index| {
+        let items = pending.iter().map(|&index| {
             let ReserveAttempt { product, buyer, key } = &attempts[index];
             json!({ "product_id": product, "buyer_id": buyer, "idempotency_key": key, "quantity": 1 })
         });
         let body = json!({ "attempts": items.collect::<Value>() });
         let response = api.call(node, &ApiRequest::post("/v1/reservations/batch").service().body(body)).await;
         assert_eq!(response.status, 200, "{response:?}");
-        for (position, index) in open.into_iter().enumerate() {
+        for (position, index) in pending.into_iter().enumerate() {
             results[index] = response.body["results"][position].clone();
         }
     }

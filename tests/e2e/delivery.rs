@@ -1,4 +1,4 @@
-//! Webhook delivery from the journal: batches, outages, `sink status` and `sink replay`.
+//! Tests webhook delivery of stored events: batches, outages, `sink status` and `sink replay`.
 
 use std::collections::BTreeSet;
 use std::future::{IntoFuture, ready};
@@ -15,7 +15,7 @@ use futures_util::StreamExt;
 use serde_json::{Value, json};
 
 const PRODUCT: &str = "ticket";
-/// Longer than the longest delay between retries.
+/// Time allowed for each wait. It exceeds the longest delay between delivery retries.
 const TIMEOUT: Duration = Duration::from_secs(180);
 
 /// A request that the receiver accepted.
@@ -42,7 +42,7 @@ impl Receiver {
         self.0.lock().expect("lock is not poisoned")
     }
 
-    /// Returns the deliveries so far once they contain `orders`, and forgets them.
+    /// Waits until the deliveries contain all `orders`, then removes and returns them.
     async fn take_until(&self, orders: &BTreeSet<String>) -> Vec<Delivery> {
         let (mut deliveries, mut pending) = (Vec::new(), orders.clone());
         let poll = || {
@@ -70,7 +70,8 @@ async fn receive(
     }
     let summarize = |event: &Value| {
         let id: EventId = event["id"].as_str().expect("an id").parse().expect("an event id");
-        // The top two bits are the same in every id.
+        // Without its top two bits, which are the same in every id, this part of the id is the sequence
+        // number.
         (id.random() << 2 >> 2, event["data"]["id"].as_str().expect("an id").to_owned())
     };
     state.deliveries.push(Delivery {
@@ -81,7 +82,8 @@ async fn receive(
     StatusCode::NO_CONTENT
 }
 
-/// Starts a cluster with one product and the webhook `shop`, whose section `extra` continues.
+/// Starts a cluster with one product and the webhook `shop`. `extra` is appended to the webhook's
+/// configuration section.
 async fn start(settings: Settings, extra: &str) -> (Cluster, Receiver) {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let (address, receiver) = (listener.local_addr().expect("an address"), Receiver::default());
@@ -99,8 +101,8 @@ async fn start(settings: Settings, extra: &str) -> (Cluster, Receiver) {
     (cluster, receiver)
 }
 
-/// Sells one unit to each of `buyers`, and returns the order ids. Each order emits three events, each of which has
-/// `metadata_keys` values of 500 bytes.
+/// Sells one unit to each of `buyers`, and returns the order ids. Each order emits three events. Each event
+/// carries `metadata_keys` metadata values of 500 bytes.
 async fn sell(cluster: &Cluster, buyers: std::ops::Range<usize>, metadata_keys: usize) -> BTreeSet<String> {
     let metadata: &Value = &(0..metadata_keys).map(|key| (key.to_string(), "x".repeat(500))).collect();
     let nodes = &cluster.running_nodes();
@@ -181,7 +183,8 @@ async fn replay_repeats_events_with_new_delivery_ids() {
 
 #[tokio::test]
 async fn every_order_of_a_large_sale_arrives_after_an_outage_and_a_failover() {
-    // Both sizes emit over 32 MiB of events, which is more than a shard kept in memory under rules version 1.
+    // Both test sizes emit over 32 MiB of events, which is more than version 1 of the state machine kept in
+    // memory for a shard.
     let (order_count, metadata_keys) = sized((800, 30), (200_000, 0));
     let (mut cluster, receiver) = start(Settings::default(), "events = [\"order\"]").await;
     let mut orders = sell(&cluster, 0..order_count / 2, metadata_keys).await;

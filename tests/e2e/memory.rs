@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cluster::{Cluster, Product, ReserveAttempt, Settings, confirm, shard_of, until};
 
-const LIMIT: &str = "FLASHSALE__LIMITS__MEMORY_BYTES";
+const MEMORY_LIMIT_ENV: &str = "FLASHSALE__LIMITS__MEMORY_BYTES";
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Waits until a new buyer's request for a shoe gets `status`.
@@ -31,7 +31,7 @@ async fn a_follower_short_of_memory_stops_only_new_holds() {
     let follower = leader % 3 + 1;
 
     cluster.node(follower).kill();
-    cluster.node(follower).set_env(LIMIT, "1MiB");
+    cluster.node(follower).set_env(MEMORY_LIMIT_ENV, "1MiB");
     cluster.start_and_wait(&[follower]).await;
     wait_for_status(&cluster, leader, 503).await;
     assert_eq!(cluster.api.metric(follower, "flashsale_memory_shortage", "").await, Some(1));
@@ -42,7 +42,7 @@ async fn a_follower_short_of_memory_stops_only_new_holds() {
     assert_eq!(cluster.api.call(leader, &confirm(hold.text("id"), "ann")).await.text("status"), "paid");
 
     cluster.node(follower).kill();
-    cluster.node(follower).set_env(LIMIT, "0");
+    cluster.node(follower).set_env(MEMORY_LIMIT_ENV, "0");
     cluster.start_and_wait(&[follower]).await;
     wait_for_status(&cluster, leader, 201).await;
     let used = cluster.api.metric(follower, "flashsale_memory_used_bytes", "").await.expect("a metric");

@@ -1,4 +1,5 @@
-//! Collects the replicas' audits, and checks the units of products that have lanes.
+//! Collects the replicas' audits. For a product whose stock is split over several shards (lanes), also checks
+//! that the lanes' units add up to the product's total.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -20,7 +21,7 @@ const POLLS_MAX: u32 = 20;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum number of times that one audit recounts a shard's state.
 const RECOUNTS_MAX: u32 = 3;
-/// Time for reading again the lanes whose recounts were separated by a transfer.
+/// Time allowed for rereading lanes whose audits disagree because a stock transfer ran between the audits.
 const LANES_TIMEOUT: Duration = Duration::from_secs(5);
 const CONCURRENT_PRODUCTS_MAX: usize = 16;
 
@@ -29,7 +30,8 @@ pub(in crate::serve) async fn run(node: &Node, product: Option<&ProductId>) -> A
     let shard_count = node.config().shards;
     let shards = match product {
         None => audit_shards(node, (0..shard_count).map(ShardId).collect(), None).await,
-        // The first lane's audit has the lane count, which the product cache may not have yet.
+        // Take the number of lanes from the first lane's audit, because the product cache may not have it
+        // yet.
         Some(product) => {
             let mut shards = vec![audit_shard(node, product.shard(shard_count), Some(product)).await];
             let count = lanes::by_product(&shards).get(product).map_or(1, |lanes| lanes::count(lanes));
@@ -61,8 +63,9 @@ async fn audit_shards(
     join_all(shards.into_iter().map(|shard| audit_shard(node, shard, product))).await
 }
 
-/// Collects the voters' audit reports. Their state hashes must share a log index, so the audit is run up to
-/// `RECOUNTS_MAX` times. It is slow, so cheap status polls first wait for lagging replicas.
+/// Collects the voters' audit reports. State hashes can be compared only at the same log index, so the audit
+/// runs up to `RECOUNTS_MAX` times until the reports share an index. An audit is slow, so cheap status polls
+/// first wait for lagging replicas.
 async fn audit_shard(node: &Node, shard: ShardId, product: Option<&ProductId>) -> ShardReports {
     for _ in 1..POLLS_MAX {
         if is_comparable(&voter_reports(node, shard, false, None).await.reports) {
@@ -81,7 +84,8 @@ async fn audit_shard(node: &Node, shard: ShardId, product: Option<&ProductId>) -
     audited
 }
 
-/// Leaves out learners, which are too far behind to compare while they copy the shard.
+/// Fetches the reports of the shard's voters. Learners are left out, because they are too far behind to
+/// compare while they copy the shard.
 async fn voter_reports(
     node: &Node,
     shard: ShardId,
@@ -100,8 +104,9 @@ fn is_comparable(reports: &[ReplicaReport]) -> bool {
 
 /// Returns a violation if the lanes have gained or lost units.
 ///
-/// Lanes that were read at different instants can disagree about a transfer or an edit. That is a violation only
-/// if two rounds of reads are the same, because the lanes then were in that state between the rounds.
+/// Lanes that were read at different instants can disagree about a stock transfer or a product edit. A
+/// disagreement is a violation only if two consecutive rounds of reads return the same state, which proves
+/// that all lanes were in that state at one instant between the rounds.
 async fn check_units(
     node: &Node,
     product: &ProductId,

@@ -1,4 +1,5 @@
-//! Combines the audits of a product's lanes into one row.
+//! Combines the audits of a product's lanes into one row of the report. A lane is one shard's share of the
+//! product's stock.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +10,7 @@ use gateway::port::{PaymentCounts, ProductAudit};
 
 use super::ShardReports;
 
-/// A lane on the most advanced replica of its shard.
+/// The audit of one lane, from the replica of its shard that has applied the most log entries.
 pub(super) struct AuditedLane<'a> {
     node: u64,
     index: u64,
@@ -30,21 +31,23 @@ pub(super) fn by_product(shards: &[ShardReports]) -> BTreeMap<&ProductId, Vec<Au
     products
 }
 
-/// Returns the product's number of lanes, audited or not.
+/// Returns the product's number of lanes, including lanes that were not audited.
 pub(super) fn count(lanes: &[AuditedLane<'_>]) -> u16 {
     lanes.first().map_or(1, |lane| u16::try_from(lane.view.neighbours.len()).unwrap_or(u16::MAX))
 }
 
-/// Returns whether units were ever sent to a lane that was not audited. All units start in lane 0, so otherwise
-/// the missing lanes are empty, like those that are still being created.
+/// Returns whether units were ever sent to a lane that was not audited. All units start in lane 0, so a lane
+/// that was never sent any, such as a lane that is still being created, is known to be empty.
 fn has_unread_units(lanes: &[AuditedLane<'_>]) -> bool {
     let is_unread = |index: usize| lanes.iter().all(|lane| usize::from(lane.view.lane) != index);
     let mut neighbours = lanes.iter().flat_map(|lane| lane.view.neighbours.iter().enumerate());
     neighbours.any(|(index, neighbour)| neighbour.last_sent > 0 && is_unread(index))
 }
 
-/// Returns the whole product's row, which names the replica of lane 0. Returns `None` if that lane, or another
-/// that may have units, was not audited: its held and sold units would count as available.
+/// Returns the row for the whole product, with the node and log index of lane 0's audit.
+///
+/// Returns `None` if lane 0, or any other lane that may have units, was not audited. The missing lane's held
+/// and sold units would otherwise count as available.
 pub(super) fn merge(lanes: &[AuditedLane<'_>]) -> Option<ProductAudit> {
     if has_unread_units(lanes) {
         return None;
@@ -54,7 +57,8 @@ pub(super) fn merge(lanes: &[AuditedLane<'_>]) -> Option<ProductAudit> {
         lanes.iter().map(|lane| field(lane.audit)).fold(0, u64::saturating_add)
     };
     let total = first.view.stock.total.saturating_add_signed(first.view.exported);
-    // Recounts at different instants count a unit twice if it was freed in one lane and taken in another.
+    // Cap the sums at the total. Lanes are audited at different instants, so a unit counts twice if it was
+    // freed in one lane and then taken in another.
     let cap = |held: u64, sold: u64| (held.min(total - sold.min(total)), sold.min(total));
     let (held, sold) = cap(sum(|audit| audit.stock.held), sum(|audit| audit.stock.sold));
     let (counted_held, counted_sold) = cap(sum(|audit| audit.counted_held), sum(|audit| audit.counted_sold));

@@ -1,4 +1,5 @@
-//! Serves the gateway's requests for delivery status and replays.
+//! Serves the gateway's requests for the status of event delivery to webhooks and sinks, and for replays of
+//! events.
 
 use std::sync::Weak;
 use std::time::Instant;

@@ -23,7 +23,7 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) struct KafkaDestination {
     producer: Producer,
-    /// The topic of each type that is sent.
+    /// The topic for each event type that this sink sends.
     topics: BTreeMap<&'static str, String>,
     /// The CloudEvents `source`.
     source: String,
@@ -31,10 +31,11 @@ pub(super) struct KafkaDestination {
     failed_batches: Mutex<HashMap<ShardId, FailedBatch>>,
 }
 
-/// What Kafka stored of a shard's failed batch. Without it, each retry would add another copy of those messages.
+/// Records which messages of a shard's failed batch Kafka did store, so that retries do not duplicate them.
 struct FailedBatch {
     after: Position,
     missed: u64,
+    /// Indexes of the stored messages within the batch's messages.
     stored: BTreeSet<usize>,
 }
 
@@ -98,7 +99,8 @@ impl KafkaDestination {
         }
     }
 
-    /// Returns the messages of `batch`. The result for a longer batch starts with the same messages.
+    /// Returns the messages of `batch`. Appending events to a batch only appends messages, so the indexes in
+    /// a [`FailedBatch`] stay valid.
     fn messages<'a>(
         &'a self,
         batch: &'a EventBatch,
@@ -144,7 +146,8 @@ impl KafkaDestination {
             EventPayload::Return(returned) => &returned.order.product,
             EventPayload::Access(access) => match (&access.entry.units, &access.list) {
                 (Some((product, _)), _) | (None, ListName::Waitlist(product)) => product,
-                // An admission applies to all products of a group.
+                // Queue and draw (lottery) events without a product, such as admissions, apply to a whole
+                // group.
                 (None, ListName::Queue(group) | ListName::Draw(group)) => group,
             },
             EventPayload::Erasure(_) => return None,
@@ -162,10 +165,11 @@ impl KafkaDestination {
     }
 }
 
-/// Returns the reservation that `event` created as a hold.
+/// Returns the reservation's id if `event` is the creation of a hold.
 ///
-/// An edit in the same millisecond of log time looks the same. The message's id is therefore the reservation's, so
-/// that a consumer discards such an edit as a duplicate if it falls into the next batch.
+/// An edit of the hold in the millisecond of its creation is indistinguishable from the creation. The message
+/// therefore uses the reservation's id as its own, so that a consumer discards such an edit as a duplicate if
+/// the edit falls into the next batch.
 fn new_hold(event: &Event) -> Option<ReservationId> {
     let EventPayload::Reservation(hold) = &event.payload else { return None };
     let is_new = hold.status == ReservationStatus::Held
@@ -187,7 +191,7 @@ impl Destination for KafkaDestination {
         kinds.into_iter().flatten().any(|kind| self.topics.contains_key(kind))
     }
 
-    /// Connects, so that wrong settings show before the first event.
+    /// Connects to Kafka, so that wrong settings are reported before the first event.
     async fn resume(&self, _: ShardId, position: Position) -> Result<u64, DeliveryError> {
         self.producer.check().await.map(|()| position.cursor).map_err(delivery_error)
     }
@@ -205,7 +209,8 @@ impl Destination for KafkaDestination {
         Err(delivery_error(error))
     }
 
-    /// No message reports a gap, so there is no reason to wait for a later event.
+    /// Lets the cursor skip the dropped events at once. Kafka gets no message about a gap, so there is no
+    /// reason to wait for a later event.
     async fn report_missed(&self, _: ShardId, _: Position, _missed: u64) -> Result<bool, DeliveryError> {
         Ok(true)
     }

@@ -1,4 +1,5 @@
-//! Connects the configured webhooks and sinks to [`node::delivery`].
+//! Connects the configured webhooks and sinks (PostgreSQL or Kafka destinations for events) to
+//! [`node::delivery`].
 
 mod control;
 #[cfg(feature = "kafka")]
@@ -107,7 +108,7 @@ impl EventFeed {
             Err(reason) => {
                 let error =
                     DeliveryError::Refused(format!("{reason}; correct the [[sink]] and restart the node"));
-                self.spawn_delivery(consumer, Unusable(error), policy);
+                self.spawn_delivery(consumer, UnusableSink(error), policy);
             }
         }
     }
@@ -116,7 +117,7 @@ impl EventFeed {
         self.consumers.push(consumer.clone());
         let (node, stop) = (Arc::clone(&self.node), self.stop.clone());
         let run = async move {
-            // A bug in a destination's client library must stop neither sales nor, for long, deliveries.
+            // A panic in a destination's client library must not stop sales, and may only pause deliveries.
             let deliver = || AssertUnwindSafe(delivery::deliver(&node, &consumer, &destination, policy));
             while deliver().catch_unwind().await.is_err() {
                 error!(sink = consumer.name, "delivery panicked and will restart; report this bug");
@@ -126,7 +127,7 @@ impl EventFeed {
         self.tasks.spawn_on(async move { stop.run_until_cancelled(run).await }, &self.runtime);
     }
 
-    /// Returns the gateway's access to the delivery status and to replays.
+    /// Returns the handle through which the gateway reads the delivery status and starts replays.
     pub(super) fn sinks(&self) -> Arc<dyn Sinks> {
         Arc::new(NodeSinks { node: Arc::downgrade(&self.node), consumers: self.consumers.clone() })
     }
@@ -139,11 +140,11 @@ impl EventFeed {
     }
 }
 
-/// A sink whose client could not be created. It fails like an unreachable one: the node sells, the journal keeps
-/// the events, and the status and the alert show the error.
-struct Unusable(DeliveryError);
+/// A sink whose client could not be created. It behaves like an unreachable sink: the node keeps selling, the
+/// events stay on disk, and the delivery status and the alert show the error.
+struct UnusableSink(DeliveryError);
 
-impl Destination for Unusable {
+impl Destination for UnusableSink {
     fn batch_events_max(&self) -> usize {
         1
     }

@@ -13,7 +13,8 @@ pub(super) struct PostgresDestination {
     name: String,
     sink: Sink,
     node: Weak<Node>,
-    /// Known once the local replica of shard 0 is initialized.
+    /// Identifies this cluster and sink to the database. Set once the local replica of shard 0 is
+    /// initialized.
     writer: OnceCell<Writer>,
 }
 
@@ -24,8 +25,11 @@ impl PostgresDestination {
         Ok(PostgresDestination { name: name.to_owned(), sink, node, writer: OnceCell::new() })
     }
 
-    /// Like the history id in the gateway's event cursors, the writer depends on the secret of shard 0, which
-    /// differs for a re-created cluster, and on the cluster's name, which differs for a restored one.
+    /// Returns the identity under which this cluster writes rows.
+    ///
+    /// Like the history id in the gateway's event cursors, it depends on the secret of shard 0 and on the
+    /// cluster's name. A re-created cluster has a different secret, and a restored cluster has a different
+    /// name.
     async fn writer(&self) -> Result<&Writer, DeliveryError> {
         let identify = async {
             let node = upgrade(&self.node)?;
@@ -53,19 +57,19 @@ impl Destination for PostgresDestination {
 
     async fn resume(&self, shard: ShardId, position: Position) -> Result<u64, DeliveryError> {
         let (writer, replica) = (self.writer().await?, LocalReplica { node: &self.node, shard });
-        Box::pin(self.sink.resume(writer, in_shard(shard, position), &replica))
+        Box::pin(self.sink.resume(writer, sink_position(shard, position), &replica))
             .await
             .map_err(|error| self.delivery_error(error))
     }
 
     async fn verify(&self, shard: ShardId, position: Position) -> Result<(), DeliveryError> {
-        Box::pin(self.sink.verify(self.writer().await?, in_shard(shard, position)))
+        Box::pin(self.sink.verify(self.writer().await?, sink_position(shard, position)))
             .await
             .map_err(|error| self.delivery_error(error))
     }
 
     async fn deliver(&self, batch: &EventBatch) -> Result<(), DeliveryError> {
-        let (writer, after) = (self.writer().await?, in_shard(batch.shard, batch.after));
+        let (writer, after) = (self.writer().await?, sink_position(batch.shard, batch.after));
         Box::pin(self.sink.write(writer, after, &batch.events))
             .await
             .map_err(|error| self.delivery_error(error))
@@ -77,7 +81,7 @@ impl Destination for PostgresDestination {
         after: Position,
         _missed: u64,
     ) -> Result<bool, DeliveryError> {
-        let write = self.sink.write(self.writer().await?, in_shard(shard, after), &[]);
+        let write = self.sink.write(self.writer().await?, sink_position(shard, after), &[]);
         Box::pin(write).await.map(|()| false).map_err(|error| self.delivery_error(error))
     }
 }
@@ -102,7 +106,7 @@ impl ShardState for LocalReplica<'_> {
     }
 }
 
-fn in_shard(shard: ShardId, position: Position) -> postgres::Position {
+fn sink_position(shard: ShardId, position: Position) -> postgres::Position {
     postgres::Position { shard, sequence: position.cursor, replay_count: position.replay_count }
 }
 

@@ -28,7 +28,8 @@ impl Destination for WebhookDestination {
     async fn deliver(&self, batch: &EventBatch) -> Result<(), DeliveryError> {
         let Some(last) = batch.events.last() else { return Ok(()) };
         let wanted: Vec<&Event> = batch.events.iter().filter(|event| self.wants(event)).collect();
-        // The last event and the count determine the events, whatever the batch size.
+        // The last event's id and the number of events identify the batch's contents, whatever the batch
+        // size.
         let id = delivery_id(format!("{}_{}", last.id(batch.shard), wanted.len()), batch.after, batch.missed);
         let body = gateway::webhook_body(batch.shard, &wanted, batch.missed, last.occurred_at);
         self.config.endpoint.post(&self.client, &id, body, RESPONSE_TIMEOUT).await
@@ -47,7 +48,8 @@ impl Destination for WebhookDestination {
     }
 }
 
-/// Extends `id`, so that a receiver that deduplicates by it discards neither a replay nor the report of a gap.
+/// Appends the replay count and the number of missed events to `id`, if they are not zero. A receiver that
+/// deduplicates by id then discards neither a replay nor the report of a gap.
 fn delivery_id(mut id: String, after: Position, missed: u64) -> String {
     if after.replay_count > 0 {
         id += &format!("_r{}", after.replay_count);

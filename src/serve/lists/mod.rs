@@ -1,5 +1,7 @@
-//! Serves the list endpoints for reservations and orders (ADR 22). It merges a page of this node's
-//! replicas with one of each other shard, which a node that holds the shard computes.
+//! Serves the list endpoints for reservations and orders (ADR 22).
+//!
+//! A response merges one page from this node's replicas with one page from each remaining shard. A node that
+//! has a replica of that shard computes its page.
 
 mod worker;
 
@@ -26,7 +28,8 @@ use worker::{ListRequest, ListWorker, LiveOrders, PageRequest, Scope};
 /// Maximum queued page requests. A page takes tens of microseconds.
 const QUEUE_MAX: usize = 1_024;
 const QUEUE_FULL: &str = "too many list requests are queued";
-/// Maximum orders of one buyer that a shard's actor returns. A buyer with more is listed from the index.
+/// Maximum orders of one buyer that are read directly from a shard. If the buyer has more, the worker's list
+/// index serves the page.
 const BUYER_ORDERS_MAX: usize = 1_000;
 /// How long and how often a page is retried while the archive is not readable.
 const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -57,16 +60,17 @@ impl NodeLists {
         self.is_stale.store(true, Ordering::Release);
     }
 
-    /// No reference is held while the worker builds its index, so that the node can stop meanwhile.
+    /// Returns the node for brief use. Callers must drop it before they wait for the worker, so that the node
+    /// can stop while the worker builds its index.
     fn node(&self) -> Result<Arc<Node>, ListsUnavailable> {
         self.node.upgrade().ok_or_else(|| unavailable("the node is stopping"))
     }
 
-    /// Returns the shards that can have matches: those that this node holds, and the others.
+    /// Returns the shards that can have matches, split into local and remote shards.
     fn shards_for<S>(&self, filter: &Filter<S>) -> Result<(Scope, Vec<ShardId>), ListsUnavailable> {
         let node = self.node()?;
         let shard_count = node.config().shards;
-        // A product's number of lanes never changes, so a stale view is enough.
+        // A product's number of lanes (shards that share its stock) never changes, so a stale view is enough.
         let shards: Vec<ShardId> =
             match filter.product.as_ref().and_then(|id| node.product_cache().product(id)) {
                 Some(product) => {
@@ -91,7 +95,8 @@ impl NodeLists {
         page.await.map_err(|_| unavailable("the lists could not be built"))
     }
 
-    /// Merges the local orders in memory with the archived ones. The inner error may be gone in a newer state.
+    /// Merges the local shards' in-memory orders with their archived orders. After an inner error, a retry
+    /// with a newer state may succeed.
     async fn try_local_orders(
         &self,
         scope: &Scope,
@@ -133,7 +138,7 @@ impl NodeLists {
         }
     }
 
-    /// Prepares another attempt after `error`, or returns it after `deadline`.
+    /// Waits before a retry after `error`. Returns the error instead if `deadline` has passed.
     async fn wait_for_archive(
         &self,
         error: &ArchiveUnavailable,
@@ -142,15 +147,15 @@ impl NodeLists {
         if Instant::now() >= deadline {
             return Err(unavailable(error));
         }
-        // The cached states may list a file that was replaced since.
+        // The worker's cached states may refer to an archive file that has been replaced.
         self.invalidate();
         sleep(ARCHIVE_RETRY_INTERVAL).await;
         Ok(())
     }
 }
 
-/// Reads a buyer's orders from the shards, which needs no list index. Returns `None` if a shard has too many, or
-/// if its replica has closed.
+/// Reads a buyer's in-memory orders directly from the shards, without the list index. Returns `None` if a
+/// shard has more than [`BUYER_ORDERS_MAX`] of them, or if its replica has closed.
 async fn live_orders_of_buyer(
     node: &Node,
     shards: &[ShardId],

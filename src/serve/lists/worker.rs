@@ -27,7 +27,7 @@ pub(super) enum ListRequest {
     Orders(PageRequest<OrderStatus, LiveOrders>),
 }
 
-/// A page of the orders in memory, and the archives of the same states.
+/// A page of in-memory orders, and each shard's archive as of the state that the page was read from.
 pub(super) struct LiveOrders {
     pub(super) page: Page<OrderView>,
     pub(super) archives: Vec<ArchiveView>,
@@ -37,7 +37,8 @@ pub(super) struct LiveOrders {
 #[derive(Clone)]
 pub(super) struct Scope {
     pub(super) shards: Vec<ShardId>,
-    /// The event that each of them must reflect. Only a request for one shard sets it.
+    /// The sequence number of an event that each shard's lists must include. It is 0 unless the request is
+    /// for a single shard.
     pub(super) sequence_min: u64,
 }
 

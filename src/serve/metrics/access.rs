@@ -1,4 +1,5 @@
-//! Metrics of queues, waitlists and draws. Like sales metrics, they cover only the shards that this node leads.
+//! Metrics of queues, waitlists and draws (lotteries). Like sales metrics, they cover only the shards that
+//! this node leads.
 
 use std::cmp::Reverse;
 use std::ops::Add;
@@ -86,7 +87,7 @@ fn with_label(mut series: Vec<(Labels, u64)>, name: &'static str, value: &str) -
 
 struct Group<'a> {
     view: &'a AccessView,
-    /// The log time of the group's shard.
+    /// The current time on the replicated clock of the group's shard.
     now: LogTime,
 }
 
@@ -99,7 +100,8 @@ impl Group<'_> {
         self.view.draw.as_ref().filter(|draw| draw.progress.phase != DrawPhase::Purged)
     }
 
-    /// Returns the time since the draw could have left `phase`, or 0 if it is in another phase.
+    /// Returns how long the draw has been overdue to leave `phase`, or 0 if it is in another phase. Returns
+    /// `None` if the group has no draw.
     fn wait_seconds(&self, phase: DrawPhase) -> Option<u64> {
         let DrawView { settings, progress, .. } = self.draw()?;
         let since = if phase == DrawPhase::Closed { settings.closes_at } else { settings.beacon.due_at };
@@ -107,7 +109,8 @@ impl Group<'_> {
     }
 }
 
-/// Groups in order of priority for a label of their own: undecided draws, then the most waiting buyers.
+/// Product groups, of which only the first [`LABELED_MAX`] get their own label. Groups with an undecided draw
+/// come first, then the groups with the most waiting buyers.
 struct Groups<'a> {
     groups: Vec<Group<'a>>,
     other_label: String,
@@ -123,7 +126,8 @@ impl<'a> Groups<'a> {
         Groups { groups, other_label }
     }
 
-    /// Returns a series for each labeled group that has a `value`, and one that combines the other groups.
+    /// Returns a series for each labeled group that has a `value`, and one series that combines the other
+    /// groups.
     fn series<V>(&self, value: impl Fn(&Group<'a>) -> Option<V>, combine: fn(V, V) -> V) -> Vec<(Labels, V)> {
         let (labeled, others) = self.groups.split_at(self.groups.len().min(LABELED_MAX));
         let labeled = labeled.iter().filter_map(|group| Some((group.view.group.to_string(), value(group)?)));

@@ -1,4 +1,4 @@
-//! Metrics of the delivery to webhooks and sinks.
+//! Metrics of event delivery to webhooks and sinks.
 
 use std::sync::{Arc, Weak};
 
@@ -54,7 +54,8 @@ fn write(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResult {
     write_webhooks(writer, &consumers)
 }
 
-/// Writes the released metrics, whose label names only webhooks.
+/// Writes the webhook-only metrics, which have a `webhook` label. They are kept because an earlier release
+/// exported them.
 fn write_webhooks(writer: &mut MetricWriter<'_, '_>, webhooks: &[DeliveryStats]) -> WriteResult {
     if webhooks.is_empty() {
         return Ok(());

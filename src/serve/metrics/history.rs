@@ -1,4 +1,5 @@
-//! Metrics of the event journal and the order archive on this node's disk.
+//! Metrics of the event journal (the files that store the shards' events) and the order archive on this
+//! node's disk.
 
 use engine::ShardId;
 use node::Node;

@@ -1,4 +1,5 @@
-//! Metrics of the coordinators of products with lanes.
+//! Metrics of stock transfers and sold-out checks, for products whose stock is split over several shards
+//! (lanes).
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

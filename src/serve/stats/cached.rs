@@ -9,12 +9,12 @@ use tokio::time::{Instant, timeout};
 /// How long a caller waits for a read before it accepts the previous value.
 const READ_WAIT_MAX: Duration = Duration::from_millis(350);
 /// How long after its expiry the previous value is acceptable.
-const STALE_FOR: Duration = Duration::from_secs(10);
+const STALENESS_MAX: Duration = Duration::from_secs(10);
 
-/// Reads happen only on demand, and one at a time.
+/// A value that is read again only when a caller finds it expired. At most one read runs at a time.
 pub(super) struct Cached<T> {
     latest: watch::Sender<Option<Entry<T>>>,
-    reader: Arc<Semaphore>,
+    read_permit: Arc<Semaphore>,
 }
 
 struct Entry<T> {
@@ -24,7 +24,7 @@ struct Entry<T> {
 
 impl<T> Default for Cached<T> {
     fn default() -> Cached<T> {
-        Cached { latest: watch::Sender::new(None), reader: Arc::new(Semaphore::new(1)) }
+        Cached { latest: watch::Sender::new(None), read_permit: Arc::new(Semaphore::new(1)) }
     }
 }
 
@@ -35,9 +35,9 @@ impl<T: Clone + Send + Sync + 'static> Cached<T> {
         let has_expired =
             latest.borrow_and_update().as_ref().is_none_or(|entry| entry.expires_at <= Instant::now());
         if has_expired {
-            if let Ok(permit) = Arc::clone(&self.reader).try_acquire_owned() {
+            if let Ok(permit) = Arc::clone(&self.read_permit).try_acquire_owned() {
                 let sender = self.latest.clone();
-                // A task, so that the read is not lost if its caller stops waiting.
+                // Spawn a task, so that the read completes even if its caller stops waiting.
                 tokio::spawn(async move {
                     let (value, lifetime) = read.await;
                     sender.send_replace(Some(Entry { value, expires_at: Instant::now() + lifetime }));
@@ -46,7 +46,7 @@ impl<T: Clone + Send + Sync + 'static> Cached<T> {
             }
             let _timed_out = timeout(READ_WAIT_MAX, latest.changed()).await;
         }
-        let is_acceptable = |entry: &Entry<T>| entry.expires_at.elapsed() < STALE_FOR;
+        let is_acceptable = |entry: &Entry<T>| entry.expires_at.elapsed() < STALENESS_MAX;
         let entry = latest.wait_for(|entry| entry.as_ref().is_some_and(is_acceptable)).await;
         entry.expect("`self` has a sender").as_ref().expect("the wait ends with an entry").value.clone()
     }

@@ -1,4 +1,5 @@
-//! The gateway's backend for live statistics. It works only while clients poll, and they share each result.
+//! The gateway's backend for live statistics. It computes them only when clients poll, and caches each result
+//! for all clients.
 
 mod cached;
 mod scan;
@@ -16,9 +17,10 @@ use gateway::port::{AttemptCounts, ClusterAttempts, GroupTotals, SaleTotals, Sta
 use node::{Node, attempt_counts};
 use tokio::task::spawn_blocking;
 
-/// The time for which a result is shared. It is below the usual poll interval of a second.
+/// Minimum time for which a result is cached. It is below the usual poll interval of a second.
 const LIFETIME_MIN: Duration = Duration::from_millis(400);
-/// At a microsecond per product, scans then take 1% of a CPU however large the catalog is.
+/// Cache time per scanned product. A scan takes about a microsecond per product, so scans use 1% of a CPU
+/// however large the catalog is.
 const LIFETIME_PER_PRODUCT: Duration = Duration::from_micros(100);
 const CACHED_GROUPS_MAX: usize = 256;
 
@@ -26,7 +28,7 @@ pub(super) struct NodeStatistics {
     node: Arc<Node>,
     attempts: Cached<Arc<ClusterAttempts>>,
     all_products: Cached<(SaleTotals, Arc<[GroupTotals]>)>,
-    /// Has only groups that exist.
+    /// The cached totals of each requested group. Groups without products get no entry.
     groups: Mutex<HashMap<GroupId, Arc<Cached<SaleTotals>>>>,
 }
 

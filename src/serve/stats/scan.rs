@@ -1,4 +1,5 @@
-//! Sums the product cache. A scan takes time in proportion to the products, so it needs a blocking thread.
+//! Computes sale totals from the product cache. A scan takes time in proportion to the number of products, so
+//! it must run on a blocking thread.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -13,7 +14,7 @@ use node::product_cache::ProductCache;
 const GROUPS_MAX: usize = 100;
 /// Products read from the cache at a time. Each read holds a lock that blocks the shards.
 const PAGE_SIZE: usize = 256;
-/// A group has the first of these that one of its products has.
+/// A group's status is the first status in this list that any of its products has.
 const STATUS_ORDER: [ProductStatus; 7] = [
     ProductStatus::Open,
     ProductStatus::Paused,
@@ -24,14 +25,15 @@ const STATUS_ORDER: [ProductStatus; 7] = [
     ProductStatus::Archived,
 ];
 
-/// Sums one group's products.
+/// Sums one group's products. `access` is the state of the group's queue, waitlists and draw (lottery).
 pub(super) fn group(cache: &ProductCache, group: GroupId, access: Option<&AccessView>) -> SaleTotals {
     let mut totals = sum_products(cache, Some(group), |_| {});
     access.into_iter().for_each(|access| totals.add_access(access));
     totals
 }
 
-/// Sums all products, and lists the most active groups. `access` has the views of each shard.
+/// Sums all products, and lists the most active groups. `access` has, for each shard, the state of its
+/// groups' queues, waitlists and draws.
 pub(super) fn all(cache: &ProductCache, access: &[Arc<[AccessView]>]) -> (SaleTotals, Vec<GroupTotals>) {
     let mut groups = HashMap::new();
     let mut totals = sum_products(cache, None, |product| add_to_group(&mut groups, product));
@@ -97,10 +99,12 @@ fn status_rank(status: ProductStatus) -> Option<usize> {
     STATUS_ORDER.iter().position(|listed| *listed == status)
 }
 
-/// Returns the groups on sale, then the scheduled and the ended ones, each by their number of stock changes.
+/// Returns the first [`GROUPS_MAX`] groups in this order: on sale, scheduled, closed, archived. Within each
+/// class, groups with more stock changes come first.
 fn most_active(mut groups: Vec<GroupTotals>) -> Vec<GroupTotals> {
     let rank = |group: &GroupTotals| {
-        // The statuses up to `SoldOut` rank alike, so that a group keeps its place when it sells out or pauses.
+        // The statuses up to `SoldOut` have the same rank, so that a group keeps its place when it sells out
+        // or pauses.
         let stage = status_rank(group.status).max(status_rank(ProductStatus::SoldOut));
         // A new product has version 1, which must not count as activity.
         (stage, Reverse(group.stock.version.saturating_sub(group.products)))

@@ -1,4 +1,7 @@
-//! Buyers who enter a draw, save its commitment and check its proof.
+//! Buyers who enter a draw (lottery), save its commitment and check its proof.
+//!
+//! The commitment is a hash of the entries and the stock. A later round of the randomness beacon decides the
+//! winners.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
@@ -23,8 +26,9 @@ pub(super) struct DrawSale<'a> {
 
 /// What the buyers know before the result.
 pub(super) struct Entrants {
+    /// The buyer id for each ticket (the public id of an entry).
     buyers: BTreeMap<Ticket, String>,
-    /// The draw as it was before the nodes could fetch the round.
+    /// The draw's JSON after its commitment, read before the nodes could fetch the beacon's round.
     committed: Value,
 }
 
@@ -47,7 +51,7 @@ impl<'a> DrawSale<'a> {
         format!("/v1/groups/{}/draw{rest}", self.product)
     }
 
-    /// Returns when the draw is done.
+    /// Enters all buyers, makes the beacon available after the commitment, and waits until the draw is done.
     pub(super) async fn run(&self) -> Entrants {
         let entries = join_all((0..BUYERS).map(|number| self.enter(number))).await;
         let committed = self.wait_for_status("committed").await;
@@ -56,7 +60,8 @@ impl<'a> DrawSale<'a> {
         Entrants { buyers: entries.into_iter().flatten().collect(), committed }
     }
 
-    /// Returns `None` if an election delayed the entry until the draw had closed.
+    /// Enters a buyer, and returns the ticket and the buyer's id. Returns `None` if an election delayed the
+    /// entry until the draw had closed.
     async fn enter(&self, number: u64) -> Option<(Ticket, String)> {
         let (client, rng) = (self.client, &mut self.client.rng(2_000 + number));
         let buyer = format!("entrant-{number}");
@@ -96,7 +101,8 @@ impl<'a> DrawSale<'a> {
         }
         assert_eq!(proofs.len(), 1, "the nodes serve different proofs: {proofs:?}");
         let mut proof = Proof::from_json(proofs.first().expect("a proof").as_bytes()).expect("a proof");
-        // A slow election can delay the commitment past the round. The proof must say so, and be otherwise valid.
+        // A slow election can delay the commitment until after the beacon's round is due. The proof must then
+        // be marked late, and be otherwise valid.
         assert_eq!(proof.late, timestamp(committed, "committed_at") >= Some(self.round_due_at));
         proof.late = false;
         let commitment = Some(parse_hex(text(&committed["commitment"])).expect("a commitment"));

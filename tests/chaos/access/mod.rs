@@ -1,4 +1,4 @@
-//! Sales with a queue, a waitlist and a draw on one shard, whose leader is killed throughout.
+//! Sales with a queue, a waitlist and a draw (lottery) on one shard, whose leader is killed repeatedly.
 //!
 //! `FLASHSALE_SALES` sets the number of sales.
 
@@ -27,7 +27,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const LEAD_TIME: Duration = Duration::from_secs(4);
 /// Buyers arrive at random times within this period.
 const ARRIVAL_MS: u64 = 2_500;
-/// Stays below the limit of five polls per second.
+/// Interval between a buyer's polls. It stays within the rate limit of five polls per second.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Upper bound of the delay from a scheduled step to the kill, so that kills interrupt different parts of the step.
 const KILL_DELAY_MS_MAX: u64 = 40;
@@ -95,7 +95,7 @@ async fn kill_leader(cluster: &mut Cluster, product: &str, time: SystemTime, rng
     cluster.start_and_wait(&[leader]).await;
 }
 
-/// Sends the requests of one sale, and retries each until its response is definite.
+/// Sends the requests of one sale, and retries each request until its outcome is known.
 struct Client {
     api: Api,
     seed: u64,
@@ -106,7 +106,7 @@ impl Client {
         TestRng::new(self.seed, stream)
     }
 
-    /// Starts at a random node.
+    /// Sends `request`, trying a random node first.
     async fn call(&self, rng: &mut TestRng, request: &ApiRequest) -> ApiResponse {
         self.api.call(rng.pick(&NODES), request).await
     }
@@ -122,6 +122,7 @@ impl Client {
         self.expect(&mut self.rng(0), &request.admin()).await
     }
 
+    /// Reads or changes the group's access settings, which select its mode (open, queue or draw).
     async fn access(&self, method: Method, group: &str, body: Option<Value>) -> Value {
         self.admin(ApiRequest { body, ..ApiRequest::new(method, format!("/v1/groups/{group}/access")) }).await
     }

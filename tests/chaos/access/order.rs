@@ -6,23 +6,24 @@ use std::time::Instant;
 /// What a buyer knows about an acknowledged entry.
 pub(super) struct Entry {
     pub(super) buyer: String,
-    /// When the join was first sent. `None` if the entry may have been shuffled.
+    /// When the join request was first sent. `None` if the buyer may have joined before the queue opened,
+    /// because those entries are shuffled.
     pub(super) sent_at: Option<Instant>,
     pub(super) acknowledged_at: Instant,
-    /// The values of `ahead` that the buyer saw before anyone was served.
+    /// The positions (number of buyers ahead) that the buyer saw before anyone was served.
     pub(super) initial_ahead: BTreeSet<u64>,
 }
 
 /// Compares `entries` with the buyers in the order in which they were `served`.
 pub(super) fn violations(entries: &[Entry], served: &[&str]) -> Vec<String> {
-    let turn = |entry: &Entry| served.iter().position(|&buyer| buyer == entry.buyer);
+    let served_position = |entry: &Entry| served.iter().position(|&buyer| buyer == entry.buyer);
     let mut violations = Vec::new();
     if served.len() != entries.len() {
         violations.push(format!("{} buyers joined, but these were served: {served:?}", entries.len()));
     }
     for entry in entries {
         let Entry { buyer, initial_ahead, .. } = entry;
-        let Some(own_turn) = turn(entry) else {
+        let Some(own_turn) = served_position(entry) else {
             violations.push(format!("{buyer} was never served"));
             continue;
         };
@@ -30,7 +31,7 @@ pub(super) fn violations(entries: &[Entry], served: &[&str]) -> Vec<String> {
             violations.push(format!("{buyer} had {initial_ahead:?} ahead, but was served after {own_turn}"));
         }
         let earlier = entries.iter().filter(|other| Some(other.acknowledged_at) < entry.sent_at);
-        let overtaken = earlier.filter(|other| turn(other) > Some(own_turn));
+        let overtaken = earlier.filter(|other| served_position(other) > Some(own_turn));
         violations.extend(overtaken.map(|other| format!("{buyer} overtook {}", other.buyer)));
     }
     violations

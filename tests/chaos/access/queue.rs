@@ -29,7 +29,7 @@ pub(super) struct QueueSale<'a> {
 
 impl<'a> QueueSale<'a> {
     pub(super) async fn create(client: &'a Client, product: Product, opens_at: SystemTime) -> QueueSale<'a> {
-        // A unit is always free, so no place is admitted twice.
+        // The stock never runs out, so no buyer is admitted twice.
         client.api.put_product(&Product { stock: 2 * BUYERS, ..product.clone() }).await;
         let settings = json!({
             "mode": "queue", "max_active": 12, "admission_seconds": 3, "opens_at": rfc3339(opens_at), "paused": true,
@@ -38,7 +38,7 @@ impl<'a> QueueSale<'a> {
         QueueSale { client, product: product.id, positioned: Cell::new(0), orders: Cell::new(0) }
     }
 
-    /// Returns when the queue is empty and every slot is free.
+    /// Runs all buyers, and waits until the queue is empty and no admission is active.
     pub(super) async fn run(&self) -> Vec<Entry> {
         let resume = async {
             until("the queue is shuffled", TIMEOUT, || ready(self.positioned.get() == EARLY_BUYERS)).await;
@@ -77,14 +77,15 @@ impl<'a> QueueSale<'a> {
                 let response = client.call(rng, &reserve).await;
                 assert!(response.status == 201 || response.text("code") == "not_admitted", "{response:?}");
             }
-            // Joining again must return the same place. Once admissions start, it could replace an expired one.
+            // Joining again must return the same place. Test this only before admissions start, because a
+            // later join could replace an expired admission with a new place.
             let joins_again = self.positioned.get() == 0 && rng.below(4) == 0;
             place = client.expect(rng, &request(if joins_again { Method::POST } else { Method::GET })).await;
         }
         match number % 8 {
             0 => {}
             1 => {
-                // The retry of an interrupted request finds no place.
+                // 404 is possible: the retry of an interrupted request finds that the buyer has already left.
                 let response = client.call(rng, &request(Method::DELETE)).await;
                 assert!(matches!(response.status, 204 | 404), "{response:?}");
             }

@@ -29,12 +29,13 @@ impl<'a> WaitlistSale<'a> {
         WaitlistSale { client, product: product.id, joined: Cell::new(0) }
     }
 
-    /// Returns when every buyer has had an offer.
+    /// Runs all buyers and restocks, and returns when every buyer has had an offer.
     pub(super) async fn run(&self) -> Vec<Entry> {
         tokio::join!(join_all((0..BUYERS).map(|number| self.buyer(number))), self.restock()).0
     }
 
-    /// Another buyer tries to take the units of each restock as they arrive.
+    /// Restocks the product in steps. At each step, a buyer who is not on the waitlist races for the new
+    /// units.
     async fn restock(&self) {
         let rng = &mut self.client.rng(1_000);
         until("every buyer has joined the waitlist", TIMEOUT, || ready(self.joined.get() == BUYERS)).await;

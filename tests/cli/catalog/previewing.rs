@@ -20,7 +20,7 @@ async fn a_node_previews_an_import() {
     let flags = "--payment external --opens-at '2130-01-01 10:00' --timezone Europe/Berlin --skip-invalid";
     let query = "currency=EUR&payment=external&opens_at=2130-01-01+10:00&timezone=Europe/Berlin&sheet=";
     let (status, plan) = preview(&shop, query, SHOPIFY).await;
-    // The command creates every product, so the preview wrote none.
+    // The command reports all 7 products as created, which shows that the preview created none.
     let imported = shop.json(&format!("{IMPORT} {flags}"));
     assert_eq!((status, &imported["created"]), (200, &json!(7)), "{plan}");
     for field in ["layout", "encoding", "ignored_columns", "invalid"] {
@@ -62,7 +62,7 @@ async fn a_node_previews_an_import() {
             "20000 rows, 1000000 filled cells); split it, or use",
         ),
         ("", format!("[{}{{}}]", "{},".repeat(300_000)), "exceeds a limit"),
-        // Each variant inherits a megabyte.
+        // Each variant inherits the 1 MiB description, which exceeds the limit on the expanded size.
         (
             "",
             format!("name,description,optionValues,sku\nShoe,{},40,1\n{variants}", "x".repeat(1 << 20)),

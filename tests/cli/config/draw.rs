@@ -1,4 +1,4 @@
-//! Tests the beacon settings.
+//! Tests the `[draw]` settings, which select the randomness beacon that decides draws (lotteries).
 
 use super::*;
 

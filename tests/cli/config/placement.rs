@@ -1,4 +1,4 @@
-//! Tests the settings that determine placement.
+//! Tests the settings that determine which nodes get each shard's replicas.
 
 use super::*;
 

@@ -15,7 +15,7 @@ fn with_sink(settings: &str, more: &str) -> String {
 #[test]
 fn invalid_sinks_are_rejected_without_showing_secrets() {
     let postgres = |from: &str, to: &str| with_sink(&POSTGRES.replacen(from, to, 1), "");
-    let fourteen: String = (0..14)
+    let fourteen_sinks: String = (0..14)
         .map(|number| format!("[[sink]]\n{}\n", POSTGRES.replace("db", &format!("n{number}"))))
         .collect();
     let cases: &[(String, &[&str])] = &[
@@ -35,7 +35,7 @@ fn invalid_sinks_are_rejected_without_showing_secrets() {
             &["cluster.toml:7", "sink db is defined twice"],
         ),
         (with_sink(POSTGRES, WEBHOOK), &["cluster.toml:4", "a [[sink]] and of a [[webhook]]"]),
-        (with_sink(KAFKA, &format!("{fourteen}{WEBHOOK}")), &["found 16", "at most 15"]),
+        (with_sink(KAFKA, &format!("{fourteen_sinks}{WEBHOOK}")), &["found 16", "at most 15"]),
         (with_sink(POSTGRES, &format!("{WEBHOOK}\nbatch_size = 0")), &["cluster.toml:11", "1 to 10000"]),
         (with_sink("name = \"bus\"\ntype = \"kafka\"", ""), &["`sink.bus.brokers` is missing"]),
         (with_sink(&KAFKA.replacen("127", "me:hidden@127", 1), ""), &["cluster.toml:6", "HOST:PORT"]),

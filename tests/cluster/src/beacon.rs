@@ -1,4 +1,4 @@
-//! A randomness beacon for the draws of a test cluster.
+//! A randomness beacon for the draws (lotteries) of a test cluster.
 
 use std::path::PathBuf;
 use std::sync::Arc;

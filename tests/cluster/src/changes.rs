@@ -1,4 +1,4 @@
-//! Adds and removes nodes as an operator would, and reads the resulting placement.
+//! Adds and removes nodes as an operator would, and reads which nodes then have each shard's replicas.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ impl Cluster {
         format!("cluster add-node {}", nodes.join(" "))
     }
 
-    /// Adds `nodes`, which must be running, and makes them members of the client.
+    /// Adds `nodes`, which must be running, to the cluster and to the test client's list of members.
     pub async fn add_nodes(&self, nodes: &[u64], flags: &str) -> CliOutput {
         let members = self.api.client.members();
         let output = self.cli(&members, &format!("{} {flags}", self.add_node_args(nodes))).await;
@@ -31,7 +31,8 @@ impl Cluster {
         output
     }
 
-    /// Removes `node` from the client's members and from the cluster. Does not wait for its process to exit.
+    /// Removes `node` from the test client's list of members and from the cluster. Does not wait for its
+    /// process to exit.
     pub async fn remove_node(&self, node: u64) {
         let client = &self.api.client;
         client.set_members(client.members().into_iter().filter(|&member| member != node));
@@ -55,8 +56,8 @@ impl Cluster {
         response.body
     }
 
-    /// Waits until each of the client's members is ready and reports that no change is in progress, that exactly
-    /// those members are the cluster's nodes, and that it reaches them.
+    /// Waits until every node in the test client's list of members is ready, and reports that no change is in
+    /// progress, that the cluster consists of exactly those members, and that all of them are reachable.
     pub async fn wait_until_changed(&self) {
         let members = self.api.client.members();
         until_empty("every node has seen the end of the change", CHANGE_TIMEOUT, || async {

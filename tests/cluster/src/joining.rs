@@ -8,8 +8,10 @@ use crate::settings::Role;
 use crate::wait::until;
 
 impl Cluster {
-    /// Starts `nodes`, which must be spare nodes, and waits until they respond. Their configuration lists them
-    /// and the client's members, and [`Cluster::start_node`] keeps using it. Their connections have no proxies.
+    /// Starts `nodes`, which must be spare nodes, and waits until they respond.
+    ///
+    /// Their configuration file lists both `nodes` and the test client's current members.
+    /// [`Cluster::start_node`] reuses that file for restarts. Their connections do not pass through proxies.
     pub async fn start_joining(&mut self, nodes: &[u64], role: Role) {
         let role_of = |node| self.joined.get(&node).map_or(self.settings.role(node), |(role, _)| *role);
         let mut roles: BTreeMap<u64, Role> =

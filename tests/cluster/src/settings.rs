@@ -37,7 +37,8 @@ pub struct Settings {
     pub replicas: Option<u16>,
     /// Whether the nodes are in `zone-0`, `zone-1` and `zone-2` in turn.
     pub zones: bool,
-    /// With other than the default, use [`super::Cluster::shard_of`] to find a product's shard.
+    /// Number of shards. If it differs from the default, use [`super::Cluster::shard_of`] to find a product's
+    /// shard.
     pub shards: u16,
     pub segment_bytes: u32,
     pub snapshot_log_bytes: u32,
@@ -61,15 +62,17 @@ pub struct Settings {
     /// URL of the outbound proxy. If set, the provider's host is `provider.invalid`, because loopback calls
     /// bypass the proxy.
     pub proxy_url: Option<String>,
-    /// The beacon for draws. Without one, the nodes use quicknet and have no relays.
+    /// The randomness beacon for draws (lotteries). If `None`, the nodes are configured for drand quicknet
+    /// but have no relays to fetch it from.
     pub beacon: Option<TestBeacon>,
-    /// Whether the configuration must also suit the released binary, which rejects a `[draw]` section. The nodes
-    /// then have the public relays, so the test must not run a draw.
+    /// Whether the released binary must also accept the configuration. That binary rejects a `[draw]`
+    /// section. Without the section, the nodes use the public relays, so the test must not run a draw.
     pub suits_release: bool,
     /// Ids of nodes that may join later.
     pub spare_nodes: &'static [u64],
     /// Whether client and peer connections use TLS.
     pub has_tls: bool,
+    /// How much of the machine the cluster reserves, which limits the tests that run at the same time.
     pub share: MachineShare,
 }
 
@@ -133,12 +136,12 @@ impl Settings {
         Settings { has_provider: true, ..Settings::light() }
     }
 
-    /// Returns the ids of the founding nodes, including gateways.
+    /// Returns the ids of the cluster's initial nodes, including gateways.
     pub(crate) fn founders(&self) -> Vec<u64> {
         Vec::from_iter(1..=self.nodes + self.gateways)
     }
 
-    /// Returns the role of `node`, unless it joined later.
+    /// Returns the role of an initial node. The result does not apply to a node that joined later.
     pub(crate) fn role(&self, node: u64) -> Role {
         if (self.nodes + 1..=self.nodes + self.gateways).contains(&node) {
             Role::Gateway
@@ -243,7 +246,8 @@ fn node_section(settings: &Settings, ports: Ports, node: u64, role: Role) -> Str
 
 /// Ports per cluster: two for each possible node and one for the payment provider.
 const PORTS: u64 = 2 * NODES_MAX + 1;
-/// Size of each slot's port range. The first range starts at `PORT_MIN`.
+/// Size of the port range of each slot (a share of the machine that one test cluster locks). The first range
+/// starts at `PORT_MIN`.
 const PORTS_PER_SLOT: u64 = 20_000 / SLOTS as u64;
 const PORT_MIN: u64 = 10_000;
 /// Highest node id.

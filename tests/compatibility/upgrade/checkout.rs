@@ -21,7 +21,7 @@ async fn payments_continue_and_new_commands_wait_for_the_last_node() {
     api.put_product(&Product { max_per_buyer: 2, ..Product::new("shoe", 10).with_provider_payment() }).await;
     let order = await_captured_order(api, &purchase(api, "buys", Card::GOOD).await).await;
     verify_cli_reads(&cluster, &order).await;
-    // The released build ignores this refund of the remainder.
+    // The released build does not notice this refund of the remaining amount, made directly at the provider.
     let intent = &provider.ledger()[0];
     let refund = format!("payment_intent={}", intent.id);
     provider_api.post(&intent.secret_key(), "/v1/refunds", &refund).await.assert_ok();
@@ -34,7 +34,7 @@ async fn payments_continue_and_new_commands_wait_for_the_last_node() {
 
     restart(&mut cluster, 1, Build::Current).await;
     restart(&mut cluster, 2, Build::Current).await;
-    let requests = new_requests(&held, &abandons, &order);
+    let requests = new_feature_requests(&held, &abandons, &order);
     let read_state = async || {
         let mut state = Vec::new();
         for path in [&held, &abandons, &order, "/v1/products/shoe"] {
@@ -59,7 +59,7 @@ async fn payments_continue_and_new_commands_wait_for_the_last_node() {
     let challenge = text(&challenged["payment"]["next_action"]["redirect_to_url"]["url"]);
     provider_api.post("", challenge, "outcome=succeed").await;
     await_captured_order(api, &passes).await;
-    // The first poll finds the refund, before any of the requests asks for a sync.
+    // The first poll of the provider's events finds the refund, before the `/sync` request below is sent.
     let refunded = await_field(api, 1, &order, "/status", "refunded").await;
     assert_eq!(refunded["returned_quantity"], 0);
     for request in requests {
@@ -72,8 +72,8 @@ async fn payments_continue_and_new_commands_wait_for_the_last_node() {
     cli::run(&cluster, "reconcile --config cluster.toml").await;
 }
 
-/// Returns one request for each checkout feature that needs the current rules version.
-fn new_requests(held: &str, challenged: &str, order: &str) -> [ApiRequest; 7] {
+/// Returns one request for each checkout feature that needs the current rules (state machine) version.
+fn new_feature_requests(held: &str, challenged: &str, order: &str) -> [ApiRequest; 7] {
     let put_product = |field: &str, value: Value| {
         let mut product = Product::new(field, 1).to_json();
         product[field] = value;

@@ -1,4 +1,4 @@
-//! Tests that an erased buyer leaves the API, the archive files and the snapshots.
+//! Tests that erasing a buyer removes the buyer's id from API responses, archive files and snapshots.
 
 use std::future::ready;
 use std::time::{Duration, SystemTime};
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::past_sale::{PastSale, TIMEOUT, files_under};
 
-/// The metadata of the buyer's orders contains the id too.
+/// The buyer to erase. The metadata of this buyer's orders also contains the id.
 const BUYER: &str = "erika-mustermann";
 
 #[tokio::test]
@@ -19,7 +19,8 @@ async fn erased_buyer_leaves_reads_files_and_snapshots() {
     for product in ["shoe.archived", "hat", "running"] {
         sale.put_product(product, json!({})).await;
     }
-    // One order stays in memory, one shares its file, and one is alone in its file.
+    // The buyer's first order stays in memory, the second shares an archive file with Bob's order, and the
+    // third is alone in its archive file.
     for product in ["shoe.closed", "shoe.archived", "hat"] {
         sale.buy(product, BUYER, product).await;
     }

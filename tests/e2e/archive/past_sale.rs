@@ -70,7 +70,8 @@ impl PastSale {
         paid["order_id"].as_str().expect("a paid reservation has an order").to_owned()
     }
 
-    /// Archives `products`, restarts the cluster two days later, and waits until `orders` have left memory.
+    /// Archives `products`, restarts the cluster with its clocks two days later, and waits until the archive
+    /// has `orders` orders.
     pub(crate) async fn finish(&mut self, products: &[&str], orders: u64) {
         for product in products {
             self.ok(&ApiRequest::post(format!("/v1/products/{product}/archive")).admin().key("archive"))
@@ -85,17 +86,18 @@ impl PastSale {
     /// Waits until the sum of a gauge over the shards is `expected` on every running node.
     pub(crate) async fn wait_for_metric(&self, name: &str, expected: u64) {
         until_empty(&format!("{name} is {expected}"), TIMEOUT, || async {
-            let mut others = Vec::new();
+            let mut mismatches = Vec::new();
             for node in self.cluster.running_nodes() {
                 let sum = self.cluster.api.metric(node, name, "").await;
-                others.extend((sum != Some(expected)).then(|| format!("{sum:?} on node {node}")));
+                mismatches.extend((sum != Some(expected)).then(|| format!("{sum:?} on node {node}")));
             }
-            others
+            mismatches
         })
         .await;
     }
 
-    /// Reads all pages of a list from `node`, two orders at a time. Consistent reads need a token.
+    /// Reads all pages of a list from `node`, two orders at a time. Uses the admin token, because
+    /// `consistent=true` needs a token.
     pub(crate) async fn list(&self, node: u64, request: &ApiRequest) -> Vec<Value> {
         let (mut orders, mut after) = (Vec::new(), String::new());
         loop {
@@ -114,7 +116,7 @@ impl PastSale {
         self.list(node, &ApiRequest::get("/v1/orders").admin()).await
     }
 
-    /// Reads from `node` only. The node may be unavailable for a while, but must not refuse.
+    /// Reads from `node` only, retrying while it is unavailable. Any other response must be 200.
     pub(crate) async fn read_from(&self, node: u64, request: &ApiRequest) -> Value {
         let response = cluster::until_some("the node answers", TIMEOUT, || async {
             self.cluster.api.client.send(node, request).await.ok().filter(|response| response.status < 500)

@@ -1,4 +1,4 @@
-//! Tests that archived orders read, list, export and count as they did in memory.
+//! Tests that reads, lists, exports and purchase limits give the same results after orders are archived.
 
 use cluster::invariants::wait_until_caught_up;
 use cluster::{ApiRequest, NODES, Settings, list_orders};
@@ -10,7 +10,8 @@ use super::past_sale::{PastSale, id_of};
 #[tokio::test]
 async fn archived_orders_read_as_before() {
     let mut sale = PastSale::start(Settings::light()).await;
-    // The orders of three files and of a running sale alternate in time.
+    // Interleave the orders of three products that will be archived, each in its own file, and of a product
+    // that stays on sale.
     let products = ["shoe.41", "shoe.42", "hat", "running"];
     for product in products {
         sale.put_product(product, json!({})).await;
@@ -40,14 +41,15 @@ async fn archived_orders_read_as_before() {
     assert_eq!(sale.cluster.cli(&NODES, "order export").await.stdout, export);
     assert_eq!(sale.send(&ApiRequest::get(&reads[0]).buyer("ann")).await.status, 200);
     assert_eq!(sale.send(&ApiRequest::get(&reads[0]).buyer("bob")).await.status, 404);
-    // The id differs only in bits that the index does not store.
+    // Build an unknown id that differs from a real id only in bits that the archive index does not store.
     let (head, tail) = orders[0].split_at(24);
     let unknown = format!("{head}{}{}", if tail.starts_with('0') { '1' } else { '0' }, &tail[1..]);
     assert_eq!(sale.send(&ApiRequest::get(format!("/v1/orders/{unknown}")).admin()).await.status, 404);
     assert_eq!(sale.send(&cluster::refund(&unknown, "unknown", json!({}))).await.status, 404);
     sale.assert_clean_audit().await;
 
-    // The cursor's order and the next one return to memory between two pages.
+    // Between two pages, returns move the cursor's order and the next order from the archive back into
+    // memory.
     let ids: Vec<_> = before[0].as_array().expect("JSON array").iter().map(id_of).collect();
     for id in &ids[5..7] {
         sale.ok(&cluster::return_units(id, id, 1)).await;

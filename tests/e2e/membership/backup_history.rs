@@ -1,4 +1,4 @@
-//! Tests that a backup carries the event journal and the archive.
+//! Tests that a backup includes the event journal (the files that store the events) and the order archive.
 
 use std::future::{IntoFuture, ready};
 use std::os::unix::fs::PermissionsExt;
@@ -67,7 +67,7 @@ async fn feed(sale: &PastSale) -> Vec<Value> {
     }
 }
 
-/// Replaces the cluster by one that is restored from the directory `backup`.
+/// Replaces the cluster with a new cluster that is restored from the directory `backup`.
 async fn restore_and_start(cluster: &mut Cluster) {
     let nodes = cluster.running_nodes();
     cluster.kill(&nodes);
@@ -96,7 +96,7 @@ async fn restored_cluster_has_pending_events_and_archived_orders_but_no_erased_b
     sale.buy("shoe", ERASED_BUYER, "erased").await;
     sale.buy("hat", "bob", "hat").await;
     sale.finish(&["shoe", "hat"], 3).await;
-    // These events need more than one page.
+    // Emit enough events that the backup must download them in several pages.
     let metadata: Value = (0..30).map(|key| (key.to_string(), "x".repeat(500))).collect();
     for number in 0..80 {
         let request = ApiRequest::post("/v1/products/running/reservations").buyer(format!("b-{number}"));
@@ -128,7 +128,7 @@ async fn restored_cluster_has_pending_events_and_archived_orders_but_no_erased_b
     }
     sale.ok(&cluster::refund(&archived_order, "late", json!({ "amount": 300 }))).await;
     assert_eq!(sale.get(&format!("/v1/orders/{archived_order}")).await["refunded_amount"], 300);
-    // The new events reuse the sequence numbers of the lost ones.
+    // New events reuse the sequence numbers of the events that happened after the backup and were lost.
     sale.buy("running", "after-the-restore", "new").await;
     let text = json!(feed(&sale).await).to_string();
     assert!(text.contains("after-the-restore") && !text.contains("after-the-backup"));
@@ -177,7 +177,8 @@ async fn check_damaged_backup(cluster: &Cluster) {
 
     let path = backup.join("manifest.json");
     let original = std::fs::read_to_string(&path).expect("file is readable");
-    // The checksum covers the compact form of the manifest, none of whose strings has whitespace here.
+    // The checksum covers the manifest's compact JSON. No string in this manifest contains whitespace, so
+    // removing all whitespace gives that form.
     let compact: String = original.split_whitespace().collect();
     let manifest = &compact["{\"manifest\":".len()..compact.rfind(",\"crc32c\"").expect("a checksum")];
     let write_manifest = |manifest: String| {
@@ -193,6 +194,8 @@ async fn check_damaged_backup(cluster: &Cluster) {
     std::fs::write(&path, original).expect("file is written");
 }
 
+/// The journal segment with Bob's events is lost before a backup. After a restore, the webhook must get the
+/// other events, and be told that Bob's events were missed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn permanent_gap_stays_a_gap() {
     let (receiver, url) = Receiver::start().await;
@@ -203,7 +206,8 @@ async fn permanent_gap_stays_a_gap() {
     for buyer in ["ann", "bob", "cy"] {
         sale.buy("shoe", buyer, buyer).await;
         event_counts.push(feed(&sale).await.len());
-        // The snapshot keeps the log from reproducing these events, and the restart starts a new segment.
+        // The backup takes a snapshot, so log replay cannot recreate these events. The restart starts a new
+        // journal segment.
         sale.cluster.cli(&[1], &format!("backup --out backup-{buyer}")).await.assert_success();
         sale.cluster.kill(&[1]);
         sale.cluster.start_all().await;

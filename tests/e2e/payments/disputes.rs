@@ -93,7 +93,8 @@ async fn win_and_lose_disputes(discovery: Discovery) {
     }
     opted_in.assert_receives(&opt_in_events).await;
 
-    // Each order gets another event, so the unfiltered webhook has passed the opt-in events once it has these.
+    // Emit an ordinary event for each order. Once the unfiltered webhook has received those events, its
+    // cursor has passed the earlier dispute and return events.
     let (accepted, refused) = tokio::join!(shop.refund(&won, json!({})), shop.refund(&lost, json!({})));
     shop.wait_for(&format!("/v1/refunds/{}", accepted.text("id")), json!({ "status": "succeeded" })).await;
     shop.wait_for(&format!("/v1/refunds/{}", refused.text("id")), json!({ "status": "failed" })).await;

@@ -1,4 +1,4 @@
-//! Tests edits of a hold, and that its total is what is charged, confirmed and refunded.
+//! Tests edits of a hold, and that the edited total is the amount that is charged, confirmed and refunded.
 
 use std::time::{Duration, SystemTime};
 

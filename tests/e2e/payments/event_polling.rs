@@ -14,7 +14,7 @@ use serde_json::json;
 use crate::payments::client::TIMEOUT;
 use crate::payments::shop::{Discovery, Purchase, Shop, assert_response, serve};
 
-/// Number of event lists in one poll: one for each account.
+/// Number of list-events calls in one poll: one for each provider account.
 const CALLS_PER_POLL: usize = 4;
 
 /// A call from a node to the provider.
@@ -29,14 +29,14 @@ impl Call {
         self.url.query_pairs().find(|(key, _)| key == name).map(|(_, value)| value.into_owned())
     }
 
-    /// Returns how far back the call lists events, or `None` if it is another call.
+    /// Returns how far back the call lists events, or `None` if it does not list events.
     fn listed_period(&self) -> Option<Duration> {
         let since = self.parameter("created[gte]").filter(|_| self.url.path() == "/v1/events")?;
         (SystemTime::UNIX_EPOCH + Duration::from_secs(since.parse().ok()?)).elapsed().ok()
     }
 }
 
-/// The calls that passed an outbound proxy in front of the simulator.
+/// The calls that went through an outbound proxy in front of the simulator.
 #[derive(Clone, Default)]
 struct CallLog(Arc<Mutex<Vec<Call>>>);
 
@@ -111,7 +111,7 @@ async fn new_leader_continues_from_cursor() {
     let leader = shop.cluster.leader_among(0, &NODES).await;
     shop.cluster.kill(&[leader]);
     refund_in_dashboard(&shop, &order, 100).await;
-    // After this, only the log has the cursor.
+    // With every node killed, the cursor survives only in the Raft log.
     shop.cluster.kill(&shop.cluster.others(leader));
     shop.dashboard.refund(&order.intent, Some(100)).await.assert_ok();
     shop.cluster.start_all().await;
@@ -137,7 +137,8 @@ async fn order_is_updated_after_its_reservation_is_purged() {
     let reservation = format!("/v1/reservations/{}", order.intent.reservation);
     shop.wait_for(&reservation, json!({ "code": "not_found" })).await;
 
-    // The provider's clock is now days behind, so only the first poll after a start reaches back to its events.
+    // The provider's clock is now three days behind the node's. Only the first poll after a start looks back
+    // far enough to find the provider's new events.
     shop.cluster.kill(&[1]);
     shop.dashboard.refund(&order.intent, Some(500)).await.assert_ok();
     let dispute = shop.dashboard.open_dispute(&order.intent).await.assert_ok();

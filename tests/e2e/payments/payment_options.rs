@@ -1,4 +1,4 @@
-//! Tests the optional fields of a payment, by what they become at the provider.
+//! Tests that the optional fields of a payment request reach the provider.
 
 use cluster::{ApiRequest, Card};
 use serde_json::{Value, json};
@@ -67,7 +67,8 @@ async fn confirmation_token_passes_challenge(shop: &Shop, account: &Account) {
     assert_eq!(hold.captured().await.intent.captured, 1_000);
 }
 
-/// The customer belongs to account `number`, which is not the buyer's.
+/// Pays with a saved card whose customer belongs to provider account `number`. The buyer is assigned to a
+/// different account.
 async fn saved_card_pays_on_its_account(shop: &Shop, number: u16) {
     let key = Account::numbered(number).secret_key;
     let customer = shop.dashboard.post(&key, "/v1/customers", "").await.assert_ok().str_at("/id").to_owned();

@@ -14,8 +14,9 @@ use tokio::net::TcpListener;
 
 use crate::payments::client::{ShopClient, TIMEOUT};
 
-/// Stock of each product, and its limit per buyer. A unit costs [`cluster::PRICE`].
+/// Stock of each product. A unit costs [`cluster::PRICE`].
 pub(crate) const STOCK: u64 = 5;
+/// Maximum units of each product per buyer.
 pub(crate) const BUYER_LIMIT: u32 = 3;
 pub(crate) const BUYER: &str = "alice";
 
@@ -46,7 +47,7 @@ pub(crate) struct Shop {
     pub(crate) cluster: Cluster,
     pub(crate) provider: ProviderSimulator,
     pub(crate) dashboard: ProviderApi,
-    keys: AtomicU64,
+    next_key_number: AtomicU64,
 }
 
 /// A reservation of [`BUYER`].
@@ -67,7 +68,8 @@ impl Shop {
         Shop::start_with(Settings::with_provider(), discovery, faults).await
     }
 
-    /// Starts a shop. The rules in `faults` are the first of the simulator's fault script.
+    /// Starts a shop. The simulator's fault script is `faults`, followed by the webhook faults for
+    /// `discovery`.
     pub(crate) async fn start_with(settings: Settings, discovery: Discovery, faults: &str) -> Shop {
         let event_poll = (discovery == Discovery::Polling).then_some("200ms");
         let webhooks = if discovery == Discovery::Webhooks { DISORDERED_WEBHOOKS } else { LOST_WEBHOOKS };
@@ -75,7 +77,7 @@ impl Shop {
         let provider = ProviderSimulator::start(&cluster, &format!("{faults}\n{webhooks}")).await;
         cluster.start_all().await;
         cluster.api.wait_for_first_event_poll().await;
-        Shop { dashboard: ProviderApi::new(&cluster), cluster, provider, keys: AtomicU64::new(0) }
+        Shop { dashboard: ProviderApi::new(&cluster), cluster, provider, next_key_number: AtomicU64::new(0) }
     }
 
     pub(crate) async fn send(&self, request: &ApiRequest) -> ApiResponse {
@@ -84,7 +86,7 @@ impl Shop {
 
     /// Returns an unused idempotency key.
     pub(crate) fn key(&self) -> String {
-        format!("key-{}", self.keys.fetch_add(1, Relaxed))
+        format!("key-{}", self.next_key_number.fetch_add(1, Relaxed))
     }
 
     /// Reads `path` as an operator.
@@ -141,7 +143,7 @@ impl Shop {
         self.send(&cluster::return_units(order, &self.key(), quantity)).await
     }
 
-    /// Asserts that a product has these units, and that the rest of its stock is available.
+    /// Asserts that a product has `held` and `sold` units, and that the rest of its stock is available.
     pub(crate) async fn assert_units(&self, product: &str, held: u64, sold: u64) {
         wait_until_caught_up(&self.cluster).await;
         let expected = json!({ "available": STOCK - held - sold, "held": held, "sold": sold });
@@ -228,7 +230,7 @@ impl Hold<'_> {
         url.unwrap_or_else(|| panic!("no redirect: {view}")).to_owned()
     }
 
-    /// Waits until the reservation has an order, and returns it.
+    /// Waits until the reservation has an order, and returns the order.
     pub(crate) async fn ordered(&self) -> Purchase {
         let view = self.wait_for(json!({ "status": "paid" })).await;
         let id = view["order_id"].as_str().expect("a paid reservation has an order").to_owned();
@@ -237,7 +239,7 @@ impl Hold<'_> {
         Purchase { id, path, intent: self.shop.provider.intent(&order.payment_id) }
     }
 
-    /// Waits until the reservation has a captured order, and returns it.
+    /// Waits until the reservation has a captured order, and returns the order.
     pub(crate) async fn captured(&self) -> Purchase {
         let purchase = self.ordered().await;
         self.shop.wait_for(&purchase.path, json!({ "capture": "captured" })).await;

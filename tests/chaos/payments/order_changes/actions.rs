@@ -17,6 +17,7 @@ const CAPTURE_TIMEOUT: Duration = Duration::from_secs(90);
 const PAUSE_MS_MAX: u64 = 700;
 const PARTIAL_REFUND: u64 = 300;
 
+/// The lists of cards that a buyer can have. The buyer tries the cards in order.
 const WALLETS: [&[Card]; 5] = [
     &[Card::GOOD],
     &[Card::GOOD],
@@ -29,11 +30,11 @@ const WALLETS: [&[Card]; 5] = [
 enum Change {
     DashboardRefund(Option<u64>),
     PartialRefund,
-    /// A refund of the rest through the API, with restocking.
+    /// A refund of the remaining amount through the API, with restocking.
     RefundRest,
     /// A partial refund in the dashboard at the same time as [`Change::RefundRest`].
     RacingRefunds,
-    /// A dispute that stays open, or is decided with this value of `is_won`.
+    /// Opens a dispute. It is then won (`Some(true)`), lost (`Some(false)`) or left open (`None`).
     Dispute(Option<bool>),
     Return,
 }
@@ -61,9 +62,9 @@ pub(super) struct Sale {
     pub(super) payment_id: String,
     pub(super) quantity: u64,
     pub(super) total: u64,
-    /// Sum of the accepted returns.
+    /// Number of units in the accepted returns.
     pub(super) returned: u64,
-    /// Id and original amount of each accepted refund of the rest.
+    /// Id and initial amount of each accepted [`Change::RefundRest`] refund.
     pub(super) restocking_refunds: Vec<(String, Value)>,
 }
 
@@ -131,7 +132,8 @@ impl Shop<'_> {
         (quantity, quantity * PRICE + charged)
     }
 
-    /// Makes one to three changes. The first cycles through all kinds, so that a short run has each of them.
+    /// Makes one to three changes to the order. The first change cycles through [`CHANGES`] from sale to
+    /// sale, so that even a short run covers every kind.
     pub(super) async fn change_order(&self, mut sale: Sale, intent: &Intent) -> Sale {
         let mut rng = TestRng::new(self.seed, (2 << 32) + sale.number as u64);
         for step in 0..=rng.below(3) {
@@ -156,7 +158,8 @@ impl Shop<'_> {
         sale
     }
 
-    /// The provider refuses this if too little is left, or if the payment is disputed.
+    /// Refunds directly at the provider, which refuses if too little is left to refund or if the payment is
+    /// disputed.
     async fn refund_in_dashboard(&self, intent: &Intent, amount: Option<u64>) {
         let response = self.dashboard.refund(intent, amount).await;
         assert!(matches!(response.status, 200 | 400), "{response:?}");
@@ -166,7 +169,7 @@ impl Shop<'_> {
 
     async fn refund_rest(&self, sale: &mut Sale, key: &str, rng: &mut TestRng) {
         let request = cluster::refund(&sale.order, key, json!({ "restock": true }));
-        // An order that an earlier refund has restocked refuses `restock` with 400.
+        // If an earlier refund has restocked the order, `restock` is refused with 400.
         let allowed: &[u16] = if sale.restocking_refunds.is_empty() { &[202, 409] } else { &[202, 400, 409] };
         let response = self.send(&request, rng, allowed).await;
         if response.is_success() {

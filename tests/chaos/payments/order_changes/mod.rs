@@ -25,10 +25,12 @@ use super::coverage::PAYMENTS_PER_KILL_CYCLE;
 /// Time allowed for orders to converge after the last change. A new leader handles the last ten minutes of
 /// provider events again, within the provider's rate limits.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(180);
-/// Every webhook about every nth intent is lost, so only polling can find its changes.
+/// For one in this many payment intents, all webhooks are lost, so only polling can find the intent's
+/// changes.
 const SILENT_INTENT_EVERY: u64 = 3;
 
-/// Faults as (kind, options, probability). The dashboard does not retry, so its calls are only delayed.
+/// Faults as (kind, options, probability). The test's dashboard client does not retry, so the calls that it
+/// makes are delayed but never broken.
 const FAULTS: [(&str, &str, f64); 15] = [
     ("webhook_drop", "", 0.3),
     ("webhook_duplicate", "", 0.2),
@@ -116,9 +118,11 @@ async fn run_rounds(cluster: &mut Cluster, shop: &Shop<'_>, payments: usize) -> 
     let (mut finished, mut paid) = (Vec::new(), Vec::new());
     for round in 0..=payments.div_ceil(PAYMENTS_PER_KILL_CYCLE) {
         let numbers = (round * PAYMENTS_PER_KILL_CYCLE..payments).take(PAYMENTS_PER_KILL_CYCLE);
-        // The leader of shard 0 polls the provider's events. Its first kill is in the first round with changes.
+        // The leader of shard 0 polls the provider's events. The offset puts its first kill in round 1, the
+        // first round that changes orders.
         let shard = (round + 2) % shop.products.len();
-        // Reading the ledger is slow and would delay the probe, so it happens once, before the kill.
+        // Reading the ledger is slow and would delay the availability probe, so read it once, before the
+        // kill.
         let ledger = shop.provider.ledger();
         let changes = std::mem::take(&mut paid).into_iter().map(|sale: Sale| {
             let intent = ledger.iter().find(|intent| intent.id == sale.payment_id);

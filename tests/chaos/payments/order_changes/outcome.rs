@@ -14,8 +14,8 @@ use super::actions::{Sale, Shop};
 /// Delay between checks for convergence, which list every order.
 const CHECK_INTERVAL: Duration = Duration::from_millis(300);
 
-/// What every run must include.
-const REQUIRED: [&str; 17] = [
+/// The actions that must take effect at least once in every run.
+const REQUIRED_ACTIONS: [&str; 17] = [
     "edits by the buyer",
     "edits by the shop",
     "abandoned challenges",
@@ -50,7 +50,7 @@ impl Coverage {
 
     pub(super) fn assert_complete(&self) {
         let counts = self.counts();
-        let missing = REQUIRED.iter().filter(|action| counts.get(**action).is_none_or(|count| *count == 0));
+        let missing = REQUIRED_ACTIONS.iter().filter(|action| counts.get(**action).is_none_or(|count| *count == 0));
         assert_eq!(Vec::from_iter(missing), Vec::<&&str>::new(), "these actions never took effect");
     }
 }
@@ -96,7 +96,7 @@ pub(super) async fn unsettled(shop: &Shop<'_>) -> Vec<String> {
 /// Returns whether each refund of the intent has exactly one record, in its final status.
 fn has_same_refunds(intent: &Intent, refunds: &[Value]) -> bool {
     let succeeded = refunds.iter().filter(|refund| refund["status"] == "succeeded");
-    // A refund that the provider refused has a record, but does not exist there.
+    // A refund that the provider refused has a record in the cluster, but does not exist at the provider.
     let maybe_refused =
         refunds.iter().filter(|refund| refund["status"] == "failed" && refund["source"] == "api");
     refunds.iter().all(|refund| refund["status"] != "pending")
@@ -124,7 +124,7 @@ pub(super) async fn check_sales(shop: &Shop<'_>, sales: &[Sale]) -> Vec<AttemptR
     records
 }
 
-/// Returns the possible numbers of an order's units that are back on sale.
+/// Returns the acceptable values of `order.returned`, the number of the order's units that are back on sale.
 fn allowed_returned(sale: &Sale, order: &Order, refunds: &[Value]) -> Vec<u64> {
     let wants_restock = |refund: &&Value| sale.restocking_refunds.iter().any(|(id, _)| refund["id"] == *id);
     let has_succeeded = refunds.iter().filter(wants_restock).any(|refund| refund["status"] == "succeeded");
@@ -152,7 +152,7 @@ fn count_outcomes(coverage: &Coverage, sale: &Sale, order: &Order, refunds: &[Va
     }
 }
 
-/// Checks that every node has an alarm for each open dispute, and none about an unfinished payment.
+/// Checks that every node has an alarm for each open dispute, and no alarm about an unfinished payment.
 pub(super) async fn check_alarms(shop: &Shop<'_>) {
     let is_open = |intent: &&Intent| intent.disputes.iter().any(|(_, status)| status == "needs_response");
     let open = shop.provider.ledger().iter().filter(is_open).count() as u64;
