@@ -157,7 +157,8 @@ fn record_results(
         let mut result = results.as_ref().map(|results| results[index]).map_err(|timeout| **timeout);
         index += 1;
         let first_sent_at = *pending.first_sent_at.get_or_insert(outcome.first_sent_at);
-        pending.may_have_applied |= outcome.had_unknown_send || result.is_ok_and(|result| result.status == 504);
+        pending.may_have_applied |=
+            outcome.had_unknown_send || result.is_ok_and(|result| result.status == 504);
         // After an unknown outcome, a 429 or 503 does not show whether the earlier send took effect.
         let is_final = match result {
             Ok(result) if should_retry(result.status, retries_rejected || pending.may_have_applied) => {

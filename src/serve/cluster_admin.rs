@@ -79,8 +79,8 @@ impl ClusterAdmin for NodeClusterAdmin {
         to_shard_snapshot(shard, self.node.download_snapshot(ShardId(shard), deadline.into()).await)
     }
 
-    /// Takes a consistent cut: snapshots of the shards that share a product's stock, which agree on the stock
-    /// moved between those shards. Returns the snapshots' names.
+    /// Takes a cut: simultaneous snapshots of the shards that share a product's stock. Returns the snapshots'
+    /// names. The caller must check that the snapshots agree on the stock moved between the shards.
     async fn cut(&self) -> Result<Cut, SnapshotExportError> {
         let captures = self.node.cut_lanes().await.map_err(|error| {
             tracing::warn!(%error, "cannot take a cut across lanes");

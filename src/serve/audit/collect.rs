@@ -104,6 +104,8 @@ fn is_comparable(reports: &[ReplicaReport]) -> bool {
 
 /// Returns a violation if the lanes have gained or lost units.
 ///
+/// A wrong total is always a violation.
+///
 /// Lanes that were read at different instants can disagree about a stock transfer or a product edit. A
 /// disagreement is a violation only if two consecutive rounds of reads return the same state, which proves
 /// that all lanes were in that state at one instant between the rounds.

@@ -50,7 +50,8 @@ impl Coverage {
 
     pub(super) fn assert_complete(&self) {
         let counts = self.counts();
-        let missing = REQUIRED_ACTIONS.iter().filter(|action| counts.get(**action).is_none_or(|count| *count == 0));
+        let missing =
+            REQUIRED_ACTIONS.iter().filter(|action| counts.get(**action).is_none_or(|count| *count == 0));
         assert_eq!(Vec::from_iter(missing), Vec::<&&str>::new(), "these actions never took effect");
     }
 }
