@@ -1,4 +1,5 @@
-//! Reads that the node needs to maintain and query the archive, and to hide erased buyers.
+//! Reads that the node needs to maintain and query the archive (the files that hold the orders of finished
+//! sales), and to hide the personal data of erased buyers.
 
 use super::Shard;
 use crate::state::archive::ArchiveManifest;
@@ -21,20 +22,23 @@ impl Shard {
         self.orders.len()
     }
 
-    /// Returns whether the order that a provider's event names is in memory.
+    /// Returns whether the order with this reservation and payment intent is in memory. The payment
+    /// provider's events identify an order by these two ids.
     pub fn has_order_with_payment(&self, reservation: ReservationId, intent: &IntentId) -> bool {
         self.orders.find_by_payment(reservation, intent).is_some()
     }
 
-    /// Returns whether a product that was archived by `archived_by` holds no units and has orders in memory.
-    /// Cost: O(products).
+    /// Returns whether any product was archived at or before `archived_by`, has no held units, and still has
+    /// orders in memory. Cost: O(products).
     pub fn has_finished_sales(&self, archived_by: LogTime) -> bool {
         let mut products = self.orders.products().map(|slot| self.products.at(slot));
         products.any(|product| product.is_finished(archived_by))
     }
 
-    /// Returns when the next reservation, idempotency record or list entry can be purged, or the polling of a succeeded
-    /// refund ends. Only a batch does either, so an idle shard needs one before its orders can be archived.
+    /// Returns the next time at which a record can be purged, or the polling of a succeeded refund ends. The
+    /// records are reservations, idempotency records, and entries of queues, waitlists and lotteries. This
+    /// cleanup runs only when a batch is applied, so an idle shard needs a batch before its orders can be
+    /// archived.
     pub fn next_purge(&self) -> Option<LogTime> {
         let reservation =
             self.timers.retained().next().map(|slot| self.reservations.at(slot).retained_until());

@@ -1,5 +1,5 @@
-//! Event consumers, and the events on their way to the node's journal. A consumer's cursor is the sequence
-//! number of the last event that it acknowledged.
+//! Event consumers, and the events on their way to the node's journal (its event files on disk). A consumer's
+//! cursor is the sequence number of the last event that it acknowledged.
 
 use super::Shard;
 use crate::types::{ConsumerName, EventBlock, INITIAL_RULES_VERSION};
@@ -14,13 +14,14 @@ impl Shard {
         self.outbox.consumers().iter().map(|(consumer, &sequence)| (consumer, sequence))
     }
 
-    /// Returns how often an operator has moved the consumer's cursor. An acknowledgement must state it.
+    /// Returns how often an operator has moved the consumer's cursor. An acknowledgement must include this
+    /// count.
     pub fn replay_count(&self, consumer: &ConsumerName) -> u32 {
         self.outbox.journal().replay_counts.get(consumer).copied().unwrap_or(0)
     }
 
-    /// Returns the cursor after which every event was handed to the journal. Without a consumer, that is the
-    /// newest event's.
+    /// Returns the cursor after which every event was handed to the journal. If the shard has no consumer,
+    /// this is the sequence number of the newest event.
     pub fn oldest_cursor(&self) -> u64 {
         if self.rules_version > INITIAL_RULES_VERSION && self.outbox.has_consumers() {
             return self.outbox.journal().start;
@@ -31,13 +32,15 @@ impl Shard {
     /// Returns the events emitted since the last call while the shard had a consumer. They are not replicated
     /// state, so the caller must store them before it replaces their log entries with a snapshot.
     ///
-    /// After loading a snapshot of rules version 1, the first call returns the events in that snapshot.
+    /// After loading a snapshot of rules version 1 (the first version of the state machine), the first call
+    /// returns the events in that snapshot.
     pub fn take_event_blocks(&mut self) -> Vec<EventBlock> {
         std::mem::take(&mut self.event_blocks)
     }
 
-    /// Declares that the caller already stores the events up to `sequence`, as after a restart. Replaying their
-    /// log entries then need not build and encode them, so [`Shard::take_event_blocks`] may omit them.
+    /// Declares that the caller already stores the events up to `sequence`, as after a restart. When the log
+    /// is replayed, the shard then need not build and encode those events, so [`Shard::take_event_blocks`]
+    /// may omit them.
     pub fn set_journaled_through(&mut self, sequence: u64) {
         self.journaled_through = sequence;
     }

@@ -52,7 +52,7 @@ impl Shard {
         Some(product.lane.as_ref()?.view(product.stock))
     }
 
-    /// Like [`Shard::lane`], for the terms that the lane has.
+    /// Like [`Shard::lane`], but returns the lane's copy of the product's terms.
     pub fn lane_terms(&self, product: &ProductId) -> Option<LaneTerms> {
         let product = self.products.at(self.products.find(self.secret.as_ref()?, product)?);
         Some(LaneTerms {
@@ -72,7 +72,8 @@ impl Shard {
         self.products.has_lanes()
     }
 
-    /// Returns the product's number of lanes, or 1 if it is unknown. Needs no lookup if the shard has no lanes.
+    /// Returns the product's number of lanes, or 1 if the product is unknown. Needs no lookup if the shard
+    /// has no lanes.
     pub fn lane_count(&self, product: &ProductId) -> u16 {
         let secret = self.secret.as_ref().filter(|_| self.has_lanes());
         let slot = secret.and_then(|secret| self.products.find(secret, product));

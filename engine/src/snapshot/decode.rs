@@ -1,5 +1,6 @@
-//! Decodes the rows of which a snapshot can have millions. The fields are read in the order of their declaration, as
-//! a derived implementation would, but with the faster functions of [`decode`].
+//! Decodes the most numerous row types: a snapshot can have millions of each. The fields are read in the
+//! order of their declaration, as a derived implementation would, but with the faster functions of
+//! [`decode`].
 
 use bincode::de::{Decode, Decoder};
 use bincode::error::DecodeError;

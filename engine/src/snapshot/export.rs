@@ -1,4 +1,5 @@
-//! Reads all records of a snapshot, to backfill a sink or to write archive files.
+//! Reads all records of a snapshot, to backfill a sink (an external database or Kafka cluster) or to write
+//! archive files.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -50,8 +51,8 @@ impl StateSnapshot {
         })
     }
 
-    /// Returns the content of the archive files for the settled orders of the products that were archived by
-    /// `archived_by`. The call sorts those orders, and the iterator builds one file at a time.
+    /// Returns the orders to archive, grouped by file: the settled orders of every product that was archived
+    /// at or before `archived_by`. The call sorts those orders, and the iterator builds one file at a time.
     pub fn into_archive_files(self, archived_by: LogTime) -> impl Iterator<Item = Vec<ArchivedOrder>> + Send {
         let mut refunds = BTreeMap::<Slot, Vec<Refund>>::new();
         self.refunds.iter().for_each(|refund| refunds.entry(refund.order).or_default().push(refund.clone()));

@@ -1,4 +1,9 @@
-//! Storage for a shard's queues, waitlists and draws, with the indexes that are derived from their records.
+//! Storage for a shard's queues, waitlists and draws (lotteries), with the indexes that are derived from
+//! their records. Each of the three is a *list* of buyers' entries, and together they control buyers'
+//! *access* to stock.
+//!
+//! A *step* is work that follows from the state and needs no command, such as admitting a buyer. A `Slot` is
+//! a record's index in storage.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -52,13 +57,17 @@ impl ListIndex {
 /// When a list next needs attention. It depends only on the state, so a snapshot need not store it.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Schedule {
+    /// When the list's next step is due.
     pub(crate) step_at: Option<LogTime>,
-    /// Deleting old entries can wait for the next batch, so it does not wake an idle shard.
+    /// When old entries can be deleted. Deletion can wait for the next batch, so this time does not wake an
+    /// idle shard.
     pub(crate) purge_at: Option<LogTime>,
+    /// Whether the list waits for a command from the leader, such as the seed of a shuffle.
     pub(crate) needs_leader: bool,
 }
 
-/// What a product contributes to its group's queue. Declared from best to worst for a waiting buyer.
+/// The availability of a product's units, as it affects the queue of the product's group. Declared from best
+/// to worst for a waiting buyer.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Supply {
     Free,
@@ -68,7 +77,7 @@ pub(crate) enum Supply {
     Ended,
 }
 
-/// A group's visible lists.
+/// A product group's current lists, without the dropped ones.
 #[derive(Default)]
 pub(crate) struct GroupLists {
     pub(crate) queue: Option<ListId>,
@@ -79,6 +88,7 @@ pub(crate) struct GroupLists {
 }
 
 impl GroupLists {
+    /// Returns the best supply among the group's products.
     pub(crate) fn supply(&self) -> Supply {
         self.supplies.first().map_or(Supply::Ended, |&(supply, _)| supply)
     }
@@ -94,6 +104,7 @@ impl GroupLists {
     }
 }
 
+/// All queues, waitlists and draws of a shard.
 #[derive(Default)]
 pub(crate) struct Access {
     lists: Pages<List>,
@@ -101,20 +112,24 @@ pub(crate) struct Access {
     next_list: ListId,
     by_buyer: HashIndex,
     indexes: BTreeMap<ListId, ListIndex>,
-    /// By the group's local number.
+    /// The lists of each product group, by the group's number within this shard.
     pub(crate) groups: BTreeMap<u32, GroupLists>,
+    /// The lists, ordered by [`Schedule::step_at`].
     steps: BTreeSet<(LogTime, ListId)>,
+    /// The lists, ordered by [`Schedule::purge_at`].
     purges: BTreeSet<(LogTime, ListId)>,
+    /// The lists for which [`Schedule::needs_leader`] is set.
     pub(crate) leader_tasks: BTreeSet<ListId>,
     /// The lists whose schedule may be outdated.
     pub(crate) unscheduled: Vec<ListId>,
     /// The lists whose record changed in this batch.
     dirty: BTreeSet<ListId>,
-    /// The steps that the current batch may still take.
+    /// The number of steps that the current batch may still take.
     pub(crate) budget: usize,
 }
 
 impl Access {
+    /// Returns whether the shard has never had a list.
     pub(crate) fn is_unused(&self) -> bool {
         self.next_list == 0
     }
@@ -131,7 +146,8 @@ impl Access {
         self.indexes.get(&id).map(|index| self.lists.at(index.slot))
     }
 
-    /// Panics if the list does not exist. A list is removed only after its entries, and once no group names it.
+    /// Panics if the list does not exist. A list is removed only after its entries, and once no group refers
+    /// to it.
     pub(crate) fn index(&self, id: ListId) -> &ListIndex {
         &self.indexes[&id]
     }
@@ -183,6 +199,7 @@ impl Access {
         }
     }
 
+    /// Updates the state hash for the lists whose record has changed since the last call.
     pub(crate) fn flush_digests(&mut self, state_hash: &mut DigestSum) {
         while let Some(index) = self.dirty.pop_first().and_then(|id| self.indexes.get_mut(&id)) {
             let digest = self.lists.at(index.slot).digest();
@@ -207,7 +224,7 @@ impl Access {
 
     /// Adds an entry. Its buyer and its key must be new to its list.
     pub(crate) fn add_entry(&mut self, secret: &[u8; 16], entry: Entry, state_hash: &mut DigestSum) -> Slot {
-        // Many entries can have the placeholder, which would overload one bucket.
+        // Erased buyers all share one placeholder id. Indexing their entries would overload one hash bucket.
         let hash = (!entry.buyer.is_erased()).then(|| entry_hash(secret, entry.list, &entry.buyer));
         let slot = self.entries.insert(entry);
         hash.into_iter().for_each(|hash| self.by_buyer.insert(hash, slot));
@@ -215,7 +232,7 @@ impl Access {
         slot
     }
 
-    /// `change` must keep the buyer and the list.
+    /// Changes an entry and updates its indexes. `change` must not change the entry's buyer or list.
     pub(crate) fn change_entry(
         &mut self,
         slot: Slot,
@@ -316,7 +333,8 @@ impl AccessSnapshot {
     }
 }
 
-/// Zero contributes nothing, which keeps the hashes of earlier releases.
+/// Returns the list counter's contribution to the state hash. A counter of zero contributes nothing, so a
+/// shard without lists has the same hash as in earlier releases.
 fn digest_of_next_list(next_list: ListId) -> u64 {
     if next_list == 0 { 0 } else { Mixer::new(Kind::AccessListCount).word(next_list.into()).finish() }
 }

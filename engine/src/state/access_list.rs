@@ -1,5 +1,8 @@
-//! The records of queues, waitlists and draws. Both kinds of record are stored in snapshots as they are: they
-//! refer to products by slot, which is the same on every replica because products are never removed.
+//! The records of queues, waitlists and draws (lotteries): one [`List`] for each, and one [`Entry`] per buyer
+//! in a list. Snapshots store both types without conversion. They refer to products by `Slot` (storage
+//! index), which is the same on every replica because products are never removed.
+//!
+//! A queue's *slots* are unrelated to `Slot`: they are its `max_active` simultaneous admissions.
 
 use std::collections::BTreeMap;
 
@@ -48,7 +51,8 @@ pub(crate) struct Queue {
     pub(crate) group: GroupId,
     pub(crate) settings: QueueSettings,
     pub(crate) seed: Option<[u8; 16]>,
-    /// Whether the opening time was reached. It is a separate step, so that the leader notices it.
+    /// Whether the opening time was reached. Setting this flag is a scheduled step of its own, so that the
+    /// leader notices the opening.
     pub(crate) has_opened: bool,
     /// The earliest time of the next admission under the rate limit, in microseconds.
     pub(crate) next_admission_us: u64,
@@ -56,11 +60,13 @@ pub(crate) struct Queue {
     pub(crate) finished_at: Option<LogTime>,
     pub(crate) slots: SlotUsage,
     pub(crate) admitted_total: u64,
+    /// The number of admissions that ended without a hold or an order although units were free.
     pub(crate) no_show_total: u64,
 }
 
-/// Counts the slots in use, and measures how long a buyer keeps one: the total time in use divided by the
-/// number of releases. Unlike a mean over released slots, this is not misled by the fast buyers finishing first.
+/// Counts the slots in use, and measures how long a buyer keeps a slot: the total time in use divided by the
+/// number of releases. Unlike a mean over released slots, this is not misled by the fast buyers finishing
+/// first.
 #[derive(Clone, Copy, Default, Encode, Decode)]
 pub(crate) struct SlotUsage {
     pub(crate) active: u32,
@@ -79,13 +85,14 @@ impl SlotUsage {
         (self.busy_ms, self.updated_at) = (self.busy_ms_at(now), now);
         self.active = self.active.saturating_sub(1);
         self.releases = self.releases.saturating_add(1);
-        // Halving gives recent admissions more weight. No-shows expire in waves, so the window spans several.
+        // Halving gives recent admissions more weight. Unused admissions expire in waves, so the window spans
+        // several waves.
         if self.releases >= 8 * u64::from(max_active.max(32)) {
             (self.busy_ms, self.releases) = (self.busy_ms / 2, self.releases / 2);
         }
     }
 
-    /// Returns the mean time in use, which cannot exceed `admission`.
+    /// Returns the mean time for which a buyer keeps a slot, capped at `admission`.
     pub(crate) fn mean_time(&self, now: LogTime, admission: LogDuration) -> LogDuration {
         self.busy_ms_at(now).checked_div(self.releases).map_or(admission, LogDuration).min(admission)
     }
@@ -100,20 +107,22 @@ pub(crate) struct Draw {
     pub(crate) group: GroupId,
     pub(crate) settings: DrawSettings,
     pub(crate) progress: DrawProgress,
-    /// Whether the group is in draw mode. Otherwise the draw is over and is kept for its proof.
+    /// Whether the group is in draw mode. Otherwise the draw is over and is kept so that its result can be
+    /// verified.
     pub(crate) is_enforced: bool,
     /// For each product, the units available when entries closed, and those not yet won.
     pub(crate) stock: BTreeMap<Slot, (u64, u64)>,
     pub(crate) done_at: Option<LogTime>,
 }
 
-/// The top two bits of an entry's key. Its low 32 bits are the entry's number, which makes keys unique.
+/// An entry's priority class, stored in the top two bits of its sort key. The key's low 32 bits are the
+/// entry's number, which makes keys unique.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Tier {
-    /// Joined a queue before the opening and is not shuffled yet, or was admitted by an operator. Draw entries
-    /// also use it, so that their key is their number.
+    /// Joined a queue before the opening and is not shuffled yet, or was admitted by an operator. Draw
+    /// entries also use this tier, so that their key is their number.
     Early,
-    /// Has 30 random bits above the number.
+    /// Joined a queue before the opening and was shuffled. The key has 30 random bits above the number.
     Shuffled,
     /// Joined a queue after the opening.
     InOrder,

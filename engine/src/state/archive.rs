@@ -1,4 +1,5 @@
-//! The part of the archive that stays in memory: the list of files, and the units that group limits need.
+//! The part of the order archive that stays in memory: the list of files, and each buyer's number of archived
+//! units. Per-buyer limits on a product group still count those units.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -59,7 +60,8 @@ impl ArchiveManifest {
     }
 }
 
-/// An unused archive contributes nothing, which keeps the hashes of earlier releases.
+/// Returns the generation's contribution to the state hash. An unused archive contributes nothing, so a shard
+/// that never archived has the same hash as in earlier releases.
 fn digest_of_generation(generation: u64) -> u64 {
     if generation == 0 { 0 } else { Mixer::new(Kind::ArchiveGeneration).word(generation).finish() }
 }

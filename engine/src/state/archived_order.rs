@@ -16,7 +16,7 @@ use crate::types::{
     Reference, RefundId, ReservationId, Sku,
 };
 
-/// An archived order with its refunds. The layout is stored in archive files and in the log.
+/// An archived order with its refunds. Its encoding is stored in archive files and in the Raft log.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ArchivedOrder {
     id: OrderId,
@@ -98,7 +98,8 @@ impl ArchivedOrder {
         self.reference.as_ref()
     }
 
-    /// Returns the ids by which the provider's events name the order, if it was paid through the provider.
+    /// Returns the ids by which the payment provider's events identify the order, if it was paid through the
+    /// provider.
     pub fn payment(&self) -> Option<(ReservationId, &IntentId)> {
         self.charge.as_ref().map(|charge| (self.reservation, &charge.intent))
     }
@@ -116,7 +117,8 @@ impl ArchivedOrder {
         self.to_refunds(NO_SLOT).rev().map(|refund| refund.view(self.id, self.price.currency)).collect()
     }
 
-    /// Returns the record for the product and buyer in the given slots.
+    /// Converts to an in-memory order. `product` and `buyer` are the storage indexes of its product and
+    /// buyer.
     pub(crate) fn to_order(&self, product: Slot, buyer: Slot) -> Order {
         Order {
             id: self.id,
@@ -138,7 +140,7 @@ impl ArchivedOrder {
         }
     }
 
-    /// Returns the refund records for the order in slot `order`, oldest first.
+    /// Converts the refunds to in-memory records, oldest first. `order` is the order's storage index.
     pub(crate) fn to_refunds(&self, order: Slot) -> impl DoubleEndedIterator<Item = Refund> {
         self.refunds.iter().cloned().map(
             move |ArchivedRefund { id, created_at, amount, wants_restock, provider }| Refund {
@@ -152,7 +154,8 @@ impl ArchivedOrder {
         )
     }
 
-    /// An order that was archived stays settled, so this fails only for content that no archive file held.
+    /// Returns whether the order meets the conditions for archiving. An archived order keeps meeting them, so
+    /// this is false only for an order that did not come from an archive file.
     pub(crate) fn is_settled(&self, now: LogTime) -> bool {
         let refunds: Vec<Refund> = self.to_refunds(NO_SLOT).collect();
         is_settled(&self.to_order(NO_SLOT, NO_SLOT), &refunds.iter().collect::<Vec<_>>(), now)
@@ -166,6 +169,7 @@ impl ArchivedOrder {
         Mixer::new(Kind::Order).encoded(self).finish()
     }
 
+    /// Returns this order's contribution to the totals of its archive file.
     pub(crate) fn totals(&self) -> ArchiveTotals {
         let order = self.to_order(NO_SLOT, NO_SLOT);
         let (is_active, capture) = (order.status != OrderStatus::Cancelled, order.capture());
@@ -187,7 +191,7 @@ impl ArchivedOrder {
 }
 
 /// Returns whether an order whose reservation was purged can leave memory: it needs no call to the provider,
-/// raises no alarm, and no idempotency record refers to one of its refunds.
+/// needs no attention from an operator, and no idempotency record refers to one of its refunds.
 pub(crate) fn is_settled(order: &Order, refunds: &[&Refund], now: LogTime) -> bool {
     let is_refund_settled = |refund: &&Refund| {
         refund.status() != RefundStatus::Pending

@@ -1,4 +1,5 @@
-//! An array indexed by [`Slot`]. It grows one chunk at a time, so existing entries are never copied.
+//! An array indexed by [`Slot`] (a record's storage index). It grows one chunk at a time, so existing entries
+//! are never copied.
 
 use super::Slot;
 

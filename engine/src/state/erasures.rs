@@ -1,5 +1,6 @@
-//! Tombstones of erased buyers. They hide a buyer in copies that the engine cannot change: journal segments
-//! and archive files. A tombstone is found by a keyed hash of the buyer's id, and does not store the id.
+//! Tombstones of buyers whose personal data was erased. They hide a buyer in the files that the engine cannot
+//! change: the event journal and the order archive. A tombstone is found by a keyed hash of the buyer's id,
+//! and does not store the id.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +13,8 @@ use crate::types::idempotency::keyed_hash;
 use crate::types::limits::ERASURES_MAX;
 use crate::types::{BuyerId, Done, Event, EventPayload, Metadata};
 
-/// The position of a buyer's latest erasure. Data created after it is not affected.
+/// The point of a buyer's latest erasure, as an event sequence number and an archive generation. Data created
+/// after that point is not affected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Tombstone {
     pub(crate) buyer_hash: [u8; 16],
@@ -26,8 +28,8 @@ impl Tombstone {
     }
 }
 
-/// Partitioned by the first byte of the hash, so that an erasure copies only one partition while a snapshot or
-/// a reader shares the tombstones.
+/// All tombstones of a shard, shared copy-on-write with snapshots and readers. They are partitioned by the
+/// first byte of the buyer's hash, so that an erasure copies only one partition.
 #[derive(Clone, Default)]
 pub(crate) struct Tombstones(Arc<BTreeMap<u8, Arc<Partition>>>);
 
@@ -68,7 +70,7 @@ impl Erasures {
         self.tombstones.0.is_empty()
     }
 
-    /// Returns the sequence number of the event of the buyer's latest erasure.
+    /// Returns the sequence number of the event that records the buyer's latest erasure.
     pub fn erased_at(&self, buyer: &BuyerId) -> Option<u64> {
         self.find(buyer).map(|tombstone| tombstone.event_sequence)
     }
@@ -108,7 +110,8 @@ pub(crate) fn buyer_hash(secret: &[u8; 16], buyer: &BuyerId) -> [u8; 16] {
     keyed_hash(secret, buyer.as_bytes())
 }
 
-/// Returns a copy of a stored result without the id and metadata of `buyer`, or `None` if it has neither.
+/// Returns a copy of a stored result without the id and metadata of `buyer`, or `None` if the result contains
+/// neither.
 pub(crate) fn redacted_result(done: &Done, buyer: &BuyerId) -> Option<Done> {
     let mut done = match done {
         Done::Reservation(view) if view.buyer == *buyer => done.clone(),

@@ -13,7 +13,8 @@ pub(crate) struct Lane {
     pub(crate) index: u16,
     /// The units sent to other lanes, minus those received.
     pub(crate) exported: i64,
-    /// Counts the edits in lane 0. In other lanes, it is the count that they last copied.
+    /// The version of the product's terms. Lane 0 increments it with each edit, and the other lanes copy it
+    /// with the terms.
     pub(crate) terms_version: u64,
     /// The newest reported counts of each other lane, in index order. Only lane 0 has any.
     pub(crate) reports: Vec<LaneUsage>,

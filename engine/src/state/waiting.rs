@@ -1,5 +1,5 @@
-//! The waiting entries of one list, in order. It is a sorted list in chunks: an update moves at most one chunk,
-//! and a position is a sum over the chunk lengths.
+//! The waiting entries of one queue, waitlist or lottery, in serving order. They are stored in sorted chunks,
+//! so an update shifts the entries of at most one chunk, and an entry's position is a sum of chunk lengths.
 
 use std::ops::Range;
 
@@ -19,14 +19,15 @@ pub(crate) struct Waiter {
 pub(crate) struct Waiting {
     /// No chunk is empty.
     chunks: Vec<Chunk>,
-    /// The length of each chunk. A dense array, because every poll sums a part of it.
+    /// The length of each chunk. A dense array, because every request for a buyer's position sums a part of
+    /// it.
     lens: Vec<u32>,
     len: u32,
     units: u64,
 }
 
 struct Chunk {
-    /// No key in the chunk is higher, and no key in a later chunk is as low.
+    /// The upper bound of the chunk's keys. All keys in later chunks are higher.
     max_key: u64,
     min_quantity: u32,
     waiters: Vec<Waiter>,
@@ -92,7 +93,8 @@ impl Waiting {
         self.units += u64::from(waiter.quantity);
         let index = self.chunk_index(waiter.key).min(self.chunks.len().saturating_sub(1));
         let has_room = |chunk: &&mut Chunk| chunk.waiters.len() < CHUNK_LEN_MAX || waiter.key < chunk.max_key;
-        // Appending starts a new chunk instead of splitting the last, so that arrivals in order fill each chunk.
+        // Appending starts a new chunk instead of splitting the last, so that arrivals in order fill each
+        // chunk.
         let is_last = index + 1 >= self.chunks.len();
         let Some(chunk) = self.chunks.get_mut(index).filter(|chunk| has_room(chunk) || !is_last) else {
             return self.replace(self.chunks.len()..self.chunks.len(), [vec![waiter]]);
@@ -141,6 +143,7 @@ impl Waiting {
         }
     }
 
+    /// Replaces a range of chunks with one new chunk for each element of `with`.
     fn replace<const N: usize>(&mut self, chunks: Range<usize>, with: [Vec<Waiter>; N]) {
         self.lens.splice(chunks.clone(), with.iter().map(|waiters| to_u32(waiters.len())));
         self.chunks.splice(chunks, with.map(Chunk::new));

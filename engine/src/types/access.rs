@@ -1,6 +1,10 @@
-//! Fair access: a group's waiting room (queue) or draw, and a product's waitlist.
+//! Fair access to scarce stock: a product group's queue (waiting room) or draw (lottery), and a product's
+//! waitlist.
 //!
-//! Each of the three is a list with at most one entry per buyer.
+//! Each of the three is a list with at most one entry per buyer. A queue *admits* a buyer, who may then
+//! reserve for a limited time. A waitlist *offers* a hold to a buyer when units become free. A draw is
+//! decided by the signature of a public randomness *beacon*, which is published after the draw's entries are
+//! fixed.
 
 use std::collections::BTreeMap;
 
@@ -66,7 +70,7 @@ pub struct DrawSettings {
     pub opens_at: Option<LogTime>,
     pub closes_at: LogTime,
     pub beacon: BeaconRound,
-    /// The duration of a winner's hold. `None` means that of the product's waitlist offers.
+    /// The duration of a winner's hold. `None` means the same duration as for the product's waitlist offers.
     pub offer: Option<LogDuration>,
     pub message: Option<Message>,
 }
@@ -81,7 +85,7 @@ pub struct BeaconRound {
     pub due_at: LogTime,
 }
 
-/// Names a list.
+/// Identifies a list by its kind and its group or product.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum ListName {
     Queue(GroupId),
@@ -89,7 +93,7 @@ pub enum ListName {
     Draw(GroupId),
 }
 
-/// Variant order is persisted: add new variants at the end.
+/// A command for a queue, waitlist or draw. Variant order is persisted: add new variants at the end.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum AccessCommand {
     /// Sets a group's mode and settings. A change that would discard waiting buyers needs `force`.
@@ -116,6 +120,7 @@ pub enum AccessCommand {
         queue: ListId,
         seed: [u8; 16],
     },
+    /// Records the draw's commitment: the hash of its entries and stock.
     CommitDraw {
         draw: ListId,
         commitment: [u8; 32],
@@ -125,10 +130,10 @@ pub enum AccessCommand {
         draw: ListId,
         signature: [u8; 48],
     },
-    /// Decides the next entries of the ranking.
+    /// Decides whether the next entries in the draw's ranking win or lose.
     AllocateDraw {
         draw: ListId,
-        /// The number of entries decided before these.
+        /// The number of entries decided before this command.
         start: u32,
         /// [`DrawEntry::number`]s in ranking order.
         entries: Vec<u32>,
@@ -157,13 +162,13 @@ pub enum AccessConflict {
     EntryExists,
     /// The draw's phase does not allow the command.
     DrawPhase(DrawPhase),
-    /// An internal command was already applied, or names a list that was replaced.
+    /// An internal command was already applied, or refers to a list that was replaced.
     Stale,
     /// A product of the group is split across shards.
     Lanes,
 }
 
-/// The invalid field of an [`AccessCommand`].
+/// The invalid field of an [`AccessCommand`]. Each variant's comment gives the valid values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum AccessField {
     /// 1 to [`LIST_ENTRIES_MAX`](super::limits::LIST_ENTRIES_MAX).
@@ -191,9 +196,9 @@ pub struct AccessView {
     pub mode: ModeKind,
     /// Set in queue mode.
     pub queue: Option<QueueView>,
-    /// The latest draw. It outlasts draw mode, so that its proof stays available.
+    /// The latest draw. It outlasts draw mode, so that its result can still be verified.
     pub draw: Option<DrawView>,
-    /// The entries that wait on the waitlists of the group's running sales.
+    /// The number of waiting entries on the waitlists of the group's products whose sale has not ended.
     pub waitlisted: u64,
 }
 
@@ -206,15 +211,15 @@ pub struct QueueView {
     pub active: u32,
     /// The admissions so far, not counting those by an operator.
     pub admitted_total: u64,
-    /// Those that ended without a hold or an order although units were free.
+    /// The admissions that ended without a hold or an order although units were free.
     pub no_show_total: u64,
     /// The measured mean time for which a buyer keeps a slot.
     pub slot_time: LogDuration,
-    /// The seed of the shuffle, once there was one.
+    /// The seed of the shuffle, or `None` before the shuffle.
     pub seed: Option<[u8; 16]>,
 }
 
-/// Declared in order of precedence.
+/// The state of a queue. If several states apply, the one declared first is reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum QueueState {
     /// Every product is closed or archived.
@@ -223,7 +228,7 @@ pub enum QueueState {
     Scheduled,
     /// The buyers who joined before the opening are being ordered.
     Shuffling,
-    /// No unit is free, held or still to go on sale. Places are kept in case of a restock.
+    /// No unit is free, held or still to go on sale. Buyers keep their places in case of a restock.
     SoldOut,
     Paused,
     /// No unit is free now, but some are held or are not on sale yet.
@@ -259,13 +264,14 @@ pub struct DrawProgress {
     pub commitment: Option<[u8; 32]>,
     pub committed_at: Option<LogTime>,
     pub signature: Option<[u8; 48]>,
-    /// The entries that have won or lost.
+    /// The number of entries that have won or lost.
     pub decided: u32,
     pub winners: u32,
 }
 
 impl DrawView {
-    /// Returns whether the beacon's round was already due at the commitment. Such a draw is unproven.
+    /// Returns whether the commitment was recorded only after the beacon's round was due. The signature may
+    /// then have been known in advance, so the draw is not provably fair.
     pub fn is_late(&self) -> bool {
         self.progress.committed_at.is_some_and(|time| time >= self.settings.beacon.due_at)
     }
@@ -297,7 +303,8 @@ impl DrawPhase {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct EntryView {
     pub status: EntryStatus,
-    /// The waiting entries in front of this one. `None` unless it waits and the order is known.
+    /// The number of waiting entries in front of this entry. `None` unless this entry is waiting and the
+    /// order is known.
     pub ahead: Option<u32>,
     /// The end of the admission, or of the offered or won hold.
     pub expires_at: Option<LogTime>,

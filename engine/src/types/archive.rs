@@ -1,7 +1,7 @@
 //! The archive: settled orders that have left memory for files on each replica's disk.
 //!
 //! The engine never reads a file. It records which files exist, and commands carry the orders that move. The
-//! archive's generation counts these commands, so that one prepared from an older state is refused.
+//! archive's generation counts these commands, so that a command prepared from an older state is refused.
 
 use std::collections::BTreeSet;
 
@@ -19,20 +19,22 @@ pub use crate::state::archived_order::ArchivedOrder;
 pub struct ArchiveFileId {
     /// The generation in which the file was first written. A rewrite keeps it.
     pub number: u64,
-    /// The generation in which this version was written. If the generation has passed it and the state does
-    /// not list this id, it never will, and the file can be deleted.
+    /// The generation in which this version was written. Once the archive's generation is higher, an id that
+    /// the state does not list will never be listed, so its file can be deleted.
     pub version: u64,
     /// A hash of the file's content.
     pub checksum: [u8; 16],
 }
 
-/// The replicated description of an archive file. It holds orders of one product and currency, in list order.
+/// The replicated description of an archive file. The file holds orders of one product and currency, sorted
+/// as the API lists them.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ArchiveFile {
     pub id: ArchiveFileId,
     pub product: ProductId,
     pub currency: Currency,
-    /// The number of positions. An order keeps its position in every version of the file.
+    /// The number of positions for orders in the file, including emptied ones. An order keeps its position in
+    /// every version of the file.
     pub len: u16,
     /// The positions of orders that returned to memory. Readers must skip them, and a rewrite empties them.
     pub restored: BTreeSet<u16>,
@@ -61,7 +63,7 @@ pub struct ArchiveTotals {
 }
 
 impl ArchiveTotals {
-    /// Recounts `orders`.
+    /// Computes the totals of `orders`.
     pub fn of<'a>(orders: impl IntoIterator<Item = &'a ArchivedOrder>) -> ArchiveTotals {
         orders.into_iter().fold(ArchiveTotals::default(), |sum, order| sum.plus(&order.totals()))
     }
@@ -72,7 +74,7 @@ impl ArchiveTotals {
         status.map_or_else(all, |status| self.orders[status as usize])
     }
 
-    /// Returns whether no sum of `other` exceeds this one's.
+    /// Returns whether each sum in `self` is at least the same sum in `other`.
     pub(crate) fn includes(&self, other: &ArchiveTotals) -> bool {
         self.combine(other, u64::max) == *self
     }
@@ -107,7 +109,7 @@ pub struct ArchiveOrders {
     pub file: ArchiveFileId,
     /// The orders, by position in the file.
     pub orders: Vec<OrderId>,
-    /// A hash of the orders as they were written. The command is refused if one has changed since.
+    /// A hash of the orders as they were written. The command is refused if an order has changed since then.
     pub digest: u64,
 }
 

@@ -1,4 +1,5 @@
-//! Blocks of encoded events: the unit that a shard hands to its journal, and that the journal stores.
+//! Blocks of encoded events: the unit that a shard hands to its journal, and that the journal stores. The
+//! journal is the node's event files on disk.
 
 use std::ops::RangeInclusive;
 
@@ -24,11 +25,12 @@ pub struct EventBlock {
 }
 
 impl EventBlock {
-    /// Appends `event` to the last of `blocks`, or to a new block if that one is full or ends elsewhere.
+    /// Appends `event` to the last of `blocks`, or to a new block if the last block is full or `event` does
+    /// not directly follow its last event.
     pub fn append(blocks: &mut Vec<EventBlock>, event: &Event) {
         let last = blocks.last().filter(|last| last.last_sequence().saturating_add(1) == event.sequence);
         if last.is_none_or(|last| last.bytes.len() >= BLOCK_BYTES) {
-            // After a full block, more events are likely, so avoid growing the next one in steps.
+            // After a full block, more events are likely, so allocate the next block at its full size.
             let bytes = Vec::with_capacity(if last.is_some() { BLOCK_BYTES + 4096 } else { 1024 });
             blocks.push(EventBlock {
                 first_sequence: event.sequence,
@@ -77,7 +79,7 @@ impl EventBlock {
         Some(EventBlock { first_sequence, count, newest_at: self.newest_at, bytes: records.concat() })
     }
 
-    /// Iterates over the events with their length prefixes. Stops at a truncated one.
+    /// Iterates over the events with their length prefixes. Stops at a truncated event.
     fn records(&self) -> impl Iterator<Item = &[u8]> {
         let mut rest = self.bytes.as_slice();
         std::iter::from_fn(move || {

@@ -1,7 +1,8 @@
 //! Lanes: partitions of a product's stock on different shards, and transfers between them.
 //!
-//! Lane 0 is on the product's ordinary shard. It starts with all the stock, receives every edit and stock
-//! adjustment, and emits the product's events. [`SyncLane`] creates the other lanes and copies edits to them.
+//! Lane 0 is on the shard that would hold the product without lanes. It starts with all the stock, receives
+//! every edit and stock adjustment, and emits the product's events. [`SyncLane`] creates the other lanes and
+//! copies edits to them.
 //!
 //! Each buyer uses one lane, so the buyer's limits, idempotency keys and units stay on one shard. Units move
 //! to the lane that needs them. A transfer has three steps: [`Command::SendUnits`] at the source,
@@ -33,7 +34,8 @@ pub struct LaneTerms {
     pub created_at: LogTime,
 }
 
-/// Creates a lane without stock, or updates it. Has no effect if the lane has this version or a newer one.
+/// Creates a lane without stock, or updates it. Has no effect if the lane already has this or a newer version
+/// of the terms.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SyncLane {
     /// The index of the lane on this shard, at least 1.
@@ -51,7 +53,7 @@ pub struct LaneShare {
     pub terms_version: u64,
 }
 
-/// The units that a lane's buyers have.
+/// The numbers of held and sold units in one lane.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct LaneUsage {
     pub lane: u16,
@@ -73,6 +75,7 @@ impl From<&LaneView> for LaneUsage {
     }
 }
 
+/// A transfer of available units from one lane to another.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub struct Transfer {
     pub product: ProductId,

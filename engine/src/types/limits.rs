@@ -6,9 +6,10 @@ use super::time::LogDuration;
 pub const STOCK_MAX: u64 = 1_000_000_000;
 /// Maximum units in one reservation request.
 pub const QUANTITY_MAX: u32 = 1_000_000;
-/// Maximum unit price, in minor units. A total for [`QUANTITY_MAX`] units is below 2^53, so exact in JSON.
+/// Maximum unit price, in minor units. A total for [`QUANTITY_MAX`] units is below 2^53, so it is exact in
+/// JSON.
 pub const AMOUNT_MAX: u64 = 5_000_000_000;
-/// Minimum duration of a hold, an offer or an admission.
+/// Minimum duration of a hold, a waitlist offer or an admission from a queue.
 pub const HOLD_MIN: LogDuration = LogDuration::from_secs(1);
 /// Maximum hold duration, unless the shop collects the payment itself.
 pub const HOLD_MAX: LogDuration = LogDuration::from_secs(86_400);
@@ -28,13 +29,15 @@ pub const EXTERNAL_GRACE: LogDuration = LogDuration::from_secs(15 * 60);
 pub const PROVIDER_GRACE: LogDuration = EXTERNAL_GRACE;
 /// Default time allowed for a provider payment, measured from its first request.
 pub const PAYMENT_WINDOW: LogDuration = LogDuration::from_secs(120);
-/// Maximum payment attempts per reservation, not counting those that failed through no fault of the buyer.
+/// Maximum payment attempts per reservation, not counting the failures that the buyer did not cause, such as
+/// a failed request to the provider.
 pub const PAYMENT_ATTEMPTS_MAX: u8 = 3;
 
-/// Maximum payment attempts per reservation, counting all.
+/// Maximum payment attempts per reservation, whatever the cause of their failure.
 pub const PAYMENT_ATTEMPTS_HARD_MAX: u8 = 10;
 
-/// Time after a payment's deadline in which the leader can check once more whether it was authorized.
+/// Time after a payment's deadline in which the leader can check once more whether the payment was
+/// authorized.
 pub const FINAL_CHECK_GRACE: LogDuration = LogDuration::from_secs(30);
 
 /// Maximum disputes stored per order. A payment rarely has more than one.
@@ -69,7 +72,8 @@ pub const METADATA_VALUE_CHARS_MAX: usize = 500;
 pub const METADATA_BYTES_MAX: usize = 32 << 10;
 /// Maximum consumers of a shard's event outbox.
 pub const CONSUMERS_MAX: usize = 16;
-/// Maximum size of the events that a shard keeps in its state under rules version 1.
+/// Maximum size of the events that a shard keeps in its state under rules version 1 (the first version of the
+/// state machine).
 pub const OUTBOX_BYTES_MAX: usize = 32 << 20;
 /// Maximum lanes per product. A lane is one shard's share of a product's stock.
 pub const LANES_MAX: u16 = 64;
@@ -79,9 +83,10 @@ pub const COMMANDS_PER_BATCH: usize = 8_192;
 /// Maximum timers of one kind that fire in one batch, which keeps apply within a few milliseconds.
 pub const DUE_TIMERS_MAX: usize = 5_000;
 
-/// Maximum changes that a buyer can make to one hold. Each emits an event with the whole reservation.
+/// Maximum changes that a buyer can make to one hold. Each change emits an event with the whole reservation.
 pub const BUYER_EDITS_MAX: u8 = 100;
-/// Maximum orders in one archive file. One command archives them, within a few milliseconds.
+/// Maximum orders in one archive file. One command archives them all, and must apply within a few
+/// milliseconds.
 pub const ARCHIVE_FILE_ORDERS_MAX: usize = 2_048;
 /// Size of the encoded orders at which an archive file is full. Its last order may exceed it.
 pub const ARCHIVE_FILE_BYTES: usize = 1 << 20;
@@ -89,26 +94,28 @@ pub const ARCHIVE_FILE_BYTES: usize = 1 << 20;
 pub const ARCHIVED_REFUNDS_MAX: usize = 100;
 /// Maximum erased buyers per shard.
 pub const ERASURES_MAX: usize = 10_000_000;
-/// Maximum size of a shard's [register](super::command::Register).
+/// Maximum size of a shard's [register](super::command::Register), the compare-and-set value that it stores
+/// for the node.
 pub const REGISTER_BYTES_MAX: usize = 256 << 10;
-/// Maximum entries of one queue, waitlist or draw, including ended ones that are still retained.
+/// Maximum entries of one queue, waitlist or draw (lottery), including ended entries that are still retained.
 pub const LIST_ENTRIES_MAX: u32 = 2_000_000;
-/// The number of entries in all lists of a shard at which it refuses to add more. A draw's losers still get
-/// their waitlist entries.
+/// Maximum entries in all queues, waitlists and draws of a shard. A draw's losers get their waitlist entries
+/// even above this limit.
 pub const ENTRIES_PER_SHARD: u32 = 10_000_000;
 /// Maximum buyers that an operator admits with one command.
 pub const ADMIT_BUYERS_MAX: usize = 1_000;
-/// Maximum entries that one command of a draw decides, within a few milliseconds.
+/// Maximum draw entries whose result one command decides, so that it applies within a few milliseconds.
 pub const ALLOCATE_ENTRIES_MAX: usize = 250;
-/// The most work that one batch does for queues, waitlists and draws, in steps of about two microseconds.
+/// Maximum work that one batch does for queues, waitlists and draws, in steps of about two microseconds.
 pub const ACCESS_STEPS_PER_BATCH: usize = 2_000;
-/// The steps that a batch gets for each millisecond since the previous one. With a fixed number per batch, the
-/// frequent small batches of a busy shard would leave no time for its other products.
+/// The steps of such work that a batch may take for each millisecond since the previous batch. With a fixed
+/// number per batch, the frequent small batches of a busy shard would leave no time for its other products.
 pub const ACCESS_STEPS_PER_MS: usize = 100;
-/// The steps that a batch gets however soon it follows the previous one.
+/// Minimum budget of such steps per batch, however soon it follows the previous batch.
 pub const ACCESS_STEPS_MIN: usize = 128;
-/// Retention period of a finished draw's entries, and of the entries that still wait when a sale has ended or a
-/// queue's group has sold out.
+/// Retention period of a finished draw's entries. It also applies to entries that are still waiting when a
+/// sale has ended or a queue's group has sold out.
 pub const ACCESS_RETENTION: LogDuration = LogDuration::from_secs(30 * 24 * 3600);
-/// The period after its beacon round is due in which a draw cannot be cancelled.
+/// Period during which a draw cannot be cancelled. It starts when the randomness beacon is due to publish the
+/// value that decides the draw.
 pub const DRAW_CANCEL_DELAY: LogDuration = LogDuration::from_secs(24 * 3600);

@@ -28,25 +28,26 @@ pub enum Query {
     /// The sequence number of the newest event. A replica that has reached it has applied every change that
     /// was acknowledged before the query.
     EventSequence,
-    /// The archive's generation. A replica that has reached it knows every order that was archived before the
-    /// query.
+    /// The generation (change counter) of the order archive. A replica that has reached it knows every order
+    /// that was archived before the query.
     ArchiveGeneration,
     /// Whether the buyer can be erased now. The response is empty, or the refusal that the command would get.
     CanErase(BuyerId),
-    /// A group's mode and lists.
+    /// A product group's sale mode and the state of its queue, waitlists and draw (lottery).
     Access(GroupId),
     /// A buyer's entry in a queue, waitlist or draw.
     Entry(ListName, BuyerId),
-    /// The shard's register.
+    /// The shard's register: the compare-and-set value that it stores for the node.
     Register,
-    /// This shard's lane of a product.
+    /// This shard's lane of a product: its share of a stock that is split across shards.
     Lane(ProductId),
     /// The terms of this shard's lane of a product.
     LaneTerms(ProductId),
 }
 
 impl Query {
-    /// Returns the [rules version](crate::MAX_RULES_VERSION) that a leader needs to decode this query.
+    /// Returns the [rules version](crate::MAX_RULES_VERSION) (state machine version) that a leader needs to
+    /// decode this query.
     pub fn required_rules(&self) -> u16 {
         match self {
             Query::Product(_) | Query::Refund(_) => 1,

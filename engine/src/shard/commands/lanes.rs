@@ -1,5 +1,5 @@
-//! Copies a product's terms from lane 0 to the other lanes, and their counts back to lane 0. A lane is one
-//! shard's share of a product's stock.
+//! Copies a product's terms from lane 0 to the other lanes, and their held and sold counts back to lane 0. A
+//! lane is one shard's share of a product's stock.
 
 use super::{product_edit, put_product};
 use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
@@ -17,9 +17,9 @@ pub(super) fn sync(ctx: &mut ApplyContext<'_>, SyncLane { lane, source }: &SyncL
     let secret = ctx.shard.secret.ok_or(Refusal::NotReady)?;
     let slot = ctx.shard.products.find(&secret, &source.product);
     let stored = slot.map(|slot| ctx.shard.products.at(slot));
-    let is_other =
+    let is_different_lane =
         |stored: &Product| (stored.lane_index(), stored.terms.lanes) != (*lane, source.terms.lanes);
-    if !(1..source.terms.lanes).contains(lane) || stored.is_some_and(is_other) {
+    if !(1..source.terms.lanes).contains(lane) || stored.is_some_and(is_different_lane) {
         return Err(Refusal::Invalid(Field::Lanes));
     }
     ctx.check_key_unused()?;

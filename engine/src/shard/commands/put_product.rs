@@ -1,4 +1,5 @@
-//! Creates or updates a product. If its stock is split into lanes, this is lane 0, which starts with all of it.
+//! Creates or updates a product. A product's stock can be split into lanes, one per shard. In that case, this
+//! shard has lane 0, which starts with all the stock.
 
 use super::product_edit::{self, product_result};
 use crate::shard::Shard;
@@ -84,19 +85,21 @@ fn update(
     product_result(ctx, slot, false)
 }
 
-/// Refuses to combine lanes with a feature that needs all units of the product or its group on one shard.
+/// Refuses to combine lanes with a feature, such as a waitlist or a group limit, that needs all units of the
+/// product or its group on one shard.
 fn check_lanes(shard: &Shard, command: &PutProduct, options: Options<'_>) -> Result<(), Refusal> {
     let (products, has_lanes) = (&shard.products, command.terms.lanes > 1);
     let member = products.first_of_group(command.product.group());
     let group_has_lanes = member.is_some_and(|member| products.has_lanes_in_group_of(member));
-    let is_limited = |product: &Product| !product.archived && product.terms.max_per_buyer_in_group.is_some();
+    let has_group_limit =
+        |product: &Product| !product.archived && product.terms.max_per_buyer_in_group.is_some();
     let conflicts_with_limit = if command.terms.max_per_buyer_in_group.is_some() {
         has_lanes || group_has_lanes
     } else {
-        // Only a group's first product with lanes needs the scan.
+        // Scan the group for limits only when it gets its first product with lanes.
         has_lanes
             && !group_has_lanes
-            && member.is_some_and(|member| products.in_group_of(member).any(is_limited))
+            && member.is_some_and(|member| products.in_group_of(member).any(has_group_limit))
     };
     if conflicts_with_limit {
         return Err(Refusal::Conflict(ConflictState::LanesWithGroupLimit));

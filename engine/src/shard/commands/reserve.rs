@@ -47,8 +47,8 @@ pub(super) fn order_immediately(
     Ok((Done::Ordered(command.reservation), CommandTarget::Reservation(slot)))
 }
 
-/// Reserves units without a request from the buyer, for `duration` instead of the product's hold time. The
-/// caller has checked the stock.
+/// Reserves units without a request from the buyer, as for a waitlist offer or a lottery win. The hold lasts
+/// for `duration` instead of the product's hold time. The caller has checked the stock.
 pub(in crate::shard) fn on_behalf(
     ctx: &mut ApplyContext<'_>,
     product: Slot,
@@ -91,7 +91,7 @@ pub(in crate::shard) fn on_behalf(
 }
 
 /// Moves the units to `pool`, stores the reservation and counts it against the buyer's limits. The caller
-/// arms the timer.
+/// starts the expiry timer.
 pub(super) fn insert_reservation(
     ctx: &mut ApplyContext<'_>,
     command: &Reserve,

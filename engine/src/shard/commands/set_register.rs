@@ -1,4 +1,5 @@
-//! Replaces the shard's register by compare-and-set.
+//! Replaces the shard's register by compare-and-set. The register is a versioned value that the shard stores
+//! for the node, and that the engine does not interpret.
 
 use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
 use crate::types::command::Register;
