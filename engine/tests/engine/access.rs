@@ -1,4 +1,5 @@
-//! Queues, waitlists and draws with more work than fits in one batch, and the fairness of the shuffle.
+//! Tests queues, waitlists and draws (lotteries) that have more work than fits in one batch. Also tests the
+//! fairness of the shuffle, which orders the buyers who join a queue before it opens.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -45,9 +46,9 @@ impl Shop {
         apply(&mut self.shard, self.now, commands.into_iter().map(Proposal::new)).assert_done();
     }
 
-    /// Also applies the batch to a replica that was just loaded from a snapshot, and compares the two.
+    /// Applies a batch to the shard and to a replica just loaded from its snapshot, and compares the two.
     fn apply_on_both(&mut self, commands: impl IntoIterator<Item = Command>) -> Applied {
-        // Late enough for a full budget of steps.
+        // A batch's work budget grows with the time since the last batch. This delay gives the maximum.
         self.now = self.now.after(LogDuration(20));
         let observe =
             |shard: &Shard| (shard.hash(), shard.next_deadline(), shard.next_purge(), shard.access_tasks());
@@ -65,7 +66,8 @@ impl Shop {
         [self.shard.next_deadline(), self.shard.next_purge()].iter().flatten().any(|&time| time <= self.now)
     }
 
-    /// Applies empty batches until nothing is due. Returns their events, and asserts that it took several.
+    /// Applies empty batches until nothing is due. Returns their events, and asserts that several batches
+    /// were needed.
     #[track_caller]
     fn finish_work(&mut self) -> Vec<Event> {
         let mut batches = Vec::new();
@@ -77,6 +79,7 @@ impl Shop {
         batches.concat()
     }
 
+    /// Returns the queue entry of the buyer with this number.
     fn place(&self, number: u32) -> EntryView {
         self.shard.entry(&ListName::Queue(text("x")), &buyer(number)).expect("the buyer has a place")
     }
@@ -85,6 +88,7 @@ impl Shop {
         self.shard.access(&text("x")).ok().and_then(|view| view.queue).expect("the group has a queue")
     }
 
+    /// Returns whether the shard's snapshot contains the id of any numbered buyer.
     fn stores_buyers(&self) -> bool {
         snapshot_contains(&self.shard, b"buyer-")
     }
@@ -307,7 +311,7 @@ fn position_does_not_depend_on_the_time_of_arrival() {
     for number in 0..CROWD {
         counts[tenth(number)][tenth(shop.place(number).ahead.expect("the order is known"))] += 1;
     }
-    // The same bound for 81 degrees of freedom.
+    // With 81 degrees of freedom, a fair shuffle exceeds this for one seed in a thousand.
     assert!(chi_square(counts.as_flattened(), f64::from(CROWD) / 100.0) < 126.1, "{counts:?}");
 }
 

@@ -1,4 +1,5 @@
-//! Archiving at sizes that scripts and the model test do not reach: full files, and the memory that they release.
+//! Tests archiving at sizes that the script tests and the model test do not reach: full archive files, and
+//! the memory that archiving releases.
 
 use allocation_counter::measure;
 use engine::archive::{ArchiveOrders, ArchivedOrder, RestoreOrder};
@@ -92,7 +93,7 @@ fn files_are_full_and_in_list_order_and_lists_follow_the_archive() {
     plan.iter().for_each(|orders| archive(&mut shard, &mut files, orders));
     index.update(shard.snapshot());
     assert_eq!((list(&index), shard.has_finished_sales(LATER)), (Vec::new(), false));
-    // This replica reuses released pages, while the loaded one starts without any.
+    // `shard` reuses the storage pages that archiving released, while `loaded` starts without free pages.
     let mut loaded = reloaded(&shard);
     let restores =
         files.entries(&shard).into_iter().rev().map(|at| Proposal::new(Command::RestoreOrder(Box::new(at))));

@@ -3,7 +3,8 @@
 use engine::archive::{ArchiveFile, ArchiveFileId, ArchiveOrders, ArchivedOrder, RestoreOrder};
 use engine::{Command, Shard, codec};
 
-/// Every version of every file that was written: the encoded orders by position. A file's checksum is its index.
+/// Every version of every file that was written: the encoded orders by position. In place of a real checksum,
+/// a file's id holds its index in this vector.
 #[derive(Default)]
 pub(crate) struct ArchiveFiles(Vec<Vec<Option<Vec<u8>>>>);
 
@@ -36,7 +37,7 @@ impl ArchiveFiles {
         entries
     }
 
-    /// Returns each archived order of `shard` as a client may see it.
+    /// Returns each archived order of `shard` as a client may see it, without the data of erased buyers.
     pub(crate) fn read(&self, shard: &Shard) -> Vec<ArchivedOrder> {
         let redact = |RestoreOrder { file, mut order, .. }| {
             shard.erasures().redact_order(file.number, &mut order);

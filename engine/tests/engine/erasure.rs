@@ -1,4 +1,5 @@
-//! Erasure cases that need many keys, or every kind of event. Scripts and the model test cover the others.
+//! Tests the erasure of a buyer's personal data in the cases that need many idempotency keys or every kind of
+//! event. The script tests and the model test cover the other cases.
 
 use engine::command::Refund;
 use engine::limits::KEYS_PER_BUYER;
@@ -40,7 +41,8 @@ fn every_kind_of_event_is_redacted_for_the_erased_buyer_only() {
     assert_eq!(kinds.len(), 4);
 }
 
-/// The placeholder inherits the keys of every erased buyer. Its orders must stay refundable.
+/// A buyer at the limit of idempotency keys is erased. One placeholder buyer inherits the keys and orders of
+/// all erased buyers, and its orders must stay refundable despite that limit.
 #[test]
 fn keys_of_erased_buyers_do_not_block_refunds() {
     let mut shard = Shard::new(ShardId(0));

@@ -16,6 +16,7 @@ use engine::{
 pub(crate) const START: LogTime = LogTime(1_795_737_600_000);
 pub(crate) const SECRET: [u8; 16] = [5; 16];
 pub(crate) const INIT: Command = Command::InitShard(InitShard { secret: SECRET });
+/// Switches a shard to rules version 2, the second version of the state machine.
 pub(crate) const ACTIVATE_RULES_2: Command = Command::ActivateRules(ActivateRules { version: 2 });
 
 /// Parses text that is known to be valid.
@@ -73,6 +74,7 @@ pub(crate) fn put_with_waitlist(product: &str, terms: SaleTerms) -> Command {
     Command::SaveProduct(Box::new(SaveProduct { put, details, paused: None }))
 }
 
+/// Wraps a command for a queue, waitlist or draw (lottery).
 pub(crate) fn access(command: AccessCommand) -> Command {
     Command::Access(Box::new(command))
 }
@@ -128,7 +130,8 @@ pub(crate) fn cancel(number: u64) -> Command {
     Command::Cancel(Cancel { reservation: reservation_id(number), buyer: None })
 }
 
-/// A proposal without a deadline. All keys share one scope, which the stored samples depend on.
+/// A proposal without a deadline. All idempotency keys share one scope. The stored samples depend on that
+/// scope.
 pub(crate) fn proposal(key: Option<u32>, command: Command) -> Proposal {
     let scope = |key: u32| IdempotencyScope {
         principal: "anybody".into(),
@@ -193,7 +196,7 @@ pub(crate) fn snapshot_contains(shard: &Shard, bytes: &[u8]) -> bool {
     shard.snapshot().chunks().any(|chunk| chunk.windows(bytes.len()).any(|window| window == bytes))
 }
 
-/// Takes the events that the shard hands to its journal, and decodes them.
+/// Takes the events that the shard hands to its journal (the node's event files), and decodes them.
 pub(crate) fn take_journaled(shard: &mut Shard) -> Vec<Event> {
     let blocks = shard.take_event_blocks();
     assert!(blocks.iter().all(EventBlock::is_well_formed), "every block should be well formed");
@@ -201,8 +204,8 @@ pub(crate) fn take_journaled(shard: &mut Shard) -> Vec<Event> {
     events.collect::<Result<_, _>>().expect("every event should decode")
 }
 
-/// Makes a payment's amount explicit. An attempt from rules version 1 gets one when its hold is edited, which
-/// does not change what a client sees.
+/// Fills in a payment's amount if it is missing, so that responses can be compared. A payment attempt from
+/// rules version 1 stores no amount until its hold is edited, and a client sees no difference.
 pub(crate) fn with_payment_amount(mut response: ShardResponse) -> ShardResponse {
     if let ShardResponse::Reservation(view) = &mut response
         && let Some(payment) = &mut view.payment

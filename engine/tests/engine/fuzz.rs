@@ -39,7 +39,8 @@ fn command_and_batch_decoders_never_panic() {
     });
 }
 
-/// Mutates only a batch whose commands succeed, so that unusual values reach edits, returns and syncs.
+/// Mutates only a batch whose commands succeed, so that unusual values reach hold edits, returns and payment
+/// syncs (reads of a payment at the provider).
 #[test]
 fn checkout_commands_with_arbitrary_values_never_panic() {
     let proposals = sample::checkout_commands().into_iter().map(Proposal::new).collect();
@@ -47,7 +48,8 @@ fn checkout_commands_with_arbitrary_values_never_panic() {
     run(&[codec::encode(&batch)], |bytes| entry::decode_batch(bytes).inspect(entry::apply).is_some());
 }
 
-/// Applies a mutated batch before, at and long after the opening, so that unusual values reach every step.
+/// Applies a mutated batch of queue, waitlist and lottery commands before, at and long after the queue's
+/// opening, so that unusual values reach every phase.
 #[test]
 fn access_commands_with_arbitrary_values_never_panic() {
     let proposals = sample_access::commands().into_iter().flatten().map(Proposal::new).collect();
@@ -96,7 +98,8 @@ fn event_block_decoder_never_panics() {
     });
 }
 
-/// The engine cannot verify that a restored order is the one that was archived, so it must withstand any other.
+/// The engine cannot verify that a restored order is the one that was archived, so it must not panic on an
+/// arbitrary order.
 #[test]
 fn restoring_an_arbitrary_order_never_panics() {
     let sample::History { shard, archived, .. } = sample::history();
@@ -184,7 +187,8 @@ fn batches() -> Vec<Vec<u8>> {
     singles.chain([batch(Vec::new()), batch(all.clone())]).collect()
 }
 
-/// Commands that use every catalog field and variant added in rules version 2.
+/// Commands that use every catalog field and variant added in rules version 2 (the second version of the
+/// state machine).
 fn catalog_commands() -> Vec<Command> {
     let metadata = Metadata::new([("city".to_owned(), "Köln".to_owned())].into()).expect("metadata");
     let (sku, description, image_url) =

@@ -1,4 +1,5 @@
-//! Checks a product with lanes against its model, which is the same product on one shard. Whatever transfers are
+//! Checks a product whose stock is split into lanes, one per shard, against a model: the same product on one
+//! shard. Each buyer reserves from one fixed lane, the home lane. Whatever stock transfers between lanes are
 //! in progress, both must show the same product and give buyers the same results.
 
 use engine::command::{ChangeStock, Confirm, Reserve, StockChange};
@@ -25,6 +26,7 @@ enum Move {
     },
     Cancel(Index),
     Confirm(Index),
+    /// Starts a transfer from lane `from` to lane `(from + distance) % LANES`.
     Send {
         from: u16,
         distance: u16,
@@ -67,6 +69,7 @@ struct World {
     /// The lane and quantity of each granted reservation, by its number.
     holds: Vec<(u16, u32)>,
     transfers: Vec<Transfer>,
+    /// Lane 0's terms after each edit, oldest first.
     terms: Vec<LaneTerms>,
 }
 
@@ -115,8 +118,8 @@ impl World {
         run(&mut self.lanes[usize::from(lane)], command)
     }
 
-    /// Runs a command in a lane and in the model, unless the lane has too few units for it. Returns whether it
-    /// succeeded.
+    /// Runs a command in a lane and in the model, and compares the outcomes. Skips the model if the lane has
+    /// too few units for the command. Returns whether the command succeeded.
     fn compare(&mut self, lane: u16, command: Command, model_command: Command) -> bool {
         let outcome = comparable_outcome(self.run(lane, command));
         if !matches!(outcome, Outcome::Refused(Refusal::SoldOut { .. } | Refusal::StockCommitted { .. })) {
@@ -130,7 +133,8 @@ impl World {
         self.edit(put(LANES), put(1));
     }
 
-    /// Edits the product as the gateway does.
+    /// Edits the product as the gateway does: reports every lane's counts to lane 0, edits lane 0, and copies
+    /// its terms to the other lanes.
     fn edit(&mut self, command: Command, model_command: Command) {
         let reports = self.lane_views().iter().map(LaneUsage::from).collect();
         self.run(0, Command::ReportLanes(self.id.clone(), reports));

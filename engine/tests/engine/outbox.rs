@@ -1,5 +1,6 @@
-//! Checks consumers, and the events handed to the journal, against a model that keeps every event and one cursor
-//! per consumer. Sequences start under rules version 1, where the state holds events too, and may activate version 2.
+//! Checks event consumers, and the events handed to the journal (the node's event files), against a model
+//! that keeps every event and one cursor per consumer. Sequences start under rules (state machine) version 1,
+//! where the state holds events too, and may activate version 2.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -47,7 +48,8 @@ enum Action {
     Unsubscribe(u8),
     /// Activates rules version 2, in one batch with an event before and after it.
     Activate,
-    /// Restarts from a snapshot. Under rules version 1, the journal is lost too, as on a node of the last release.
+    /// Restarts from a snapshot. Under rules version 1, the journal is lost too, as on a node of the last
+    /// release.
     Reload,
 }
 
@@ -205,7 +207,8 @@ fn journaled_events_are_skipped_without_changing_the_state() {
 }
 
 proptest! {
-    /// The journal has every event that a consumer is owed, also across snapshots and the activation.
+    /// The journal has every event that a consumer must still receive, also after a restart from a snapshot
+    /// and after the activation of rules version 2.
     #[test]
     fn no_event_of_a_consumer_is_lost(actions in prop::collection::vec(action(), 1..60)) {
         let mut world = World::new();
@@ -216,7 +219,8 @@ proptest! {
     }
 }
 
-/// Replicas of the last release drop the same events, so the limit is part of rules version 1.
+/// Under rules version 1, the outbox (the events kept in the state) exceeds its size limit. It must drop the
+/// same events as replicas of the last release do, while the journal keeps them all.
 #[test]
 fn full_outbox_drops_events_from_the_state_but_not_from_the_journal() {
     let mut world = World::new();

@@ -75,8 +75,9 @@ pub(crate) fn payment_commands() -> Vec<Command> {
     commands
 }
 
-/// Returns [`shard`] under rules version 2, plus edited holds, a return, a partial capture, a reduced refund, an
-/// outside refund, a dispute, a pending sync and a provider cursor.
+/// Returns [`shard`] under rules (state machine) version 2, plus edited holds, a return, a partial capture, a
+/// reduced refund and a dispute. It also has a refund made directly at the provider, a pending read of a
+/// payment, and a position in the provider's event list.
 pub(crate) fn shard_with_checkout() -> Shard {
     let mut shard = shard();
     for (number, command) in (200_u32..).zip([ACTIVATE_RULES_2].into_iter().chain(checkout_commands())) {
@@ -85,7 +86,7 @@ pub(crate) fn shard_with_checkout() -> Shard {
     shard
 }
 
-/// Returns the commands that [`shard_with_checkout`] applies after the activation.
+/// Returns the commands that [`shard_with_checkout`] applies after it activates rules version 2.
 pub(crate) fn checkout_commands() -> Vec<Command> {
     let order = OrderId::new(SHARD, START.0, 20);
     let options = Extension(PaymentOptions {
@@ -129,7 +130,8 @@ pub(crate) fn checkout_commands() -> Vec<Command> {
     commands
 }
 
-/// Returns [`shard`] plus a consumer with unacknowledged events and an archived product, under rules version 1.
+/// Returns [`shard`] plus a consumer with unacknowledged events and an archived product, under rules version
+/// 1.
 pub(crate) fn shard_with_outbox() -> Shard {
     let mut shard = shard();
     let commands = [Command::Subscribe(text("shop")), adjust(), Command::ArchiveProduct(text("slot"))];
@@ -138,9 +140,10 @@ pub(crate) fn shard_with_outbox() -> Shard {
     shard
 }
 
-/// A shard with archive files, a restored order, an erased buyer and a replayed consumer.
+/// A shard with archive files, a restored order, an erased buyer and an event consumer whose cursor was moved
+/// back.
 pub(crate) struct History {
-    /// Its event blocks have not been taken.
+    /// `take_event_blocks` has not been called on it.
     pub(crate) shard: Shard,
     /// One command of each kind that archives, restores, erases or replays.
     pub(crate) commands: Vec<Command>,
@@ -180,7 +183,8 @@ pub(crate) fn history() -> History {
     History { archived: files.entries(&shard), shard, commands }
 }
 
-/// Sells a product through the provider. Order 31 gets metadata, a SKU, charges, refunds, a return and a dispute.
+/// Sells a product through the provider. Order 31 gets metadata, a SKU, charges, refunds, a return and a
+/// dispute.
 fn sales_to_archive() -> Vec<Command> {
     let (order, refund_id) = (OrderId::new(SHARD, START.0, 31), RefundId::new(SHARD, START.0, 31));
     let metadata = Metadata::new([("seat".to_owned(), "12A".to_owned())].into()).expect("valid metadata");

@@ -1,4 +1,4 @@
-//! A sample shard with queues, waitlists and draws.
+//! A sample shard with queues, waitlists and draws (lotteries).
 
 use engine::access::{AccessCommand, JoinRequest, ListName, Mode, QueuePatch, QueueSettings};
 use engine::{Command, LogDuration, LogTime, Proposal, Query, SaleTerms, Shard, ShardResponse};
@@ -12,7 +12,8 @@ use crate::sample::SHARD;
 /// When the queue opens and the draw closes.
 pub(crate) const OPENING: LogTime = LogTime(START.0 + 60_000);
 
-/// Returns the commands to apply at [`START`], and those to apply at [`OPENING`]. They use every variant.
+/// Returns the commands to apply at [`START`], and those to apply at [`OPENING`]. They use every variant of
+/// [`AccessCommand`].
 pub(crate) fn commands() -> [Vec<Command>; 2] {
     let join = |buyer, request| access(AccessCommand::Join(text(buyer), request));
     let place = |buyer| join(buyer, JoinRequest::Queue(text("queue")));
@@ -72,7 +73,7 @@ pub(crate) fn commands() -> [Vec<Command>; 2] {
     [before, after]
 }
 
-/// Returns a shard in the middle of a sale. Its event blocks have not been taken.
+/// Returns a shard in the middle of a sale. `take_event_blocks` has not been called on it.
 pub(crate) fn shard() -> Shard {
     let [before, after] = commands();
     let mut shard = Shard::new(SHARD);

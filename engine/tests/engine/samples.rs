@@ -1,8 +1,8 @@
 //! Format compatibility: samples of every released encoding, stored as hex lines, must stay readable.
 //!
-//! Never regenerate a sample. A layout change needs a new format byte in `engine::codec` and a new sample
-//! next to the old ones; `WRITE_SAMPLES=1` writes missing samples. Snapshots include the state hash, so the
-//! samples pin that too.
+//! Never regenerate a sample. A change of encoding needs a new format byte in `engine::codec` and a new
+//! sample next to the old ones; `WRITE_SAMPLES=1` writes missing samples. Snapshots include the state hash,
+//! so the samples also pin the hash function.
 
 use std::path::Path;
 
@@ -44,7 +44,8 @@ fn reads_format_1_snapshot_with_payments() {
     assert!(loaded.tasks(None).eq(shard.tasks(None)));
 }
 
-/// Replicas of the last release must compute the same bytes and hash until rules version 2 is active.
+/// Replicas of the last release must compute the same bytes and hash until rules (state machine) version 2 is
+/// active.
 #[test]
 fn reads_format_1_snapshot_with_outbox() {
     let stored = read_sample("snapshot-1-outbox.hex", || chunks(&shard_with_outbox()));
@@ -58,7 +59,7 @@ fn reads_format_1_snapshot_with_archive() {
     assert_eq!(load(&stored).hash(), history().shard.hash());
 }
 
-/// `ArchiveOrders` carries a hash of the orders, so this pins that too.
+/// `ArchiveOrders` carries a hash of the orders, so this sample also pins that hash.
 #[test]
 fn reads_format_1_batch_with_archive_commands() {
     let proposals = history().commands.into_iter().map(Proposal::new).collect();
@@ -90,7 +91,8 @@ fn reads_format_1_batch_with_access_commands() {
     assert_eq!(codec::decode(&stored[0]), Ok(batch));
 }
 
-/// The hash also pins the order that a seed gives, and the ids of offers.
+/// The state hash also pins the queue order that a shuffle seed produces, and the reservation ids of waitlist
+/// offers.
 #[test]
 fn reads_format_1_snapshot_with_access_lists() {
     let shard = sample_access::shard();
@@ -127,7 +129,8 @@ fn reads_format_1_register() {
     assert_eq!((loaded.hash(), loaded.register()), (shard.hash(), shard.register()));
 }
 
-/// Lane 0 has a settled transfer, one in transit and a report. Lane 1 has received the first transfer.
+/// The product's stock is split into lanes, one per shard. Lane 0 has a settled stock transfer, a transfer in
+/// transit, and a report of lane 1's counts. Lane 1 has received the first transfer.
 #[test]
 fn reads_format_1_lanes() {
     let product: ProductId = fixtures::text("shoe");

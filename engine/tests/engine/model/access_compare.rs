@@ -1,4 +1,4 @@
-//! Compares the queues, waitlists and draws of the model and the engine.
+//! Compares the queues, waitlists and draws (lotteries) of the model and the engine.
 //!
 //! Every buyer's status and position must match in every list, so a lost, duplicated or overtaken place is a
 //! mismatch. The events must match too, so each admission, offer, win and loss happens once and in order.
@@ -63,7 +63,8 @@ fn compare_entries(group: &GroupId, shop: &Shop, shard: &Shard) -> CheckResult {
     Ok(())
 }
 
-/// The answer that a leader would give to an access command without a log entry, and the state's hash then.
+/// The answer that a leader would give to a queue, waitlist or draw command without appending it to the log,
+/// and the state hash before the command.
 pub(crate) struct EarlyAnswer(Result<ShardResponse, Refusal>, u64);
 
 impl EarlyAnswer {

@@ -1,7 +1,8 @@
-//! Generates sequences with queues, waitlists and draws, and builds their commands.
+//! Generates sequences of moves (random test steps) with queues, waitlists and draws (lotteries), and builds
+//! their commands.
 //!
-//! A sequence concentrates on one group and one mode. With moves spread evenly, few lists would get long enough
-//! for their order to matter, and few draws would finish.
+//! A sequence concentrates on one product group and one mode (open, queue or draw). With moves spread evenly,
+//! few lists would get long enough for their order to matter, and few draws would finish.
 
 use engine::access::{
     AccessCommand, AccessTask, BeaconRound, DrawPhase, DrawSettings, EntryStatus, JoinRequest, ListId,
@@ -42,22 +43,23 @@ enum Kind {
     JoinWaitlist(u8, u32),
     /// The last number determines the ticket.
     EnterDraw(u8, u32, u8),
-    /// Removes the n-th of all entries.
+    /// Removes the n-th entry from the end, counting the entries of all lists.
     LeaveEntry(u8),
     /// Leaves one of the three kinds of list, whether or not the buyer is in it.
     Leave(u8, u8),
     /// Does the leader's next task. The numbers determine the random values, and how many entries to decide.
-    Lead(u8, usize),
-    /// Sends one of the leader's four commands at any time, as a deposed leader might. The other fields are
-    /// whether it names another list, and the start and entries of an allocation.
-    Mislead(u8, bool, u32, Vec<u32>),
+    RunLeaderTask(u8, usize),
+    /// Sends one of the leader's four commands at any time, as a deposed leader might. The fields are the
+    /// command's number in [`leader_command`], whether it targets the wrong list, and the `start` and
+    /// `entries` of an `AllocateDraw`.
+    StrayLeaderCommand(u8, bool, u32, Vec<u32>),
 }
 
 #[derive(Clone, Debug)]
 enum ModeSpec {
     Open,
     Queue(QueueSettings, Option<i64>),
-    /// Without `closes`, it repeats the closing time and the round of the current draw.
+    /// Without `closes`, it repeats the closing time and the randomness beacon round of the current draw.
     Draw {
         opens: Option<i64>,
         closes: Option<i64>,
@@ -103,13 +105,13 @@ impl AccessAction {
                     [ListName::Queue(group.clone()), ListName::Waitlist(product), ListName::Draw(group)];
                 AccessCommand::Leave(fixtures::buyer(buyer), lists[usize::from(list)].clone())
             }
-            Kind::Lead(random, size) => {
-                lead(random, size, shop).unwrap_or_else(|| join_any(self.0, random, shop))
+            Kind::RunLeaderTask(random, size) => {
+                next_leader_command(random, size, shop).unwrap_or_else(|| fallback_join(self.0, random, shop))
             }
-            Kind::Mislead(step, is_other, start, entries) => {
+            Kind::StrayLeaderCommand(step, is_wrong_list, start, entries) => {
                 let current =
                     shop.queue(&group).map(|queue| queue.id).or(shop.draw(&group).map(|draw| draw.id));
-                leader_command(step, current.unwrap_or(0) ^ u32::from(is_other), 0, (start, entries))
+                leader_command(step, current.unwrap_or(0) ^ u32::from(is_wrong_list), 0, (start, entries))
             }
         };
         Command::Access(Box::new(command))
@@ -144,7 +146,7 @@ fn from_now(millis: i64, shop: &Shop) -> LogTime {
     LogTime(shop.now.0.saturating_add_signed(millis))
 }
 
-fn lead(random: u8, size: usize, shop: &Shop) -> Option<AccessCommand> {
+fn next_leader_command(random: u8, size: usize, shop: &Shop) -> Option<AccessCommand> {
     let view = match shop.access_tasks().pop()? {
         AccessTask::Shuffle { queue, .. } => {
             return Some(leader_command(0, queue, random, Default::default()));
@@ -172,7 +174,7 @@ fn leader_command(step: u8, id: ListId, random: u8, (start, entries): (u32, Vec<
 }
 
 /// Joins the product's waitlist, so that a move is not wasted when the leader has nothing to do.
-fn join_any(product: u8, random: u8, shop: &Shop) -> AccessCommand {
+fn fallback_join(product: u8, random: u8, shop: &Shop) -> AccessCommand {
     let product = fixtures::product(product);
     let available = if shop.products.contains_key(&product) { shop.available(&product) } else { 0 };
     let quantity = u32::try_from(available + 1).unwrap_or(1);
@@ -191,10 +193,10 @@ pub(crate) fn for_admitted_buyer(spec: &ReserveSpec, shop: &Shop) -> ReserveSpec
 
 /// Generates a sale in one mode. In some sequences, weeks with archiving and erasure follow.
 pub(crate) fn access_moves() -> impl Strategy<Value = Vec<Move>> {
-    // A group of three products, one of them alone, the free product, and a provider-paid one.
+    // The products to use: all or two of a group of three, the free product, or a provider-paid product.
     let products = select(vec![&[0_u8, 0, 1, 2][..], &[0, 1], &[3], &[3], &[4]]);
     let mode = select(vec![ModeKind::Open, ModeKind::Queue, ModeKind::Queue, ModeKind::Draw, ModeKind::Draw]);
-    (products, mode, prop::bool::weighted(0.3)).prop_flat_map(|(products, mode, has_history)| {
+    (products, mode, prop::bool::weighted(0.3)).prop_flat_map(|(products, mode, has_archiving)| {
         let product = prop_oneof![30 => select(products), 1 => 0..6_u8].boxed();
         let first =
             mode_spec(mode).prop_map(move |spec| AccessAction(products[0], Kind::SetMode(spec, false)));
@@ -224,7 +226,7 @@ pub(crate) fn access_moves() -> impl Strategy<Value = Vec<Move>> {
             prop::collection::vec(one_move(access_wait(), sale), 1..250),
             prop::collection::vec(
                 one_move(long_wait.boxed(), afterwards.boxed()),
-                0..=usize::from(has_history) * 80,
+                0..=usize::from(has_archiving) * 80,
             ),
         );
         phases.prop_map(|(first, arrivals, sale, afterwards)| {
@@ -303,8 +305,14 @@ fn kind(mode: ModeKind) -> impl Strategy<Value = Kind> {
         weight(ModeKind::Draw, 36) => (buyer(), quantity(), any::<u8>()).prop_map(|(buyer, quantity, random)| Kind::EnterDraw(buyer, quantity, random)).boxed(),
         5 + weight(ModeKind::Queue, 5) => any::<u8>().prop_map(Kind::LeaveEntry).boxed(),
         2 => (buyer(), 0..3_u8).prop_map(|(buyer, list)| Kind::Leave(buyer, list)).boxed(),
-        12 + weight(ModeKind::Draw, 12) => (any::<u8>(), 1..6_usize).prop_map(|(random, size)| Kind::Lead(random, size)).boxed(),
-        2 + weight(ModeKind::Draw, 8) => stray.prop_map(|(step, is_other, start, entries)| Kind::Mislead(step, is_other, start, entries)).boxed(),
+        12 + weight(ModeKind::Draw, 12) => (any::<u8>(), 1..6_usize)
+            .prop_map(|(random, size)| Kind::RunLeaderTask(random, size))
+            .boxed(),
+        2 + weight(ModeKind::Draw, 8) => stray
+            .prop_map(|(step, is_wrong_list, start, entries)| {
+                Kind::StrayLeaderCommand(step, is_wrong_list, start, entries)
+            })
+            .boxed(),
     ]
 }
 
@@ -326,9 +334,9 @@ fn mode_spec(mode: ModeKind) -> BoxedStrategy<ModeSpec> {
         }
         ModeKind::Draw => {
             let opens = option::weighted(0.25, select(vec![0, 500, 500, 20_000]));
-            let closes = option::weighted(0.75, mostly(&[8_000, 20_000, 100_000], &[0]));
-            let offer = option::of(mostly(&[1_000, 45_000, 14 * DAY], &[999, 14 * DAY + 1]));
-            (opens, closes, mostly(&[1, 3_000, 300_000], &[0]), offer)
+            let closes = option::weighted(0.75, mostly_valid(&[8_000, 20_000, 100_000], &[0]));
+            let offer = option::of(mostly_valid(&[1_000, 45_000, 14 * DAY], &[999, 14 * DAY + 1]));
+            (opens, closes, mostly_valid(&[1, 3_000, 300_000], &[0]), offer)
                 .prop_map(|(opens, closes, delay, offer)| ModeSpec::Draw { opens, closes, delay, offer })
                 .boxed()
         }
@@ -337,10 +345,10 @@ fn mode_spec(mode: ModeKind) -> BoxedStrategy<ModeSpec> {
 
 fn queue_patch() -> impl Strategy<Value = QueuePatch> {
     (
-        option::of(mostly(&[1, 1, 2, 3], &[0, 2_000_001])),
-        option::of(option::of(mostly(&[1, 7, 60, 6_000], &[0]))),
-        option::of(mostly(&[1_000, 10_000, 120_000, DAY], &[999, DAY + 1]).prop_map(LogDuration)),
-        option::of(mostly(&[2, 4, 2_000_000, 2_000_000], &[0, 2_000_001])),
+        option::of(mostly_valid(&[1, 1, 2, 3], &[0, 2_000_001])),
+        option::of(option::of(mostly_valid(&[1, 7, 60, 6_000], &[0]))),
+        option::of(mostly_valid(&[1_000, 10_000, 120_000, DAY], &[999, DAY + 1]).prop_map(LogDuration)),
+        option::of(mostly_valid(&[2, 4, 2_000_000, 2_000_000], &[0, 2_000_001])),
         option::weighted(0.7, prop::bool::weighted(0.15)),
         option::of(option::of(Just(text("Back soon")))),
     )
@@ -355,7 +363,7 @@ fn queue_patch() -> impl Strategy<Value = QueuePatch> {
 }
 
 /// Picks a valid value, and sometimes an invalid one.
-fn mostly<T: Clone + std::fmt::Debug>(
+fn mostly_valid<T: Clone + std::fmt::Debug>(
     valid: &'static [T],
     invalid: &'static [T],
 ) -> impl Strategy<Value = T> {

@@ -49,7 +49,7 @@ pub(crate) fn edit_spec() -> impl Strategy<Value = EditSpec> {
         .prop_map(|(is_from_buyer, quantity, metadata, hold_ms, charges, provider_limits)| {
             let edit = EditReservation {
                 is_from_buyer,
-                // As from the contact route, which sends metadata and no limits.
+                // Imitates the endpoint for a buyer's contact details, which sends metadata and no limits.
                 is_contact: metadata.is_some() && provider_limits.is_none(),
                 quantity,
                 metadata,
@@ -66,7 +66,7 @@ fn metadata_patch() -> impl Strategy<Value = MetadataPatch> {
         let entries = keys.map(|key| (format!("key-{key}"), value.to_owned()));
         MetadataPatch::Merge(Metadata::new(entries.collect()).expect("valid metadata"))
     };
-    // The last patch exceeds the limit of 50 keys unless it replaces all existing ones.
+    // The last patch exceeds the limit of 50 keys unless it overwrites all existing keys.
     select(vec![
         MetadataPatch::Clear,
         merge(0..1, ""),

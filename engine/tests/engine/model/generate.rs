@@ -1,4 +1,4 @@
-//! Generates random sequences of moves.
+//! Generates random sequences of moves. A move is one test step: an optional wait, then a command.
 
 use engine::command::{StatusChange, StockChange};
 use proptest::option;
@@ -19,8 +19,9 @@ pub(crate) fn moves(average_len: usize, pace: Pace) -> impl Strategy<Value = Vec
     prop::collection::vec(one_move(wait(pace), action(pace)), 1..2 * average_len)
 }
 
-/// Generates a sale with many orders and refunds, followed by weeks in which products are archived, orders move
-/// to files and back, and buyers are erased. Those time jumps would leave other sequences few running payments.
+/// Generates a sale with many orders and refunds, followed by weeks in which products are archived, orders
+/// move to files and back, and buyers are erased. These sequences are separate, because such long time jumps
+/// would leave few payments in progress in the ordinary sequences.
 pub(crate) fn history_moves() -> impl Strategy<Value = Vec<Move>> {
     let purchase =
         || reserve_spec().prop_map(|spec| Action::Reserve(ReserveSpec { order_immediately: true, ..spec }));
@@ -137,7 +138,8 @@ pub(crate) fn action(pace: Pace) -> impl Strategy<Value = Action> {
     ]
 }
 
-/// Generates the commands on holds and orders that need rules version 2.
+/// Generates the commands on holds and orders that need rules version 2 (the second version of the state
+/// machine).
 fn checkout_action() -> impl Strategy<Value = Action> {
     prop_oneof![
         12 => (pick(), caller(), edit_spec()).prop_map(|(pick, sender, spec)| Action::Edit(pick, sender, spec)),
@@ -229,7 +231,7 @@ pub(crate) fn reserve_spec() -> impl Strategy<Value = ReserveSpec> {
         )
 }
 
-/// Picks a product, usually one with provider payment and rarely one that does not exist.
+/// Picks a product, usually a provider-paid product and rarely an unknown product.
 fn product() -> impl Strategy<Value = u8> {
     select(vec![0, 0, 1, 1, 1, 2, 2, 2, 3, 4, 4, 4, 4, 5])
 }

@@ -1,4 +1,5 @@
-//! The node's part in archiving and erasure: builds those commands, and compares what they leave behind.
+//! Plays the node's part in archiving orders and erasing buyers: builds those commands, and compares the
+//! resulting state with the model. "History" in this module's names means archiving and erasure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,18 +15,19 @@ use super::replicas::{CheckResult, check_eq};
 use crate::archive_files::ArchiveFiles;
 use crate::fixtures::snapshot_contains;
 
-/// The `u8` selects the target, and the `u64` is how many generations the command is out of date.
+/// An archiving or erasure action. The `u8` selects the target. The `u64` is the number of archive
+/// generations (changes to the archive) by which the command is out of date.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum HistoryAction {
-    /// Archives one file of a new plan.
+    /// Groups the orders that can be archived now into files, and archives one of those files.
     Archive(u8, u64),
     /// Archives the orders of the previous `Archive` as they were then, in the current generation.
     RetryArchive,
     Restore(u8),
-    /// Restores an order from a location that it had at any time.
+    /// Restores an order from a file version and position that were seen earlier and may be outdated.
     RestoreFromEarlier(u8),
     Rewrite(u8, u64),
-    /// Erases a buyer, or the placeholder.
+    /// Erases a buyer, or for `None`, the placeholder that stands for all erased buyers.
     Erase(Option<u8>),
 }
 
@@ -92,7 +94,8 @@ impl History {
         }
     }
 
-    /// `is_reloaded` says whether `shard` was just loaded from a snapshot, and so reports all statistics again.
+    /// Compares the archive, buyers, statistics and audit with the model. `is_reloaded` says whether `shard`
+    /// was just loaded from a snapshot, and so reports all statistics again.
     pub(crate) fn compare(&mut self, shop: &Shop, shard: &mut Shard, is_reloaded: bool) -> CheckResult {
         if is_reloaded {
             self.stats.clear();
@@ -129,6 +132,7 @@ pub(crate) fn compare_refund_list(order: &ArchivedOrder, shard: &Shard) -> Check
     check_eq("refunds in memory and in a file", &listed, &Ok(ShardResponse::Refunds(order.refund_views())))
 }
 
+/// Returns the orders that can be archived now, grouped by file.
 fn plan(shard: &Shard) -> Vec<Vec<ArchivedOrder>> {
     shard.snapshot().into_archive_files(shard.now()).collect()
 }
@@ -145,7 +149,8 @@ fn compare_plan(shop: &Shop, shard: &Shard) -> CheckResult {
     })
 }
 
-/// A snapshot lists every stored buyer, so this also finds a buyer that no record refers to.
+/// Compares each buyer's orders. Also searches the snapshot, which lists every stored buyer, to detect a
+/// buyer who is still stored although no record refers to them.
 fn compare_buyers(shop: &Shop, shard: &Shard) -> CheckResult {
     (0..fixtures::BUYER_COUNT).map(fixtures::buyer).chain([BuyerId::erased()]).try_for_each(|buyer| {
         let mut expected: Vec<_> =

@@ -6,11 +6,12 @@
 //! survive a snapshot round trip. The second replica applies the same commands in larger batches and must
 //! produce the same outcomes, events and hash.
 //!
-//! A second, smaller run archives orders and erases buyers. It also compares the archive, the statistics and the
-//! audit after each command, and checks that the snapshot names no buyer that the model has no use for.
+//! A second, smaller run archives orders and erases buyers. It also compares the archive, the statistics and
+//! the audit after each command, and checks that the snapshot contains a buyer's id only while the model
+//! still needs it.
 //!
-//! A third run mixes the same moves with queues, waitlists and draws over scarce stock. It also compares every
-//! buyer's entries, the events that announce them, and the leader's tasks.
+//! A third run mixes the same moves (test steps) with queues, waitlists and draws (lotteries) over scarce
+//! stock. It also compares every buyer's entries, the events that announce them, and the leader's tasks.
 //!
 //! Runs are deterministic. `MODEL_SEED=7` runs one seed, `MODEL_CASES=10000` sets the number of seeds, and
 //! both together run that many from the given seed. A failure prints its seed and a trace of the shrunk
@@ -56,11 +57,11 @@ const MOVES_PER_CASE: usize = 200;
 /// The minimum number of random commands in a full run.
 const COMMANDS_MIN: u64 = 200_000;
 /// The number of sequences that archive and erase, in a full run and in a default run.
-const FULL_HISTORY_CASES: u64 = 200;
-const SHORT_HISTORY_CASES: u64 = 25;
+const FULL_ARCHIVE_CASES: u64 = 200;
+const SHORT_ARCHIVE_CASES: u64 = 25;
 /// The number of sequences with queues, waitlists and draws, in a full run and in a default run.
-const FULL_ACCESS_CASES: u64 = 280;
-const SHORT_ACCESS_CASES: u64 = 30;
+const FULL_WAITING_LIST_CASES: u64 = 280;
+const SHORT_WAITING_LIST_CASES: u64 = 30;
 
 #[test]
 fn engine_matches_reference_model() {
@@ -73,21 +74,24 @@ fn engine_matches_reference_model() {
 
 #[test]
 fn archive_and_erasure_match_reference_model() {
-    if let Some(coverage) = run("history model", history_cases, SHORT_HISTORY_CASES, FULL_HISTORY_CASES) {
-        let missed = coverage.missed_in_history();
+    if let Some(coverage) = run("history model", archive_cases, SHORT_ARCHIVE_CASES, FULL_ARCHIVE_CASES) {
+        let missed = coverage.missed_in_archive_run();
         assert!(missed.is_empty(), "these situations were reached too rarely: {missed:#?}");
     }
 }
 
 #[test]
 fn queues_waitlists_and_draws_match_reference_model() {
-    if let Some(coverage) = run("access model", access_cases, SHORT_ACCESS_CASES, FULL_ACCESS_CASES) {
-        let missed = coverage.missed_in_access();
+    if let Some(coverage) =
+        run("access model", waiting_list_cases, SHORT_WAITING_LIST_CASES, FULL_WAITING_LIST_CASES)
+    {
+        let missed = coverage.missed_in_waiting_list_run();
         assert!(missed.is_empty(), "these situations were reached too rarely: {missed:#?}");
     }
 }
 
-/// Runs the seeds that the environment selects. Returns their coverage if they make a full run.
+/// Runs the seeds that the environment selects. Returns their coverage if there are enough seeds for a full
+/// run.
 fn run<S: Strategy<Value = Case>>(
     name: &str,
     cases: fn() -> S,
@@ -151,12 +155,12 @@ fn cases() -> impl Strategy<Value = Case> {
     (setup, moves).prop_map(|(setup, moves)| Case { setup, moves })
 }
 
-fn history_cases() -> impl Strategy<Value = Case> {
+fn archive_cases() -> impl Strategy<Value = Case> {
     let setup = prop_oneof![1 => Just(Setup::Sale), 7 => Just(Setup::Upgraded)];
     (setup, generate::history_moves()).prop_map(|(setup, moves)| Case { setup, moves })
 }
 
-fn access_cases() -> impl Strategy<Value = Case> {
+fn waiting_list_cases() -> impl Strategy<Value = Case> {
     access_moves::access_moves().prop_map(|moves| Case { setup: Setup::Scarce, moves })
 }
 

@@ -1,4 +1,5 @@
-//! Builds task reports and provider events, most of them valid for the current state.
+//! Builds the payment provider's events, and task reports (the results of calls to the provider). Most are
+//! valid for the current state.
 
 use engine::command::ProviderEvent;
 use engine::saga::{ProviderResult, TaskReport};
@@ -36,7 +37,8 @@ pub(crate) fn report(
     let is_created = payment.is_some_and(|payment| payment.stage == Stage::Created);
     let is_order_id_taken = payment.is_some_and(|payment| shop.orders.contains_key(&payment.order));
     let result = match choice {
-        // Without these detours, few payments would fail to become an order after a capture, or be processing.
+        // The first two arms force rare cases: a captured payment that cannot become an order, and a payment
+        // that is processing.
         ResultChoice::Advancing(0)
             if is_created && is_order_id_taken && id_number(reservation.random()) % 2 == 1 =>
         {
@@ -71,8 +73,8 @@ fn advances(payment: &PaymentAttempt, result: &ProviderResult) -> bool {
     }
 }
 
-/// Returns the candidate results, ordered so that the first one that advances a payment attempt leads towards
-/// success.
+/// Returns the candidate results, ordered so that the first result that advances a payment attempt leads
+/// towards success.
 fn candidate_results(reservation: ReservationId, attempt: u8) -> Vec<ProviderResult> {
     let number = id_number(reservation.random());
     let intent = format!("pi-{number}-{attempt}");
@@ -108,8 +110,8 @@ fn candidate_results(reservation: ReservationId, attempt: u8) -> Vec<ProviderRes
     ]
 }
 
-/// Builds a report on a refund. Unless `is_matching`, it names the following payment attempt instead of the
-/// right one.
+/// Builds a report on a refund. Unless `is_matching`, the report has the wrong payment attempt number (one
+/// too high).
 pub(crate) fn report_refund(pick: Pick, choice: u8, is_matching: bool, shop: &Shop) -> Command {
     let (refund, reservation, attempt) = pick_refund(pick, shop);
     // Most reports would otherwise end a refund before it can be reduced.
@@ -160,7 +162,7 @@ fn pick_refund(pick: Pick, shop: &Shop) -> (RefundId, ReservationId, u8) {
     let order_payment = |id: &RefundId| &shop.orders[&shop.refunds[id].order].payment;
     let is_provider_refund = |id: &RefundId| matches!(order_payment(id), OrderPayment::Provider { .. });
     let wants_any = matches!(pick, Pick::Any(nth) if nth % 8 == 0);
-    // Outside refunds have no tasks, and the provider's events do not name them.
+    // Refunds made directly at the provider have no tasks, and the provider's events lack their ids.
     let own = shop.refunds.keys().copied().filter(|id| !shop.refunds[id].is_outside);
     let refunds = own.filter(|id| wants_any || is_provider_refund(id)).collect::<Vec<_>>();
     let Some(id) = pick_from(&refunds, pick) else {

@@ -224,7 +224,7 @@ const EDGE_CASES: &[&str] = &[
 ];
 
 /// Like [`OUTCOMES`] and [`EDGE_CASES`], for the run that archives orders and erases buyers.
-const HISTORY: &[(&str, &str)] = &[
+const ARCHIVE_SITUATIONS: &[(&str, &str)] = &[
     ("ArchiveOrders", "done Internal, refused TooLate, refused KeyReused, refused Conflict ArchiveChanged"),
     ("RestoreOrder", "done Internal, refused TooLate, refused KeyReused, refused Conflict ArchiveChanged"),
     ("RewriteArchiveFile", "done Internal, refused KeyReused, refused Conflict ArchiveChanged"),
@@ -243,8 +243,8 @@ const HISTORY: &[(&str, &str)] = &[
     ("group limit counts", "an archived order"),
 ];
 
-/// Like [`HISTORY`], for the run with queues, waitlists and draws.
-const ACCESS: &[(&str, &str)] = &[
+/// Like [`ARCHIVE_SITUATIONS`], for the run with queues, waitlists and draws (lotteries).
+const WAITING_LIST_SITUATIONS: &[(&str, &str)] = &[
     ("SetMode Open", "done Access, refused BuyersWaiting"),
     ("SetMode Queue", "done Access, refused BuyersWaiting, refused Invalid MaxActive"),
     (
@@ -322,12 +322,12 @@ impl Coverage {
         required.filter(|label| self.is_missed(label)).collect()
     }
 
-    pub(crate) fn missed_in_history(&self) -> Vec<String> {
-        labels(HISTORY).filter(|label| self.is_missed(label)).collect()
+    pub(crate) fn missed_in_archive_run(&self) -> Vec<String> {
+        labels(ARCHIVE_SITUATIONS).filter(|label| self.is_missed(label)).collect()
     }
 
-    pub(crate) fn missed_in_access(&self) -> Vec<String> {
-        labels(ACCESS).filter(|label| self.is_missed(label)).collect()
+    pub(crate) fn missed_in_waiting_list_run(&self) -> Vec<String> {
+        labels(WAITING_LIST_SITUATIONS).filter(|label| self.is_missed(label)).collect()
     }
 
     fn is_missed(&self, label: &str) -> bool {

@@ -1,4 +1,5 @@
-//! Generates the moves that make the engine read an order's payment, and the reports of those reads.
+//! Generates the moves that make the engine read an order's payment at the provider (a sync), and the reports
+//! of those reads.
 
 use engine::command::PaymentChanged;
 use engine::saga::{ObservedPayment, ObservedRefund, ProviderResult, TaskReport};
@@ -21,10 +22,10 @@ pub(crate) struct SyncSpec {
     uncovered: u64,
     /// The captured amount, if it differs from the recorded one.
     captured: Option<u64>,
-    /// The status of each of the order's own refunds, newest first, and whether the provider's refund is from a
-    /// second request with the original amount.
+    /// For each refund that the shop requested, newest first: its status, and whether the provider's refund
+    /// comes from a second request with the original amount.
     own_refunds: Vec<Option<(RefundStatus, bool)>>,
-    /// The status of the outside refund of each of [`OUTSIDE_AMOUNTS`].
+    /// For each of [`OUTSIDE_AMOUNTS`], the status of a refund of that amount made directly at the provider.
     outside_refunds: Vec<Option<RefundStatus>>,
     disputes: Vec<Option<&'static str>>,
 }
@@ -108,7 +109,8 @@ fn refunds(order: OrderId, spec: &SyncSpec, shop: &Shop) -> Vec<ObservedRefund> 
         shop.refunds.iter().rev().filter(|(_, refund)| refund.order == order && !refund.is_outside);
     let own = recorded.zip(&spec.own_refunds).filter_map(|((&id, refund), choice)| {
         let (status, is_second) = (*choice)?;
-        // Only a reduced refund can have another amount at the provider, so it gets the second request more often.
+        // Only a reduced refund can have a different amount at the provider. Invert the flag for such a
+        // refund, so that it usually comes from the second request.
         let is_second = is_second != refund.remainder.is_some_and(|original| original != refund.amount);
         let amount = refund.remainder.filter(|_| is_second).unwrap_or(refund.amount);
         Some(observed(provider_refund_id(id, is_second), Some(id), amount, status))

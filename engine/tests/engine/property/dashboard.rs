@@ -20,8 +20,11 @@ const QUANTITY: u32 = 4;
 
 #[derive(Clone, Debug)]
 pub(crate) enum Step {
+    /// Captures this amount in the provider's dashboard.
     CaptureOutside(u64),
+    /// Creates a refund in the provider's dashboard.
     RefundOutside(u64, RefundStatus),
+    /// Makes one of the provider's refunds succeed or fail.
     Settle(Index, RefundStatus),
     Dispute(&'static str),
     /// The shop refunds an amount or the rest, and may ask for a restock.
@@ -29,7 +32,8 @@ pub(crate) enum Step {
     Return,
     SyncOrder,
     DeliverEvent(Index),
-    /// Runs a pending task or, as an earlier leader would, any past one. A new refund gets `status`.
+    /// Runs a pending task (a call to the provider). If `is_stale`, runs any past task instead, as an earlier
+    /// leader would. A new refund gets `status`.
     Execute {
         task: Index,
         is_stale: bool,
@@ -157,8 +161,8 @@ impl Dashboard {
         Ok(())
     }
 
-    /// Delivers every report once more, completes the pending refunds, and runs the tasks until none is left.
-    /// The events that were lost are delivered as the poller of the provider's event list would.
+    /// Delivers every report once more, completes the pending refunds, and runs the tasks until no task is
+    /// left. The events that were lost are delivered as the poller of the provider's event list would.
     pub(crate) fn deliver_everything(&mut self) -> Result<(), TestCaseError> {
         (0..self.reports.len()).rev().for_each(|index| self.deliver_reports(index));
         for _ in 0..20 {
@@ -221,7 +225,7 @@ impl Dashboard {
         is_accepted
     }
 
-    /// Routes an event as a node does: to the refund that it names, or else to the order.
+    /// Routes an event as a node does: to the refund whose id it carries, or else to the order.
     fn deliver_event(&mut self, index: usize) {
         let (event, reservation, intent) = (text(&format!("evt-{index}")), reservation_id(1), text("pi-1"));
         let command = match self.ledger.events[index] {

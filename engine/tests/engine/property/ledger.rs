@@ -29,7 +29,7 @@ impl Ledger {
         self.disputes.iter().any(|dispute| &*dispute.status != "won")
     }
 
-    /// Creates a refund unless it does not fit or a dispute blocks it.
+    /// Creates a refund, unless its amount is zero or exceeds the remaining amount, or a dispute blocks it.
     pub(crate) fn refund(&mut self, requested_as: Option<RefundId>, amount: u64, status: RefundStatus) {
         if (1..=self.remaining()).contains(&amount) && !self.blocks_refunds() {
             let id = text(&format!("re-{}", self.refunds.len()));
@@ -48,7 +48,7 @@ impl Ledger {
         }
     }
 
-    /// Gives the open dispute this status, or opens one.
+    /// Gives the open dispute this status, or opens a dispute if none is open.
     pub(crate) fn dispute(&mut self, status: &str) {
         let (Some(amount), count) = (self.captured, self.disputes.len()) else { return };
         match self.disputes.last_mut() {
@@ -94,8 +94,8 @@ impl Ledger {
         vec![result]
     }
 
-    /// The idempotency key consists of the refund's id and amount. A refusal is not stored under it, so a
-    /// repeated request can succeed after the first was refused.
+    /// Sends a refund request to the provider. Its idempotency key consists of the refund's id and amount. A
+    /// refusal is not stored under that key, so a repeated request can succeed after the first was refused.
     fn create_refund(
         &mut self,
         id: RefundId,

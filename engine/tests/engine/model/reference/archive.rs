@@ -1,5 +1,5 @@
-//! The archive. An archived order leaves the model's maps, so commands do not find it, but it still counts as
-//! sold.
+//! The model of the order archive. An archived order leaves the model's maps, so commands do not find it, but
+//! it still counts as sold.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,8 @@ pub(crate) struct Archive {
     pub(crate) files: BTreeMap<u64, ArchiveFileId>,
     /// The orders by file number and position.
     pub(crate) orders: BTreeMap<(u64, u16), Archived>,
-    /// What the orders of each prepared command were at that time, by the command's digest.
+    /// For each prepared `ArchiveOrders` command, by its digest: a description of its orders at the time of
+    /// preparation.
     pub(crate) prepared: BTreeMap<u64, String>,
 }
 
@@ -28,7 +29,8 @@ pub(crate) struct Archived {
     pub(crate) order: Order,
     pub(crate) refunds: Vec<(RefundId, Refund)>,
     pub(crate) view: OrderView,
-    /// False if no product of the group had a group limit, or could be given one, when the order was archived.
+    /// Whether the order counts against group limits. True if, when it was archived, a product of the group
+    /// had a group limit or could still be given one.
     pub(crate) counts_in_group: bool,
 }
 

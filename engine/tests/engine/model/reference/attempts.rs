@@ -54,6 +54,7 @@ impl Shop {
         refusals.add_if(available < u64::from(quantity), Refusal::SoldOut { available, may_return });
     }
 
+    /// Collects the refusals for a sale that has not started, is paused or has ended.
     pub(crate) fn check_window(&self, id: &ProductId, refusals: &mut Refusals) {
         let product = &self.products[id];
         let opens_at = product.terms.opens_at;

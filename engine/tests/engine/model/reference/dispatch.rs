@@ -13,10 +13,10 @@ use super::records::{DAY, PaymentAttempt};
 use super::refusals::Refusals;
 use super::shop::Shop;
 
-/// A command with its batch time, rules version, idempotency key and deadline.
+/// A command with its batch time, rules (state machine) version, idempotency key and deadline.
 #[derive(Clone, Debug)]
 pub(crate) struct Request {
-    /// The batch time. Log time does not go back if this is in the past.
+    /// The batch time. The shard's clock does not go back if this time is in the past.
     pub(crate) now: LogTime,
     pub(crate) rules: u16,
     pub(crate) command: Command,
@@ -203,7 +203,8 @@ impl Shop {
         }
     }
 
-    /// A result that leaves an edited reservation live contains its whole view.
+    /// Replaces the result with the reservation's whole view, if the reservation was edited and is still held
+    /// or being paid.
     fn with_edited_view(&self, done: Done) -> Done {
         let is_live_and_edited =
             |id: &ReservationId| self.reservations[id].is_edited && self.reservations[id].status.is_live();

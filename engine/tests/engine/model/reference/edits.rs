@@ -89,6 +89,7 @@ fn is_invalid_charge(charge: &ChargeLine) -> bool {
     has_wrong_sign || charge.amount.unsigned_abs() > 10_000_000_000_000
 }
 
+/// Returns the hold's total amount after the edit, including charges such as shipping.
 fn total(hold: &Reservation, edit: &EditReservation) -> i64 {
     let charges = edit.charges.as_ref().unwrap_or(&hold.charges).iter().flatten();
     hold.unit_price.cast_signed() * i64::from(edit.quantity.unwrap_or(hold.quantity))

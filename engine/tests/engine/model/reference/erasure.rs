@@ -1,4 +1,4 @@
-//! Erasure of a buyer.
+//! The model of the erasure of a buyer's personal data.
 
 use engine::view::{CaptureStatus, RefundStatus};
 use engine::{BuyerId, ConflictState, Done, Field, Metadata, ProductId, Refusal, ShardResponse};
@@ -89,7 +89,7 @@ impl Shop {
             || refunds.any(|refund| refund.status == RefundStatus::Pending)
     }
 
-    /// Returns whether a sale that has not ended counts any of the buyer's units.
+    /// Returns whether a sale that has not ended counts any of the buyer's units against a purchase limit.
     fn counts_against_limit(&self, buyer: &BuyerId) -> bool {
         self.products.iter().any(|(id, product)| {
             let has_ended = product.is_archived || product.terms.closes_at.is_some_and(|at| at <= self.now);

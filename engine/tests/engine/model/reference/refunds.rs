@@ -26,7 +26,7 @@ impl Shop {
         refusals.add_if(cannot_restock, Refusal::Invalid(Field::Restock));
     }
 
-    /// Records an external refund as succeeded, or a provider refund as pending.
+    /// Records a refund: as pending if the order was paid through the provider, and otherwise as succeeded.
     pub(crate) fn refund(&mut self, command: &RefundCommand) -> Done {
         let amount = self.refund_amount(command);
         let order = self.orders.get_mut(&command.order).expect("existence was checked earlier");
@@ -104,8 +104,8 @@ impl Shop {
         }
     }
 
-    /// Restocks a fully refunded order if a refund that asked for it has ever succeeded, or found nothing
-    /// left to refund.
+    /// Puts a fully refunded order's units back on sale if one of its refunds asked for a restock. That
+    /// refund must have succeeded at some time, or have found nothing left to refund.
     pub(crate) fn restock_if_due(&mut self, id: OrderId) {
         let is_wanted =
             self.refunds.values().any(|refund| refund.order == id && refund.restock && refund.has_succeeded);

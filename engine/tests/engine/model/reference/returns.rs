@@ -1,4 +1,4 @@
-//! Returns of units.
+//! The model of returns, which put some units of an order back on sale without a refund.
 
 use engine::command::ReturnUnits;
 use engine::view::{CaptureStatus, ReturnView};

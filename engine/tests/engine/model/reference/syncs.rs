@@ -11,7 +11,7 @@ use super::refusals::Refusals;
 use super::reports::insert_seen;
 use super::shop::Shop;
 
-/// A refund and its id. A new outside refund has no id yet.
+/// A refund and its id. An outside refund (made directly at the provider) has no id until it is recorded.
 type SyncedRefund = (Option<RefundId>, Refund);
 
 impl Shop {
@@ -85,7 +85,7 @@ impl Shop {
         let order = self.order_mut(payment.order);
         order.paid = payment.captured.min(order.price.amount);
         order.syncs_covered = report.last_seen_event.min(order.syncs_requested);
-        // A read that is still under way may be older than the failure.
+        // Request another read: a read that is still under way may have started before the refund failed.
         order.syncs_requested += u64::from(has_new_failure && order.syncs_covered < order.syncs_requested);
         for dispute in &payment.disputes {
             match order.disputes.iter_mut().find(|known| known.id == dispute.id) {
@@ -106,7 +106,8 @@ impl Shop {
             recorded.map(|(&id, refund)| (Some(id), refund.clone())).collect();
         for observed in &payment.refunds {
             let has_provider_id = |refund: &Refund| refund.provider_id.as_ref() == Some(&observed.id);
-            // This read is newer than any recorded failure, so a failure that it denies was of another request.
+            // This read is newer than any recorded failure. If it shows the provider's refund as not failed,
+            // the recorded failure belongs to a different request, so unlink the two.
             if covers_all_requests && observed.status != RefundStatus::Failed {
                 let own = refunds.iter_mut().map(|(_, refund)| refund).filter(|refund| !refund.is_outside);
                 own.filter(|refund| has_provider_id(refund) && refund.status == RefundStatus::Failed)
@@ -129,7 +130,8 @@ impl Shop {
         refunds
     }
 
-    /// Returns the id that the engine published for a new outside refund, or an id that it does not know.
+    /// Returns the id that the engine published for a new outside refund, or a default id if the engine
+    /// published no such refund.
     fn outside_refund_id(&self, refund: &Refund) -> RefundId {
         let mut new = self.published.iter().filter_map(|payload| match payload {
             EventPayload::Refund(view) if !self.refunds.contains_key(&view.id) => Some(view),

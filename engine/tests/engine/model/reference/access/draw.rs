@@ -1,4 +1,6 @@
-//! A group's draw. The leader supplies the commitment, the signature and the ranking, so any values will do.
+//! The model of a product group's draw (lottery). The leader supplies the commitment (a hash of the entries),
+//! the randomness beacon's signature and the ranking. The engine does not verify them, so the model accepts
+//! any values.
 
 use std::collections::BTreeMap;
 
@@ -21,8 +23,9 @@ pub(crate) struct Draw {
     pub(crate) phase: DrawPhase,
     /// False once the group has left draw mode.
     pub(super) is_enforced: bool,
-    /// Kept after the purge, because the view still counts them.
+    /// The entries stay here after the draw is purged, because the view still counts them.
     entries: Vec<Entry>,
+    /// The number of entries ever added.
     joins: u32,
     /// The available units when entries closed.
     stock: BTreeMap<ProductId, u64>,
@@ -190,7 +193,7 @@ impl Shop {
         self.draw_mut(group).entries.retain(|entry| entry.buyer != *buyer);
     }
 
-    /// The proof needs the entry, but not its buyer.
+    /// Removes the buyer's id but keeps the entry, which is needed to verify the draw's result.
     pub(super) fn anonymize_draw_entry(&mut self, group: &str, buyer: &BuyerId) {
         for entry in self.draw_mut(group).entries.iter_mut().filter(|entry| entry.buyer == *buyer) {
             entry.buyer = BuyerId::erased();
@@ -241,7 +244,7 @@ impl Shop {
         draw.group.clone()
     }
 
-    /// An entry wins if its quantity still fits. A loser joins the waitlist.
+    /// Decides one entry, which wins if enough units are left for its quantity. A loser joins the waitlist.
     fn decide(&mut self, id: ListId, number: u32) {
         let draw = self.draw_with_id(id);
         let index = draw.entries.iter().position(|entry| entry.number == number).expect("it was validated");

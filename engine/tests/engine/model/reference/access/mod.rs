@@ -1,5 +1,6 @@
-//! Queues, waitlists and draws. Each is a list of entries in the order in which they are served, so a buyer's
-//! position is an index, and the entry to serve is found by a scan from the front.
+//! The model of queues, waitlists and draws (lotteries), which control buyers' access to stock. Each is a
+//! list of entries in the order in which they are served, so a buyer's position is an index, and the entry to
+//! serve is found by a scan from the front.
 
 mod draw;
 mod mode;
@@ -26,7 +27,8 @@ use super::refusals::Refusals;
 use super::shop::Shop;
 use crate::fixtures::{one_unit, text};
 
-/// How long a finished draw, and the entries that still wait when nothing is left to wait for, are kept.
+/// Retention period of a finished draw, and of entries that are still waiting after a sale has ended or a
+/// queue's group has sold out.
 const LIST_RETENTION: u64 = 30 * DAY;
 
 type Checked<T = ()> = Result<T, Refusal>;
@@ -50,11 +52,15 @@ impl Lists {
     }
 }
 
-/// A buyer's turn in a queue or on a waitlist, earliest first. The last field counts the joins of a list.
+/// A buyer's turn in a queue or on a waitlist, earliest first. The last field of each variant is the number
+/// of earlier joins of the list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Turn {
+    /// Admitted by an operator.
     Presale(u32),
+    /// Joined before the queue opened, and is not shuffled yet.
     Unshuffled(u32),
+    /// The first field is the random position from the shuffle.
     Shuffled(u32, u32),
     AfterOpening(u32),
     /// On a waitlist, without a turn in the queue.
@@ -69,8 +75,8 @@ fn invalid(field: AccessField) -> Refusal {
     Refusal::Invalid(Field::Access(field))
 }
 
-fn require(holds: bool, refusal: Refusal) -> Checked {
-    if holds { Ok(()) } else { Err(refusal) }
+fn require(condition: bool, refusal: Refusal) -> Checked {
+    if condition { Ok(()) } else { Err(refusal) }
 }
 
 fn first_refusal(check: impl FnOnce(&mut Refusals)) -> Checked {
@@ -194,7 +200,8 @@ impl Shop {
         Done::Entry(Box::new(self.entry(&list, buyer).expect("the buyer has just joined")))
     }
 
-    /// Does everything that follows from the state. Waitlists get free units before a queue can count on them.
+    /// Makes all offers, admissions and draw phase changes that are due. Waitlists go first, so that a queue
+    /// sees only the units that they leave.
     pub(crate) fn serve_lists(&mut self) {
         self.serve_waitlists();
         self.serve_queues();
@@ -339,8 +346,8 @@ impl Shop {
         self.reservations.get(&id?).filter(|hold| hold.status.is_live()).map(|hold| hold.expires_at)
     }
 
-    /// Reserves units for an offer or a win, under the ids that the engine generated for it. If the engine
-    /// made no such reservation, the comparison of the events fails.
+    /// Reserves units for an offer or a win, under the reservation and order ids that the engine generated.
+    /// If the engine made no such reservation, the comparison of the events fails.
     fn grant(
         &mut self,
         (product, quantity): (&ProductId, u32),

@@ -1,4 +1,5 @@
-//! Changes of a group's mode and settings.
+//! The model of changes to a product group's mode (open, queue or draw) and its settings. A draw is a
+//! lottery.
 
 use engine::access::{AccessConflict, AccessField, DrawPhase, EntryStatus, Mode, QueuePatch, QueueSettings};
 use engine::{GroupId, LogTime};
@@ -41,7 +42,8 @@ impl Shop {
         require(force || discarded == 0, conflict(AccessConflict::BuyersWaiting(discarded)))
     }
 
-    /// Returns whether `mode` describes the current queue or draw. Another round, or a second opening, does not.
+    /// Returns whether `mode` describes the current queue or draw. It describes a new list if it changes a
+    /// draw's closing time or randomness beacon round, or moves a past opening time into the future.
     fn keeps_list(&self, group: &GroupId, mode: &Mode) -> bool {
         let reopens =
             |old: Option<LogTime>, new: Option<LogTime>| old <= Some(self.now) && new > Some(self.now);
@@ -76,7 +78,7 @@ impl Shop {
         let entries_before = self.entries().len();
         let lists = &mut self.lists;
         lists.queues.retain(|queue| queue.group != *group);
-        // A finished draw stays for its proof, until the next draw.
+        // A finished draw stays until the next draw, so that its result can be verified.
         let is_kept = |draw: &Draw| draw.phase >= DrawPhase::Done && !matches!(mode, Mode::Draw(_));
         lists.draws.retain(|draw| draw.group != *group || is_kept(draw));
         lists.draws.iter_mut().filter(|draw| draw.group == *group).for_each(|draw| draw.is_enforced = false);

@@ -1,4 +1,6 @@
-//! The waiting room.
+//! The model of a product group's queue (waiting room). A *place* is a buyer's entry in the queue. A *slot*
+//! is one of its `max_active` simultaneous admissions. A *presale* is an admission by an operator, and takes
+//! no slot.
 
 use std::hash::Hasher;
 
@@ -13,7 +15,7 @@ use super::{Checked, LIST_RETENTION, Turn, conflict, count, entry_view, invalid,
 use crate::model::reference::records::{DAY, add_millis};
 use crate::model::reference::shop::Shop;
 
-/// How far admissions may catch up with the rate limit, in microseconds.
+/// The rate limit's burst allowance: how much unused time late admissions may make up for, in microseconds.
 const RATE_TOLERANCE_US: u64 = 100_000;
 
 pub(crate) struct Queue {
@@ -22,11 +24,13 @@ pub(crate) struct Queue {
     pub(super) settings: QueueSettings,
     /// Sorted by turn.
     places: Vec<Place>,
+    /// The number of places ever added.
     joins: u32,
     seed: Option<[u8; 16]>,
     next_admission_us: u64,
     /// For each admission from the queue: the buyer, and when the slot was taken and freed.
     slots: Vec<(BuyerId, LogTime, Option<LogTime>)>,
+    /// The number of admissions that ended without a hold or an order although units were free.
     no_shows: u64,
     /// When the group sold out or ended, or when the last buyer joined after that.
     finished_at: Option<LogTime>,
@@ -92,7 +96,7 @@ impl Queue {
         self.settings.admit_per_minute.map_or(0, |rate| 60_000_000_u64.div_ceil(rate.into()))
     }
 
-    /// Gives the buyer a new place instead of any earlier one.
+    /// Gives the buyer a new place that replaces any earlier place.
     fn add(&mut self, buyer: &BuyerId, turn: fn(u32) -> Turn, status: EntryStatus, until: LogTime) {
         self.places.retain(|place| place.buyer != *buyer);
         self.places.push(Place { buyer: buyer.clone(), turn: turn(self.joins), status, until });
@@ -316,7 +320,8 @@ impl Shop {
         self.publish(list, &buyer);
     }
 
-    /// A buyer who had a slot but nothing to reserve is not a no-show, and waits again with the same turn.
+    /// Ends the admissions whose time is up. A buyer who had a slot but has no free unit to reserve does not
+    /// count in `no_shows`, and waits again with the same turn.
     fn end_admissions(&mut self, index: usize) {
         let (now, queue) = (self.now, &self.lists.queues[index]);
         let has_ended = self.queue_state(queue) == QueueState::Ended;

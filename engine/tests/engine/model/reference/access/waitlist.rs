@@ -1,4 +1,5 @@
-//! A product's waitlist.
+//! The model of a product's waitlist. When units become free, it *offers* a hold to the first waiting buyer
+//! whose quantity fits.
 
 use engine::access::EntryStatus::{self, Admitted, Offered, Waiting};
 use engine::access::{AccessConflict, DrawPhase, EntryView, ListName, ModeKind, QueueState};
@@ -14,6 +15,7 @@ pub(super) struct Waitlist {
     pub(super) product: ProductId,
     /// Sorted by turn.
     entries: Vec<Entry>,
+    /// The number of entries ever added.
     joins: u32,
 }
 
@@ -85,7 +87,7 @@ impl Shop {
         require(product.details.waitlist, conflict(AccessConflict::WaitlistDisabled))?;
         self.turn_under_mode(id, buyer)?;
         self.check_can_buy(id, buyer, quantity)?;
-        // A pause delays offers. Until it ends, the units count as promised to the buyers who wait.
+        // A pause delays offers. Until the pause ends, the units count as promised to the buyers who wait.
         let available = self.available(id);
         let delayed = self.waitlist(id).filter(|list| list.first_that_fits(available).is_some());
         let promised: u64 =
@@ -99,7 +101,8 @@ impl Shop {
         )
     }
 
-    /// Returns the turn that the buyer brings from the queue, or refuses one who would bypass the mode.
+    /// Returns the turn that the buyer keeps from the group's queue, if any. Refuses a buyer who would bypass
+    /// the group's queue or draw (lottery) by joining the waitlist.
     fn turn_under_mode(&self, product: &ProductId, buyer: &BuyerId) -> Checked<Option<Turn>> {
         let group = product.group();
         let refusal = Refusal::NotAdmitted(self.mode(group));
@@ -178,7 +181,7 @@ impl Shop {
         }
     }
 
-    /// Ends the entry whose offer this reservation was, unless the reservation is live.
+    /// Ends the entry that was offered this reservation, unless the reservation is still held or being paid.
     pub(super) fn end_offer(&mut self, id: ReservationId) {
         let status = match self.reservations[&id].status {
             ReservationStatus::Held | ReservationStatus::Paying => return,
