@@ -1,4 +1,5 @@
-//! The attempt counters of the whole cluster, as any node can report them.
+//! Collects every node's counters of attempts (reservation and purchase requests), so that any node can
+//! report them for the whole cluster.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -14,7 +15,8 @@ use tokio::time::Instant;
 
 use crate::{Node, call};
 
-/// Short, because clients poll the counters every second and must not fall behind because of a hung peer.
+/// Timeout for fetching a peer's counters. It is short because clients poll the counters every second, and a
+/// hung peer must not delay them.
 const PEER_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// The reservation and purchase requests that one node has answered since it started.
@@ -48,8 +50,8 @@ impl Node {
         self.attempt_source.0.get_or_init(|| Box::new(read));
     }
 
-    /// Returns the counters of every node, or `None` for one that is down, slow, or of a release that
-    /// refuses the call as unknown. Needs no quorum.
+    /// Returns the counters of every node. The value is `None` for a node that is down, is slow, or runs a
+    /// release without this call. Needs no quorum.
     pub async fn attempt_counts(&self) -> BTreeMap<NodeId, Option<AttemptCounts>> {
         let mut counts = BTreeMap::from_iter(self.directory.nodes().into_iter().map(|node| (node, None)));
         counts.insert(self.config.node, self.attempt_source.read());

@@ -1,4 +1,5 @@
-//! Serves the parts of a backup: a shard's snapshot, and the events and archive files that belong to it.
+//! Serves the parts of a backup: a shard's snapshot, and the journal (event files) and archive files that
+//! belong to it.
 
 pub(crate) mod cut;
 pub(crate) mod download;
@@ -51,7 +52,7 @@ pub enum BackupSnapshotError {
 pub enum BackupReadError {
     #[error("no such shard")]
     UnknownShard,
-    /// Only a newer snapshot can be backed up.
+    /// The file cannot be served for this snapshot, so the backup must start over with a newer snapshot.
     #[error(
         "a rewrite has replaced the archive file, or must first remove restored orders or an erased buyer"
     )]
@@ -108,8 +109,8 @@ impl Node {
         snapshot.ok_or(BackupSnapshotError::Timeout)
     }
 
-    /// Returns an encoded [`JournalPage`] that starts after the event `after` and ends by the event `through`,
-    /// which must be later. The page names no buyer that was erased up to `through`.
+    /// Returns an encoded [`JournalPage`] that starts after the sequence number `after` and ends at or before
+    /// `through`, which must be greater. Buyers that were erased up to `through` are redacted.
     pub async fn journal_page(
         &self,
         shard: ShardId,
@@ -136,8 +137,8 @@ impl Node {
         Ok(page.await.map_err(unavailable)?.map_err(unavailable)?.into())
     }
 
-    /// Returns the archive file `id` of the snapshot at `log_index`, unless it may name an erased buyer. The
-    /// snapshot has the file's checksum, so the file cannot be redacted.
+    /// Returns the archive file `id` of the snapshot at `log_index`. Fails if the file may contain an erased
+    /// buyer's data: the snapshot has the file's checksum, so the file cannot be redacted.
     pub async fn archive_file(
         &self,
         shard: ShardId,
@@ -153,10 +154,11 @@ impl Node {
         let state =
             self.inspect(shard, move |state| (state.archive().file(id.number).cloned(), state.erasures()));
         let (file, erasures) = state.await.ok_or_else(|| unavailable("this node is shutting down"))?;
-        // An erasure restores the buyer's orders, but they stay in the file until it is rewritten.
+        // An erasure restores the buyer's orders (moves them back into memory), but they stay in the file
+        // until it is rewritten.
         let file = file.filter(|file| file.id == id && file.restored.is_empty());
         let file = file.ok_or(BackupReadError::FileOutdated)?;
-        // An interrupted erasure has not restored them yet.
+        // An interrupted erasure may not have restored the orders yet, so also check the file's content.
         let no_erasures = Shard::new(shard).erasures();
         let stored = self.read_archive_file(shard, &file, &no_erasures).await.map_err(unavailable)?;
         let has_erased_buyer = blocking::run(move || {
@@ -190,7 +192,8 @@ fn redact(blocks: &[EventBlock], erasures: &Erasures) -> Result<Vec<EventBlock>,
     for event in blocks.iter().flat_map(|block| block.events_after(0)) {
         let mut event = event?;
         erasures.redact_event(&mut event);
-        // Only a PostgreSQL sink needs this id. After a restore it backfills, which applies the tombstones.
+        // Only a PostgreSQL sink needs the erased buyer's id. After a backup is restored, that sink backfills
+        // from the shard's state, which applies the erasures without this event.
         if let EventPayload::Erasure(buyer) = &mut event.payload {
             *buyer = BuyerId::erased();
         }

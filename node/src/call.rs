@@ -1,7 +1,7 @@
 //! Identifiers of the peer RPCs that are not part of the Raft protocol.
 //!
 //! Log time is the clock that a shard's leader writes into its log. A rules version is a version of the state
-//! machine's logic.
+//! machine's logic. A journal is the files that hold a shard's events, and a draw is a lottery.
 
 use raft::peer::CallKind;
 
@@ -23,41 +23,44 @@ pub const CAN_LEAD: CallKind = CallKind(7);
 pub const RULES_VERSION: CallKind = CallKind(8);
 /// Fetches from a shard's leader the highest log index that the caller has acknowledged to it.
 pub const MATCH_INDEX: CallKind = CallKind(9);
-/// Fetches events from the replica's journal, or the ranges that it lacks.
+/// Fetches events from the replica's journal, or the ranges of events that the journal lacks.
 pub const JOURNAL: CallKind = CallKind(10);
 /// Stores, fetches or lists the replica's archive files.
 pub const ARCHIVE: CallKind = CallKind(11);
 /// Checks whether the node is short of memory. Not specific to a shard.
 pub const MEMORY_SHORTAGE: CallKind = CallKind(12);
-/// Fetches the errors of the deliveries that the node makes as a leader.
+/// Fetches the errors from delivering events to webhooks and sinks, for the shards that the node leads.
 pub const DELIVERY_STATUS: CallKind = CallKind(13);
 /// Fetches the counters of the node's reservation and purchase requests. Not specific to a shard.
 pub const ATTEMPT_COUNTS: CallKind = CallKind(14);
-/// Fetches the node's status and group memberships. Not specific to a shard.
+/// Fetches the node's status and the memberships of its Raft groups. Not specific to a shard.
 pub const NODE_STATUS: CallKind = CallKind(16);
 /// Requests the next step of a node replacement from a shard's leader.
 pub const MEMBERSHIP_CHANGE: CallKind = CallKind(17);
 /// Sends the node replacement history, including retired ids. Not specific to a shard.
 pub const REPLACEMENT_HISTORY: CallKind = CallKind(18);
-/// Fetches the changes of a shard's cached products after a log index, and can wait for one.
+/// Long-polls for changes to a shard's cached products after a given log index.
 pub const CACHE_CHANGES: CallKind = CallKind(26);
 /// Sends a batch of queries that the replica answers without a leadership check.
 pub const LOCAL_QUERIES: CallKind = CallKind(27);
-/// Fetches a page of the replica's queues, draws and waitlists.
+/// Fetches a page of the state of the replica's queues (waiting rooms), draws and waitlists.
 pub const ACCESS_VIEWS: CallKind = CallKind(28);
 /// Fetches a chunk of a draw's proof.
 pub const DRAW_PROOF: CallKind = CallKind(29);
-/// Waits for changes to the leaders and members of the node's groups, or to its layout. Not specific to a shard.
+/// Long-polls for changes to the leaders and members of the node's Raft groups, or to the cluster's list of
+/// nodes. Not specific to a shard.
 pub const DIRECTORY: CallKind = CallKind(19);
 /// Fetches the committed membership from a shard's leader, after a leadership check.
 pub const CONFIRMED_MEMBERS: CallKind = CallKind(20);
-/// Fetches the node's addresses, zone, role and view of the cluster, to plan a change. Not specific to a shard.
+/// Fetches the node's addresses, zone, role and view of the cluster, to plan a cluster change (such as adding
+/// or removing a node). Not specific to a shard.
 pub const NODE_REPORT: CallKind = CallKind(22);
-/// Requests the next step of the cluster change in progress from a shard's leader.
+/// Asks a shard's leader to take the next step in moving its replicas, for the cluster change in progress.
 pub const MOVE_STEP: CallKind = CallKind(23);
-/// Fetches each shard's stage of the cluster change in progress from the leader of shard 0.
+/// Asks the leader of shard 0 how far each shard has got in the cluster change in progress.
 pub const MOVE_STAGES: CallKind = CallKind(24);
-/// Asks the coordinator of a product with lanes for units, or for proof that it is sold out.
+/// For a product whose stock is split over shards (lanes): requests more units from its coordinator, or
+/// confirmation that every lane is sold out.
 pub const LANE_UNITS: CallKind = CallKind(38);
 /// Reads lists, events, archived orders or a backup's files from a node that holds the shard.
 pub const REMOTE_READ: CallKind = CallKind(30);

@@ -46,11 +46,13 @@ pub struct Config {
     /// Number of log entries to keep after a snapshot covers them. A follower that lags further receives the
     /// snapshot instead of entries. Normally [`Config::RETAINED_ENTRIES`].
     pub retained_entries: u64,
+    /// How long each shard's journal (its event files) keeps events.
     pub journal: Retention,
     /// Time after a product is archived at which its orders move to disk. `None` keeps them in memory.
     pub archive_after: Option<Duration>,
-    /// Newest version of the state machine's logic that this node supports, normally [`engine::MAX_RULES_VERSION`].
-    /// Tests override it to simulate an older or newer release during a rolling upgrade.
+    /// Newest rules version (version of the state machine's logic) that this node supports, normally
+    /// [`engine::MAX_RULES_VERSION`]. Tests override it to simulate an older or newer release during a
+    /// rolling upgrade.
     pub max_rules: u16,
 }
 
@@ -101,7 +103,8 @@ impl Config {
     /// Supported numbers of replicas. An even number tolerates no more failures than the odd one below it.
     pub const REPLICA_COUNTS: [u16; 4] = [1, 3, 5, 7];
 
-    /// Returns the default for [`Config::replicas`] in a cluster that is founded by `storage_nodes` nodes.
+    /// Returns the default for [`Config::replicas`] in a cluster that starts with `storage_nodes` storage
+    /// nodes.
     pub fn default_replicas(storage_nodes: usize) -> u16 {
         Config::REPLICA_COUNTS.into_iter().find(|&count| usize::from(count) == storage_nodes).unwrap_or(3)
     }
@@ -121,12 +124,14 @@ impl Config {
         nodes.filter(|(_, node)| node.role == Role::Storage).map(|(id, node)| (id, node.zone)).collect()
     }
 
-    /// Returns whether enough storage nodes are configured for a new cluster. If not, they can only join one.
+    /// Returns whether enough storage nodes are configured to found (bootstrap) a new cluster. If not, the
+    /// nodes can only join an existing cluster.
     pub fn can_found(&self) -> bool {
         self.storage_nodes().len() >= usize::from(self.replicas)
     }
 
-    /// Returns the placement of each shard in a new cluster, or nothing unless [`Config::can_found`].
+    /// Returns the initial placement of each shard's replicas in a new cluster. The result is empty if
+    /// [`Config::can_found`] is false.
     pub(crate) fn founding_placement(&self) -> Vec<ShardPlacement> {
         if !self.can_found() {
             return Vec::new();
@@ -134,7 +139,8 @@ impl Config {
         placement::founding(&self.storage_nodes(), self.replicas, self.shards)
     }
 
-    /// Returns the voters of `shard` in a new cluster. Each call computes the placement of all shards.
+    /// Returns the initial voters of `shard` in a new cluster. Each call computes the placement of all
+    /// shards.
     pub fn founding_voters(&self, shard: ShardId) -> BTreeSet<NodeId> {
         let placement = self.founding_placement().into_iter().nth(usize::from(shard.0));
         placement.map(|placement| placement.voters).unwrap_or_default()
@@ -153,7 +159,7 @@ impl Config {
             election_timeout_min: millis(self.timing.election_min),
             election_timeout_max: millis(self.timing.election_max),
             enable_pre_vote: Some(true),
-            // A leader without a quorum stops heartbeats, so that its followers can elect another.
+            // A leader without a quorum stops heartbeats, so that its followers can elect a new leader.
             quorum_loss_probe_interval: Some(2 * millis(self.timing.election_max) + 1),
             // A restarted leader must win a new election before it leads again.
             enable_leader_restore: Some(false),
@@ -179,9 +185,10 @@ pub struct Env {
     /// Mutual TLS for peer connections, if enabled.
     pub tls: Option<Tls>,
     pub archive_index: IndexStorage,
+    /// The public source of randomness that decides draws (lotteries).
     pub beacon: Beacon,
-    /// Entries that one command of a draw decides, from 1 to [`ALLOCATE_ENTRIES_MAX`]. Tests lower it to
-    /// interrupt small draws.
+    /// Number of draw entries whose result one Raft command records, from 1 to [`ALLOCATE_ENTRIES_MAX`].
+    /// Tests lower it so that even a small draw needs several commands and can be interrupted.
     pub allocation_entries: usize,
 }
 

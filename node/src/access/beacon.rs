@@ -1,4 +1,7 @@
-//! The randomness beacon that decides draws.
+//! The randomness beacon that decides draws (lotteries).
+//!
+//! A beacon is a public service, such as drand, that publishes a verifiable random signature in each of its
+//! numbered rounds. A chain is one beacon's sequence of rounds.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -20,12 +23,12 @@ pub trait Relay: Send + Sync {
 #[derive(Clone)]
 pub struct Beacon {
     pub chain: Chain,
-    /// Tried in order. Without any, an operator submits the signatures.
+    /// The relays to try, in order. If there are none, an operator must submit the signatures.
     pub relays: Vec<Arc<dyn Relay>>,
 }
 
 impl Default for Beacon {
-    /// Returns quicknet without relays.
+    /// Returns drand's quicknet chain, without relays.
     fn default() -> Beacon {
         Beacon { chain: Chain::quicknet(), relays: Vec::new() }
     }
@@ -42,8 +45,8 @@ pub struct FetchStats {
 }
 
 impl Beacon {
-    /// Returns whether `signature` is the chain's signature of `round`. Verifies on a blocking thread, because
-    /// that takes a few milliseconds.
+    /// Returns whether `signature` is the chain's signature of `round`. Verifies on a blocking thread,
+    /// because that takes a few milliseconds.
     pub async fn is_valid(&self, round: u64, signature: Signature) -> bool {
         let chain = self.chain.clone();
         matches!(blocking::run(move || chain.verify(round, &signature)).await, Ok(Ok(())))

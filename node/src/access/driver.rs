@@ -1,8 +1,13 @@
-//! Performs the access tasks of the shards that this node leads.
+//! Performs the access tasks of the shards that this node leads: shuffling a queue (waiting room) when it
+//! opens, and advancing a draw (lottery).
 //!
-//! Each shuffle, and each phase of a draw, is a job that runs concurrently with the others. A job starts from the
-//! replicated state and keeps no progress of its own, so a new leader can resume it. The engine refuses a
-//! command that is out of turn, so two nodes can safely run the same job.
+//! A closed draw takes three steps. `commit` records a hash of its entries and stock, the commitment.
+//! `reveal` records the signature that a public randomness beacon publishes in an agreed round. `allocate`
+//! ranks the entries by that randomness and assigns the units.
+//!
+//! Each shuffle, and each phase of a draw, is a job that runs concurrently with the others. A job starts from
+//! the replicated state and keeps no progress of its own, so a new leader can resume it. The engine refuses a
+//! command that does not match the current progress, so two nodes can safely run the same job.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,12 +36,14 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 /// Pause before a command is sent again, and before a job restarts.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 const FETCH_BACKOFF_MAX: Duration = Duration::from_secs(10);
-/// Maximum sleep while a round is not due, so that corrections of the leader's clock take effect.
+/// Maximum sleep while waiting for a beacon round, so that corrections of the leader's clock take effect.
 const SLEEP_MAX: Duration = Duration::from_secs(60);
-/// Time after a round is due at which its absence is first logged, and the interval between repetitions.
+/// How long a beacon round may be overdue before the first warning is logged.
 const WARN_AFTER_MS: u64 = 10_000;
+/// Interval between later warnings about the same overdue round.
 const WARN_INTERVAL_MS: u64 = 300_000;
-/// Maximum threads that compute commitments, and likewise rankings. Each holds a copy of a draw's entries.
+/// Maximum threads that compute commitments. Rankings have a separate limit of the same size. Each thread
+/// holds a copy of a draw's entries.
 const THREADS_MAX: usize = 2;
 
 pub(crate) struct Driver {
@@ -44,6 +51,7 @@ pub(crate) struct Driver {
     router: Router,
     beacon: Beacon,
     fetch_stats: Arc<FetchStats>,
+    /// Number of draw entries whose result one Raft command records.
     allocation_entries: usize,
     /// Separate from `ranking_threads`, because a commitment has a deadline and must not wait for rankings.
     commitment_threads: Semaphore,
@@ -122,10 +130,12 @@ fn job_key(task: &AccessTask) -> JobKey {
 struct Job<'a> {
     driver: &'a Driver,
     replica: &'a Replica,
-    /// Held during each allocation command, so that a batch has at most one however many draws end together.
+    /// Held during each allocation command, so that a batch of the shard's commands contains at most one
+    /// allocation, even if many draws end together.
     allocating: &'a Mutex<()>,
-    /// Cancelled once the task is gone or this node no longer leads. It does not interrupt a command, because a
-    /// successful command removes the task before its reply arrives, and the reply is logged.
+    /// Cancelled once the task is gone or this node no longer leads. Cancellation does not interrupt a
+    /// command in flight: a successful command removes the task before its reply arrives, and the job must
+    /// still log the reply.
     obsolete: CancellationToken,
 }
 
@@ -172,7 +182,8 @@ impl Job<'_> {
         self.submit(AccessCommand::RevealDraw { draw: draw.id, signature }).await.map(drop)
     }
 
-    /// Retries without a limit: the round never changes, so the draw has no other way to continue.
+    /// Waits until the draw's beacon round is due, and fetches its signature. Retries without a limit: the
+    /// round never changes, so the draw has no other way to continue.
     async fn wait_for_signature(&self, draw: &DrawView) -> Signature {
         let (Driver { beacon, fetch_stats, .. }, round) = (self.driver, draw.settings.beacon);
         while let wait_ms @ 1.. = round.due_at.since(self.now()).0 {

@@ -15,10 +15,10 @@ use crate::failover::leadership;
 use crate::replica::Replica;
 use crate::shard::clock::ClockReading;
 
-/// Maximum queries in a shard's inbox, which limits the delay that they cause a commit to about a millisecond.
-/// Further callers wait outside the inbox.
+/// Maximum local queries in a shard's inbox. This many delay a commit by about a millisecond. Further callers
+/// wait outside the inbox.
 pub(crate) const QUEUED_MAX: usize = 1_024;
-/// Maximum committed entries that a replica has not applied while it answers queries.
+/// A replica stops answering queries while more than this many committed log entries are not applied.
 const LAG_ENTRIES_MAX: u64 = 256;
 /// Interval between checks that the replica is current. A check takes several locks.
 const CHECK_INTERVAL_MS: u64 = 100;
@@ -41,8 +41,8 @@ impl Default for LocalReads {
 
 impl Node {
     /// Answers `query` from the local replica, or from any replica if this node does not serve the shard. The
-    /// answer may lack the latest writes. Returns `None` if the replica may be far behind, because it is out of
-    /// contact with a leader or still catching up.
+    /// answer may lack the latest writes. Returns `None` if the replica may be far behind, because it is out
+    /// of contact with a leader or still catching up.
     pub async fn local_query(&self, shard: ShardId, query: Query) -> Option<Result<ShardResponse, Refusal>> {
         if !self.holds(shard) {
             return Box::pin(self.mirror.shard(shard)?.queries.query(query)).await;
@@ -52,7 +52,8 @@ impl Node {
     }
 }
 
-/// Runs `queries`, which answers `count` of them, on the replica's state. Returns `None` if the replica stops.
+/// Runs the closure `queries` on the replica's state. `count` is the number of queries that the closure
+/// answers. Returns `None` if the replica stops.
 pub(crate) async fn read<T: Send + 'static>(
     replica: &Replica,
     count: usize,
@@ -68,12 +69,13 @@ pub(crate) async fn read<T: Send + 'static>(
     read.await
 }
 
-/// Returns `None` if the query needs a rules version that is not active yet.
+/// Answers `query`. Returns `None` if it needs a state machine version (rules) that is not active yet.
 pub(crate) fn answer(engine: &Shard, query: &Query) -> Option<QueryResult> {
     (query.required_rules() <= engine.rules_version()).then(|| engine.query(query))
 }
 
-/// Returns whether the replica, which is on `node`, was recently in contact with a leader and not catching up.
+/// Returns whether the replica was recently in contact with a leader and not catching up. `node` is this
+/// node's id.
 pub(crate) fn is_current(replica: &Replica, node: NodeId, peers: &Peers, election_max: Duration) -> bool {
     let (reads, now_ms) = (&replica.local_reads, ClockReading::now().boot_ms);
     if now_ms >= reads.next_check_ms.load(Ordering::Acquire) {

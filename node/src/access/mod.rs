@@ -1,12 +1,13 @@
-//! The parts of fair access that the engine cannot do, because they need randomness, the network or another
-//! thread.
+//! Fair access decides which buyers get scarce units, through queues (waiting rooms), waitlists and draws
+//! (lotteries). This module has the parts that the engine cannot do, because they need randomness, the
+//! network or another thread.
 //!
 //! - `published`: the tasks that a leader's inventory actor publishes.
 //! - `driver`: performs the tasks, which are shuffles and the steps of draws.
 //! - `beacon`: fetches and verifies the randomness of a draw.
 //! - `proof`: converts a draw's state to its commitment, ranking and proof.
 //! - `proof_cache`: builds or fetches the proofs that clients download.
-//! - `local_reads`: answers polls from a replica.
+//! - `local_reads`: answers the polls of waiting buyers from a replica.
 //! - `views`: the state of all queues, draws and waitlists, for metrics and statistics.
 
 mod beacon;

@@ -1,5 +1,7 @@
-//! Converts a draw's state to the terms of the `draw` crate. Each function takes time in proportion to the
-//! entries, so it must run on a blocking thread.
+//! Converts the state of a draw (lottery) to the types of the `draw` crate. The commitment is a hash of the
+//! draw's entries and stock, and the proof is the public document with which anyone can repeat the draw.
+//!
+//! The running time of each function grows with the number of entries, so it must run on a blocking thread.
 
 use draw::{Entry, Manifest, Proof, Signature};
 use engine::access::{DrawContents, DrawEntry, DrawPhase};
@@ -16,11 +18,11 @@ pub fn manifest(contents: &DrawContents) -> Manifest {
     }
 }
 
-/// Returns the proof of a committed draw, with the signature and the winners if the draw is done. Returns `None`
-/// before the commitment and after the purge.
+/// Returns the proof of a committed draw, with the signature and the winners if the draw is done. Returns
+/// `None` before the commitment is recorded, and after the entries are purged.
 ///
-/// The commitment and the winners are the recorded ones. Computing them again would hide an allocation that
-/// differs from the formulas.
+/// The commitment and the winners come from the shard's state. Recomputing them would hide any difference
+/// between the actual allocation and the published algorithm.
 pub fn proof(contents: DrawContents) -> Option<Proof> {
     let progress = contents.view.progress;
     let commitment = progress.commitment.filter(|_| progress.phase != DrawPhase::Purged)?;

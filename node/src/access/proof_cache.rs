@@ -1,4 +1,5 @@
-//! The proofs of draws as JSON documents. A node builds one from its replica, or fetches it from another node.
+//! Caches the proofs of draws (lotteries): the JSON documents with which anyone can verify a result. A node
+//! builds a proof from its replica, or fetches it from another node.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -19,11 +20,12 @@ use crate::{Node, call};
 /// Maximum wait for the local replica to reach the state of a draw that the leader reported.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 const CATCH_UP_POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// Limits of the proof cache. A proof takes about 120 bytes per entry. The newest is kept whatever its size.
+/// Limits of the proof cache. A proof takes about 120 bytes per draw entry. The newest proof is kept whatever
+/// its size.
 const CACHE_BYTES_MAX: usize = 256 << 20;
 const CACHE_PROOFS_MAX: usize = 1_024;
 const CHUNK_BYTES: usize = 1 << 20;
-/// The first chunk includes the time that the replica takes to build the document.
+/// Timeout for fetching one chunk. For the first chunk, it must also cover building the document.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Default)]
@@ -31,7 +33,8 @@ pub(crate) struct ProofCache {
     proofs: Mutex<Proofs>,
     /// Held while a proof is built, which limits public requests to one thread and one copy of the entries.
     building: Arc<tokio::sync::Mutex<()>>,
-    /// Held while a proof is fetched. With a single lock, two nodes could wait for each other's builds.
+    /// Held while a proof is fetched. If this were the same lock as `building`, two nodes that fetch from
+    /// each other could deadlock.
     fetching: Arc<tokio::sync::Mutex<()>>,
 }
 
@@ -42,7 +45,8 @@ pub(crate) struct ChunkRequest {
 }
 
 impl Node {
-    /// Returns the proof of a committed draw in the phase that `draw` has, or `None` if it is not available yet.
+    /// Returns the proof of a committed draw in the phase that `draw` has, or `None` if it is not available
+    /// yet.
     pub async fn draw_proof(&self, shard: ShardId, draw: DrawView) -> Option<Bytes> {
         match self.replicas.serving(shard) {
             Some(replica) => self.mirror.proofs().build(&replica, draw).await,
@@ -107,7 +111,8 @@ async fn catch_up(replica: &Replica, draw: &DrawView) {
     }
 }
 
-/// Fetches a document in chunks. Every replica builds the same bytes, so the chunks can come from several.
+/// Fetches a proof in chunks. Every replica builds the same bytes, so the chunks can come from different
+/// replicas.
 async fn fetch(mirror: Mirror, shard: ShardId, draw: DrawView) -> Option<Bytes> {
     let key = ProofKey::new(shard, &draw);
     if let Some(document) = mirror.proofs().get(key) {
@@ -117,7 +122,8 @@ async fn fetch(mirror: Mirror, shard: ShardId, draw: DrawView) -> Option<Bytes> 
     if let Some(document) = mirror.proofs().get(key) {
         return Some(document);
     }
-    // A task, because the transfer can outlast the request. It ends with the first call that fails.
+    // The transfer runs in its own task, because it can outlast the request. It stops at the first failed
+    // call.
     let transfer = tokio::spawn(async move {
         let _fetching = fetching;
         let mut document = Vec::new();
@@ -150,7 +156,8 @@ impl ProofKey {
 struct Proofs {
     /// The documents that the cache keeps in memory, oldest first.
     kept: VecDeque<(ProofKey, Arc<Bytes>)>,
-    /// Also has the evicted documents that downloads still hold, so that none is in memory twice.
+    /// All documents in memory: those in `kept`, and evicted documents that a download still holds. Reusing
+    /// an evicted document avoids a second copy in memory.
     live: Vec<(ProofKey, Weak<Bytes>)>,
 }
 
@@ -170,7 +177,7 @@ impl ProofCache {
         Some(Bytes::from_owner(Download(document.upgrade()?)))
     }
 
-    /// Adds a document, which replaces the draw's earlier one, and returns it for a download.
+    /// Adds a document and returns it for a download. It replaces any proof from before the draw was done.
     fn insert(&self, key: ProofKey, document: Bytes) -> Bytes {
         let document = Arc::new(document);
         let mut proofs = self.proofs.lock().unwrap_or_else(PoisonError::into_inner);

@@ -1,11 +1,12 @@
-//! The access tasks of a shard, which its inventory actor publishes while this node leads.
+//! A shard's access tasks: the pending queue shuffles and steps of draws (lotteries). The shard's inventory
+//! actor publishes them while this node leads.
 
 use engine::Shard;
 use engine::access::AccessTask;
 use raft::types::LogId;
 use tokio::sync::watch;
 
-/// The list is empty unless this node leads the shard.
+/// The receiving end of a shard's access tasks. The list is empty unless this node leads the shard.
 pub(crate) struct PublishedAccess {
     pub(super) tasks: watch::Receiver<Vec<AccessTask>>,
 }
@@ -23,8 +24,8 @@ impl AccessPublisher {
         PublishedAccess { tasks: self.tasks.subscribe() }
     }
 
-    /// Publishes the tasks of `engine`. `applied` is its last entry, or `None` unless this node leads. Wakes
-    /// the driver only if the tasks changed.
+    /// Publishes the tasks of `engine`. `applied` is its last applied log entry, or `None` if this node does
+    /// not lead. Wakes the driver only if the tasks changed.
     pub(crate) fn publish(&mut self, engine: &Shard, applied: Option<LogId>) {
         if self.tasks_at != applied {
             self.tasks_at = applied;

@@ -1,5 +1,6 @@
-//! The state of a shard's queues, draws and waitlists, for metrics and statistics. It is read from a
-//! replica in short steps, so that many groups do not block the shard.
+//! The state of a shard's queues, draws (lotteries) and waitlists, for metrics and statistics. There is one
+//! view per product group. The views are read from a replica in short steps, so that a large number of groups
+//! does not block the shard.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,13 +22,14 @@ use crate::replica::Replica;
 use crate::replicas::Replicas;
 use crate::{Node, call};
 
-/// Maximum groups that the inventory actor reads in one turn, which then takes under a millisecond.
+/// Maximum groups that the inventory actor reads in one step. This many take under a millisecond.
 const GROUPS_PER_STEP: usize = 1_024;
-/// Bounds on the interval between updates. Each group that an update reads adds a millisecond to it.
+/// Bounds on the interval between updates. Each group that an update reads lengthens the interval by a
+/// millisecond.
 const INTERVAL_MIN: Duration = Duration::from_millis(500);
 const INTERVAL_MAX: Duration = Duration::from_secs(15);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Groups in one response to another node, which then has about a megabyte.
+/// Maximum groups in one response to another node. This many take about a megabyte.
 const GROUPS_PER_PAGE: usize = 4_096;
 const FETCH_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -68,8 +70,8 @@ pub(crate) struct ViewsPage {
 }
 
 impl Node {
-    /// Returns the shard's groups that have a queue, a draw or a waitlist. The views can be seconds behind the
-    /// state, and far more for a shard that this node does not lead.
+    /// Returns the shard's groups that have a queue, a draw or a waitlist. The views can be seconds out of
+    /// date, and much older for a shard that this node does not lead.
     pub fn access_views(&self, shard: ShardId) -> Arc<[AccessView]> {
         let views = match self.replicas.serving(shard) {
             Some(replica) => Some(Arc::clone(&replica.access_views.views.borrow())),
@@ -152,7 +154,8 @@ pub(crate) async fn respond(
     Ok(ViewsPage { read_at, views: views[start..].iter().take(limit).cloned().collect() })
 }
 
-/// Reads the views again, unless they are recent or the shard has not changed. Returns `None` during shutdown.
+/// Reads the views again, unless they are recent or the shard has not changed. Returns `None` during
+/// shutdown.
 async fn update(replica: &Replica, cache: &ProductCache, shard_count: u16) -> Option<()> {
     let AccessViews { views: published, last_update } = &replica.access_views;
     let mut last_update = last_update.lock().await;
@@ -160,7 +163,8 @@ async fn update(replica: &Replica, cache: &ProductCache, shard_count: u16) -> Op
     if last_update.is_some_and(|last| last.applied == applied || Instant::now() < last.fresh_until) {
         return Some(());
     }
-    // The engine finds these groups without visiting the others, but only all at once.
+    // The engine can list the groups in use without visiting the other groups, but only in a single step. So
+    // that shortcut is taken only if the previous update found few groups in use.
     let (views, groups_read) = if last_update.is_some() && published.borrow().len() <= GROUPS_PER_STEP {
         let mut views = replica.inbox.inspect(|core| core.engine().access_views()).await?;
         views.sort_unstable_by(|one, other| one.group.cmp(&other.group));

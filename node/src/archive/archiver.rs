@@ -1,5 +1,7 @@
-//! The leader's work: moves the orders of finished sales into files, and rewrites files that have restored
-//! orders. A file is always on a quorum before the command that lists it is proposed.
+//! The leader's work: moves the orders of finished sales into files, and rewrites files to drop restored
+//! orders (those that were moved back into memory). A file is always stored on a quorum before the leader
+//! proposes the command that lists it in the shard's manifest. The manifest's generation counts the changes
+//! of the archive.
 
 use std::io;
 use std::sync::Arc;
@@ -22,30 +24,32 @@ use crate::shard::message::Message;
 use crate::shard::request::ShardOp;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Maximum interval between checks for finished sales, which cost one step per product.
+/// Maximum interval between checks for finished sales. Each check visits every product.
 const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(60);
-/// Maximum interval between scans of a shard whose finished sales keep orders in memory. The interval doubles
-/// until then, so that orders that settle one by one do not each get a file.
+/// Maximum interval between scans of a shard whose finished sales still have orders in memory. The interval
+/// doubles up to this limit, so that orders that settle one by one do not each get a file.
 const SCAN_INTERVAL_MAX: Duration = Duration::from_secs(600);
-/// Time between a scan and its first file. It lets a command reach the order that was restored for it.
+/// Delay between a scan and writing its first file. If an order was just restored for a command, the command
+/// can run before the order is archived again.
 const RESTORE_GRACE: Duration = Duration::from_secs(1);
-/// Ratio of the pause after a file to the time that the file took, which leaves disk and CPU to running sales.
+/// Ratio of the pause after writing a file to the time that writing it took. The pause leaves disk and CPU to
+/// running sales.
 const PAUSE_FACTOR: u32 = 2;
-/// Attempts to list a file while other commands keep changing the generation.
+/// Maximum attempts to add a file to the manifest while other commands keep changing the generation.
 const ATTEMPTS_MAX: usize = 3;
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
-/// Interval between the empty batches that bring an idle shard's log time up to date.
+/// Interval between the empty batches that bring an idle shard's log time (its replicated clock) up to date.
 const ADVANCE_INTERVAL: Duration = Duration::from_millis(10);
 
 struct Archiver<'a> {
     context: &'a Context,
-    /// Held from reading a generation until its command is applied, so that this node's new files and rewrites do
-    /// not invalidate each other.
+    /// Held from reading a generation until its command is applied, so that this node's new files and
+    /// rewrites do not invalidate each other.
     publishing: Mutex<()>,
 }
 
-/// Runs until it is cancelled. Rewrites complete erasures, so they neither wait for archiving nor depend on
-/// `archive_after`.
+/// Runs until it is cancelled. A rewrite is the last step of erasing a buyer's data, so rewrites neither wait
+/// for archiving nor depend on `archive_after`.
 pub(super) async fn run(context: &Context, archive_after: Option<Duration>) {
     let archiver = Archiver { context, publishing: Mutex::new(()) };
     let archiving = OptionFuture::from(archive_after.map(|after| archiver.keep_archiving(after)));
@@ -63,7 +67,7 @@ impl Archiver<'_> {
                 let shard = self.context.archive.shard(replica.shard);
                 let outage = &shard.archiver_outage;
                 let Some(now) = leader_time(replica) else {
-                    // Whatever failed is now the job of another node.
+                    // This node does not lead, so the new leader retries whatever failed.
                     outage.clear();
                     (*due_at, *interval) = (Instant::now(), check_interval);
                     continue;
@@ -90,8 +94,8 @@ impl Archiver<'_> {
         }
     }
 
-    /// Archives the settled orders of the products that were archived by `archived_by`. Stops early, without an
-    /// error, if this node no longer leads.
+    /// Writes files with the settled orders of each product that was archived at or before the time
+    /// `archived_by`. Stops early, without an error, if this node no longer leads.
     async fn archive(&self, replica: &Replica, now: LogTime, archived_by: LogTime) -> io::Result<()> {
         advance_to(replica, now).await;
         let Some(state) = replica.inbox.inspect(|core| core.engine().snapshot()).await else { return Ok(()) };
@@ -119,7 +123,8 @@ impl Archiver<'_> {
         Ok(())
     }
 
-    /// Returns whether the file was listed. If not, the next scan finds its orders again.
+    /// Stores a new file and adds it to the manifest. Returns whether that succeeded. If not, the next scan
+    /// finds the orders again.
     async fn add_file(
         &self,
         replica: &Replica,
@@ -132,8 +137,9 @@ impl Archiver<'_> {
         for _ in 0..ATTEMPTS_MAX {
             let Some(view) = calls::view(replica).await else { break };
             let generation = view.manifest.generation();
-            // A refusal within one generation means that an order changed. The data of a buyer that was erased
-            // since the scan must not reach the disk again.
+            // Give up in two cases. If the last attempt was refused although the generation is unchanged, an
+            // order has changed. If a buyer was erased since the scan, their data must not reach the disk
+            // again.
             if tried_generation.replace(generation) == Some(generation)
                 || has_erased_buyer(&view, scanned_generation, orders)
             {
@@ -161,8 +167,9 @@ impl Archiver<'_> {
         }
     }
 
-    /// Tries once to rewrite each file that has restored orders. One unreadable file does not stop the others. A refusal
-    /// does: it means that restores or erasures are in progress, and they would refuse the other rewrites too.
+    /// Tries once to rewrite each file that has restored orders. Skips files that are missing or known to be
+    /// damaged, so that they do not block the others. Stops at the first refused rewrite: a refusal means
+    /// that restores or erasures are in progress, so the other rewrites would be refused too.
     async fn rewrite(&self, replica: &Replica) -> io::Result<()> {
         let Some(view) = calls::view(replica).await else { return Ok(()) };
         let files = &self.context.archive.shard(replica.shard).files;
@@ -195,7 +202,8 @@ impl Archiver<'_> {
         self.publish(replica, id, bytes, Command::RewriteArchiveFile(id)).await
     }
 
-    /// Stores a file on a quorum, then submits `command`. Returns whether the command is known to have applied.
+    /// Stores a file on a quorum, then submits `command`. Returns whether the command is known to have
+    /// applied.
     async fn publish(
         &self,
         replica: &Replica,
@@ -210,14 +218,16 @@ impl Archiver<'_> {
     }
 }
 
-/// Returns the shard's log time if this node leads it and the shard's rules allow archiving.
+/// Returns the shard's log time if this node leads it and its state machine version (rules) supports
+/// archiving.
 fn leader_time(replica: &Replica) -> Option<LogTime> {
     let now = replica.leader_info.borrow().as_ref()?.clock.now(ClockReading::now());
     (replica.stats.active_rules() > engine::INITIAL_RULES_VERSION).then_some(now)
 }
 
-/// Requests batches until the state has reached `now`, or for at most [`COMMAND_TIMEOUT`]. Only a batch purges the
-/// reservations and idempotency records that keep orders in memory.
+/// Requests batches until the shard's log time has reached `now`, or for at most [`COMMAND_TIMEOUT`]. Old
+/// reservations and idempotency records keep their orders in memory, and are purged only when a batch is
+/// applied.
 async fn advance_to(replica: &Replica, now: LogTime) {
     let deadline = Instant::now() + COMMAND_TIMEOUT;
     while Instant::now() < deadline

@@ -20,7 +20,8 @@ use crate::replicas::Slot;
 use crate::{Node, call};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// How long to wait for the remaining nodes once a quorum has stored a file. They fetch it later otherwise.
+/// How long to wait for the remaining nodes once a quorum has stored a file. A node that misses the file
+/// fetches it later.
 const STRAGGLER_WAIT: Duration = Duration::from_millis(200);
 /// Time that a replica spends reading files for one audit. The next audit continues where it stopped.
 const AUDIT_TIME: Duration = Duration::from_secs(4);
@@ -34,13 +35,13 @@ enum Request {
     Fetch(ArchiveFileId),
     /// The response is a `bool`: whether the node has all of these files.
     HasAll(Vec<ArchiveFileId>),
-    /// Verifies the files of all products or of one. The response is an `Option<Damage>`.
+    /// Verifies the files of one product, or of all products if `None`. The response is an `Option<Damage>`.
     Audit(Option<ProductId>),
-    /// The response is the replica's active rules version, a `u16`.
+    /// The response is the replica's active state machine version (rules), a `u16`.
     ActiveRules,
 }
 
-/// The listed files that a replica lacks or found damaged.
+/// The files in the manifest that a replica lacks or found damaged.
 #[derive(Encode, Decode)]
 struct Damage {
     count: u64,
@@ -65,8 +66,8 @@ impl Archive {
         response.map(Bytes::from).map_err(Refusal::failed)
     }
 
-    /// Returns whether `node`, which may be this node, has every archive file of the shard that this node has or
-    /// can still fetch.
+    /// Returns whether `node`, which may be this node, has every archive file of the shard that this node has
+    /// or can still fetch.
     pub(crate) async fn is_copied_to(&self, replica: &Replica, peers: &Peers, node: NodeId) -> bool {
         let Some(view) = view(replica).await else { return false };
         let files = &self.shard(replica.shard).files;
@@ -76,7 +77,8 @@ impl Archive {
             let response = send(peers, node, replica.shard, encode(&Request::HasAll(ids))).await;
             response.is_ok_and(|response| codec::decode(&response).unwrap_or(false))
         };
-        // A file that no reachable node has must not block the replacement.
+        // Wait for the missing files that this node can still fetch. A file that no reachable node has must
+        // not block moving the replica to `node`.
         for id in missing {
             for peer in peers.connected_nodes() {
                 if has_all(peer, vec![id]).await {
@@ -87,7 +89,8 @@ impl Archive {
         held.is_empty() || node == *replica.raft.node_id() || has_all(node, held).await
     }
 
-    /// Returns `None` if the node is stopping.
+    /// Verifies files for up to [`AUDIT_TIME`], and returns the damage found, if any. The outer `Option` is
+    /// `None` if the node is stopping.
     async fn audit(&self, replica: &Replica, product: Option<&ProductId>) -> Option<Option<Damage>> {
         let (audited, started_at) = (view(replica).await?, Instant::now());
         let mut damaged = BTreeSet::new();
@@ -101,7 +104,8 @@ impl Archive {
                 damaged.insert(file.id);
             }
         }
-        // A file that was replaced meanwhile is not missing, and one that was added may still be on its way.
+        // Ignore manifest changes during the audit: a replaced file is not missing, and an added file may not
+        // have arrived yet.
         let (current, files) = (view(replica).await?, &self.shard(replica.shard).files);
         let is_listed =
             |id: &ArchiveFileId| current.manifest.file(id.number).is_some_and(|file| file.id == *id);
@@ -114,8 +118,8 @@ impl Archive {
 }
 
 impl Node {
-    /// Makes every reachable replica of `shard` verify its archive files, or only those of `product`. Returns a
-    /// violation for each replica that lacks a file or has a damaged one.
+    /// Makes every reachable replica of `shard` verify its archive files, or only those of `product`. Returns
+    /// a violation for each replica that has a missing or damaged file.
     pub async fn audit_archive(&self, shard: ShardId, product: Option<&ProductId>) -> Vec<String> {
         let replica = self.replicas.serving(shard);
         let replica = replica.as_deref();
@@ -187,7 +191,8 @@ pub(super) async fn fetch(
     send(peers, node, shard, encode(&Request::Fetch(id))).await
 }
 
-/// Returns whether the shard's leader is known to run the initial rules version, which has no archive.
+/// Returns whether the shard's leader is known to run the initial state machine version (rules), which has no
+/// archive.
 pub(super) async fn leader_has_initial_rules(
     slot: &Slot,
     own_id: NodeId,

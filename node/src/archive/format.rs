@@ -5,7 +5,8 @@
 //! | Table | Magic and format (8 bytes), position count (2), end offset of each record (4 each), CRC-32C (4) |
 //! | Each record | CRC-32C of the order (4), the encoded order. An empty position has no bytes. |
 //!
-//! The shard's manifest also has the position count, so one order costs two reads.
+//! A position is an order's index in its file. The shard's manifest also has the position count, so fetching
+//! one order takes two reads: the table and the record.
 
 use std::io;
 use std::ops::Range;
@@ -19,7 +20,8 @@ const MAGIC: &[u8; 8] = b"FSORDER1";
 const COUNT_BYTES: usize = 2;
 const CRC_BYTES: usize = 4;
 const OFFSET_BYTES: usize = 4;
-/// Leaves room for the table, the checksums and the order that exceeds [`ARCHIVE_FILE_BYTES`].
+/// Maximum size of a file. It is larger than [`ARCHIVE_FILE_BYTES`] because of the table, the checksums and
+/// the last order, which may cross that limit.
 pub(super) const FILE_BYTES_MAX: usize = 4 * ARCHIVE_FILE_BYTES;
 
 /// The orders of a file, by position.
@@ -63,8 +65,8 @@ pub(super) fn encode<'a>(orders: impl ExactSizeIterator<Item = Option<&'a Archiv
     bytes
 }
 
-/// Decodes a whole file, after comparing it with the checksum and totals in `file`. The result includes restored
-/// orders that no rewrite has removed yet.
+/// Decodes a whole file, and verifies it against the checksum and totals in `file`. The result includes
+/// restored orders (moved back into memory) that no rewrite has removed yet.
 pub(super) fn decode(file: &ArchiveFile, bytes: &[u8]) -> io::Result<Content> {
     verify_checksum(file.id, bytes)?;
     let content = decode_unlisted(bytes)?;

@@ -24,7 +24,7 @@ use super::{DIRECTORY, IndexStorage, lock};
 const FILE_NAME: &str = "index.redb";
 const CACHE_BYTES: usize = 8 << 20;
 const ENTRIES: TableDefinition<&Entry, ()> = TableDefinition::new("entries");
-/// Maps a shard and file number to [`Coverage::versions`].
+/// Maps a shard and file number to that file's value in [`Coverage::versions`].
 const FILES: TableDefinition<(u16, u64), u64> = TableDefinition::new("files");
 
 pub(super) type Entry = [u8; 21];
@@ -58,7 +58,8 @@ impl Key {
 #[derive(Clone, Copy)]
 pub(super) struct EntryBuilder {
     pub(super) shard: ShardId,
-    /// Keys the hashes of text, so that clients cannot cause collisions and the index reveals no buyer.
+    /// The key for hashing buyer ids and references, so that clients cannot cause collisions and the index
+    /// reveals no buyer.
     pub(super) secret: [u8; 16],
 }
 
@@ -71,7 +72,7 @@ impl EntryBuilder {
     }
 
     fn entry(&self, key: &Key, number: u64, position: u16) -> Entry {
-        // Starting with the time keeps the entries of one file on few pages.
+        // An id's hash starts with its timestamp, which keeps the entries of one file on few database pages.
         let of_id = |millis: u64, random: u64| (millis << 20 | random & 0xf_ffff).to_be_bytes();
         let of_text = |text: &str| {
             let digest = Sha256::new_with_prefix(self.secret).chain_update(text).finalize();
@@ -112,11 +113,13 @@ struct OpenIndex {
     coverage: Mutex<BTreeMap<u16, Coverage>>,
 }
 
+/// Which of a shard's archive files are fully indexed.
 #[derive(Default)]
 struct Coverage {
     /// By file number, the oldest version whose orders all have entries. Later versions only lose orders.
     versions: BTreeMap<u64, u64>,
-    /// The last generation that was found to be covered, so that most lookups need not compare every file.
+    /// The last manifest generation whose files were all found to be indexed, so that most lookups need not
+    /// check every file.
     covered_generation: Option<u64>,
 }
 
@@ -146,8 +149,9 @@ impl Index {
         let mut builder = Database::builder();
         // redb verifies no checksums on reads, and a damaged page could hide an order.
         builder.set_cache_size(CACHE_BYTES).set_check_integrity_on_open(true);
-        let load =
-            |create: &dyn Fn() -> Result<Database, DatabaseError>| guard(|| OpenIndex::load(create()?));
+        let load = |create: &dyn Fn() -> Result<Database, DatabaseError>| {
+            catch_redb_panic(|| OpenIndex::load(create()?))
+        };
         let opened = match self.storage {
             IndexStorage::Memory => load(&|| builder.create_with_backend(InMemoryBackend::new())),
             IndexStorage::Disk => {
@@ -178,7 +182,8 @@ impl Index {
         self.with_open(|open| Ok(lock(&open.coverage).entry(shard.0).or_default().versions.clone()))
     }
 
-    /// Returns the candidates for `key`. Fails unless the index covers all files of `manifest`.
+    /// Returns the positions of the orders that may have `key`. Fails unless all files of `manifest` are
+    /// indexed.
     pub(super) fn find(
         &self,
         builder: EntryBuilder,
@@ -205,7 +210,8 @@ impl Index {
         positions.ok_or_else(|| io::Error::other("the archive index is being updated"))
     }
 
-    /// Closes the index if it lacks one of `entries`, so that the next open checks it.
+    /// Checks that the index has all `entries`. If not, closes it, so that the next open checks its
+    /// integrity.
     pub(super) fn verify(&self, entries: &BTreeSet<Entry>) -> io::Result<()> {
         self.with_open(|open| {
             let table = open.database.begin_read()?.open_table(ENTRIES)?;
@@ -258,7 +264,7 @@ impl Index {
     fn with_open<T>(&self, work: impl FnOnce(&OpenIndex) -> Result<T, redb::Error>) -> io::Result<T> {
         let open = self.open.read().unwrap_or_else(PoisonError::into_inner);
         let index = open.as_ref().ok_or_else(|| io::Error::other("the archive index is not open yet"))?;
-        let result = guard(|| work(index));
+        let result = catch_redb_panic(|| work(index));
         drop(open);
         result.map_err(|error| {
             self.close();
@@ -303,8 +309,9 @@ impl OpenIndex {
     }
 }
 
-/// redb can panic on a damaged page, which must not stop the node.
-fn guard<T>(work: impl FnOnce() -> Result<T, redb::Error>) -> Result<T, redb::Error> {
+/// Runs `work` and turns a panic into an error. redb can panic on a damaged page, which must not stop the
+/// node.
+fn catch_redb_panic<T>(work: impl FnOnce() -> Result<T, redb::Error>) -> Result<T, redb::Error> {
     catch_unwind(AssertUnwindSafe(work))
         .unwrap_or_else(|_| Err(redb::Error::Corrupted("invalid page".to_owned())))
 }

@@ -1,5 +1,6 @@
-//! Every replica's work: brings the files, the index and the snapshot in step with the shard's manifest, and
-//! slowly rereads the files to find damage.
+//! Every replica's work: keeps the files, the index and the Raft snapshot consistent with the shard's
+//! manifest (its replicated list of archive files). Also scrubs the files: slowly rereads them to find
+//! damage.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -28,10 +29,12 @@ const PAUSE_MIN: Duration = Duration::from_millis(10);
 const FILES_PER_ROUND: usize = 32;
 /// Pause after each file that the scrub has read.
 const SCRUB_INTERVAL: Duration = Duration::from_secs(10);
-/// Time without a change of the archive after which a snapshot is taken, and the longest wait for that.
+/// A snapshot is taken once the archive has not changed for this long.
 const SNAPSHOT_QUIET: Duration = Duration::from_secs(1);
+/// Maximum delay of that snapshot if the archive keeps changing.
 const SNAPSHOT_DELAY_MAX: Duration = Duration::from_secs(300);
-/// Time between two such snapshots per order in memory, so that a large state is not written continuously.
+/// Each order in memory adds this much to the minimum interval between those snapshots, so that a large state
+/// is not written continuously.
 const SNAPSHOT_INTERVAL_PER_ORDER: Duration = Duration::from_micros(100);
 
 /// The progress of one replica's maintenance.
@@ -94,7 +97,7 @@ pub(super) async fn run(context: &Context) {
     }
 }
 
-/// Does what is due for one replica. Returns whether more can be done at once.
+/// Does what is due for one replica. Returns whether more work can be done immediately.
 async fn maintain(
     context: &Context,
     replica: &Replica,
@@ -161,7 +164,8 @@ async fn sync(context: &Context, replica: &Replica, progress: &mut Progress) -> 
     Ok(is_done)
 }
 
-/// Fetches listed files that this node lacks or found damaged. Returns whether none is left.
+/// Fetches the files of the manifest that this node lacks or found damaged. Returns whether it now has them
+/// all.
 async fn fetch_missing(context: &Context, replica: &Replica, manifest: &ArchiveManifest) -> io::Result<bool> {
     let shard = context.archive.shard(replica.shard);
     let members = replica.membership.get();
@@ -229,15 +233,16 @@ async fn fetch(
     Ok(false)
 }
 
-/// Indexes new files, and deletes obsolete files with their entries. Returns whether none of either is left.
-/// Blocks.
+/// Indexes new files, and deletes obsolete files with their index entries. Returns whether nothing is left to
+/// index or delete. Blocks.
 pub(super) fn update_index_and_delete(
     shard: &ShardArchive,
     index: &Index,
     builder: EntryBuilder,
     manifest: &ArchiveManifest,
 ) -> io::Result<bool> {
-    // An old version stays until this node has the current one, because it has most of the same orders.
+    // An old version of a file stays until this node has the current version, because the two share most of
+    // their orders.
     let is_obsolete = |id: &ArchiveFileId| {
         id.version < manifest.generation()
             && manifest.file(id.number).is_none_or(|current| current.id != *id && shard.files.has(current.id))
@@ -247,7 +252,8 @@ pub(super) fn update_index_and_delete(
         return Ok(true);
     }
     let is_indexed = update_index(shard, index, builder, manifest, &obsolete);
-    // A failing index must not keep an erased buyer on disk. Readers ignore the entries that are left over.
+    // Delete the files even if the index update failed, so that an erased buyer's data does not stay on disk.
+    // Readers ignore the leftover entries.
     obsolete.iter().try_for_each(|&id| shard.files.remove(id))?;
     Ok(is_indexed? && obsolete.len() < FILES_PER_ROUND)
 }
@@ -310,8 +316,8 @@ async fn snapshot_if_due(replica: &Replica, progress: &mut Progress) {
     }
 }
 
-/// Verifies one file at a time, with its index entries, until it is cancelled. A leader also completes erasures
-/// whose requests were interrupted.
+/// Verifies one file at a time, with its index entries, until it is cancelled. A leader also completes
+/// erasures whose requests were interrupted.
 pub(super) async fn scrub(context: &Context) {
     loop {
         sleep(SCRUB_INTERVAL).await;
@@ -344,7 +350,7 @@ async fn scrub_next_file(context: &Context, replica: &Replica) -> Option<()> {
     Some(())
 }
 
-/// Returns all files, starting after the one that was verified last.
+/// Returns all files in round-robin order, starting after the file that was verified last.
 pub(super) fn files_to_verify(shard: &ShardArchive, view: &ArchiveView) -> Vec<Arc<ArchiveFile>> {
     let next = shard.next_to_verify.load(Ordering::Relaxed);
     let mut files: Vec<_> = view.manifest.files().cloned().collect();
@@ -352,7 +358,7 @@ pub(super) fn files_to_verify(shard: &ShardArchive, view: &ArchiveView) -> Vec<A
     files
 }
 
-/// Reads a file, which marks it as damaged unless its checksum and totals are right.
+/// Reads a file, and marks it as damaged if its checksum or totals are wrong.
 pub(super) async fn verify(
     archive: &Archive,
     shard: ShardId,

@@ -1,8 +1,11 @@
 //! The archive: the orders of finished sales, in files on every replica (ADR 28).
 //!
-//! A shard's replicated manifest lists the files. Its generation counts the commands that changed the archive.
-//! The leader writes files (`archiver`), and every replica brings its disk and index in step with the manifest
-//! (`maintenance`).
+//! A shard's replicated manifest lists the files. The manifest's generation counts the commands that changed
+//! the archive. The leader writes files (`archiver`), and every replica keeps its disk and index consistent
+//! with the manifest (`maintenance`).
+//!
+//! An archived order must be restored (moved back into memory) before it can change. The leader later
+//! rewrites the file without that order.
 
 mod archiver;
 mod calls;
@@ -50,7 +53,7 @@ const READERS_MAX: usize = 8;
 pub enum IndexStorage {
     /// An embedded database in the data directory.
     Disk,
-    /// For the simulation, whose disk the database cannot use.
+    /// In memory. For the simulation, because the database cannot use a simulated disk.
     Memory,
 }
 
@@ -81,7 +84,7 @@ impl From<io::Error> for ArchiveUnavailable {
 pub(crate) struct Archive {
     shards: Arc<[ShardArchive]>,
     index: Arc<Index>,
-    /// Starts maintenance early, because a reader waits for it.
+    /// Notified to start maintenance early, when a reader is waiting for it.
     wake: Arc<Notify>,
     readers: Arc<Semaphore>,
 }
@@ -135,7 +138,7 @@ struct Context {
 }
 
 impl Archive {
-    /// Lists the files. Neither they nor the index are opened yet.
+    /// Lists the files on disk, without opening them or the index.
     pub(crate) fn open(
         disk: Arc<dyn Disk>,
         data_dir: &Path,
@@ -195,8 +198,9 @@ impl Archive {
             shard.archiver_outage.clear();
             shard.maintenance_outage.clear();
             let ids = shard.files.ids();
-            // The entries go first, because after a crash only the files show that there is work left. A failing
-            // index must not keep orders on disk: readers verify what an entry points to.
+            // Remove the index entries first, because after a crash only the files show that there is work
+            // left. Delete the files even if the index fails, so that no orders stay on disk. Leftover
+            // entries are harmless: readers verify what an entry points to.
             if !ids.is_empty()
                 && let Err(error) = index.open().and_then(|()| index.remove_shard(shard.id))
             {
@@ -230,8 +234,8 @@ impl Node {
     /// Reads the orders of `file` that were not restored, with erased buyers redacted.
     ///
     /// # Errors
-    /// Fails while this node lacks the file, and permanently once a rewrite has replaced it. Retry with a newer
-    /// manifest.
+    /// Fails while this node lacks the file, and permanently once a rewrite has replaced it. Retry with a
+    /// newer manifest.
     pub async fn read_archive_file(
         &self,
         shard: ShardId,
@@ -249,7 +253,8 @@ impl Node {
         Ok(orders.await?)
     }
 
-    /// Reads a file's verified bytes, for a backup. It fails in the same cases as [`Node::read_archive_file`].
+    /// Reads a file's verified bytes, for a backup. It fails in the same cases as
+    /// [`Node::read_archive_file`].
     pub async fn read_archive_bytes(
         &self,
         shard: ShardId,
@@ -266,8 +271,8 @@ impl Node {
     }
 }
 
-/// Verifies `bytes` against the checksum and totals in `file`, and stores them durably in the data directory of
-/// a node that is not running. Blocks.
+/// Verifies `bytes` against the checksum and totals in `file`, and stores them durably in the data directory
+/// of a node that is not running. Blocks.
 ///
 /// # Errors
 /// Returns `InvalidData` if the bytes are not that file.

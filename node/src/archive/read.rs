@@ -21,8 +21,9 @@ use crate::remote::{PageQuery, READ_TIMEOUT, Read};
 /// How long a read waits for maintenance to fetch or index the files that it needs.
 const SYNC_WAIT: Duration = Duration::from_secs(1);
 
-/// A shard's archive in one state. Each order of that state is either in memory or in the view, never both.
-/// Reads of the view fail once one of its files is replaced, and must then be repeated with a newer view.
+/// A shard's archive as of one state of the shard. Each order of that state is either in memory or in the
+/// view, never both. Reads of the view fail once one of its files is replaced, and must then be repeated with
+/// a newer view.
 #[derive(Clone)]
 pub struct ArchiveView {
     pub(super) shard: ShardId,
@@ -43,7 +44,8 @@ impl ArchiveView {
         self.manifest.files().len() == 0
     }
 
-    /// Returns the command that restores `order`. It is redacted, so that an erased buyer is not logged again.
+    /// Returns the command that restores `order` (moves it back into memory). The order is redacted, so that
+    /// an erased buyer's data does not enter the Raft log again.
     pub(super) fn restore_command(
         &self,
         file: &ArchiveFile,
@@ -54,7 +56,7 @@ impl ArchiveView {
         RestoreOrder { file: file.id, position, order }
     }
 
-    /// Returns the commands that restore the orders in `content` that still name an erased buyer.
+    /// Returns a restore command for each order in `content` that still contains the id of an erased buyer.
     pub(super) fn unfinished_erasures(&self, file: &ArchiveFile, content: &Content) -> Vec<RestoreOrder> {
         let orders = format::archived_orders(file, content).filter(|(_, order)| !order.buyer().is_erased());
         let commands = orders.map(|(position, order)| self.restore_command(file, position, order.clone()));
@@ -73,7 +75,7 @@ impl ListQuery {
             .or_else(|| self.filter.reference.clone().map(Key::Reference))
     }
 
-    /// Returns whether the manifest allows that `file` has a matching order.
+    /// Returns whether `file` may have a matching order, judging only by its description in the manifest.
     fn may_match(&self, file: &ArchiveFile) -> bool {
         self.filter.product.as_ref().is_none_or(|product| *product == file.product)
             && self.filter.group.as_deref().is_none_or(|group| file.product.group() == group)
@@ -83,8 +85,8 @@ impl ListQuery {
 }
 
 impl Archive {
-    /// Returns the archived orders that had `key` when they were written, up to `limit`. They are redacted, and
-    /// wrapped in the commands that would restore them.
+    /// Returns the archived orders that had `key` when they were written, up to `limit`. They are redacted,
+    /// and wrapped in the commands that would restore them.
     pub(super) async fn find(
         &self,
         view: &ArchiveView,
@@ -98,7 +100,8 @@ impl Archive {
         self.read(view, move |shard, index, view| shard.find(index, view, &key, limit)).await
     }
 
-    /// Runs `read` on a blocking thread. If it fails, waits for maintenance to reach `view` and runs it again.
+    /// Runs `read` on a blocking thread. If it fails, waits for maintenance to reach `view` and runs it
+    /// again.
     async fn read<T: Send + 'static>(
         &self,
         view: &ArchiveView,
@@ -184,7 +187,7 @@ impl ShardArchive {
             let reader = self.files.reader(file)?;
             let mut positions = positions.unwrap_or_else(|| (0..file.len).collect());
             positions.retain(|&position| is_archived(file, &reader, position));
-            for &position in skip_through(&reader, &positions, query.after)? {
+            for &position in positions_after(&reader, &positions, query.after)? {
                 let mut order = reader.read(position)?;
                 view.erasures.redact_order(file.id.number, &mut order);
                 let order = order.view();
@@ -203,12 +206,13 @@ impl ShardArchive {
     }
 }
 
+/// Returns whether `position` holds an order that has not been restored.
 fn is_archived(file: &ArchiveFile, reader: &OrderReader<'_>, position: u16) -> bool {
     reader.has(position) && !file.restored.contains(&position)
 }
 
 /// Returns the positions whose orders follow `after`, by binary search.
-fn skip_through<'a>(
+fn positions_after<'a>(
     reader: &OrderReader<'_>,
     positions: &'a [u16],
     after: Option<ListCursor>,
@@ -227,8 +231,8 @@ fn skip_through<'a>(
 }
 
 impl Node {
-    /// Completes a page of a list with archived orders. `live` is the page of the orders in memory, and must come
-    /// from the same states as `views`.
+    /// Completes a page of a list with archived orders. `live` is the page of the orders in memory, and must
+    /// come from the same shard states as `views`.
     pub async fn merge_archived_orders(
         &self,
         views: &[ArchiveView],
@@ -237,7 +241,7 @@ impl Node {
         limit: usize,
         live: Page<OrderView>,
     ) -> Result<Page<OrderView>, ArchiveUnavailable> {
-        // One more order shows whether another page follows.
+        // Read one extra order to learn whether another page follows.
         let query = ListQuery { filter: filter.clone(), after, limit: limit.saturating_add(1) };
         let mut items = live.items;
         for view in views.iter().filter(|view| view.manifest.files().any(|file| query.may_match(file))) {
@@ -253,8 +257,8 @@ impl Node {
         Ok(Page { items, has_more })
     }
 
-    /// Returns the list position of an order in memory or in the archive. That of an unknown order, which may
-    /// also name a shard that does not exist, is estimated from its id.
+    /// Returns the list position of an order in memory or in the archive. The position of an unknown order is
+    /// estimated from its id. Such an id may also name a shard that does not exist.
     pub async fn order_cursor(&self, id: OrderId) -> Result<ListCursor, ArchiveUnavailable> {
         let shard = ShardId(id.shard().0 % self.config.shards);
         if !self.holds(shard) {

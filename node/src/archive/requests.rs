@@ -1,4 +1,7 @@
 //! Queries and commands that may concern archived orders, and the erasure of a buyer.
+//!
+//! To restore an order is to move it from its archive file back into memory. The archive's generation counts
+//! the commands that changed the archive.
 
 use std::time::Duration;
 
@@ -19,10 +22,11 @@ use crate::remote::Read;
 use crate::route::Router;
 use crate::shard::request::ShardOp;
 
-/// Pause before the local replica or archive is read again. It also dates a repeated command after its earlier
-/// refusal, which the leader requires of a command with an idempotency key.
+/// Pause before the local replica or archive is read again. It also gives a retried command a later arrival
+/// time than its earlier refusal. The leader requires this of a command with an idempotency key.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
-/// Time before the deadline at which a lookup gives up, so that the client learns that nothing happened.
+/// How long before the deadline a lookup gives up, so that the client gets a definite failure instead of an
+/// unknown outcome.
 const DEADLINE_MARGIN: Duration = Duration::from_millis(50);
 /// Maximum orders that an erasure restores at once.
 const RESTORES_MAX: usize = 64;
@@ -30,7 +34,7 @@ const RESTORES_MAX: usize = 64;
 const REMOTE_LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 const NOT_FOUND: CommandResult = CommandResult::Refused(Refusal::NotFound);
 
-/// How an operation names its order.
+/// The id by which an operation refers to its order.
 #[derive(Clone, Encode, Decode)]
 pub(crate) enum Target {
     Order(OrderId),
@@ -80,8 +84,8 @@ pub(crate) enum Location {
 }
 
 impl Node {
-    /// Like [`Node::request`], but also finds archived orders. A query reads them from disk, and a command
-    /// that changes one restores it first.
+    /// Like [`Node::request`], but also finds archived orders. A query reads the order from disk, and a
+    /// command restores the order before changing it.
     pub async fn request_with_archive(
         &self,
         shard: ShardId,
@@ -102,8 +106,9 @@ impl Node {
         target: &Target,
         deadline: Instant,
     ) -> Result<CommandResult, SubmitError> {
-        // The router dates the request now. If a duplicate is refused during the restore, the leader therefore
-        // rejects this one too.
+        // Create the request before the restore, because the router records its arrival time now. If a
+        // duplicate with the same idempotency key is refused during the restore, the leader then rejects this
+        // request too.
         let request = self.router().request_without_timeout(shard, op.clone(), deadline);
         if matches!(op, ShardOp::Command(..))
             && let Ok(Some((_, Location::Archive(order)))) =
@@ -129,7 +134,8 @@ impl Node {
                         .or(Err(SubmitError::Unavailable))?;
                 }
                 ((generation, Location::Memory), _) => {
-                    // The order stayed in memory during the last attempt, so the archive did not cause the refusal.
+                    // The order stayed in memory during the last attempt, so the archive did not cause the
+                    // refusal.
                     if refused_in_memory_at.replace(generation) == Some(generation) {
                         break;
                     }
@@ -141,8 +147,8 @@ impl Node {
         Ok(result)
     }
 
-    /// Like [`Node::locate`], in a state that reflects all earlier changes of the archive. Retries until it is
-    /// cancelled.
+    /// Like [`Node::locate`], in a state that reflects all earlier changes of the archive. Retries until it
+    /// is cancelled.
     async fn locate_linearizably(
         &self,
         shard: ShardId,
@@ -192,7 +198,9 @@ impl Node {
 
     /// Returns a generation that includes every change of the archive that completed before the call.
     async fn archive_generation(&self, shard: ShardId, deadline: Instant) -> Result<u64, SubmitError> {
-        // A leader of the previous release cannot decode the query, but this replica may also just be behind.
+        // While this replica has the initial state machine version (rules), ask the leader for its version
+        // first. A leader of the previous release cannot decode the query below. If the leader has a newer
+        // version, this replica is only behind, so wait for it.
         while self.has_initial_rules(shard) {
             let slot = self.replicas.slot(shard).ok_or(SubmitError::Unavailable)?;
             if calls::leader_has_initial_rules(slot, self.config.node, &self.peers, deadline).await {
@@ -213,7 +221,8 @@ impl Node {
 
     /// Erases a buyer from the state and archive of every shard. After an error, call it again.
     ///
-    /// Reads no longer show the buyer when it returns. The leaders then rewrite the affected archive files.
+    /// Once this returns, reads no longer show the buyer. The leaders then rewrite the affected archive
+    /// files.
     pub async fn erase_buyer(
         &self,
         buyer: &BuyerId,
@@ -258,7 +267,7 @@ impl Node {
             if view.manifest.generation() >= generation
                 && let Ok(mut orders) = self.archive.find(&view, &key, RESTORES_MAX).await
             {
-                // The others belong to a later use of the same id.
+                // Orders that are not redacted were placed with the same buyer id after the erasure.
                 orders.retain(|found| found.order.buyer().is_erased());
                 if orders.is_empty() {
                     return Ok(());
@@ -271,7 +280,8 @@ impl Node {
     }
 }
 
-/// Submits `order`. A refusal means that the archive has changed, which the caller's next lookup shows.
+/// Submits the command that restores `order`. A refusal is ignored: it means that the archive has changed,
+/// which the caller's next lookup shows.
 pub(super) async fn restore(
     router: &Router,
     shard: ShardId,

@@ -29,7 +29,7 @@ pub(super) struct FileStore {
 
 #[derive(Clone, Copy, Default)]
 struct StoredFile {
-    /// `None` until measured, so that startup opens no file.
+    /// The file's size. `None` until measured, so that startup opens no file.
     bytes: Option<u64>,
     /// A damaged file stays on disk until a good copy replaces it, because most of its orders are readable.
     is_damaged: bool,
@@ -138,7 +138,8 @@ impl FileStore {
         )
     }
 
-    /// Writes the file again if it is intact, which it is if only a read or sync had failed.
+    /// Stores a file again from its local copy, if that copy is intact. This repairs a file that was marked
+    /// as damaged only because a read or sync failed.
     pub(super) fn recover(&self, file: &ArchiveFile) -> io::Result<()> {
         let bytes = self.read_unverified(file.id)?;
         format::decode(file, &bytes)?;

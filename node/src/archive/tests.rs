@@ -13,7 +13,7 @@ const SHARD: ShardId = ShardId(0);
 const BUILDER: EntryBuilder = EntryBuilder { shard: SHARD, secret: [7; 16] };
 const TWO_DAYS: LogTime = LogTime(48 * 3_600_000);
 
-/// A shard with one archive file, which has an order of each of the buyers `buyer-0` to `buyer-2`.
+/// A shard with one archive file, which holds one order for each of `buyer-0` to `buyer-2`.
 struct Fixture {
     shard: Shard,
     orders: Vec<ArchivedOrder>,
@@ -79,7 +79,7 @@ fn apply(shard: &mut Shard, now: LogTime, command: Command) {
 }
 
 #[test]
-fn file_name_is_parsed_only_in_its_own_form() {
+fn only_canonical_file_names_are_parsed() {
     let id = ArchiveFileId { number: 3, version: 12, checksum: [0x0a; 16] };
     assert_eq!(file_name(id), "3-12-0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a.orders");
     assert_eq!(parse_file_name(&file_name(id)), Some(id));
@@ -103,7 +103,8 @@ fn every_changed_bit_and_truncation_is_detected() {
     }
 }
 
-/// The checksums are recomputed, so that the input reaches the code behind them.
+/// Corrupts one byte of a table or record and recomputes the checksum, so that the corrupt data reaches the
+/// decoder.
 #[test]
 fn random_tables_and_records_do_not_panic() {
     let Fixture { orders, bytes, .. } = Fixture::new();

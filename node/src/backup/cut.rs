@@ -1,4 +1,7 @@
-//! Captures all shards that have lanes while no units move between them (ADR 15).
+//! Takes a cut: snapshots of several shards that agree on the stock moved between them (ADR 15).
+//!
+//! A product's stock can be split into lanes, one per shard. A cut pauses the transfers between lanes, and
+//! meanwhile takes a snapshot (a capture) of every shard that has a lane.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -15,7 +18,8 @@ use super::exports::{PAUSE_MAX, new_id};
 use crate::Node;
 use crate::remote::ExportRequest;
 
-/// A pause that does not get the request ends after [`PAUSE_MAX`].
+/// Timeout for the request that ends a cut. A node that misses the request resumes transfers after
+/// [`PAUSE_MAX`].
 const END_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Names the snapshots that one node captured for one cut.
@@ -40,11 +44,11 @@ impl fmt::Display for CaptureId {
 }
 
 impl Node {
-    /// Captures each shard that has a lane on its leader, for [`Node::download_capture`]. The captures include
-    /// every write acknowledged before the call.
+    /// Makes the leader of each shard with a lane capture that shard, for [`Node::download_capture`]. The
+    /// captures include every write acknowledged before the call.
     ///
-    /// A command that an earlier leader proposed, or a product that this node has not cached yet, can still make
-    /// the cut inconsistent. The caller must check it with [`engine::lanes::check_cut`].
+    /// A command that an earlier leader proposed, or a product that this node has not cached yet, can still
+    /// make the cut inconsistent. The caller must check it with [`engine::lanes::check_cut`].
     pub async fn cut_lanes(&self) -> Result<BTreeMap<ShardId, CaptureId>, BackupSnapshotError> {
         let id = new_id();
         let mut captures = BTreeMap::new();
@@ -55,7 +59,8 @@ impl Node {
                 captures.insert(shard, CaptureId { node: leader.ok_or(BackupSnapshotError::NoQuorum)?, id });
             }
         }
-        // These include the leaders of the first lanes, which send all commands between lanes.
+        // The leader of a product's first lane sends all commands between its lanes, and is one of these
+        // nodes.
         let leaders: BTreeSet<NodeId> = captures.values().map(|capture| capture.node).collect();
         let send = |node, shard, request, deadline| {
             let client = self.export_client(node);
@@ -64,7 +69,8 @@ impl Node {
         let deadline = Instant::now() + PAUSE_MAX;
         let pause = |&node: &NodeId| send(node, ShardId(0), ExportRequest::PauseLanes { id }, deadline);
         let pauses: Vec<_> = leaders.iter().map(pause).collect();
-        // Wait for all, so that no pause starts after its end was sent.
+        // Wait for every reply, even after a failure, so that no node starts its pause after `EndCut` was
+        // sent.
         let mut result: Result<(), String> = join_all(pauses).await.into_iter().collect();
         if result.is_ok() {
             let capture = |(&shard, capture): (&ShardId, &CaptureId)| {

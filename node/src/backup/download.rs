@@ -1,4 +1,4 @@
-//! Streams a shard's snapshot file from this node or from another one.
+//! Streams a shard's snapshot file from this node or from a peer.
 
 use std::io;
 use std::time::Duration;
@@ -29,7 +29,8 @@ pub struct SnapshotDownload {
 }
 
 impl Node {
-    /// Like [`Node::snapshot`], as a stream and for any shard.
+    /// Like [`Node::snapshot`], but returns a stream, and also works for a shard that this node does not
+    /// serve.
     pub async fn download_snapshot(
         &self,
         shard: ShardId,
@@ -47,7 +48,8 @@ impl Node {
         Ok(stream(index, size_bytes, move |offset| read_chunk(file.clone(), offset)))
     }
 
-    /// Streams the snapshot of `shard` that [`Node::cut_lanes`] captured.
+    /// Streams a capture: the snapshot of `shard` that [`Node::cut_lanes`] took together with those of other
+    /// shards.
     pub async fn download_capture(
         &self,
         shard: ShardId,

@@ -1,4 +1,8 @@
-//! What a node keeps for backups in progress: pauses of lane commands, and snapshots that are being downloaded.
+//! What a node keeps for backups in progress: pauses of lane commands, and snapshots that are being
+//! downloaded.
+//!
+//! A lane is one shard's share of a product's stock. A cut is a consistent set of snapshots of the shards
+//! with lanes, taken while commands between lanes are paused. Each of those snapshots is called a capture.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -23,14 +27,15 @@ use crate::Node;
 use crate::remote::ExportRequest;
 use crate::shard::state_machine;
 
-/// The longest that one cut pauses lane commands, also if its node fails.
+/// Maximum time for which one cut pauses lane commands, even if the node that started the cut fails.
 pub(super) const PAUSE_MAX: Duration = Duration::from_secs(2);
-/// How long a capture waits for its download, which follows those of the cut's other shards.
+/// How long a capture is kept until its download starts. The cut's other shards may be downloaded first.
 const CAPTURE_TTL: Duration = Duration::from_secs(3_600);
-/// How long a snapshot is kept after a request for it. Longer than a download waits for the file.
+/// How long a snapshot is kept after the last request for it. It exceeds the time that a download waits for
+/// the file to be written.
 const IDLE_TTL: Duration = Duration::from_secs(180);
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(10);
-/// Each snapshot may keep a file on disk.
+/// Maximum snapshots kept per shard, because each may occupy a file on disk.
 const SNAPSHOTS_PER_SHARD_MAX: usize = 4;
 
 type PendingFile = Shared<BoxFuture<'static, Result<SnapshotFile, String>>>;
@@ -58,14 +63,14 @@ struct KeptSnapshot {
 
 #[derive(Default)]
 struct State {
-    /// Each task holds the lanes' gate.
+    /// The active pauses, by cut id. Each task holds the write lock that blocks lane commands.
     pauses: BTreeMap<u64, AbortOnDropHandle<()>>,
     snapshots: BTreeMap<(ShardId, u64), KeptSnapshot>,
 }
 
 pub(crate) struct Exports {
     state: Mutex<State>,
-    /// Captures are written one at a time.
+    /// Has one permit, so that captures are written one at a time.
     writer: Arc<Semaphore>,
 }
 
@@ -109,7 +114,8 @@ impl Exports {
             ExportRequest::Capture { id } => {
                 let (meta, state) = capture(node, shard, deadline).await?;
                 let write = write(node.snapshots.clone(), Arc::clone(&self.writer), shard, meta, state);
-                // The file is written now, because the state keeps every page that the shard changes meanwhile.
+                // Write the file now, not at download time. `state` is a copy-on-write view, so its memory
+                // use grows with every page that the shard changes while the view exists.
                 let task = AbortOnDropHandle::new(tokio::spawn(write));
                 let file = task.map(|joined| joined.unwrap_or_else(|error| Err(error.to_string())));
                 self.keep(shard, id, file.boxed().shared(), CAPTURE_TTL);
@@ -175,7 +181,8 @@ pub(super) fn new_id() -> u64 {
     uuid::Uuid::new_v4().as_u64_pair().1
 }
 
-/// Returns a copy-on-write view of a shard that this node leads. It has every write acknowledged before the call.
+/// Returns a copy-on-write view of a shard that this node leads. It has every write acknowledged before the
+/// call.
 async fn capture(
     node: &Node,
     shard: ShardId,
@@ -191,7 +198,7 @@ async fn capture(
     }
     let captured = replica.inbox.inspect(|core| (core.applied(), core.engine().snapshot())).await;
     let (last_log_id, state) = captured.ok_or(Refusal::Stopping)?;
-    // A restore replaces the membership.
+    // The snapshot needs no membership, because restoring a backup replaces it.
     Ok((SnapshotMeta { last_log_id, ..SnapshotMeta::default() }, state))
 }
 

@@ -1,11 +1,12 @@
-//! The unit in which a backup downloads a journal. It is not stored.
+//! The unit in which a backup downloads a shard's journal (its stored events). Pages are only a transfer
+//! format, and are not stored.
 
 use std::io;
 
 use bincode::{Decode, Encode};
 use engine::{EventBlock, codec};
 
-/// About 1 MiB of consecutive events, or a gap.
+/// About 1 MiB of consecutive events, or a range of events that are no longer retained.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct JournalPage {
     /// The sequence number at which the page ends.

@@ -1,4 +1,4 @@
-//! Reads a destination's next batch from the journal.
+//! Reads the next batch for a webhook or sink from the journal (a shard's stored events).
 
 use engine::{Event, ShardId, codec};
 
@@ -8,11 +8,12 @@ use crate::journal::ReadError;
 
 /// The encoded size at which a batch ends. A hundred events with the largest metadata fit.
 const BATCH_BYTES_MAX: usize = 4 << 20;
-/// Limits on the events of one read. The first read is smaller, because the events' size is not known yet.
+/// Maximum events in the first read of a batch, and in later reads. The first read is smaller, because the
+/// events' size is not known yet.
 const FIRST_READ_EVENTS_MAX: usize = 128;
 const READ_EVENTS_MAX: usize = 512;
 
-/// What follows a cursor in the journal.
+/// A run of consecutive events that follows a cursor in the journal.
 #[derive(Debug, Default)]
 pub(super) struct Run {
     /// The number of dropped events between the cursor and `events`.
@@ -37,7 +38,8 @@ pub(super) async fn read(
     loop {
         let limit = match run.events.len() {
             0 => wanted_max.min(FIRST_READ_EVENTS_MAX),
-            // Doubling skips unwanted events in few reads, and decodes at most twice as many as needed.
+            // Doubling the read size skips unwanted events in few reads, and decodes at most twice as many
+            // events as needed.
             count => {
                 let fitting = (BATCH_BYTES_MAX - bytes) / (bytes / count).max(1) + 1;
                 (wanted_max - run.wanted).max(count).min(fitting).min(READ_EVENTS_MAX)

@@ -53,9 +53,9 @@ pub struct DeliveryPolicy {
     /// Delay before the first retry. It doubles with each failure.
     pub backoff_min: Duration,
     pub backoff_max: Duration,
-    /// Minimum interval between writes of the cursor, each of which costs a log entry.
+    /// Minimum interval between updates of the replicated cursor. Each update costs a Raft log entry.
     pub acknowledge_interval: Duration,
-    /// Idle time after which the destination's own cursor is checked.
+    /// Idle time after which delivery checks the cursor that the destination itself stores, if any.
     pub verify_interval: Duration,
 }
 

@@ -8,7 +8,7 @@ use engine::{Event, ShardId};
 pub struct Position {
     /// The sequence number of the last event that was delivered.
     pub cursor: u64,
-    /// How often an operator has moved the cursor.
+    /// The number of replays: times that an operator has moved the cursor.
     pub replay_count: u32,
 }
 
@@ -33,7 +33,8 @@ pub enum DeliveryError {
     /// The destination did not respond. The same batch is retried.
     #[error("{0}")]
     Unreachable(String),
-    /// The destination stores its own cursor and cannot continue with this batch. Delivery calls `resume` again.
+    /// The destination stores its own cursor and cannot continue with this batch. Delivery calls `resume`
+    /// again.
     #[error("the destination's cursor has moved")]
     CursorMoved,
 }
@@ -43,14 +44,16 @@ pub trait Destination: Send + Sync + 'static {
     /// Returns the maximum number of wanted events in a batch. A batch also ends at about 4 MiB.
     fn batch_events_max(&self) -> usize;
 
-    /// Returns whether the destination needs `event`. Batches still contain the other events, but one that has
-    /// neither wanted nor missed events is skipped. A destination that stores its own cursor must want them all.
+    /// Returns whether the destination needs `event`. Batches still contain the unwanted events, but a batch
+    /// with neither wanted nor missed events is skipped. A destination that stores its own cursor must want
+    /// every event.
     fn wants(&self, _event: &Event) -> bool {
         true
     }
 
-    /// Returns the cursor after which to deliver. It is called when this node becomes the shard's leader, after
-    /// a replay, and after [`DeliveryError::CursorMoved`]. It may take long, and is retried if it fails.
+    /// Returns the cursor after which to deliver. It is called when this node becomes the shard's leader,
+    /// after a replay, and after [`DeliveryError::CursorMoved`]. It may take long, and is retried if it
+    /// fails.
     fn resume(
         &self,
         _shard: ShardId,
@@ -59,8 +62,8 @@ pub trait Destination: Send + Sync + 'static {
         async move { Ok(position.cursor) }
     }
 
-    /// Checks that a destination that stores its own cursor is still at `position`. It is called while the shard
-    /// is idle, because no delivery would then notice that the destination has lost data.
+    /// For a destination that stores its own cursor, checks that the cursor is still at `position`. It is
+    /// called while the shard is idle, when no delivery would reveal that the destination has lost data.
     fn verify(
         &self,
         _shard: ShardId,
@@ -72,8 +75,9 @@ pub trait Destination: Send + Sync + 'static {
     /// Delivers `batch` durably, or fails within a bounded time.
     fn deliver(&self, batch: &EventBatch) -> impl Future<Output = Result<(), DeliveryError>> + Send;
 
-    /// Reports that the `missed` events after `after` were dropped, when no later event is readable yet. Returns
-    /// whether the cursor can pass them. If not, the next batch reports them.
+    /// Reports that the `missed` events after `after` were dropped. It is called when no later event is
+    /// readable yet. Returns whether the cursor can advance past the dropped events. If not, the next batch
+    /// reports them.
     fn report_missed(
         &self,
         _shard: ShardId,

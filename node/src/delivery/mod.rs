@@ -1,8 +1,9 @@
 //! Delivers each shard's events to webhooks and sinks: in order, and at least once.
 //!
-//! A shard's leader reads the events from its journal and passes them to a [`Destination`]. Each consumer's
-//! cursor, the last event that it accepted, is replicated state. A new leader resumes from that cursor, so a
-//! failover can repeat events but never skips them.
+//! A shard's leader reads the events from its journal (event files) and passes them to a [`Destination`]. A
+//! consumer is one configured webhook or sink (PostgreSQL or Kafka). Each consumer's cursor, the last event
+//! that it accepted, is replicated state. A new leader resumes from that cursor, so a failover can repeat
+//! events but never skips them.
 
 mod batch;
 mod consumer;

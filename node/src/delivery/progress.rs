@@ -1,4 +1,5 @@
-//! The progress and failures of one consumer's delivery loops on this node, and the log lines about them.
+//! The progress and failures of event delivery to one consumer (a webhook or sink) on this node, and the log
+//! lines about them.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -46,7 +47,8 @@ pub(super) struct ShardReport {
     pub(super) error: Option<String>,
     /// The number of missed events that this node has counted.
     pub(super) missed_events: u64,
-    /// The replay count, and the sequence number up to which missed events have been counted since that replay.
+    /// The consumer's [`Position::replay_count`], and the sequence number up to which missed events have been
+    /// counted since the latest replay.
     pub(super) missed_until: (u32, u64),
 }
 
@@ -102,7 +104,8 @@ impl Progress {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the log fields `webhook` and `sink`, one of which has the name, and the word for this consumer.
+    /// Returns the log fields `webhook` and `sink`, and the word "webhook" or "sink" for the message. Only
+    /// the field for this consumer's kind is set, to the consumer's name.
     fn log_fields(&self) -> (Option<&str>, Option<&str>, &'static str) {
         let (name, is_webhook) = (&*self.consumer.name, self.consumer.kind == ConsumerKind::Webhook);
         (is_webhook.then_some(name), (!is_webhook).then_some(name), self.consumer.kind.section())
@@ -154,7 +157,8 @@ impl Progress {
         failures
     }
 
-    /// Counts the `missed` events after `after`, except those up to `counted_until`, which a node has counted.
+    /// Counts the `missed` events after `after`. Skips the events up to `counted_until`, which this node or
+    /// an earlier leader has already counted.
     pub(super) fn record_missed(&self, shard: ShardId, after: Position, missed: u64, counted_until: u64) {
         let until = after.cursor + missed;
         let uncounted = until.saturating_sub(after.cursor.max(counted_until));
