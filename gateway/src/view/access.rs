@@ -1,4 +1,5 @@
-//! A group's access mode, and a buyer's place in a queue or entry in a waitlist or draw, in JSON.
+//! JSON for a product group's access mode (open, queue or draw), and for a buyer's place in a queue or entry
+//! in a waitlist or draw (lottery).
 
 use engine::ReservationId;
 use engine::access::{AccessView, EntryStatus, EntryView, ModeKind, QueueState, QueueView};
@@ -151,10 +152,10 @@ impl<'a> PlaceJson<'a> {
 }
 
 const POLL_SECS_MAX: u64 = 60;
-/// The interval for a buyer whose turn could come at any moment, but who may also wait for long.
+/// The poll interval for a buyer whose turn could come at any moment, but who may also have a long wait.
 const FRONT_POLL_SECS: u64 = 2;
-/// The polls per second that a queue aims for while its order is unknown, so that they do not all arrive at the
-/// opening.
+/// The target rate of polls for a queue that has not been shuffled yet. The polls are spread out to this
+/// rate, so that they do not all arrive when the queue opens.
 const UNORDERED_POLLS_PER_SEC: u64 = 10_000;
 
 /// Returns the time until a buyer's next poll. It is at most a third of the admission period, so that
@@ -166,7 +167,7 @@ fn poll_after_secs(queue: &QueueView, place: &EntryView) -> u64 {
         // Units can become free at any moment, and an admitted buyer can reserve at once.
         _ if place.status == EntryStatus::Admitted => FRONT_POLL_SECS,
         Some(ahead) if queue.state == QueueState::Admitting => quarter_of_wait_secs(queue, ahead),
-        // Admission can resume at any moment, so the front must keep polling often.
+        // Admission can resume at any moment, so the buyers at the front must keep polling often.
         Some(ahead) => {
             quarter_of_wait_secs(&QueueView { state: QueueState::Admitting, ..queue.clone() }, ahead)
                 .max(FRONT_POLL_SECS)

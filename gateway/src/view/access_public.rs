@@ -1,4 +1,4 @@
-//! The parts of fair access that anyone may see: a queue's status and a draw. Neither names a buyer.
+//! Public JSON for the status of a queue (waiting room) and for a draw (lottery). Neither identifies a buyer.
 
 use engine::access::{AccessView, DrawPhase, DrawView, ModeKind, QueueState};
 use serde::Serialize;

@@ -1,4 +1,4 @@
-//! The results of a batch in JSON.
+//! The results of a batch of reservation attempts, in JSON.
 
 use std::borrow::Cow;
 
@@ -39,7 +39,8 @@ impl Serialize for ResultJson<'_> {
             Ok(granted) => granted,
             Err(problem) => return problem.serialize_as_result(self.problem_style, serializer),
         };
-        // Sign as of the creation time, so that a replay through either route is identical.
+        // Sign as of the creation time, so that a replay returns the same reservation from the batch and the
+        // non-batch endpoint.
         let signer = self.ticket_keys.signer(reservation.created_at);
         let mut map = serializer.serialize_map(None)?;
         map.serialize_entry("status", &201)?;

@@ -171,9 +171,9 @@ pub enum EventType {
     Return,
     /// A buyer was admitted to a group that has a queue.
     Admission,
-    /// A buyer on a waitlist got a hold.
+    /// A buyer on a waitlist was offered units, which are now held for them.
     Offer,
-    /// A draw entry won a hold.
+    /// An entry in a draw (lottery) won, and got a hold on its units.
     DrawWin,
     /// A draw entry lost, and joined the waitlist.
     DrawLoss,
@@ -194,8 +194,8 @@ impl EventType {
         EventType::DrawLoss,
     ];
 
-    /// The types that a consumer without a filter receives. Never extend it: existing consumers may fail on a
-    /// type that they do not know.
+    /// The types that a consumer without a filter receives. Never extend this list: existing consumers may
+    /// fail on a type that they do not know.
     pub const DEFAULT: [EventType; 5] = [
         EventType::Product,
         EventType::Adjustment,

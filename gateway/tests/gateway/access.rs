@@ -1,4 +1,4 @@
-//! The operator routes that set a group's mode and manage its queue.
+//! The operator routes that set a product group's access mode (open, queue or draw) and manage its queue.
 
 use axum::http::Method;
 use engine::LogTime;
@@ -26,11 +26,12 @@ pub(crate) fn patch_queue(shop: &Fixture, settings: &Value) -> TestRequest {
     TestRequest::new(&shop.app, Method::PATCH, ACCESS).token(ADMIN).json(settings)
 }
 
+/// Returns the settings of a queue that admits one buyer at a time.
 pub(crate) fn one_slot() -> Value {
     json!({ "mode": "queue", "max_active": 1 })
 }
 
-/// Returns the log time in `seconds` from now, as the API writes it.
+/// Returns the backend's time `seconds` from now, in the API's format.
 pub(crate) fn time_in(shop: &Fixture, seconds: u64) -> String {
     let LogTime(now_ms) = shop.backend.now();
     let time = std::time::UNIX_EPOCH + std::time::Duration::from_millis(now_ms + seconds * 1_000);
@@ -166,7 +167,7 @@ async fn retrieved_draw_can_be_edited_without_changing_its_round() {
 }
 
 #[tokio::test]
-async fn admitted_list_can_buy_before_the_queue_opens() {
+async fn buyers_admitted_by_an_operator_can_buy_before_the_queue_opens() {
     let shop = open_mode();
     let settings = json!({ "mode": "queue", "max_active": 1, "opens_at": time_in(&shop, 3_600) });
     let shop = with_mode(shop, settings).await;

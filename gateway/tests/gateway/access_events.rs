@@ -1,4 +1,4 @@
-//! The opt-in events of queues, waitlists and draws.
+//! The opt-in events of queues, waitlists and draws (lotteries).
 
 use serde_json::{Value, json};
 

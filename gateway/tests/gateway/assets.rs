@@ -8,7 +8,7 @@ use gateway::{Assets, BuyerAuth, Config, Limits};
 
 use crate::fixture::{Fixture, config};
 
-/// Returns a gateway whose assets all have `content`, and which allows an address one limited request.
+/// Returns a gateway whose assets all have `content`. Its rate limit allows one request per IP address.
 fn with_assets(content: &str) -> Fixture {
     let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
     encoder.write_all(content.as_bytes()).expect("written");

@@ -1,4 +1,5 @@
-//! `POST /v1/reservations/batch`: its format, its limits, and its agreement with the single route.
+//! `POST /v1/reservations/batch`: its format, its limits, and its agreement with the non-batch endpoint. An
+//! attempt is one request to reserve.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -121,7 +122,7 @@ async fn bad_attempt_fails_alone() {
 }
 
 #[tokio::test]
-async fn size_limit_and_trimming_match_the_single_route() {
+async fn size_limit_and_trimming_match_the_non_batch_endpoint() {
     let body = json!({ "quantity": 1, "reference": "r".repeat(255) });
     let config = Config { body_bytes_max: body.to_string().len() - 1, ..config(BuyerAuth::Service) };
     let shop = Fixture::new(config).with_phone().await;
@@ -178,7 +179,7 @@ async fn rate_limits_count_each_attempt() {
     let service = results(&batch(&shop, &attempts("a", 5)).client_ip("203.0.113.7").token(SERVICE).await);
     assert_eq!(policies(&service), json!(["buyer", "buyer", null, null, "global"]));
     assert_eq!(statuses(&results(&batch(&shop, &attempts("c", 2)).token(ADMIN).await)), [201, 201]);
-    // As on the single route, only the per-buyer limit's refusals count as attempts.
+    // As on the non-batch endpoint, only refusals by the per-buyer limit count in the attempts metric.
     shop.assert_metric("flashsale_attempts_total{outcome=\"rate_limited\"} 2").await;
 }
 
@@ -209,7 +210,7 @@ async fn challenge_is_solved_for_one_attempt_on_either_route() {
     single.header("Challenge-Solution", &solution).await.assert_status(201);
 }
 
-/// Starts a batch of three whose first attempt never finishes.
+/// Starts a batch of three attempts, the first of which never finishes.
 async fn start_stuck_batch(shop: &Fixture, prefix: &str) -> JoinHandle<TestResponse> {
     let gate = Gate::new();
     shop.backend.inject(Fault::Blocked(Arc::clone(&gate)));
@@ -240,7 +241,7 @@ async fn batches_wait_for_capacity_and_keep_finished_results_at_the_deadline() {
 #[tokio::test(start_paused = true)]
 async fn bodies_in_progress_are_bounded() {
     let (shop, mut uploads) = (service_mode(), JoinSet::new());
-    // A body of unknown length counts as the largest.
+    // A body of unknown length counts as a body of the maximum size.
     for _ in 0..16 {
         shop.post(PATH).token(SERVICE).header("Content-Type", "application/json").stall(&mut uploads).await;
     }
@@ -254,7 +255,7 @@ async fn bodies_in_progress_are_bounded() {
     assert!(run(&shop, &[]).await.is_empty());
 }
 
-/// Generates attempts in which each field is usually valid. A `None` omits the field.
+/// Generates attempts in which each field is usually valid. The value `"omitted"` leaves the field out.
 fn any_attempt() -> impl Strategy<Value = Map<String, Value>> {
     let field = |name: &'static str, valid: Value, other: Value| {
         let select = |values: Value| prop::sample::select(values.as_array().expect("a list").clone());
@@ -282,8 +283,8 @@ fn any_attempt() -> impl Strategy<Value = Map<String, Value>> {
     fields.prop_map(|fields| fields.into_iter().flatten().collect())
 }
 
-/// Sends `attempt` to the single route, and returns the response in the form of a result.
-async fn run_single(shop: &Fixture, mut attempt: Map<String, Value>) -> Value {
+/// Sends `attempt` to the non-batch endpoint, and returns the response in the form of a batch result.
+async fn run_without_batch(shop: &Fixture, mut attempt: Map<String, Value>) -> Value {
     let mut take = |name| attempt.remove(name).and_then(|value| value.as_str().map(str::to_owned));
     let product = take("product_id").expect("a product");
     let mut request = shop.post(&format!("/v1/products/{product}/reservations")).token(SERVICE);
@@ -314,7 +315,7 @@ fn comparable(mut result: Value) -> Value {
 }
 
 #[tokio::test]
-async fn arbitrary_attempts_get_the_results_of_the_single_route() {
+async fn arbitrary_attempts_get_the_results_of_the_non_batch_endpoint() {
     let [single, batched] = [service_mode(), service_mode()];
     for shop in [&single, &batched] {
         shop.create_product("phone", json!({ "stock": 20 })).await;
@@ -333,7 +334,7 @@ async fn arbitrary_attempts_get_the_results_of_the_single_route() {
         assert_eq!(results.len(), list.len());
         for (attempt, result) in list.into_iter().zip(results) {
             codes.insert(result["code"].to_string());
-            let expected = run_single(&single, attempt.clone()).await;
+            let expected = run_without_batch(&single, attempt.clone()).await;
             assert_eq!(comparable(result), comparable(expected), "{attempt:?}");
         }
     }

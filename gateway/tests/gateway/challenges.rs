@@ -141,7 +141,8 @@ async fn buyers_change_of_quantity_is_challenged() {
     let id = shop.reserve("pad", "b-1").await;
     let resize = |quantity: u32| shop.patch_reservation(&id, &json!({ "quantity": quantity })).buyer("b-1");
     resize(2).await.assert_problem(403, "challenge_required");
-    // The difficulty of the second challenge also suffices for the next request.
+    // Difficulty grows with the request count. Solve the second challenge, which is hard enough for the next
+    // request too.
     let solution = solve(&resize(2).await.assert_problem(403, "challenge_required"));
     resize(2).header("Challenge-Solution", &solution).await.assert_status(200);
     let reused = resize(3).header("Challenge-Solution", &solution).await;

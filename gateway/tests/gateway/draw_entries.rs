@@ -1,4 +1,4 @@
-//! A buyer's entry in a draw.
+//! A buyer's entry in a draw (lottery).
 
 use serde_json::{Value, json};
 
@@ -8,7 +8,8 @@ use crate::fixture::{ADMIN, Fixture, open_mode};
 
 const ENTRIES: &str = "/v1/groups/shoe/draw/entries";
 
-/// Returns a draw for one unit that opens in 10 seconds and closes in 60. Its round is due 300 seconds later.
+/// Returns a shop with a draw for one unit that opens in 10 seconds and closes in 60. The random value that
+/// decides the draw (its beacon round) is due 300 seconds after the close.
 async fn scheduled_draw() -> Fixture {
     let shop = open_mode().with_phone().await;
     shop.create_product("shoe.42", json!({ "stock": 1, "max_per_buyer": 2 })).await;

@@ -1,4 +1,7 @@
-//! A draw's public state, its proof, and the submission of the beacon's signature.
+//! The public state of a draw (lottery), its proof, and the submission of the beacon's signature.
+//!
+//! When a draw closes, the leader publishes a commitment: a hash of the entries and the stock. A public
+//! randomness beacon then decides the draw with its signature of an agreed round.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -11,7 +14,7 @@ use crate::fixture::{ADMIN, Fixture, SERVICE, open_mode, service_mode};
 const DRAW: &str = "/v1/groups/phone/draw";
 pub(crate) const PROOF: &str = "/v1/groups/phone/draw/proof";
 
-/// Opens a draw for `phone` that closes in a minute, enters `buyers`, and returns the draw's round.
+/// Opens a draw for `phone` that closes in a minute, enters `buyers`, and returns the draw's beacon round.
 pub(crate) async fn open_draw(shop: &Fixture, buyers: &[&str]) -> u64 {
     let closes_at = UNIX_EPOCH + Duration::from_millis(shop.backend.now().0 + 60_000);
     let closes_at = humantime::format_rfc3339_millis(closes_at).to_string();
@@ -30,7 +33,7 @@ pub(crate) fn close_and_commit(shop: &Fixture) {
     shop.backend.run_access_tasks();
 }
 
-/// Returns the draw once the cached one has expired. The clock must be paused.
+/// Lets the gateway's cached copy of the draw expire, and returns the draw. The clock must be paused.
 async fn current_draw(shop: &Fixture) -> Value {
     tokio::time::advance(Duration::from_millis(300)).await;
     shop.get(DRAW).await.assert_status(200)

@@ -1,4 +1,4 @@
-//! Erasing buyers, and the placeholder that then owns their records.
+//! Erasing buyers, and the placeholder id that replaces theirs in their records.
 
 use gateway::EventType;
 use gateway::port::SubmitError;
@@ -40,7 +40,7 @@ async fn any_buyer_id_can_be_erased_by_either_route() {
             assert_eq!((&order["buyer_id"], &order["amount"]), (&ERASED.into(), &99_900.into()), "{buyer}");
         }
     }
-    // This path starts like that of the other route. The buyer is unknown.
+    // Erases an unknown buyer with the id `erase`. The path must not be mistaken for `/v1/buyers/erase`.
     open_mode().post("/v1/buyers/erase/erase").token(ADMIN).await.assert_status(200);
 }
 

@@ -1,4 +1,5 @@
-//! The import preview's access, size and concurrency limits. `tests/cli/catalog` tests the plans.
+//! The import preview's authorization, size limit and concurrency limit. `tests/cli/catalog` tests the import
+//! plans.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -31,7 +32,7 @@ async fn a_slow_upload_outlasts_the_request_timeout_and_excludes_other_previews(
     });
     let slow = tokio::spawn(node.post(PREVIEW).token(ADMIN).body(Body::from_stream(body)).send());
     was_polled.await.expect("the gateway reads the body");
-    // This waits for a whole request timeout.
+    // A second preview waits for the whole request timeout before it is refused.
     node.post(PREVIEW).token(ADMIN).await.assert_detail(503, "overloaded", &["another file"]);
     tokio::time::advance(Duration::from_secs(60)).await;
     finish.send("sku").expect("the upload has not timed out");

@@ -1,4 +1,5 @@
-//! Products whose stock is split into lanes.
+//! Products whose stock is split into lanes, one per shard. Each buyer reserves from one fixed lane, the home
+//! lane.
 
 use serde_json::{Value, json};
 

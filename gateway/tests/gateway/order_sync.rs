@@ -1,4 +1,5 @@
-//! Syncing an order, and how refunds, disputes and captures that were made at the provider are shown.
+//! Syncing an order (reading its state from the payment provider), and how the API shows refunds, disputes
+//! and captures that were made at the provider.
 
 use engine::LogTime;
 use engine::saga::{ObservedPayment, ObservedRefund, ProviderResult};

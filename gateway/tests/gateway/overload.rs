@@ -14,14 +14,14 @@ use crate::raw_http::{HEALTHZ, RawConnection, TestServer, raw_attempt, start_ser
 
 const MISSING: &str = "GET /missing HTTP/1.1\r\nHost: shop\r\n\r\n";
 
-async fn server_with_slots(connections_max: usize) -> (Fixture, TestServer) {
+async fn server_with_connection_limit(connections_max: usize) -> (Fixture, TestServer) {
     start_server(ConnectionConfig { connections_max, ..ConnectionConfig::default() }).await
 }
 
 /// Repeats `request` until `is_done`, and returns whether the connection is still open.
 async fn repeat(conn: &mut RawConnection, request: &str, is_done: impl Fn() -> bool) -> bool {
     loop {
-        // A close after the previous response shows only in one more request.
+        // Send one more request after `is_done`, to detect a close that followed the previous response.
         let is_last = is_done();
         let is_open = conn.try_send(request).await && conn.read_response().await.is_some();
         if is_last || !is_open {
@@ -32,7 +32,7 @@ async fn repeat(conn: &mut RawConnection, request: &str, is_done: impl Fn() -> b
 
 #[tokio::test]
 async fn new_client_evicts_only_the_longest_idle_connection() {
-    let (shop, server) = server_with_slots(3).await;
+    let (shop, server) = server_with_connection_limit(3).await;
     let mut open = join_all([server.connect(), server.connect(), server.connect()]).await;
     // Idle times are compared in milliseconds.
     for index in [0, 1, 2, 0, 2] {
@@ -50,9 +50,11 @@ async fn new_client_evicts_only_the_longest_idle_connection() {
     server.stop().await;
 }
 
+/// Two clients keep both connections busy: `served` gets successes and `refused` gets errors. Each new client
+/// must evict the `refused` connection.
 #[tokio::test]
 async fn busy_connections_are_evicted_at_a_bounded_rate_and_refused_clients_go_first() {
-    let (shop, server) = server_with_slots(2).await;
+    let (shop, server) = server_with_connection_limit(2).await;
     let (mut served, mut refused) = (server.connect().await, server.connect().await);
     let (started_at, is_done) = (Instant::now(), std::cell::Cell::new(false));
     let take_turns = async {
@@ -73,7 +75,7 @@ async fn busy_connections_are_evicted_at_a_bounded_rate_and_refused_clients_go_f
     );
     shop.assert_metric("flashsale_http_connections_evicted_total 2").await;
 
-    // Without a refused client, any busy connection goes.
+    // If no client is getting error responses, any busy connection may be evicted.
     let mut new = server.connect().await;
     is_done.set(false);
     let (first, second, ()) = tokio::join!(
@@ -90,7 +92,7 @@ async fn busy_connections_are_evicted_at_a_bounded_rate_and_refused_clients_go_f
 
 #[tokio::test]
 async fn client_gets_503_if_no_connection_can_be_evicted() {
-    let (shop, server) = server_with_slots(1).await;
+    let (shop, server) = server_with_connection_limit(1).await;
     let gate = Gate::new();
     shop.backend.inject(Fault::Blocked(gate.clone()));
     let mut first = server.connect().await;
@@ -114,11 +116,11 @@ async fn client_gets_503_if_no_connection_can_be_evicted() {
 }
 
 #[tokio::test]
-async fn idle_holder_is_evicted_after_the_others() {
-    let (_shop, server) = server_with_slots(2).await;
+async fn idle_connection_of_a_buyer_with_a_reservation_is_evicted_last() {
+    let (_shop, server) = server_with_connection_limit(2).await;
     let (mut holder, mut refused) = (server.connect().await, server.connect().await);
     assert_eq!(holder.request(&raw_attempt("b-1")).await, 201);
-    // Long enough for any other connection to be evicted at once.
+    // Leave `holder` idle for so long that a connection without a reservation would be evicted at once.
     let until = Instant::now() + Duration::from_millis(2_100);
     assert!(repeat(&mut refused, MISSING, || Instant::now() > until).await);
     let (mut idle, is_done) = (server.connect().await, std::cell::Cell::new(false));
@@ -136,8 +138,8 @@ async fn idle_holder_is_evicted_after_the_others() {
 
 #[tokio::test]
 async fn newcomers_are_refused_early_while_waiting_clients_expire() {
-    // Two clients can wait.
-    let (_shop, server) = server_with_slots(8).await;
+    // With a limit of 8 connections, two more clients can wait for a connection to close.
+    let (_shop, server) = server_with_connection_limit(8).await;
     let mut streams = Vec::new();
     for _ in 0..8 {
         let mut stream = server.connect().await;
@@ -153,8 +155,9 @@ async fn newcomers_are_refused_early_while_waiting_clients_expire() {
     server.stop().await;
 }
 
-/// Checks that the reservation `id` of `b-1` can be paid while attempts fail with `status`, and that forged or
-/// stalled payments cost only their sender that priority.
+/// Checks that `b-1` can pay for the reservation `id` while new reservation attempts fail with `status`. Also
+/// checks that a client that sends forged or stalled payment requests loses this priority, and that other
+/// clients keep it.
 async fn assert_payments_have_priority(shop: &Fixture, id: &str, status: u16) {
     assert_eq!(shop.attempt("phone", "b-3", "k", 1).await.status, status);
     let path = |id: &str| format!("/v1/reservations/{id}");
@@ -170,7 +173,8 @@ async fn assert_payments_have_priority(shop: &Fixture, id: &str, status: u16) {
         assert_eq!(shop.get(&forged).buyer("b-1").client_ip(client).await.status, status, "{client}");
     }
     assert_eq!(shop.get(&forged).buyer("b-4").token(SERVICE).await.status, status);
-    // A caller that is exempt from address limits needs a service token to do without a bucket.
+    // A caller that is exempt from per-address limits also loses the priority after failed requests, unless
+    // it has a service token and names no buyer.
     for _ in 0..8 {
         assert_eq!(shop.get(&forged).await.status, 401);
     }

@@ -40,7 +40,8 @@ async fn accepted_params(token: &str, fields: &Value) -> PaymentParams {
     first
 }
 
-/// Default options are not encoded, which keeps the idempotency fingerprints of earlier releases.
+/// Absent, null and empty fields must all yield the default options. Defaults are not encoded, so such a
+/// request has the same idempotency fingerprint as in earlier releases.
 #[tokio::test]
 async fn absent_null_and_empty_fields_set_no_option() {
     let nulls = json!({

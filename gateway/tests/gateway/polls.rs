@@ -14,7 +14,8 @@ use crate::raw_http::{HEALTHZ, TestServer};
 
 const ADDRESS: &str = "203.0.113.7";
 
-/// Returns a queue behind limits that allow two requests per address and per buyer, and challenge a third.
+/// Returns a shop with a queue. Its limits allow two requests per address and per buyer, and challenge a
+/// third.
 async fn strict_shop(buyer_auth: BuyerAuth) -> Fixture {
     let rate = "1/h burst 2".parse().ok();
     let limits =
@@ -33,7 +34,7 @@ fn poll(shop: &Fixture, buyer: &str) -> TestRequest {
 }
 
 /// Sends requests until one is rate limited, and returns the name of the limit.
-async fn first_limit(status: u16, request: impl Fn(usize) -> TestRequest) -> String {
+async fn first_exceeded_limit(status: u16, request: impl Fn(usize) -> TestRequest) -> String {
     for number in 0..1_000 {
         let response = request(number).await;
         if response.status == 429 {
@@ -91,16 +92,16 @@ async fn buyer_who_polls_too_often_is_limited_alone() {
     let shop = strict_shop(BuyerAuth::Open).await;
     join(&shop, "ann").await;
     join(&shop, "bob").await;
-    assert_eq!(first_limit(200, |_| poll(&shop, "ann").token(SERVICE)).await, "poll");
+    assert_eq!(first_exceeded_limit(200, |_| poll(&shop, "ann").token(SERVICE)).await, "poll");
     poll(&shop, "bob").await.assert_status(200);
     shop.attempt("shoe.42", "ann", "k", 1).await.assert_status(201);
 }
 
 #[tokio::test]
-async fn buyer_is_limited_across_lists() {
+async fn buyers_poll_limit_is_shared_across_queues() {
     let shop = strict_shop(BuyerAuth::Open).await;
     let poll_list = |number| shop.get(&format!("/v1/groups/g{number}/queue")).token(SERVICE).buyer("ann");
-    assert_eq!(first_limit(404, poll_list).await, "poll");
+    assert_eq!(first_exceeded_limit(404, poll_list).await, "poll");
 }
 
 #[tokio::test]
@@ -129,7 +130,7 @@ async fn few_polls_wait_for_an_unreachable_leader() {
 async fn polls_for_unknown_places_stop_reaching_the_leader() {
     let shop = strict_shop(BuyerAuth::Open).await;
     join(&shop, "ann").await;
-    assert_eq!(first_limit(404, |number| poll(&shop, &format!("b-{number}"))).await, "poll_miss");
+    assert_eq!(first_exceeded_limit(404, |number| poll(&shop, &format!("b-{number}"))).await, "poll_miss");
     shop.assert_metric("flashsale_http_limited_total{limit=\"poll_miss\"} 1").await;
     poll(&shop, "ann").await.assert_status(200);
     set_mode(&shop, &json!({ "mode": "open" })).await.assert_status(200);
@@ -144,7 +145,7 @@ async fn invalid_tokens_stop_signature_checks_for_their_address() {
     join(&shop, "bob").await;
     let poll_with = |token: &str| shop.get(QUEUE).token(token).client_ip(ADDRESS);
     poll_with(&jwt::token("ann")).await.assert_status(200);
-    assert_eq!(first_limit(401, |_| poll_with("forged")).await, "poll_miss");
+    assert_eq!(first_exceeded_limit(401, |_| poll_with("forged")).await, "poll_miss");
     poll_with(&jwt::token("ann")).await.assert_status(200);
     poll_with(&jwt::token("bob")).await.assert_problem(429, "rate_limited");
     poll_with(&jwt::token("bob")).client_ip("203.0.113.8").await.assert_status(200);
@@ -165,9 +166,9 @@ async fn expired_and_a_few_invalid_tokens_lock_out_nobody() {
 #[tokio::test]
 async fn joins_are_rate_limited_like_attempts() {
     let shop = strict_shop(BuyerAuth::Open).await;
-    assert_eq!(first_limit(200, |_| shop.post(QUEUE).buyer("ann")).await, "buyer");
+    assert_eq!(first_exceeded_limit(200, |_| shop.post(QUEUE).buyer("ann")).await, "buyer");
     let from_address = |number| shop.post(QUEUE).buyer(&format!("b-{number}")).client_ip(ADDRESS);
-    assert_eq!(first_limit(200, from_address).await, "ip");
+    assert_eq!(first_exceeded_limit(200, from_address).await, "ip");
 }
 
 #[tokio::test]

@@ -1,4 +1,4 @@
-//! Changing a held reservation.
+//! Changing a held reservation. Its `charges` are amounts that the shop adds to the price, such as shipping.
 
 use std::collections::BTreeMap;
 

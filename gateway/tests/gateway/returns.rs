@@ -1,4 +1,4 @@
-//! Returns of an order's units.
+//! Returns: putting some units of an order back on sale, without a refund.
 
 use engine::saga::ProviderResult;
 use serde_json::json;

@@ -121,7 +121,7 @@ async fn policy_allows_only_the_services_in_use() {
 }
 
 #[tokio::test]
-async fn polls_have_no_address_limit_and_contact_counts_for_the_buyer() {
+async fn polls_have_no_address_limit_and_contact_updates_have_the_buyer_limit() {
     let rate = "1/h burst 2".parse().ok();
     let limits = Limits { per_ip: rate, per_buyer: rate, ..Limits::default() };
     let shop = Fixture::new(Config { limits, ..with_page(only_phone()) }).with_phone().await;
@@ -139,7 +139,7 @@ async fn polls_have_no_address_limit_and_contact_counts_for_the_buyer() {
 }
 
 #[tokio::test]
-async fn contact_passes_the_global_limit_and_a_slow_shard() {
+async fn contact_update_is_exempt_from_the_global_limit_and_load_shedding() {
     let limits = Limits { global: "1/h burst 66".parse().ok(), ..Limits::default() };
     let shop = Fixture::new(Config { limits, ..with_page(only_phone()) }).with_phone().await;
     shop.backend.set_queue_delay(Duration::from_secs(60));
@@ -206,7 +206,7 @@ async fn charges_lock_the_address_even_during_a_request() {
     let shop = Fixture::new(with_page(only_phone())).with_phone().await;
     let hold = shop.reserve("phone", "b-1").await;
     let gate = Gate::new();
-    // One for the read, and one for the edit.
+    // Block two backend calls: the request's read of the reservation, and its edit.
     (0..2).for_each(|_| shop.backend.inject(Fault::Blocked(gate.clone())));
     let request = tokio::spawn(contact(&shop, &hold, json!({ "country": "NZ" })).buyer("b-1").send());
     gate.wait_for_arrival().await;

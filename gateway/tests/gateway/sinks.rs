@@ -1,4 +1,4 @@
-//! The status of webhooks and sinks, and replays.
+//! The status of webhooks and sinks (PostgreSQL or Kafka), and replaying events to them.
 
 use engine::LogTime;
 use gateway::port::{ReplayFrom, SubmitError};

@@ -1,4 +1,5 @@
-//! Local reads that can be made to lag or fail, and a beacon whose signatures are trivial to compute.
+//! The fake backend's support for queues and draws (lotteries): replica reads that can be made to lag or
+//! fail, and a randomness beacon whose signatures are trivial to compute.
 
 use bytes::Bytes;
 use engine::access::{AccessCommand, AccessTask, BeaconRound, DrawPhase, DrawView};
@@ -22,7 +23,7 @@ pub(crate) fn beacon_signature(round: u64) -> [u8; 48] {
 pub(crate) enum Replica {
     #[default]
     Current,
-    /// It has applied nothing yet, so it finds nothing.
+    /// The replica has applied nothing yet, so every query returns `NotFound`.
     Behind,
     Unavailable,
 }
@@ -108,13 +109,15 @@ impl FakeBackend {
         (state.local_queries, state.leader_queries)
     }
 
-    /// Does one step of the leader's work on each list: shuffles a queue that has opened, commits a closed draw,
-    /// or allocates a draw whose signature is known, in the order of entry.
+    /// Does one step of the leader's work on each queue and draw: shuffles a queue that has opened, commits a
+    /// closed draw, or allocates a draw whose signature is known. Draw entries win in the order in which they
+    /// were made.
     pub(crate) fn run_access_tasks(&self) {
         self.run_tasks(false);
     }
 
-    /// Like [`FakeBackend::run_access_tasks`], but also fetches the beacon, and repeats until draws are done.
+    /// Like [`FakeBackend::run_access_tasks`], but also supplies the beacon's signature, and repeats until
+    /// all closed draws are done.
     pub(crate) fn finish_draws(&self) {
         (0..3).for_each(|_| self.run_tasks(true));
     }

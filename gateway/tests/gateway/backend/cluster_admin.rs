@@ -19,6 +19,7 @@ use super::{FakeBackend, Fault};
 /// The snapshot of shard 9: a single chunk that is larger than the socket buffers.
 pub(crate) static LARGE_SNAPSHOT: LazyLock<Bytes> = LazyLock::new(|| vec![0; 128 << 20].into());
 
+/// The name of the only snapshot in the backend's cut (a consistent set of snapshots for a backup).
 const CAPTURE: &str = "1-00000000000000ab";
 
 impl ClusterAdmin for FakeBackend {

@@ -172,7 +172,8 @@ impl Inventory for FakeBackend {
 }
 
 impl FakeBackend {
-    /// Moves all available units of one lane to another.
+    /// Moves all available units from the lane `from` to the lane `to`. A lane is one shard's share of a
+    /// product's stock.
     pub(crate) fn move_all_units(&self, product: &ProductId, from: u16, to: u16) {
         let [source, target] = [from, to].map(|lane| lane_shard(product, lane, SHARDS));
         let view = self.state().shards[usize::from(source.0)].lane(product).expect("the lane exists");
@@ -192,7 +193,8 @@ impl FakeBackend {
         self.product(&id).map(|product| (*product).clone()).expect("the product exists")
     }
 
-    /// Appends copies of a shard's newest event to its journal, a second apart. The engine does not know them.
+    /// Appends copies of a shard's newest event to its journal (event list), a second apart. The engine's
+    /// state does not include the copies.
     pub(crate) fn repeat_newest_event(&self, shard: ShardId, count: u64) {
         let journal = &mut self.state().journals[usize::from(shard.0)];
         let newest = journal.last().expect("an event").clone();

@@ -1,4 +1,4 @@
-//! Statistics of a cluster whose node 1 has made two attempts and whose node 2 is down.
+//! Statistics of a cluster in which node 1 has granted two reservation attempts and node 2 is down.
 
 use std::sync::Arc;
 
