@@ -1,4 +1,6 @@
-//! The randomness beacon and its relay, which can be late or absent, and can stall or forge responses.
+//! The simulated randomness beacon and its relay. The beacon publishes a random signature in numbered rounds,
+//! and one round's signature decides a draw (lottery). Nodes fetch signatures from the relay, which can be
+//! late or absent, and can stall or forge responses.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -14,12 +16,13 @@ use crate::clock::EPOCH_MS;
 use crate::rng::SimRng;
 use crate::timeline::RunTimeline;
 
-/// Exceeds the time for which a node waits for a relay.
+/// Duration of a stalled response. It exceeds a node's timeout for a relay request.
 const STALL_MS: u64 = 5_000;
 
 pub(crate) struct SimBeacon {
     pub(crate) signer: LocalBeacon,
-    /// The time from a round being due until the relay has it. `None` means that an operator must submit it.
+    /// The delay between a round's due time and the relay having its signature. `None` means that the relay
+    /// never has it, so an operator must submit the signature.
     pub(crate) relay_delay_ms: Option<u64>,
     state: Mutex<State>,
 }
@@ -27,9 +30,10 @@ pub(crate) struct SimBeacon {
 struct State {
     rng: SimRng,
     wall_ms: u64,
-    /// Limits the stalled and forged responses, so that every draw can finish.
+    /// The number of responses that may still be stalled or forged. It is limited so that every draw can
+    /// finish.
     faults_left: u64,
-    /// The forged responses since the last step.
+    /// The number of forged responses since the last step.
     forged_count: u64,
 }
 

@@ -10,7 +10,7 @@ pub(crate) const EPOCH_MS: u64 = 1_767_225_600_000;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SimClock {
     now: Rc<Cell<u64>>,
-    /// Time that has passed only for wall clocks.
+    /// The time added by [`SimClock::skip`]. It advances the wall-clock time but not the virtual time.
     skipped_ms: Rc<Cell<u64>>,
 }
 

@@ -16,7 +16,8 @@ use tokio::time::sleep;
 use crate::machine::Liveness;
 use crate::rng::SimRng;
 
-/// A short maximum backoff keeps the end of a run short.
+/// The nodes' retry and acknowledgement timing. The maximum backoff is short, so that delivery catches up
+/// quickly at the end of a run.
 const POLICY: DeliveryPolicy = DeliveryPolicy {
     backoff_min: Duration::from_millis(100),
     backoff_max: Duration::from_secs(1),
@@ -27,10 +28,10 @@ const POLICY: DeliveryPolicy = DeliveryPolicy {
 /// The receiver's parameters in one run.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ReceiverPlan {
-    /// Whether it stores its own cursors and wants every event, like the PostgreSQL sink. Otherwise it is a
-    /// webhook that wants only some types.
+    /// Whether the receiver stores its own cursors (its position in each shard's events) and wants every
+    /// event, like the PostgreSQL sink. Otherwise it is a webhook that wants only some event types.
     has_own_cursors: bool,
-    /// Whether the nodes also journal events for polling readers.
+    /// Whether the nodes also store events for clients that poll the event feed.
     has_readers: bool,
     batch_events_max: usize,
     failure_percent: u64,

@@ -1,5 +1,5 @@
-//! The operator's record of the cluster's nodes. Clients choose nodes from it, and the world starts and stops
-//! machines as it requests.
+//! The operator's record of the cluster's nodes. Clients choose nodes from it, and the simulation starts and
+//! stops machines according to its `requests`.
 
 use std::collections::BTreeSet;
 
@@ -7,14 +7,14 @@ use std::collections::BTreeSet;
 pub(crate) struct Roster {
     /// The nodes that clients send requests to, in id order.
     pub(crate) nodes: Vec<u64>,
-    /// Every gateway node, including those that are not or no longer in `nodes`.
+    /// Every gateway (a node without replicas), including gateways that are not yet or no longer in `nodes`.
     pub(crate) gateways: BTreeSet<u64>,
     pub(crate) replicas: u16,
     /// The nodes that the operator has begun to remove or replace. No other node may be evicted.
     pub(crate) leaving: BTreeSet<u64>,
     /// Whether the operator is still making changes.
     pub(crate) is_changing: bool,
-    /// Requests that the world has not carried out yet.
+    /// Requests that the simulation has not carried out yet.
     pub(crate) requests: Vec<MachineRequest>,
     last_id: u64,
 }

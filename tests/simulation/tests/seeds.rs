@@ -1,6 +1,7 @@
 //! Runs seeds through the simulation's command line.
 //!
-//! The campaigns run about a quarter of their seeds unless `FLASHSALE_FULL=1` is set.
+//! A campaign is a series of runs, one per seed. The campaigns here run about a quarter of their seeds unless
+//! `FLASHSALE_FULL=1` is set.
 
 use std::collections::BTreeMap;
 use std::process::Command;
@@ -13,6 +14,7 @@ struct Summary {
     seeds: u64,
     counts: BTreeMap<String, u64>,
     violations: BTreeMap<String, String>,
+    /// The required coverage counters that stayed too low.
     missing: Vec<String>,
 }
 
@@ -50,7 +52,8 @@ fn three_nodes_pass_and_cover_every_fault() {
     assert!(summary.violations.is_empty(), "{:#?}", summary.violations);
     assert_eq!(summary.seeds, seeds);
     assert!(summary.missing.is_empty(), "too rare: {:?} in {:#?}", summary.missing, summary.counts);
-    // `missing` covers the fault that only the runs with cluster changes have.
+    // Kills in joint consensus occur only in runs with cluster changes. `summary.missing` already covers
+    // them.
     let is_counted =
         |kind: &str| kind.starts_with("faults effective: ") && !kind.ends_with("joint consensus");
     let effective = summary.counts.iter().filter(|(kind, _)| is_counted(kind));
@@ -146,7 +149,8 @@ fn regression_seeds_pass() {
 
 #[test]
 fn same_seed_reproduces_trace() {
-    // Any change to the nodes' scheduling changes which seeds reach the archive.
+    // Search for a seed that reaches the archive phase, because any change to the nodes' scheduling changes
+    // which seeds do.
     let (seed, first) = (13..100)
         .map(|seed: u64| (seed, replay(&[&seed.to_string(), "--focus=basic"])))
         .find(|(_, report)| report.counts.contains_key("archive files rewritten"))

@@ -1,4 +1,7 @@
 //! Observes every replica and checks invariants as entries and snapshots are applied.
+//!
+//! Each shard has a reference copy, which applies every committed entry once and against which the replicas
+//! are compared. Ids such as I8 name invariants in `docs/reliability.md`.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -25,7 +28,7 @@ use crate::clock::SimClock;
 use crate::receiver::{Delivery, ReceiverPlan};
 use crate::timeline::RunTimeline;
 
-/// Maximum number of violations kept. The first ones are the most informative.
+/// Maximum number of violations kept. The earliest violations are the most informative.
 const VIOLATIONS_MAX: usize = 20;
 
 /// Checks invariants while the simulation runs, and collects all of the run's violations.
@@ -135,13 +138,14 @@ impl InvariantChecker {
         is_new
     }
 
-    /// Starts to track the state of each order. No order may be archived yet.
+    /// Starts to track the state of each order. Must be called before any order is archived.
     pub(crate) fn start_order_history(&mut self) {
         self.references.values_mut().for_each(ReferenceShard::start_order_history);
     }
 
-    /// Enables the checks of queues, waitlists and draws. No entry may be applied yet.
-    pub(crate) fn check_access(&mut self, beacon: &LocalBeacon) {
+    /// Enables the checks of queues, waitlists and draws (lotteries). Must be called before any log entry is
+    /// applied.
+    pub(crate) fn enable_list_checks(&mut self, beacon: &LocalBeacon) {
         for (shard, reference) in &mut self.references {
             reference.access = Some(AccessCheck::new(*shard, beacon.clone()));
         }

@@ -1,4 +1,5 @@
-//! Counts the rarer things that a run did, so that tests can require a campaign to reach each of them.
+//! Counts rare commands and events, so that tests can require a campaign (a series of runs, one per seed) to
+//! cover each of them.
 
 use std::collections::BTreeMap;
 
@@ -9,8 +10,9 @@ use engine::{Command, Event, EventPayload, Outcome};
 
 use super::reference::EntryEffects;
 
-/// Counters of placement, cluster changes and lanes that a campaign must reach once per 50 seeds.
-const COMMON: [&str; 17] = [
+/// Counters that a campaign must increment at least once per 50 seeds. They cover replica placement, cluster
+/// changes and lanes (a product's stock split over shards).
+const COMMON_COUNTERS: [&str; 17] = [
     "responses from nodes without a replica",
     "responses from gateways",
     "nodes added",
@@ -29,8 +31,8 @@ const COMMON: [&str; 17] = [
     "lanes: attempts sent to another lane",
     "lanes: last units reserved",
 ];
-/// Those that it must reach once per 200 seeds.
-const RARE: [&str; 6] = [
+/// Counters that a campaign must increment at least once per 200 seeds.
+const RARE_COUNTERS: [&str; 6] = [
     "replicas opened after a deletion",
     "gateways added",
     "additions cancelled",
@@ -41,8 +43,10 @@ const RARE: [&str; 6] = [
 
 /// Returns the counters that are too low for a campaign of `seeds` runs with the default options.
 pub(crate) fn missing_counters(counts: &BTreeMap<String, u64>, seeds: u64) -> Vec<&'static str> {
-    let required =
-        COMMON.map(|name| (name, seeds / 50)).into_iter().chain(RARE.map(|name| (name, seeds / 200)));
+    let required = COMMON_COUNTERS
+        .map(|name| (name, seeds / 50))
+        .into_iter()
+        .chain(RARE_COUNTERS.map(|name| (name, seeds / 200)));
     required
         .filter(|&(name, min)| counts.get(name).copied().unwrap_or(0) < min)
         .map(|(name, _)| name)

@@ -1,4 +1,8 @@
-//! Checks event delivery (I13) against the events of the reference copy, which no journal has stored.
+//! Checks event delivery (I13). The expected events come from the checker's reference copy of the shard, so
+//! they do not depend on any node's journal (its event files).
+//!
+//! A cursor is the sequence number of the last acknowledged event. A replay is an operator's request to move
+//! the cursor, and increments the replay count.
 
 use std::collections::BTreeMap;
 
@@ -13,12 +17,12 @@ pub(crate) struct DeliveryCheck {
     shard: ShardId,
     plan: ReceiverPlan,
     consumer: ConsumerName,
-    /// By replay count, the sequence number up to which the receiver needs no more events.
+    /// For each replay count, the sequence number up to which the receiver needs no more events.
     received: BTreeMap<u32, u64>,
     /// The highest cursor that the shard has committed.
     acknowledged_max: u64,
-    /// By node, the log index that its process had applied when it last sent a batch. It reads the next batch
-    /// from that state or a later one.
+    /// For each node, the log index that its process had applied when it last sent a batch. The node reads
+    /// its next batch from the state at that index or a later index.
     applied_at_last_delivery: BTreeMap<u64, u64>,
     /// Whether a replica may lack acknowledged events, so that a replay can miss them.
     pub(super) may_drop_acknowledged: bool,
@@ -69,13 +73,14 @@ impl DeliveryCheck {
             return Err(format!("event {skipped} was skipped"));
         }
         let start = cursor + batch.missed;
-        // Before its subscription or an upgrade, the journal has only some of the events.
-        let optional_max = if self.may_drop_acknowledged {
+        // The journal has only some of the events from before the receiver's subscription or before an
+        // upgrade.
+        let missable_sequence_max = if self.may_drop_acknowledged {
             self.acknowledged_max
         } else {
             reference.state().oldest_cursor()
         };
-        if batch.missed > 0 && (replay_count == 0 || start > optional_max) {
+        if batch.missed > 0 && (replay_count == 0 || start > missable_sequence_max) {
             return Err(format!("{} events were missed", batch.missed));
         }
         let last = start + batch.events.len() as u64;
@@ -97,7 +102,8 @@ impl DeliveryCheck {
     /// Returns whether the receiver is subscribed and has every event that it wants since the latest replay.
     pub(super) fn is_complete(&self, reference: &ReferenceShard) -> bool {
         self.received.last_key_value().is_some_and(|(_, &received)| {
-            // A gap at the end is reported only with the next event.
+            // A node reports dropped events only together with the next event, so it never reports those at
+            // the end.
             let received =
                 if self.may_drop_acknowledged { received.max(self.acknowledged_max) } else { received };
             self.first_wanted(reference, received, u64::MAX).is_none()

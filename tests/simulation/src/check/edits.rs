@@ -1,5 +1,5 @@
-//! Checks that an accepted edit gives the hold the requested values and the matching total. The stock and expiry
-//! checks take these values from the hold's events.
+//! Checks that an accepted edit gives the hold the requested values and the matching total price. The stock
+//! and expiry checks rely on this, because they take the edited values from the hold's events.
 
 use engine::view::{ReservationStatus, ReservationView};
 use engine::{Command, Done, EditReservation, Outcome};

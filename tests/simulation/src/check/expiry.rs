@@ -5,8 +5,9 @@
 //! links, a hold that spans two elections may therefore expire early by up to one round trip. The check
 //! allows nothing extra for a wrong wall clock.
 //!
-//! A payment times out between its deadline and the end of a grace period. If the buyer finished 3-D Secure before
-//! the deadline, the leader's last read shows that, so only the end of the grace period can time it out.
+//! A payment times out between its deadline and the end of a grace period. The leader reads the payment from
+//! the provider once more at the deadline. If the buyer finished 3-D Secure before the deadline, that read
+//! shows it, so the payment may time out only at the end of the grace period.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,14 +29,16 @@ const PAYMENT_GRACE_MS: u64 = 30_000;
 pub(crate) struct ExpiryCheck {
     /// When the client first requested each hold.
     requested_at: BTreeMap<ReservationId, u64>,
-    /// For each shard, the latest request time among the holds in its log. Later entries were proposed after it,
-    /// so it stands in for the request time of a hold that the shard creates for an offer or a win.
+    /// For each shard, the latest request time among the holds in its log. No client requests the hold that a
+    /// shard creates for a waitlist offer or a lottery win, so this time is used instead. It is a lower
+    /// bound, because later log entries were proposed after it.
     latest_request: BTreeMap<ShardId, u64>,
     /// When a replica first applied each hold.
     applied_at: BTreeMap<ReservationId, u64>,
     /// Reservations with a payment in progress.
     paying: BTreeSet<ReservationId>,
-    /// When each hold was last created, edited or resumed after a failed payment, and its deadline since then.
+    /// When each hold was last created, edited or resumed after a failed payment, and its deadline since
+    /// then.
     last_held: BTreeMap<ReservationId, (u64, LogTime)>,
     /// When the buyer finished 3-D Secure, by reservation and payment attempt.
     authenticated_at: BTreeMap<(ReservationId, u8), u64>,
@@ -113,7 +116,8 @@ impl ExpiryCheck {
         })
     }
 
-    /// Checks the first event that shows a payment attempt as timed out. `time` is its log time.
+    /// Checks the first event that shows a payment attempt as timed out. `time` is the event's time on the
+    /// shard's replicated clock.
     fn check_payment_timeout(&mut self, now: u64, time: LogTime, view: &ReservationView) -> Option<String> {
         let payment =
             view.payment.as_ref().filter(|payment| payment.error == Some(PaymentError::TimedOut))?;
@@ -121,7 +125,7 @@ impl ExpiryCheck {
         if !self.timed_out.insert((id, attempt)) {
             return None;
         }
-        // An attempt without an amount started under rules version 1, which has no grace period.
+        // An attempt without an amount started under state machine version 1, which has no grace period.
         let grace_end = payment.pay_by.0 + payment.amount.map_or(0, |_| PAYMENT_GRACE_MS);
         let lateness = time.0.saturating_sub(grace_end);
         let allowed = payment.pay_by.since(view.created_at).0;

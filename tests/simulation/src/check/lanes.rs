@@ -1,8 +1,12 @@
-//! Checks each product with lanes as a whole (I20). The other checks treat each lane as a product of its shard.
+//! Checks each product with lanes as a whole (I20). A lane is one shard's share of a product's stock, and
+//! transfers move units between lanes. The other checks treat each lane as a separate product of its shard.
 //!
-//! The lanes have no common log, so their entries are ordered by the time of their first apply. A follower can apply
-//! an entry before the leader, whose reads show it only then. The product's total comes from its events and the
-//! units in transit from the logged commands, independently of the lanes' counters.
+//! The lanes have no common log, so their log entries are ordered by the time at which any replica first
+//! applied them. A follower can apply an entry before the leader does, but reads show the entry only once the
+//! leader has applied it.
+//!
+//! The check does not rely on the lanes' own counters. It derives the product's total from events, and the
+//! units in transit from the logged commands.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -36,13 +40,14 @@ struct WholeProduct {
     total: u64,
     stocks: BTreeMap<u16, Stock>,
     terms: BTreeMap<u16, LaneTerms>,
-    /// The number of the last transfer from one lane to another, and its units until they are received.
+    /// For each `(from, to)` pair of lanes, the sequence number of the last transfer and its units in
+    /// transit. The units become 0 when the transfer is received.
     transfers: BTreeMap<(u16, u16), (u64, u64)>,
-    /// The units that no buyer has.
+    /// The units that are neither held nor sold, over all lanes.
     available: u64,
     /// The increases of `available` that no leader has applied yet, by shard and log index.
     pending_gains: BTreeMap<(ShardId, u64), u64>,
-    /// `available` without the pending gains, by virtual time.
+    /// The availability that clients can observe at each virtual time: `available` minus `pending_gains`.
     visible: Versions<u64>,
 }
 
@@ -74,12 +79,13 @@ impl WholeProduct {
 }
 
 impl LaneCheck {
-    /// Returns the units that no buyer has, or `None` if the product does not exist.
+    /// Returns the units that are neither held nor sold, or `None` if the product does not exist.
     pub(crate) fn available(&self, product: &ProductId) -> Option<u64> {
         self.products.get(product).map(|product| product.available)
     }
 
-    /// Records that the node which proposed the entry at `index` has applied it, and so all earlier ones.
+    /// Records that the leader that proposed the entry at `index` has applied it, and therefore all earlier
+    /// entries.
     pub(super) fn on_applied_by_leader(&mut self, now: u64, shard: ShardId, index: u64) {
         for product in self.products.values_mut() {
             product.pending_gains.retain(|entry, _| entry.0 != shard || entry.1 > index);
@@ -149,7 +155,8 @@ impl LaneCheck {
         violations
     }
 
-    /// Records the terms of the lanes in a shard that has applied an entry.
+    /// Records the terms (the product settings that lanes copy from lane 0) of each lane in `state`. Called
+    /// after the shard has applied an entry.
     pub(super) fn record_terms(&mut self, state: &Shard) {
         for (id, product) in &mut self.products {
             product.terms.extend(state.lane(id).map(|view| view.lane).zip(state.lane_terms(id)));
@@ -201,7 +208,8 @@ impl LaneCheck {
         }
     }
 
-    /// Checks that the whole product had too few units at some instant of each request that was refused as sold out.
+    /// Checks each request that was refused as sold out: at some instant during the request, all lanes
+    /// together must have had fewer available units than requested.
     pub(super) fn sold_out_violations(&self, records: &[OpRecord], timeline: &RunTimeline) -> Vec<String> {
         let refused =
             records.iter().filter(|record| matches!(record.refusal(), Some(Refusal::SoldOut { .. })));
@@ -220,7 +228,7 @@ impl LaneCheck {
         violations.collect()
     }
 
-    /// Returns the product that `op` needs units of, and at most how many.
+    /// Returns the product that `op` takes units from, and an upper bound on the number of units.
     fn requested_units<'a>(&'a self, op: &'a ShardOp) -> Option<(&'a ProductId, u32)> {
         let ShardOp::Command(Command::EditReservation(edit), _) = op else {
             return reserve_of_op(op).map(|reserve| (&reserve.product, reserve.quantity));

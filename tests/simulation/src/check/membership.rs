@@ -42,7 +42,9 @@ impl MembershipCheck {
         self.deleted.remove(&(node, shard))
     }
 
-    /// The node may be a learner again by now, but it cannot have been promoted while its replica was closed.
+    /// Records that a node deleted its replica, and returns a violation if the node is a voter of the shard.
+    /// The node may have been added back as a learner by now, but it cannot have been promoted while its
+    /// replica was closed.
     pub(super) fn on_deleted(&mut self, node: u64, shard: ShardId) -> Option<String> {
         self.deleted.insert((node, shard));
         self.is_voter(node, shard).then(|| {
@@ -50,7 +52,8 @@ impl MembershipCheck {
         })
     }
 
-    /// Checks that each shard has the requested number of voters, all storage nodes of `roster`, and no other member.
+    /// Checks that each shard has the requested number of voters, that every voter is a storage node of
+    /// `roster`, and that the shard has no other member.
     pub(crate) fn placement_violations(&self, roster: &Roster) -> Vec<String> {
         let (storage_nodes, replicas) = (BTreeSet::from_iter(roster.storage_nodes()), roster.replicas);
         let is_placed = |members: &Members| {

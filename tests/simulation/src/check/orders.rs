@@ -1,5 +1,5 @@
-//! The expected state of orders and refunds once archiving starts (I14, I15). Only events change it, so an order
-//! must look the same in memory, in an archive file and after it is restored.
+//! The expected state of orders and refunds once archiving starts (I14, I15). Only events change the expected
+//! state, so an order must look the same in memory, in an archive file, and after it is restored to memory.
 
 use std::collections::BTreeMap;
 
@@ -72,7 +72,7 @@ pub(super) fn without_buyer(mut order: OrderView) -> OrderView {
     order
 }
 
-/// Removes the buyer id and metadata from `event`, as an erasure does. Returns the id.
+/// Removes the buyer id and metadata from `event`, as an erasure does. Returns the removed buyer id.
 pub(super) fn redact(event: &mut Event) -> Option<BuyerId> {
     let (buyer, metadata) = match &mut event.payload {
         EventPayload::Reservation(view) => (&mut view.buyer, &mut view.metadata.0),

@@ -14,7 +14,8 @@ use simulator::{
 pub(crate) struct PaymentCheck {
     orders: BTreeMap<OrderId, OrderView>,
     pending_refunds: BTreeSet<RefundId>,
-    /// Whether the provider has forgotten its idempotency keys, which show why an attempt has a second intent.
+    /// Whether the provider has forgotten its idempotency keys. The check for duplicate intents is then
+    /// skipped, because it needs the keys' stored responses to tell whether a second intent was allowed.
     pub(crate) have_keys_expired: bool,
 }
 
@@ -119,8 +120,8 @@ fn net_amount(intent: &AuditedIntent) -> i64 {
     intent.captured - intent.refunded
 }
 
-/// Reports payment attempts that created a second intent. That is allowed only after the provider has stored a
-/// server error under the first idempotency key.
+/// Reports payment attempts that created a second intent. That is allowed only after the provider has stored
+/// a server error under the first idempotency key.
 fn duplicate_intents(account: &AccountAudit) -> impl Iterator<Item = String> {
     let mut seen = BTreeSet::new();
     account.intents.iter().filter_map(move |intent| {
@@ -132,8 +133,8 @@ fn duplicate_intents(account: &AccountAudit) -> impl Iterator<Item = String> {
     })
 }
 
-/// Returns whether one requested refund exists twice. The order's totals would not show that, because the second
-/// is recorded as an outside refund.
+/// Returns whether the provider paid one requested refund twice. The order's totals would not reveal the
+/// duplicate, because the cluster records it as a refund that was made directly at the provider.
 fn has_duplicate_refund(intent: &AuditedIntent) -> bool {
     let mut seen = BTreeSet::new();
     let succeeded = intent.refunds.iter().filter(|refund| refund.status == RefundStatus::Succeeded);
@@ -164,7 +165,7 @@ fn order_matches_intent(order: &OrderView, intent: &AuditedIntent) -> bool {
         && dispute_matches(order.dispute.as_deref(), &intent.disputes)
 }
 
-/// Returns whether `recorded` is the newest open dispute or, if none is open, the newest one.
+/// Returns whether `recorded` is the newest open dispute or, if none is open, the newest closed dispute.
 fn dispute_matches(recorded: Option<&view::Dispute>, disputes: &[AuditedDispute]) -> bool {
     let newest_open = disputes.iter().rfind(|dispute| is_open(dispute));
     match (recorded, newest_open.or(disputes.last())) {

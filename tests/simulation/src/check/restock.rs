@@ -12,13 +12,15 @@ pub(super) struct Restocks {
     restocked: BTreeMap<OrderId, u32>,
     /// Orders that are restocked once they are fully refunded.
     requested: BTreeSet<OrderId>,
-    /// Orders whose restocking refund found everything refunded already. They are restocked too, except under
-    /// rules version 1, which events do not reveal.
+    /// Orders for which a refund with restocking found the charge already fully refunded. These orders are
+    /// restocked too, except under state machine version 1. Events do not reveal the version, so either
+    /// result is accepted.
     allowed: BTreeSet<OrderId>,
 }
 
 impl Restocks {
-    /// Returns the order and the number of its units that `event` puts back on sale, if it can put any.
+    /// Returns the order and the number of its units that `event` puts back on sale, or `None` if the event
+    /// restocks no order.
     pub(super) fn on_event<'a>(&mut self, event: &'a Event) -> Option<(&'a OrderView, u32)> {
         let (order, units_max) = match &event.payload {
             EventPayload::Refund(refund) if refund.restock && refund.status == RefundStatus::Succeeded => {
@@ -36,7 +38,8 @@ impl Restocks {
             _ => return None,
         };
         let restocked = self.restocked.entry(order.id).or_default();
-        // If the shard frees more than the buyer has, its counts will differ from those of the checks.
+        // Count at most the order's remaining units. If the shard frees more, its stock counts will differ
+        // from the expected counts, and the other checks report that.
         let units = units_max.min(order.quantity - *restocked);
         *restocked += units;
         Some((order, units))

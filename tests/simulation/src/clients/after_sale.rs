@@ -1,5 +1,5 @@
-//! The clients of a finished sale. They archive its products, and read, refund and erase orders while those move
-//! to the archive.
+//! The clients of a finished sale. They archive its products. While the orders move to the archive, they read
+//! and refund orders and erase buyers.
 
 use std::rc::Rc;
 
@@ -60,9 +60,11 @@ pub(super) async fn read(client: SimClient, sale: Rc<FinishedSale>) {
 
 /// Refunds, returns and syncs orders until the clients are stopped.
 pub(super) async fn change(client: SimClient, sale: Rc<FinishedSale>) {
-    // The idempotency keys of the sale have expired, but the history does not know that.
+    // Start above the idempotency keys that the sale used. The shards have forgotten those keys, but the
+    // history check would still treat a reused key as a retry.
     let mut round = 1_000_000;
-    // A changed order stays in memory for another day, so let the first orders leave before changing any.
+    // A changed order stays in memory for another day, so let the first orders move to the archive before
+    // changing any.
     client.pause(1_000, 4_000).await;
     while client.may_start_work() {
         round += 1;

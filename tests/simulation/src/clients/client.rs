@@ -1,4 +1,5 @@
-//! A client that sends requests to random nodes and retries until it gets a definite result.
+//! A client that sends requests to random nodes and retries until it gets a definite result: a success or a
+//! refusal, as opposed to a failure or an unknown outcome.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -33,7 +34,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const SENDS_MAX: u32 = 60;
 /// Number of orders that count as recent.
 const RECENT_COUNT: usize = 4;
-/// Percentage of reservation requests that go to lane 0 although the buyer has another lane.
+/// Percentage of reservation requests that are sent to lane 0 although the buyer belongs to a different lane.
+/// A lane is one shard's share of a product's stock.
 const STALE_ROUTE_PERCENT: u64 = 15;
 
 /// State shared by all clients.
@@ -88,8 +90,9 @@ impl SimClient {
         result
     }
 
-    /// Sometimes addresses a reservation request to lane 0, like a gateway whose cache lacks the product. The router
-    /// must resend it to `shard`, which restores its ids.
+    /// Builds the request for `op`. Sometimes addresses a reservation request to lane 0, as a gateway does
+    /// when its cache lacks the product. The node's router must then forward the request to `shard`, which
+    /// also changes the reservation and order ids back to their original values.
     fn route(&self, shard: ShardId, mut op: ShardOp) -> ClientRequest {
         let reserve = match &mut op {
             ShardOp::Command(Command::Reserve(reserve), _) => reserve,
@@ -107,7 +110,8 @@ impl SimClient {
         ClientRequest::Op(first, op)
     }
 
-    /// Runs `call` once on a random node, with a deadline. Returns `None` if it fails or its response is lost.
+    /// Runs `call` once on a random node, with a deadline. Returns `None` if it fails or its response is
+    /// lost.
     pub(super) async fn call<T: 'static, F: Future<Output = Option<T>> + 'static>(
         &self,
         call: impl FnOnce(Arc<Node>, Instant) -> F + 'static,

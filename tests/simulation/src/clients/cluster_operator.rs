@@ -1,5 +1,5 @@
-//! An operator that adds, removes and replaces nodes and changes the replica count. Most changes are undone by the
-//! next one, so shards move away from a node and back to it.
+//! An operator that adds, removes and replaces nodes and changes the replica count. Most changes are undone
+//! by the following change, so shards move away from a node and back to it.
 
 use std::cell::RefMut;
 use std::collections::BTreeMap;
@@ -12,7 +12,8 @@ use super::client::SimClient;
 use crate::network::address;
 use crate::roster::{MachineRequest, Roster};
 
-/// Percentage of removals and replacements whose node is permanently lost first, where that is safe.
+/// Percentage of removals and replacements in which the old node first fails permanently, if the cluster can
+/// tolerate that.
 const LOSS_PERCENT: u64 = 40;
 
 #[derive(Clone, Copy, Debug)]
@@ -36,8 +37,9 @@ struct ClusterOperator {
     can_spare_replicas: bool,
 }
 
-/// Makes changes until the clients are stopped, and finishes the one in progress. Unless `can_spare_replicas`, it
-/// neither loses a node nor reduces the shards to one replica.
+/// Changes the cluster until the clients are stopped, then finishes the change in progress. If
+/// `can_spare_replicas` is false, the operator never makes a node fail permanently and never reduces the
+/// shards to one replica.
 pub(super) async fn run(client: SimClient, can_spare_replicas: bool) {
     use Scenario::{AddAndRemove, AddAndRemoveGateway, CancelAddition, ChangeReplicaCount, Replace};
     let operator = ClusterOperator { client, can_spare_replicas };
@@ -68,8 +70,8 @@ impl ClusterOperator {
         self.client.env.roster.borrow_mut()
     }
 
-    /// Pauses, and returns whether another change may start. Without a pause, a shard returns to a node that has not
-    /// deleted its replica yet.
+    /// Pauses, and returns whether another change may start. The pause can be near zero, so that a shard
+    /// sometimes returns to a node that has not deleted its old replica yet.
     async fn may_continue(&self) -> bool {
         self.client.pause(0, 1_200).await;
         self.client.may_start_work()
@@ -155,11 +157,11 @@ impl ClusterOperator {
         env.timeline.increment("nodes replaced");
     }
 
-    /// Allows the cluster to evict `node`, and sometimes loses it.
+    /// Allows the cluster to evict `node`, and sometimes makes the node fail permanently.
     fn start_leaving(&self, node: u64) {
         let (env, mut roster) = (&self.client.env, self.roster());
         roster.leaving.insert(node);
-        // Founding a shard and activating its rules need every node.
+        // Bootstrapping a shard and activating the newest state machine version (rules) both need every node.
         let is_active = env
             .checker
             .borrow()
@@ -178,7 +180,8 @@ impl ClusterOperator {
     async fn finish_leaving(&self, node: u64) {
         self.roster().remove(node);
         self.check_placement();
-        // Meanwhile the node can exit by itself, or disturb the others.
+        // Leave the removed node running for a while, so that it can exit by itself or disturb the remaining
+        // nodes.
         self.client.pause(0, 1_000).await;
         self.roster().requests.push(MachineRequest::Stop(node));
     }
@@ -189,7 +192,8 @@ impl ClusterOperator {
         checker.report_violations(violations);
     }
 
-    /// Repeats `request` until it is done. Faults cause refusals that the operator can only wait out.
+    /// Repeats `request` until it is done. Refusals are retried too, because injected faults cause temporary
+    /// refusals.
     async fn complete(&self, request: Request) {
         let timeline = &self.client.env.timeline;
         timeline.log(format_args!("starting {request:?}"));

@@ -9,7 +9,7 @@ use crate::check;
 use crate::provider::SimProvider;
 use crate::rng::SimRng;
 
-/// The path and form of a request to the provider.
+/// The path and form-encoded body of a request to the provider.
 type Action = (String, String);
 
 /// Runs until the clients are stopped.

@@ -23,7 +23,7 @@ pub(super) async fn edit(client: &SimClient, hold: &ReservationView) -> Reservat
         let result = client.submit(shard, command.clone(), Some(scope.clone())).await;
         let Some(edited) = result.and_then(reservation_in) else { continue };
         latest = *edited;
-        // A replay of the first edit must return its original response and must not undo the second.
+        // A retry of the first edit must return its original response and must not undo the second edit.
         if let Some((command, scope)) = first_request.replace((command, scope)) {
             client.submit(shard, command, Some(scope)).await;
         }

@@ -1,4 +1,9 @@
-//! The clients of a product whose stock is split into lanes. They call the nodes as the gateway does.
+//! The clients of a product whose stock is split into lanes, one per shard. They call the nodes as the
+//! gateway does.
+//!
+//! Each buyer reserves from one fixed lane, the home lane. Operators edit the product in lane 0. The
+//! product's coordinator, a task on the leader of lane 0's shard, copies edits to the other lanes and moves
+//! units between lanes.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -15,24 +20,27 @@ use super::operator::operator_scope;
 use crate::rng::SimRng;
 
 pub(super) const BUYERS_PER_SALE: u64 = 8;
-/// How often a stock reduction gathers units that buyers may take again, as in the gateway.
-const GATHERINGS_MAX: u32 = 8;
-/// The units that [`sell_remainder`] reserves. No product has a lower limit per buyer.
+/// Maximum attempts of a stock reduction, as in the gateway. Each attempt first gathers the units in lane 0,
+/// but buyers may take them before they are removed.
+const GATHER_ATTEMPTS_MAX: u32 = 8;
+/// The number of units that [`sell_remainder`] reserves. Every product's per-buyer limit allows this many.
 const LAST_UNITS: u32 = 2;
 
 pub(crate) struct LaneSale {
-    /// Its shard is that of lane 0.
+    /// The product, with `shard` set to the shard of lane 0.
     pub(super) product: SimProduct,
     /// Whether lane 0 exists. The other lanes may not exist yet.
     is_created: Cell<bool>,
 }
 
 impl LaneSale {
-    /// Generates a product that sells out, and sometimes a larger one. There must be at least two `shards`.
+    /// Generates a product that sells out, and sometimes a second product with more stock. `shards` must be
+    /// at least two.
     pub(crate) fn random(rng: &SimRng, shards: u16, has_provider: bool) -> Vec<Rc<LaneSale>> {
         let stocks = [1..=8, 10..=60].into_iter().take(if rng.percent(40) { 2 } else { 1 });
         let sales = stocks.enumerate().map(|(number, stock)| {
-            // A payment keeps its units for long, so most of these products do without the provider.
+            // A provider payment holds its units for a long time, so most of these products do not use the
+            // provider.
             let has_provider = has_provider && rng.percent(50);
             let mut product = random_product(&format!("split{number}.a"), rng, shards, has_provider);
             let terms = &mut product.put.terms;
@@ -66,7 +74,7 @@ pub(super) async fn buy(client: SimClient, sale: Rc<LaneSale>, number: u64) {
         purchases += 1;
         buyer.buy(&lane, purchases).await;
         client.pause(50, 900).await;
-        // Several lanes then compete for the same units.
+        // Synchronize with the other buyers, so that several lanes compete for the same units.
         if client.rng.percent(30) {
             client.wait_for_next_second().await;
         }
@@ -80,7 +88,8 @@ pub(super) async fn operate(client: SimClient, sale: Rc<LaneSale>) {
     while client.may_start_work() && !sale.is_created.get() {
         round += 1;
         sale.is_created.set(save(&client, product, round, false).await);
-        // This operator does not call `sync_lanes`, as if its node had crashed. The coordinator creates the lanes.
+        // This operator does not call `sync_lanes`, as if its node had crashed. The coordinator creates the
+        // lanes.
         client.pause(200, 600).await;
     }
     while client.may_start_work() {
@@ -100,8 +109,8 @@ pub(super) async fn operate(client: SimClient, sale: Rc<LaneSale>) {
     }
 }
 
-/// Shows that no unit is stranded, once the product is idle: the operator can remove all units but a few, and one
-/// buyer can reserve the rest, whichever lanes they are in.
+/// Checks that no unit of an idle product is stranded in a lane. The operator removes all but a few units,
+/// and one buyer must be able to reserve the rest, whichever lanes they are in.
 pub(super) async fn sell_remainder(client: SimClient, sale: Rc<LaneSale>) {
     let (env, product) = (Rc::clone(&client.env), &sale.product);
     let available = || env.checker.borrow().lanes.available(&product.id);
@@ -135,11 +144,12 @@ async fn save(client: &SimClient, product: &SimProduct, number: u64, is_paused: 
     matches!(result, Some(CommandResult::Done { .. }))
 }
 
-/// Edits the product, and checks that every lane has the edit once `sync_lanes` has succeeded. Returns whether
-/// lane 0 accepted the edit.
+/// Edits the product, and checks that every lane has the edit once `sync_lanes` has succeeded. Returns
+/// whether lane 0 accepted the edit.
 async fn edit(client: &SimClient, product: &SimProduct, number: u64, is_paused: bool) -> bool {
     let is_saved = save(client, product, number, is_paused).await;
-    // The coordinator must copy an edit whose node crashes before it calls `sync_lanes`.
+    // Sometimes skip `sync_lanes`, as if the node had crashed. The coordinator must then copy the edit by
+    // itself.
     if !is_saved || client.rng.percent(30) {
         return is_saved;
     }
@@ -163,7 +173,7 @@ async fn adjust_stock(client: &SimClient, product: &SimProduct, delta: i64, numb
         let scope = operator_scope(format!("POST /v1/products/{}/stock", product.id), number.to_string());
         ShardOp::Command(Command::AdjustStock(command), Some(scope))
     };
-    for _ in 0..GATHERINGS_MAX {
+    for _ in 0..GATHER_ATTEMPTS_MAX {
         let (id, removed) = (product.id.clone(), delta.min(0).unsigned_abs());
         if removed > 0 {
             client

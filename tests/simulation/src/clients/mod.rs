@@ -40,7 +40,8 @@ pub(crate) struct ClientDriver {
 }
 
 impl ClientDriver {
-    /// Spawns the clients, with `buyers` buyers. The buyers start after the operator has created the products.
+    /// Spawns the clients, with `buyers` buyers. The buyers start after the operator has created the
+    /// products.
     pub(crate) fn new(env: ClientEnv, buyers: u64, rng: SimRng) -> ClientDriver {
         let mut driver = ClientDriver {
             runtime: SteppedRuntime::new(),
@@ -81,7 +82,7 @@ impl ClientDriver {
         self.spawn("cluster operator", |client| cluster_operator::run(client, can_spare_replicas));
     }
 
-    /// Spawns the clients that take the remaining units of each product with lanes.
+    /// Spawns the clients that take the remaining units of each product with lanes (stock split over shards).
     pub(crate) fn sell_remainders(&self) {
         for sale in &self.env.lane_sales {
             self.spawn("remainder", |client| lanes::sell_remainder(client, Rc::clone(sale)));

@@ -26,7 +26,8 @@ const CARDS: [(&str, u64); 7] = [
 ];
 /// The cards whose charges cannot be refunded.
 const UNREFUNDABLE_CARDS: [&str; 2] = ["pm_card_refundFail", "pm_card_createDispute"];
-/// One more than a buyer may try, unless a request fails through no fault of the buyer.
+/// Cards to try per reservation: one more than the engine's `PAYMENT_ATTEMPTS_MAX`, so that the limit is
+/// tested. Failed provider requests do not count towards that limit.
 const CARDS_MAX: u64 = 4;
 /// Maximum number of polls for a payment's outcome.
 const POLLS_MAX: u32 = 30;
@@ -88,7 +89,8 @@ impl Payer<'_> {
                 return;
             }
             if self.client.rng.percent(30) {
-                // The next attempt must charge the new total, and a replay must show the old one.
+                // After the edit, the next attempt must charge the new total. A retry of the previous attempt
+                // must still show the old total.
                 editor::edit(self.client, hold).await;
                 submit().await;
             }
@@ -136,8 +138,8 @@ impl Payer<'_> {
         false
     }
 
-    /// Answers an authentication challenge (3-D Secure), abandons the payment, or does both. Returns `false` if
-    /// the challenge must be answered again.
+    /// Answers an authentication challenge (3-D Secure), abandons the payment, or does both. Returns `false`
+    /// if the challenge must be answered again.
     async fn on_challenge(&self, reservation: ReservationId, attempt: u8, action: &NextAction) -> bool {
         let rng = &self.client.rng;
         if !rng.percent(ABANDON_PERCENT) {
@@ -157,7 +159,8 @@ impl Payer<'_> {
         matches!(result, Some(CommandResult::Done { .. }))
     }
 
-    /// Submits the challenge, sometimes around the payment's deadline. Returns whether the provider responded.
+    /// Answers the challenge, sometimes around the payment's deadline. Returns whether the provider
+    /// responded.
     async fn authenticate(&self, reservation: ReservationId, attempt: u8, action: &NextAction) -> bool {
         let action: serde_json::Value = serde_json::from_str(action).expect("the provider's action is JSON");
         let Some(url) = action["redirect_to_url"]["url"].as_str() else { return true };

@@ -19,7 +19,8 @@ pub(super) async fn run(client: SimClient) {
     }
 }
 
-/// Sends some of a return, a refund and a sync. `round` is their idempotency key.
+/// Sends a return, a refund and a sync with the provider, each with some probability. `round` is their
+/// idempotency key.
 pub(super) async fn change_order(client: &SimClient, order: OrderId, round: u64) {
     if client.rng.percent(35) {
         return_units(client, order, round).await;

@@ -60,7 +60,8 @@ impl WebhookSender {
     }
 
     fn scan_intent(self: &Rc<WebhookSender>, account: &str, intent: &AuditedIntent) {
-        // As in a real event, the cluster's ids come from the metadata of the object that changed.
+        // As in a real event, the reservation and refund ids come from the metadata of the object that
+        // changed.
         let send = |kind, metadata: &BTreeMap<String, String>| {
             self.event_count.set(self.event_count.get() + 1);
             self.send_event(&VerifiedEvent {

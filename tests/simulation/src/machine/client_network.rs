@@ -23,7 +23,7 @@ use crate::rng::SimRng;
 /// The result of a request, as the client sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ClientResult {
-    /// The node returned a definite result.
+    /// The node returned a definite result: a success or a refusal.
     Definite(CommandResult),
     /// The node reported that the request was not executed or that its outcome is unknown.
     Failed(SubmitError),
@@ -44,7 +44,7 @@ pub(crate) enum ClientRequest {
     Call(NodeCall),
 }
 
-/// Gets the node and the request's deadline.
+/// A function that is called with the node and the request's deadline.
 type NodeCall = Box<dyn FnOnce(Arc<Node>, Instant) -> LocalBoxFuture<'static, ()>>;
 
 /// A request in flight to a node.

@@ -30,7 +30,8 @@ pub(crate) struct SimProcess {
     host: Rc<SimHost>,
     state: Rc<RefCell<NodeState>>,
     payment_worker: Rc<RefCell<Option<PaymentWorker>>>,
-    /// The task that delivers events, serves other nodes' reads and waits for an eviction.
+    /// The task that delivers events, serves other nodes' reads and waits for the node's eviction from the
+    /// cluster.
     services: Rc<RefCell<Option<JoinHandle<()>>>>,
     eviction: Rc<OnceCell<String>>,
     job_count: Rc<Cell<usize>>,
@@ -160,7 +161,8 @@ impl SimProcess {
         true
     }
 
-    /// Drops the process's tasks. It must already be terminated, so that destructors have no external effect.
+    /// Drops the process's tasks. The process must already be terminated, so that destructors have no
+    /// external effect.
     pub(crate) fn destroy(self) {
         let SimProcess { runtime, host, state, payment_worker, services, .. } = self;
         let _host_guard = node::simulation::enter(host);
@@ -183,7 +185,8 @@ async fn run_services(
         .await;
 }
 
-/// The server builds the lists, and no simulated client reads them.
+/// A stub that returns no reservation or order lists. The real implementation belongs to the server, and no
+/// simulated client reads these lists.
 struct NoLists;
 
 impl LocalLists for NoLists {

@@ -1,4 +1,4 @@
-//! The provider's parameters that a seed fixes before a run.
+//! The parameters of the simulated payment provider, chosen from the seed before a run.
 
 use super::fault_script::fault_script;
 use crate::rng::SimRng;
@@ -19,7 +19,8 @@ pub(crate) struct ProviderPlan {
 }
 
 impl ProviderPlan {
-    /// `is_upgrade` excludes dashboard captures, because rules version 1 cannot record a partial one.
+    /// Chooses a random plan. A run with a rolling upgrade (`is_upgrade`) gets no dashboard captures, because
+    /// state machine version 1 cannot record a partial capture.
     pub(crate) fn random(rng: &SimRng, is_upgrade: bool) -> ProviderPlan {
         ProviderPlan {
             fault_script: fault_script(rng),

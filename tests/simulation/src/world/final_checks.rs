@@ -18,17 +18,18 @@ const RECOVERY_TIMEOUT_MS: u64 = 5_000;
 const CLIENTS_TIMEOUT_MS: u64 = 60_000;
 /// Time for the cluster change in progress to finish.
 const CHANGE_TIMEOUT_MS: u64 = 40_000;
-/// Time for the coordinators to finish their transfers and copy edits. Exceeds their longest backoff.
+/// Time for lanes (the shards' shares of a product's stock) to finish transferring units and copying product
+/// edits. Exceeds the longest backoff of the coordinators that do this work.
 const LANES_TIMEOUT_MS: u64 = 10_000;
 /// Time for all holds to end. Exceeds the longest hold plus its allowed lateness.
 const HOLDS_TIMEOUT_MS: u64 = 15_000;
-/// Time for a draw to finish, and for every waiting buyer to get a turn and miss it.
+/// Time for a draw (lottery) to finish, and for every waiting buyer to get a turn and miss it.
 const LISTS_TIMEOUT_MS: u64 = 60_000;
 /// Time for all payments to settle. An abandoned payment expires after two minutes, and the retry backoff of
 /// its cancellation may have grown to a minute.
 const PAYMENTS_TIMEOUT_MS: u64 = 300_000;
-/// Time for the event poller to find the changes whose webhooks were lost. The provider's fault script can still
-/// delay or fail some polls.
+/// Time for the event poller to find the changes whose webhooks were lost. The provider's fault script can
+/// still delay or fail some polls.
 const POLL_TIMEOUT_MS: u64 = 120_000;
 /// Interval between comparisons of the orders with the provider's ledger.
 const COMPARE_INTERVAL_MS: u64 = 100;
@@ -91,7 +92,7 @@ fn check_lanes(world: &mut World) {
     run_until(world, LANES_TIMEOUT_MS, "lanes (I20): a transfer or an edit did not finish", |world| {
         world.checker.borrow().lanes.is_settled()
     });
-    // The archive phase has archived the products.
+    // Skip this check after the archive phase, because archived products cannot be sold.
     if world.checker.borrow().references().all(|(_, reference)| reference.order_history().is_none()) {
         world.clients.sell_remainders();
         run_until(world, CLIENTS_TIMEOUT_MS, "lanes (I20): the last units were not sold", |world| {
@@ -132,7 +133,7 @@ pub(super) fn run_until(world: &mut World, timeout_ms: u64, failure: &str, is_do
 /// Returns whether all payment tasks, webhooks and reservations have finished.
 fn are_payments_settled(world: &World) -> bool {
     let checker = world.checker.borrow();
-    // Rechecks for returned refunds continue for thirty days, so do not wait for them.
+    // The cluster rechecks a refund for thirty days in case it fails later. Do not wait for those tasks.
     let is_open = |task: &Task| !matches!(task.step, TaskStep::Recheck { .. });
     let tasks = checker.references().flat_map(|(_, reference)| reference.state().tasks(None));
     let has_open_tasks =

@@ -34,8 +34,8 @@ pub(crate) struct RunReport {
     pub(crate) story: Vec<String>,
 }
 
-/// Runs the fault injection phases and their final checks for `seed`. If `is_verbose`, the timeline is printed
-/// during the run.
+/// Runs the fault injection phases and their final checks for `seed`. If `is_verbose`, the timeline is
+/// printed during the run.
 pub(crate) fn run(seed: u64, nodes: u64, focus: Option<Focus>, is_verbose: bool) -> RunReport {
     let mut world = World::new(seed, nodes, focus, is_verbose);
     let mut nemesis = Nemesis::new(SimRng::new(seed).fork("nemesis"));
@@ -66,7 +66,8 @@ fn run_fault_phase(world: &mut World, nemesis: &mut Nemesis, duration_ms: u64) {
     }
 }
 
-/// Skips the time in which the sale's orders settle, then injects faults while they are archived.
+/// Advances the wall clock until the sale's orders are old enough to archive, then injects faults while they
+/// are archived.
 fn run_archive_phase(world: &mut World, nemesis: &mut Nemesis, phase: ArchivePhase) {
     let mut checker = world.checker.borrow_mut();
     checker.start_order_history();

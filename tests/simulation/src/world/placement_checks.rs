@@ -10,8 +10,8 @@ use crate::machine::{NodeState, SimMachine};
 
 /// Time for a node to delete the replicas that have moved away, including a retry after a disk fault.
 const DELETION_TIMEOUT_MS: u64 = 15_000;
-/// Interval between listings of the disks.
-const LIST_INTERVAL_MS: u64 = 50;
+/// Interval between checks of the files on the nodes' disks.
+const DISK_CHECK_INTERVAL_MS: u64 = 50;
 
 pub(super) fn run(world: &mut World) {
     if !world.is_passing() {
@@ -23,7 +23,7 @@ pub(super) fn run(world: &mut World) {
         let failure =
             "membership (I19): a voter did not serve its shard, or another node did not delete its replica";
         run_until(world, DELETION_TIMEOUT_MS, failure, |world| {
-            world.clock.now().is_multiple_of(LIST_INTERVAL_MS) && are_replicas_in_place(world)
+            world.clock.now().is_multiple_of(DISK_CHECK_INTERVAL_MS) && are_replicas_in_place(world)
         });
     }
 }

@@ -1,7 +1,7 @@
-//! The parameters that a seed fixes before a run: sizes and the enabled kinds of fault.
+//! The parameters that are chosen from the seed before a run: sizes and the enabled kinds of fault.
 //!
-//! Each run enables only a few kinds, which reaches states that a run with all of them never does (swarm
-//! testing).
+//! Each run enables only a few kinds of fault (swarm testing). That reaches states which a run with every
+//! kind enabled never reaches.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -25,7 +25,7 @@ pub(crate) enum FaultKind {
     KillBeforeDiskOp,
     /// `kill -9` just before an upcoming message or response.
     KillBeforeSend,
-    /// `kill -9` of the next leader that commits a joint membership, before it sends the final one.
+    /// `kill -9` of the next leader that commits a joint membership, before it sends the final membership.
     KillInJointConsensus,
     /// A machine loses power, immediately or before an upcoming disk operation.
     PowerLoss,
@@ -81,7 +81,8 @@ const CLUSTER_FAULTS: [FaultKind; 17] = [
     FaultKind::WallClock,
 ];
 
-/// A single node has no links. It must also trust its wall clock after a restart, because it has no other.
+/// The faults for a cluster of one node. It has no network links. It also gets no clock skew, because after a
+/// restart its own wall clock is its only source of time.
 const SINGLE_NODE_FAULTS: [FaultKind; 9] = [
     FaultKind::Kill,
     FaultKind::KillBeforeDiskOp,
@@ -135,7 +136,7 @@ pub(crate) struct RunPlan {
     pub(crate) scale: ScalePlan,
     pub(crate) shards: u16,
     pub(crate) buyers: u64,
-    /// Whether the run also has a queue, a waitlist and a draw, with buyers of their own.
+    /// Whether the run also has a queue, a waitlist and a draw (lottery), with buyers of their own.
     pub(crate) has_access_sales: bool,
     /// Duration of the fault injection phase.
     pub(crate) fault_phase_ms: u64,
@@ -145,7 +146,8 @@ pub(crate) struct RunPlan {
     /// Multiplier for the maximum duration of a fault. In a few runs, faults last tens of seconds.
     pub(crate) duration_factor: u64,
     pub(crate) provider: Option<ProviderPlan>,
-    /// If set, [`OLD_NODE`] supports only rules version 1 until this time, which is within the fault phase.
+    /// If set, [`OLD_NODE`] supports only state machine version 1 until this time, which is within the fault
+    /// phase.
     pub(crate) upgrade_at: Option<u64>,
     pub(crate) receiver: ReceiverPlan,
     /// Age at which the journal drops acknowledged events.
@@ -160,8 +162,8 @@ pub(crate) struct RunPlan {
 /// A second fault phase, in which the orders of the finished sale move to the archive.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ArchivePhase {
-    /// Duration of the full outage before it. Reservations are purged after a day, and refunds through the
-    /// provider settle after thirty.
+    /// How long all nodes are down before this phase. Reservations are purged after a day, and refunds
+    /// through the provider settle after thirty days.
     pub(crate) outage: Duration,
     pub(crate) fault_phase_ms: u64,
 }
@@ -172,10 +174,10 @@ const ARCHIVE_PERCENT: u64 = 25;
 /// Percentage of runs in which acknowledged events expire within seconds.
 const SHORT_RETENTION_PERCENT: u64 = 20;
 /// Percentage of runs with a queue, a waitlist and a draw.
-const ACCESS_PERCENT: u64 = 30;
+const ACCESS_SALES_PERCENT: u64 = 30;
 /// Percentage of runs that start as a rolling upgrade.
 const UPGRADE_PERCENT: u64 = 15;
-/// The node that is upgraded last in those runs.
+/// The node that is upgraded last in a rolling upgrade.
 pub(super) const OLD_NODE: u64 = 1;
 
 /// Percentage of runs with long faults, and the duration multiplier in those runs.
@@ -232,7 +234,7 @@ impl RunPlan {
                 Retention::default().max_age
             },
             archive_phase,
-            has_access_sales: rng.percent(ACCESS_PERCENT),
+            has_access_sales: rng.percent(ACCESS_SALES_PERCENT),
         };
         if plan.has_access_sales {
             // Keeps the total number of buyers, and so the cost of the run, about the same.
@@ -241,12 +243,13 @@ impl RunPlan {
         plan
     }
 
-    /// Adds placement, cluster changes and lanes. A basic `scale` changes nothing.
+    /// Adds the extra nodes, cluster changes and lanes (stock split over shards) of `scale`. If `scale` has
+    /// none of them, the plan is unchanged.
     pub(super) fn with_scale(mut self, scale: ScalePlan, rng: &SimRng) -> RunPlan {
         if !scale.is_basic() {
-            // Lanes need two shards, and with two every founding storage node has a replica.
+            // Lanes need at least two shards. Two shards also give every initial storage node a replica.
             (self.scale, self.shards) = (scale, self.shards.max(2));
-            // Offsets some of the cost of the further nodes and buyers.
+            // Offsets some of the cost of the extra nodes and buyers.
             self.buyers /= 2;
         }
         if scale.has_changes {
@@ -261,13 +264,14 @@ impl RunPlan {
         Roster::founding(replicas, self.replicas + self.scale.extra_nodes, self.scale.gateways)
     }
 
-    /// Returns whether shards may lose a replica or shrink to one. Only the other replicas correct a wrong wall
-    /// clock or a damaged file.
+    /// Returns whether shards may lose a replica or shrink to a single replica. They may not if the run skews
+    /// wall clocks or damages files, because recovery from those faults needs the other replicas.
     pub(super) fn can_spare_replicas(&self) -> bool {
         !self.faults.iter().any(|fault| matches!(fault, FaultKind::WallClock | FaultKind::FileDamage))
     }
 
-    /// Returns the configuration of `node`, which lists the nodes of `roster`. Later changes leave it outdated.
+    /// Returns the configuration of `node`, which lists the nodes of `roster`. Later changes leave it
+    /// outdated.
     pub(crate) fn node_config(&self, node: u64, roster: &Roster) -> Config {
         let gateways = roster.nodes.iter().filter(|node| roster.gateways.contains(node));
         let millis = Duration::from_millis;

@@ -1,4 +1,5 @@
-//! The parameters of the runs with placement, cluster changes or lanes.
+//! The parameters of the runs with more nodes than replicas, with cluster changes, or with lanes (a product's
+//! stock split over shards).
 
 use clap::ValueEnum;
 
@@ -17,19 +18,22 @@ pub(crate) enum Focus {
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ScalePlan {
-    /// The founding storage nodes beyond the replica count.
+    /// The number of initial storage nodes beyond the replica count.
     pub(crate) extra_nodes: u64,
     pub(crate) gateways: u64,
+    /// Whether an operator adds, removes and replaces nodes during the run.
     pub(crate) has_changes: bool,
     pub(crate) has_lanes: bool,
 }
 
-/// Percentage of runs with more nodes than replicas and no changes, and of runs with changes.
+/// Percentage of runs with more nodes than replicas and no cluster changes.
 const PLACEMENT_PERCENT: u64 = 10;
+/// Percentage of runs with cluster changes.
 const CHANGES_PERCENT: u64 = 20;
 /// Percentage of runs with lanes, in clusters of any kind.
 const LANES_PERCENT: u64 = 25;
-/// Runs with more replicas get no further nodes unless that is their focus, because each node slows a run down.
+/// The largest replica count at which a run may get extra nodes, because each node slows a run down.
+/// [`Focus::Membership`] overrides this limit.
 const REPLICAS_MAX: u64 = 3;
 
 impl ScalePlan {

@@ -1,4 +1,5 @@
-//! The final checks of each replica's event journal (I13) and archive files (I14, I15).
+//! The final checks of each replica's journal (its event files, I13) and archive (the files with the orders
+//! of finished sales, I14 and I15).
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -18,8 +19,8 @@ use crate::check::InvariantChecker;
 
 /// Time for a replica to fetch the events and files that it lacks, and for the leader to rewrite files.
 const REPAIR_TIMEOUT_MS: u64 = 20_000;
-/// Interval between listings of the disks.
-const LIST_INTERVAL_MS: u64 = 50;
+/// Interval between checks of the files on the nodes' disks.
+const DISK_CHECK_INTERVAL_MS: u64 = 50;
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 type Checker = Rc<RefCell<InvariantChecker>>;
@@ -30,7 +31,7 @@ pub(super) fn run(world: &mut World) {
         return;
     }
     run_until(world, REPAIR_TIMEOUT_MS, "archive (I14): the disks did not match the manifests", |world| {
-        world.clock.now().is_multiple_of(LIST_INTERVAL_MS) && do_disks_match_manifests(world)
+        world.clock.now().is_multiple_of(DISK_CHECK_INTERVAL_MS) && do_disks_match_manifests(world)
     });
     let erased = Rc::new(world.history.erased_buyers());
     on_every_node(world, "archive (I14): a replica did not pass its audit", |node, shard, checker| {
@@ -68,7 +69,8 @@ fn on_every_node<F: Future<Output = Result<(), String>> + 'static>(
     run_until(world, REPAIR_TIMEOUT_MS, timeout_failure, |_| pending.get() == 0);
 }
 
-/// Compares every event that a replica must retain with the reference. A node without one reads from another.
+/// Compares every event that a replica must retain with the checker's reference copy of the shard. A node
+/// without a replica of the shard reads the events from another node.
 async fn check_journal(node: Arc<Node>, shard: ShardId, checker: Checker) -> Result<(), String> {
     let last = checker.borrow().reference(shard).state().event_sequence();
     let mut cursor = checker.borrow().retained_after(shard);
@@ -95,7 +97,8 @@ async fn check_journal(node: Arc<Node>, shard: ShardId, checker: Checker) -> Res
     Ok(())
 }
 
-/// Returns whether no file needs a rewrite, and every voter's disk has all listed files and no obsolete one.
+/// Returns whether no archive file needs a rewrite, and every voter's disk has all files in the shard's
+/// archive manifest and no obsolete file.
 fn do_disks_match_manifests(world: &World) -> bool {
     let checker = world.checker.borrow();
     checker.references().all(|(shard, reference)| {
@@ -110,14 +113,16 @@ fn do_disks_match_manifests(world: &World) -> bool {
                         .iter()
                         .filter(|path| path.parent().is_some_and(|dir| dir.ends_with(&directory)));
                     let ids = paths.filter_map(|path| parse_file_name(path.file_name()?.to_str()?));
-                    // A file of the current generation may still be listed.
+                    // Ignore files of the current generation, because a later command may yet add them to the
+                    // manifest.
                     ids.filter(|id| id.version < manifest.generation()).collect::<BTreeSet<_>>() == listed
                 },
             )
     })
 }
 
-/// Checks that the replica's memory and files together have each order once, and no file has an `erased` buyer.
+/// Checks that the replica's memory and files together have each order once, and no file has an `erased`
+/// buyer.
 async fn check_archive(
     node: Arc<Node>,
     shard: ShardId,
@@ -127,7 +132,7 @@ async fn check_archive(
     if !node.holds(shard) {
         return Ok(());
     }
-    // The archiver is still running, so a file may be on its way or just replaced.
+    // The archiver is still running, so a file may still be in transfer or may just have been replaced.
     while !node.audit_archive(shard, None).await.is_empty() {
         sleep(RETRY_INTERVAL).await;
     }

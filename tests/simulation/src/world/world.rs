@@ -33,7 +33,7 @@ pub(crate) struct NodeSlot {
     pub(crate) machine: SimMachine,
     /// The kind of crash to apply when a scheduled crash occurs.
     pub(crate) crash_kind: CrashKind,
-    /// Whether a disk fault allows this process to exit or fail to start.
+    /// Whether an injected disk fault makes it acceptable for this process to exit or fail to start.
     pub(crate) may_exit: bool,
     pub(crate) is_disk_full: bool,
     /// Crashes scheduled before a disk operation and before a send.
@@ -100,7 +100,8 @@ pub(crate) struct World {
     pub(crate) checker: Rc<RefCell<InvariantChecker>>,
     pub(crate) history: Rc<History>,
     pub(crate) slots: Vec<NodeSlot>,
-    /// The machines that never start again. Pending faults and repairs may still name them.
+    /// The machines that never start again. They are kept because pending faults and repairs may still refer
+    /// to them.
     retired_slots: Vec<NodeSlot>,
     pub(crate) roster: Rc<RefCell<Roster>>,
     pub(crate) machine_env: MachineEnv,
@@ -131,7 +132,7 @@ impl World {
         }
         let (beacon, mut access_sales) = (SimBeacon::random(access_rng.fork("beacon")), Vec::new());
         if plan.has_access_sales {
-            checker.check_access(&beacon.signer);
+            checker.enable_list_checks(&beacon.signer);
             let sales = AccessSale::random(&access_rng, plan.shards, plan.provider.is_some(), &beacon);
             access_sales.extend(sales.map(Rc::new));
         }
@@ -202,8 +203,8 @@ impl World {
         }
     }
 
-    /// Returns whether there is no violation so far. A run stops at the first one, because later events only
-    /// obscure it.
+    /// Returns whether there is no violation so far. A run stops at its first violation, because later events
+    /// only obscure the cause.
     pub(crate) fn is_passing(&self) -> bool {
         self.checker.borrow().violations().is_empty()
     }
@@ -306,7 +307,7 @@ impl World {
         }
     }
 
-    /// Adds and retires the machines that the roster requests.
+    /// Adds and retires machines as the cluster operator has requested in the roster.
     fn update_machines(&mut self) {
         let requests = std::mem::take(&mut self.roster.borrow_mut().requests);
         for request in requests {
@@ -328,7 +329,8 @@ impl World {
         slot.machine.crash(kind);
         self.retired_slots.push(slot);
         self.roster.borrow_mut().remove(node);
-        // The node may have been a leader.
+        // The node may have been a leader, so restart the fault-free period that the hold expiry check relies
+        // on.
         if let Some(healthy_since) = &mut self.checker.borrow_mut().expiry.healthy_since {
             *healthy_since = self.clock.now();
         }

@@ -1,4 +1,8 @@
-//! The expected state of a draw. Its result is recomputed from the logged entries and the beacon's key.
+//! The expected state of a draw (lottery).
+//!
+//! When entries close, the shard logs a commitment: a hash of the entries and the stock. A signature from the
+//! randomness beacon is then revealed, and determines the ranking. This model recomputes the result from the
+//! logged entries and the simulated beacon's key.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -14,7 +18,7 @@ pub(super) struct Draw {
     pub(super) entries: List,
     /// Each product's available units when entries closed.
     pub(super) stock: Option<BTreeMap<String, u64>>,
-    /// Set from the commitment on.
+    /// The data from which anyone can repeat the draw. `None` until the commitment is logged.
     proof: Option<Proof>,
     /// The results that are still to come, in ranking order. Set once the signature is known.
     results: Option<VecDeque<(BuyerId, EntryStatus)>>,

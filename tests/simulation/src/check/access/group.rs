@@ -1,4 +1,6 @@
-//! The expected lists of one group, derived from the successful commands and the events.
+//! The expected lists (queue, waitlists and draw) of one product group, derived from the successful commands
+//! and the events. The group's mode decides how buyers get units: directly, through a queue, or by a draw
+//! (lottery).
 
 use std::collections::BTreeMap;
 
@@ -12,17 +14,18 @@ use super::list::{Entry, List, Rank};
 use super::queue::Queue;
 use super::status_in;
 
-const BYPASSED: &str = "the waitlist let a buyer bypass the queue or the draw";
+const BYPASS_VIOLATION: &str = "the waitlist let a buyer bypass the queue or the draw";
 
 #[derive(Debug)]
 pub(super) struct Group {
     id: GroupId,
     pub(super) queue: Option<Queue>,
-    /// The latest draw. A finished one outlasts draw mode.
+    /// The latest draw. A finished draw is kept after the group leaves draw mode.
     draw: Option<Draw>,
     is_in_draw_mode: bool,
     /// Has a list for every product of the group.
     pub(super) waitlists: BTreeMap<ProductId, List>,
+    /// The latest sequence number that was assigned for a [`Rank`].
     last_number: u64,
 }
 
@@ -162,7 +165,8 @@ impl Group {
         Ok(())
     }
 
-    /// Returns the rank that a buyer keeps from the queue, if any. Fails if joining bypasses the mode.
+    /// Returns the queue rank that a buyer keeps on joining the waitlist, if any. Fails if joining would let
+    /// the buyer bypass the queue or the draw.
     fn waitlist_rank(
         &self,
         buyer: &BuyerId,
@@ -180,17 +184,18 @@ impl Group {
                 .is_some_and(|list| list.waiting().any(|(_, other)| other.rank >= rank))
         };
         let Some(Queue { places, .. }) = &self.queue else {
-            return if self.has_undecided_draw() { Err(BYPASSED) } else { Ok(None) };
+            return if self.has_undecided_draw() { Err(BYPASS_VIOLATION) } else { Ok(None) };
         };
-        match places.entries.get(buyer).map(|place| (place.status, place.rank)).ok_or(BYPASSED)? {
+        match places.entries.get(buyer).map(|place| (place.status, place.rank)).ok_or(BYPASS_VIOLATION)? {
             (EntryStatus::Admitted, rank) => Ok(Some(rank)),
             (EntryStatus::Waiting, rank) if is_sold_out() || has_later_buyer(rank) => Ok(Some(rank)),
             _ if is_sold_out() || places.waiting().count() == 0 => Ok(None),
-            _ => Err(BYPASSED),
+            _ => Err(BYPASS_VIOLATION),
         }
     }
 
-    /// Checks an admission, offer, win or loss, and returns its counter. `available` is the stock before it.
+    /// Checks an admission, offer, win or loss, and returns the name of the coverage counter to increment.
+    /// `available` is the number of available units before the event.
     pub(super) fn on_access_event(
         &mut self,
         AccessEvent { list, buyer, entry: view }: &AccessEvent,
@@ -240,7 +245,7 @@ impl Group {
         Ok(())
     }
 
-    /// Ends the offer or the admission that a reservation in a final status belongs to.
+    /// If the reservation has reached a final status, ends the waitlist offer that created it.
     pub(super) fn on_reservation_ended(&mut self, view: &ReservationView) {
         let status = match view.status {
             ReservationStatus::Held | ReservationStatus::Paying => return,
@@ -261,7 +266,8 @@ impl Group {
             let units = |view: ProductView| (view.id.to_string(), view.stock.available);
             draw.stock.get_or_insert_with(|| products().map(units).collect());
         }
-        // The engine's model test checks that such a buyer has a hold.
+        // Trust the shard when it marks a place as done. The engine's model test checks that the buyer then
+        // has a hold.
         let is_done = |buyer: &BuyerId| {
             status_in(state, &ListName::Queue(self.id.clone()), buyer) == Some(EntryStatus::Done)
         };
@@ -272,7 +278,8 @@ impl Group {
         self.queue.as_mut().map_or_else(Vec::new, |queue| queue.expire(now, is_done, awaits_stock))
     }
 
-    /// Checks that the shard has exactly the expected entries, and no units that a waitlist entry should have.
+    /// Checks that the shard has exactly the expected entries, and that no waitlist entry still waits
+    /// although enough units are available for it.
     pub(super) fn compare(&mut self, state: &Shard) -> Result<(), String> {
         for (name, list) in self.lists() {
             list.compare(state.now(), |buyer| state.entry(&name, buyer).ok())?;

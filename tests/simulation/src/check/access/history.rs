@@ -1,4 +1,5 @@
-//! The history of entries and modes along the log, against which the clients' results are checked (I9).
+//! The state of every queue, waitlist and draw (lottery) entry, and of every group's mode, at each log index.
+//! The clients' results are checked against this history for linearizability (I9).
 
 use std::collections::BTreeMap;
 
@@ -31,7 +32,8 @@ impl AccessHistory {
         }
     }
 
-    /// Records a state at `index`. A log entry can have several, one after each command.
+    /// Records `state` at log index `index`. One index can have several states, one after each command of its
+    /// batch.
     pub(super) fn record<'a>(
         &mut self,
         index: u64,
@@ -113,7 +115,7 @@ fn without_queue(entry: EntryView) -> EntryView {
     EntryView { queue: None, ..entry }
 }
 
-/// The slot time changes with every batch.
+/// Clears `slot_time`, the mean duration of an admission, because it changes with every batch.
 fn without_slot_time(mut view: AccessView) -> AccessView {
     view.queue.iter_mut().for_each(|queue| queue.slot_time = LogDuration(0));
     view

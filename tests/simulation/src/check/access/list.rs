@@ -1,4 +1,4 @@
-//! The expected entries of a queue, a waitlist or a draw.
+//! The expected entries of a queue, a waitlist or a draw (lottery).
 
 use std::collections::BTreeMap;
 
@@ -6,12 +6,14 @@ use engine::access::{EntryStatus, EntryView, Ticket};
 use engine::limits::{ACCESS_RETENTION, RETENTION};
 use engine::{BuyerId, LogTime, ProductId, ReservationId};
 
-/// An entry is served before all entries with a higher rank. The numbers increase along the log.
+/// An entry's priority: lower ranks are served first. The number in a variant is a sequence number that
+/// increases in log order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Rank {
     /// Admitted by an operator.
     Presale(u64),
-    /// Joined a queue before its opening, or entered a draw. Any order among these is valid.
+    /// Joined a queue before its opening, or entered a draw. Entries with this rank may be served in any
+    /// order.
     Random,
     /// Joined a queue after its opening.
     InOrder(u64),
@@ -27,7 +29,7 @@ pub(super) struct Entry {
     pub(super) units: Option<(ProductId, u32)>,
     pub(super) ticket: Option<Ticket>,
     pub(super) reservation: Option<ReservationId>,
-    /// The end of an admission.
+    /// When the buyer's admission from the queue expires.
     pub(super) expires_at: Option<LogTime>,
 }
 
@@ -65,7 +67,8 @@ impl List {
         self.with_status(EntryStatus::Waiting)
     }
 
-    /// Gives the buyer's entry `status`. It must be the first waiting entry that fits in `available` units.
+    /// Sets the buyer's entry to `status`. Fails if the entry is not waiting, or if a waiting entry with a
+    /// lower rank needs at most `available` units.
     pub(super) fn serve(
         &mut self,
         buyer: &BuyerId,
@@ -85,7 +88,8 @@ impl List {
         Ok(entry)
     }
 
-    /// Checks that the shard has each entry, and forgets those that it purged after their retention.
+    /// Checks that `find` returns a matching entry from the shard for each expected entry. Forgets the
+    /// entries that the shard has purged after their retention period.
     pub(super) fn compare(
         &mut self,
         now: LogTime,

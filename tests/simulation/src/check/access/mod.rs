@@ -1,8 +1,9 @@
-//! Checks queues, waitlists and draws (I16 to I18).
+//! Checks queues, waitlists and draws (lotteries), for invariants I16 to I18. The engine calls these three
+//! kinds of list "access", because they decide which buyers may take units.
 //!
 //! A model derives the expected lists from the logged commands and the events, and is compared with the shard
-//! after each command. [`AccessHistory`] ties the clients' results to the same log. Together they show that a
-//! join that was acknowledged before another began is served first.
+//! after each command. [`AccessHistory`] checks the clients' results against the same log. Together they show
+//! that if one join was acknowledged before a second join began, the first is served first.
 
 mod draw;
 mod group;
@@ -25,7 +26,8 @@ use self::history::AccessHistory;
 use self::model::Model;
 
 pub(crate) struct AccessCheck {
-    /// A copy of the shard that applies one command at a time, which shows the command that caused each event.
+    /// A copy of the shard. It applies one command at a time, so that each event can be attributed to its
+    /// command.
     state: Shard,
     model: Model,
     pub(super) history: AccessHistory,
@@ -66,7 +68,8 @@ impl AccessCheck {
     }
 }
 
-/// Applies one proposal of `batch`, or only its time.
+/// Applies one proposal of `batch`. If `proposal` is `None`, only advances the shard's clock to the batch's
+/// time.
 fn apply(state: &mut Shard, batch: &Batch, proposal: Option<&Proposal>) -> (Option<Outcome>, Vec<Event>) {
     let (mut outcomes, mut events) = (Vec::new(), Vec::new());
     let step = Batch { proposals: proposal.into_iter().cloned().collect(), ..*batch };

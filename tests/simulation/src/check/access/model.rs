@@ -1,4 +1,5 @@
-//! The expected lists of one shard. It passes each command and event to its group.
+//! The expected queues, waitlists and draws (lotteries) of one shard. The model passes each command and event
+//! to the product group that it concerns.
 
 use std::collections::BTreeMap;
 
@@ -18,6 +19,7 @@ pub(super) struct Model {
     /// The latest state of each reservation.
     reservations: BTreeMap<ReservationId, ReservationView>,
     buyer_units: BuyerLimitCheck,
+    /// The names of the coverage counters to increment for the current batch.
     pub(super) counters: Vec<&'static str>,
 }
 
@@ -36,8 +38,8 @@ impl Model {
         self.groups.entry(id.clone()).or_insert_with(|| Group::new(id))
     }
 
-    /// Checks the `events` of one command or of the passing of time, and the `state` after them. `command` is
-    /// set for a successful access command.
+    /// Checks one step: the `events` that one command or the passing of time caused, and the `state` after
+    /// them. `command` is set only for a successful [`AccessCommand`].
     pub(super) fn on_step(
         &mut self,
         index: u64,
@@ -70,7 +72,8 @@ impl Model {
         self.groups.values_mut().try_for_each(|group| group.compare(state))
     }
 
-    /// Accepts that the shard ended a waitlist entry, if the buyer's limit justifies it. No event reports that.
+    /// Ends each waitlist entry that the shard has ended as `LimitReached`, provided that the entry really
+    /// exceeds the per-buyer limit. This reads the shard's state, because no event reports the change.
     fn end_entries_over_limit(&mut self, state: &Shard) {
         for (product, list) in self.groups.values_mut().flat_map(|group| &mut group.waitlists) {
             for (buyer, entry) in &mut list.entries {
@@ -89,7 +92,7 @@ impl Model {
         }
     }
 
-    /// `rest` has the remaining events of the step.
+    /// Checks a reservation event. `rest` has this event and the later events of the step.
     fn on_reservation(&mut self, view: &ReservationView, rest: &[Event]) -> Result<(), String> {
         let previous = self.reservations.insert(view.id, view.clone());
         let is_granted = access_events(rest).any(|event| event.entry.reservation == Some(view.id));
@@ -105,9 +108,10 @@ impl Model {
         Ok(())
     }
 
-    /// `rest` starts with the event, and has the remaining events of the step.
+    /// Checks an admission, offer, win or loss. `rest` has this event and the later events of the step.
     fn on_access_event(&mut self, event: &AccessEvent, rest: &[Event], state: &Shard) -> Result<(), String> {
-        // Units are freed before the step's first offer, so the later offers lead back to the stock before this one.
+        // A step frees units only before its first offer. The stock before this event is therefore the stock
+        // after the step plus the units of this offer and of all later offers.
         let available = event.entry.units.as_ref().map_or(0, |(product, _)| {
             let offers = access_events(rest).filter(|later| later.list == event.list);
             let offered: u64 =
@@ -122,7 +126,7 @@ impl Model {
         }
         let group = self.group(group_of_list(&event.list));
         let counter = group.on_access_event(event, available, state.now())?;
-        // An offer of a product without payment is already an order.
+        // If the product needs no payment, the offer's reservation has already become an order.
         hold.iter().for_each(|hold| group.on_reservation_ended(hold));
         self.counters.push(counter);
         Ok(())

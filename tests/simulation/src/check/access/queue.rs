@@ -1,4 +1,5 @@
-//! The expected state of a queue.
+//! The expected state of a queue (waiting room). Each buyer in it has a place. An admission lets a buyer
+//! reserve for a limited time, and normally occupies one of the queue's `max_active` slots.
 
 use engine::access::{EntryStatus, QueuePatch, QueueSettings};
 use engine::{BuyerId, LogTime};
@@ -10,7 +11,7 @@ pub(super) struct Queue {
     pub(super) settings: QueueSettings,
     pub(super) places: List,
     is_shuffled: bool,
-    /// The buyers whom an operator has just admitted, and whose events must follow.
+    /// The buyers whom an operator has just admitted, and whose admission events have not been seen yet.
     pub(super) unannounced: Vec<BuyerId>,
 }
 
@@ -86,8 +87,9 @@ impl Queue {
         Ok(place.rank)
     }
 
-    /// Ends the admissions that are over, and returns a counter for each. Unless `is_done`, a buyer with a slot
-    /// waits again if `awaits_stock`.
+    /// Ends the expired admissions, and returns the name of a coverage counter for each. A place becomes
+    /// `Done` if `is_done` is true for its buyer. Otherwise it returns to `Waiting` if it occupied a slot and
+    /// `awaits_stock` is true, and becomes `Expired` in all other cases.
     pub(super) fn expire(
         &mut self,
         now: LogTime,

@@ -1,4 +1,5 @@
-//! Runs a real shard, and shows the checks a falsified version of what it did.
+//! Tests that the checks of queues, waitlists and draws (lotteries) detect violations. The tests run a real
+//! shard and give the checks a falsified version of its events or results.
 
 use std::collections::BTreeMap;
 
@@ -62,7 +63,8 @@ impl Sale {
         sale
     }
 
-    /// Returns a queue with one slot. Ann joined early and has the slot. Bob and Cat joined later, and wait.
+    /// Returns a sale whose queue admits one buyer at a time. Ann joined before the opening and is admitted.
+    /// Bob and Cat joined later, and wait.
     fn with_queue() -> Sale {
         let mut sale = Sale::before_shuffle();
         sale.run(access(AccessCommand::Shuffle { queue: sale.queue_id(), seed: [3; 16] }));
@@ -184,7 +186,7 @@ fn detects_overtaken_waitlist_entry() {
 
 #[test]
 fn detects_results_that_no_state_in_the_interval_explains() {
-    // Bob joined at index 6, and Ann was admitted at 8.
+    // Bob joined at log index 6, and Ann was admitted at index 8.
     let sale = Sale::with_queue();
     let first_match = |op, result, from, to| {
         sale.check.history.first_match(&OpRecord::completed(op, ClientResult::Definite(result)), from, to)
@@ -206,7 +208,8 @@ fn detects_results_that_no_state_in_the_interval_explains() {
     assert_eq!(first_match(leave, done, 0, 8), Some(None), "an acknowledged leave was lost");
 }
 
-/// Returns a closed draw of one unit between two buyers, its commitment, and the winner and the loser.
+/// Returns a closed draw in which two buyers compete for one unit, its commitment (the hash of the entries
+/// and the stock), and the buyers as `[winner, loser]`.
 fn closed_draw() -> (Draw, [u8; 32], [BuyerId; 2]) {
     let (chain, stock) = (beacon().chain().hash, BTreeMap::from([("thing0.a".to_owned(), 1)]));
     let round = BeaconRound { chain, round: 9, due_at: LogTime(8_000) };

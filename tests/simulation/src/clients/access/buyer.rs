@@ -1,4 +1,5 @@
-//! A buyer that joins queues, waitlists and draws. It also leaves them, misses its turn and tries to bypass them.
+//! A buyer that joins queues, waitlists and draws (lotteries). It also leaves them, misses its turn and tries
+//! to bypass them.
 
 use std::rc::Rc;
 
@@ -17,7 +18,8 @@ use crate::clients::editor;
 const NO_SHOW_PERCENT: u64 = 25;
 /// Percentage of polls after which the buyer leaves.
 const LEAVE_PERCENT: u64 = 5;
-/// Percentage of buyers who leave when the clients are stopped. The shard must still serve the others.
+/// Percentage of waiting buyers who leave their list when the clients are stopped. The shard must still serve
+/// the buyers who stay.
 const FINAL_LEAVE_PERCENT: u64 = 60;
 
 /// Runs a buyer until the clients are stopped.
@@ -91,7 +93,8 @@ impl Visit<'_> {
             quantity,
             ticket: std::array::from_fn(|_| self.client.rng.next_u64().to_le_bytes()[0]),
         };
-        // A buyer who has entered for other units is refused, and looks up that entry.
+        // A buyer who has already entered for a different product or quantity is refused, and reads the
+        // existing entry instead.
         let entered = match self.join(request).await {
             None => self.read(&list).await.flatten(),
             entered => entered,
@@ -161,7 +164,7 @@ impl Visit<'_> {
         self.sale.submit(self.client, AccessCommand::Leave(self.buyer.id.clone(), list.clone())).await;
     }
 
-    /// Returns the buyer's entry or its absence, or `None` if the result is not definite.
+    /// Reads the buyer's entry. Returns `Some(None)` if there is no entry, and `None` if the request failed.
     async fn read(&self, list: &ListName) -> Option<Option<EntryView>> {
         let result = self.sale.query(self.client, Query::Entry(list.clone(), self.buyer.id.clone())).await?;
         Some(response_in(result).and_then(entry_in))

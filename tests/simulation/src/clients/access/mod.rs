@@ -1,4 +1,6 @@
-//! The clients of three additional sales: one with a queue, one with a waitlist and one with a draw.
+//! The clients of three additional sales: one with a queue, one with a waitlist and one with a draw
+//! (lottery). The engine calls these three kinds of list "access", because they decide which buyers may take
+//! units.
 
 pub(super) mod buyer;
 pub(super) mod operator;
@@ -25,7 +27,7 @@ pub(super) enum SaleKind {
     Draw,
 }
 
-/// A group of scarce products.
+/// A group of products with little stock, sold through a queue, a waitlist or a draw.
 pub(crate) struct AccessSale {
     pub(super) kind: SaleKind,
     pub(super) group: GroupId,
@@ -64,12 +66,12 @@ impl AccessSale {
         })
     }
 
-    /// Sends `command` until the result is definite. Returns the response if the command succeeded.
+    /// Sends `command` until the shard accepts or refuses it. Returns the response if the command succeeded.
     async fn submit(&self, client: &SimClient, command: AccessCommand) -> Option<ShardResponse> {
         response_in(client.submit(self.shard, Command::Access(Box::new(command)), None).await?)
     }
 
-    /// Sends `query` once. Returns `None` if the result is not definite.
+    /// Sends `query` once. Returns `None` if the request failed or timed out.
     async fn query(&self, client: &SimClient, query: Query) -> Option<CommandResult> {
         match client.send(self.shard, &ShardOp::Query(query)).await {
             ClientResult::Definite(result) => Some(result),

@@ -1,4 +1,5 @@
-//! The operator of one sale. It sets the mode, changes the queue, restocks, and submits the beacon.
+//! The operator of one sale with a queue, a waitlist or a draw (lottery). It sets the mode, changes the
+//! queue, restocks, and submits the randomness beacon's signature, which decides a draw.
 
 use std::rc::Rc;
 
@@ -12,7 +13,7 @@ use super::{AccessSale, BUYERS_PER_SALE, SaleKind, buyer_id, response_in};
 use crate::clients::client::SimClient;
 use crate::clients::operator::adjust_stock;
 
-/// Runs the operator until the clients are stopped and no draw depends on it.
+/// Runs the operator until the clients are stopped and no draw still needs it to submit a signature.
 pub(in crate::clients) async fn run(client: SimClient, sale: Rc<AccessSale>) {
     let operator = Operator { client, sale };
     let (client, sale, mut round) = (&operator.client, &operator.sale, 0);
@@ -98,11 +99,12 @@ impl Operator {
             (_, 10..16) => _ = self.set_mode(Mode::Open, rng.percent(30)).await,
             (ModeKind::Open, _) => _ = self.start_sale(rng.percent(70)).await,
             (ModeKind::Queue, 16..60) => self.manage_queue().await,
-            // The shard must refuse to replace a draw whose result the operator can know.
+            // Once the beacon's signature is due, the operator could compute the result. The shard must then
+            // refuse to replace the draw.
             (ModeKind::Draw, 16..30) if draw.is_some_and(|draw| self.is_due(draw)) => {
                 self.start_sale(true).await;
             }
-            // With a late relay, the operator and the leader may both submit the signature.
+            // If the leader fetches the signature late, the operator and the leader may both submit it.
             (ModeKind::Draw, _) if self.sale.beacon.relay_delay_ms != Some(0) => _ = self.reveal().await,
             _ => {}
         }
@@ -131,7 +133,8 @@ impl Operator {
         }
     }
 
-    /// Submits the signature if the draw waits for it and it is due. Returns whether no draw needs one.
+    /// Submits the beacon's signature if the draw waits for it and it is due. Returns `true` once no draw
+    /// needs a signature.
     async fn reveal(&self) -> bool {
         let query = Query::Access(self.sale.group.clone());
         let Some(result) = self.sale.query(&self.client, query).await else { return false };
