@@ -38,7 +38,7 @@ async fn each_implementation_recovers_the_log_of_the_other() {
         for name in ["process_threads", "process_open_fds", "flashsale_memory_limit_bytes"] {
             assert_eq!(cluster.api.metric(1, name, "").await > Some(0), is_linux, "{platform}: {name}");
         }
-        // All at once, so that no node can get the holds from another.
+        // Kill all nodes at once, so that each must recover the holds from its own log.
         cluster.kill(&NODES);
     }
     assert_eq!(cluster.node(1).log_count("the memory limit is unknown"), 1);

@@ -24,7 +24,7 @@ fn column(list: &Value, pointer: &str) -> Value {
     list.as_array().expect("an array").iter().map(|item| json!(item.pointer(pointer))).collect()
 }
 
-/// Creates a queue with one waiting buyer, a draw with one entry, and an archived product.
+/// Creates a queue with one waiting buyer, a draw (lottery) with one entry, and an archived product.
 async fn add_other_groups(cluster: &Cluster) {
     for id in ["bag", "cap", "hat"] {
         cluster.api.put_product(&Product::new(id, 1)).await;
@@ -42,7 +42,8 @@ async fn add_other_groups(cluster: &Cluster) {
     }
 }
 
-/// Sends `node` as many successful attempts as its id, pays for one on each node, and sends node 3 one too many.
+/// Reserves one unit through node 1, two through node 2 and three through node 3, and pays for one
+/// reservation per node. A fourth request to node 3 is refused as sold out.
 async fn sell_shoes(cluster: &Cluster) {
     cluster.api.put_product(&Product::new("shoe.41", 6)).await;
     cluster.api.put_product(&Product::new("shoe.42", 4)).await;

@@ -1,5 +1,6 @@
-//! A whole sale runs while every consumer is down, leaders are killed and a node is replaced. Each consumer must
-//! then receive every order, in order per product. `FLASHSALE_ORDERS` sets the number of orders.
+//! A whole sale runs while every event consumer (webhook, PostgreSQL, Kafka) is down, leaders are killed and
+//! a node is replaced. Each consumer must then receive every order, in sequence for each product.
+//! `FLASHSALE_ORDERS` sets the number of orders.
 
 #![allow(clippy::print_stdout, reason = "the campaign prints its times")]
 
@@ -109,7 +110,7 @@ async fn create_products(cluster: &Cluster, stock: usize) -> Vec<String> {
     ids
 }
 
-/// Kills the leader of `shard`, and returns it once another node leads.
+/// Kills the leader of `shard`, waits for a new leader, and returns the id of the killed node.
 async fn kill_leader(cluster: &mut Cluster, shard: u16) -> u64 {
     let leader = cluster.leader_among(shard, &cluster.running_nodes()).await;
     cluster.kill(&[leader]);
@@ -123,7 +124,7 @@ async fn restart_leader(cluster: &mut Cluster, shard: u16) {
     until("the killed node is ready", step_timeout(), || cluster.api.is_ready(leader)).await;
 }
 
-/// Replaces the leader of `shard`, which is lost with its disk.
+/// Kills the leader of `shard`, deletes its data, and replaces it with a new node.
 async fn replace_leader(cluster: &mut Cluster, shard: u16, sections: &str) {
     let old = kill_leader(cluster, shard).await;
     fs::remove_dir_all(cluster.data_dir(old)).expect("the data directory is removed");
@@ -160,8 +161,8 @@ async fn lags(cluster: &Cluster) -> BTreeMap<String, u64> {
     sink_status(cluster).await.iter().map(lag).collect()
 }
 
-/// Waits until a consumer that has just started has no lag, and prints the time. It includes the wait for each
-/// shard's next retry.
+/// Waits until a consumer that has just started has no lag, and prints the elapsed time. That time includes
+/// the wait for each shard's next delivery retry.
 async fn wait_for_catch_up(cluster: &Cluster, name: &str, backlog: u64) {
     let (started_at, mut resumed_after) = (Instant::now(), None);
     loop {
@@ -195,8 +196,9 @@ async fn list_all_orders<'a>(cluster: &Cluster, products: &'a [String]) -> Liste
     listed
 }
 
-/// Asserts that exactly the `listed` orders arrived, and that each product's orders first arrived in the order of
-/// their events and of their creation. Returns those first arrivals.
+/// Asserts that exactly the `listed` orders arrived. Ignoring duplicates, each product's orders must have
+/// arrived sorted by both event sequence number and creation time. Returns each product's arrivals without
+/// duplicates.
 fn check_arrivals<'a>(
     name: &str,
     arrivals: &[Arrival],

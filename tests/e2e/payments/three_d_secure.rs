@@ -9,20 +9,21 @@ use simulator::IntentStatus;
 
 use crate::payments::shop::{BUYER, Discovery, Hold, Shop, assert_contains, assert_response};
 
-/// Regular polls of an intent are at least four seconds apart by the end of this window.
-const WINDOW: &str = "9s";
+/// The time that a buyer has to authorize a payment. By its end, the regular polls of a payment intent are at
+/// least four seconds apart, so they can miss a challenge that is passed just before the deadline.
+const PAYMENT_WINDOW: &str = "9s";
 const TIME_BEFORE_DEADLINE: Duration = Duration::from_secs(2);
 const LATE_BUYERS: usize = 12;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn challenge_ends_by_buyer_or_deadline() {
-    let settings = Settings { payment_window: Some(WINDOW), ..Settings::with_provider() };
+    let settings = Settings { payment_window: Some(PAYMENT_WINDOW), ..Settings::with_provider() };
     let shop = Shop::start_with(settings, Discovery::Nothing, "").await;
     tokio::join!(
         join_all((0..LATE_BUYERS).map(|number| passes_just_before_deadline(&shop, number))),
         Box::pin(unanswered_challenge_times_out(&shop)),
         Box::pin(abandons_and_pays_with_another_card(&shop)),
-        Box::pin(abandoning_uses_tries(&shop)),
+        Box::pin(abandoning_counts_towards_attempt_limit(&shop)),
     );
     shop.check_consistency().await;
 }
@@ -72,7 +73,7 @@ async fn abandons_and_pays_with_another_card(shop: &Shop) {
     assert_response(&shop.send(&abandon).await, 409, json!({ "current_status": "paid" }));
 }
 
-async fn abandoning_uses_tries(shop: &Shop) {
+async fn abandoning_counts_towards_attempt_limit(shop: &Shop) {
     let hold = shop.hold("exhausted", json!({}), 1).await;
     for number in 1..=3 {
         hold.pay_with(Card::AUTH_ABANDONED).await;

@@ -1,4 +1,4 @@
-//! A gateway serves stock, streams, statistics, queues and draws, although it holds no shard.
+//! A gateway (a node without replicas) serves stock, streams, statistics, queues and draws (lotteries).
 
 use std::time::{Duration, SystemTime};
 
@@ -17,16 +17,17 @@ async fn read_when(cluster: &Cluster, path: &str, condition: impl Fn(&Value) -> 
     until_some("the gateway returns the expected values", TIMEOUT, read).await
 }
 
-fn set_access(group: &str, body: Value) -> ApiRequest {
+fn set_mode_request(group: &str, body: Value) -> ApiRequest {
     ApiRequest::new(Method::PUT, format!("/v1/groups/{group}/access")).admin().body(body)
 }
 
-/// Creates a draw that closes at once. No relay serves its beacon, so it stays committed.
+/// Creates a draw that closes at once. The test has no source for the public random value (beacon) that picks
+/// the winners, so the draw stays in the `committed` phase, with its entries fixed and no result.
 async fn start_draw(cluster: &Cluster) {
     cluster.api.put_product(&Product::new("cap", 1)).await;
     until("the draw is created before it closes", TIMEOUT, async || {
         let closes_at = humantime::format_rfc3339_seconds(SystemTime::now() + Duration::from_secs(2));
-        let request = set_access("cap", json!({ "mode": "draw", "closes_at": closes_at.to_string() }));
+        let request = set_mode_request("cap", json!({ "mode": "draw", "closes_at": closes_at.to_string() }));
         cluster.api.call(1, &request).await.is_success()
     })
     .await;
@@ -35,7 +36,7 @@ async fn start_draw(cluster: &Cluster) {
 async fn check_queue_and_draw(cluster: &Cluster) {
     let api = &cluster.api;
     api.put_product(&Product::new("hat", 1)).await;
-    let queue = set_access("hat", json!({ "mode": "queue", "max_active": 1, "paused": true }));
+    let queue = set_mode_request("hat", json!({ "mode": "queue", "max_active": 1, "paused": true }));
     assert!(api.call(1, &queue).await.is_success());
     for (waiting, buyer) in [(1, "ann"), (2, "bob")] {
         assert!(api.call(1, &ApiRequest::post("/v1/groups/hat/queue").buyer(buyer)).await.is_success());
@@ -62,14 +63,15 @@ async fn gateway_serves_cached_reads() {
     assert_eq!([&listed["data"][0]["id"], &listed["data"][1]["id"]], ["cap", "shoe"]);
     check_queue_and_draw(&cluster).await;
 
-    // One of the three nodes is the gateway's source, so the streams must survive a change of source.
+    // The gateway fills its cache from one of the three nodes. Killing each node in turn therefore forces the
+    // gateway to switch nodes, and the streams must survive that.
     let mut stock = EventStream::open(address, "/v1/products/shoe/stock/stream", "").await;
     for node in 1..=3 {
         cluster.kill(&[node]);
         let (buyer, other) = (format!("buyer-{node}"), node % 3 + 1);
         let held = api.call(other, &ReserveAttempt::new("shoe", &buyer, "key").request()).await;
         stock.wait_for("held", 1).await;
-        // The gateway verifies a ticket that another node signed.
+        // The stream URL contains a ticket that another node signed, and the gateway must accept it.
         let mut reservation = EventStream::open(address, held.text("stream_url"), "").await;
         reservation.wait_for("status", "held").await;
         assert!(api.call(other, &confirm(held.text("id"), &buyer)).await.is_success());

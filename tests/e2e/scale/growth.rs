@@ -25,7 +25,8 @@ async fn status(cluster: &Cluster, node: u64) -> Value {
     until_some("the node reports the status", TIMEOUT, || cluster.api.read(node, &request)).await
 }
 
-/// Runs a command that must be refused with all of `expected`, and must leave the cluster as it was.
+/// Runs a CLI command that must fail with an error containing every string in `expected`, and must leave the
+/// cluster unchanged.
 async fn assert_refused(cluster: &Cluster, args: &str, expected: &[&str]) {
     let layout = async || {
         let status = status(cluster, 1).await;
@@ -57,7 +58,7 @@ async fn one_node_grows_to_three_and_six_during_a_sale() {
     assert_eq!(cluster.voters().await, vec![NODES.to_vec(); 6]);
     cluster.kill(&[1]);
     load.wait_for_grants(20).await;
-    // Its configuration still lists only itself.
+    // Node 1's configuration file still lists node 1 as the only node.
     cluster.start_node(1);
     cluster.wait_until_changed().await;
 
@@ -85,9 +86,9 @@ async fn one_node_grows_to_three_and_six_during_a_sale() {
     load.stop_and_check(&cluster).await;
 }
 
-/// Waits until exactly the voters of each shard have its archive and journal files, and then checks that every
-/// node serves `orders` and `events`.
-async fn assert_history(sale: &PastSale, orders: &[Value], events: &[Value]) {
+/// Waits until exactly the voters of each shard have its archive and journal files, and then checks that
+/// every node serves `orders` and `events`.
+async fn assert_archive_and_journal(sale: &PastSale, orders: &[Value], events: &[Value]) {
     let cluster = &sale.cluster;
     let voters = cluster.voters().await;
     for node in cluster.api.client.members() {
@@ -126,12 +127,12 @@ async fn journal_and_archive_move_away_and_back() {
     sale.cluster.add_nodes(&[4], "").await;
     let voters = sale.cluster.voters().await;
     assert_eq!(voters.iter().filter(|voters| voters.contains(&4)).count(), 2, "{voters:?}");
-    assert_history(&sale, &orders, &events).await;
+    assert_archive_and_journal(&sale, &orders, &events).await;
 
     sale.cluster.remove_node(4).await;
     assert_eq!(sale.cluster.node(4).wait_for_exit().await.code(), Some(1));
     assert_eq!(sale.cluster.voters().await, vec![NODES.to_vec(); 3]);
-    assert_history(&sale, &orders, &events).await;
+    assert_archive_and_journal(&sale, &orders, &events).await;
     sale.assert_clean_audit().await;
 }
 
@@ -155,7 +156,7 @@ async fn change_resumes_after_a_crash_and_a_lost_new_node_is_removed() {
     let replace = format!("cluster replace --old 2 --new 5 --peer {}", cluster.ports.peer(5));
     assert_refused(&cluster, &replace, &["in progress"]).await;
 
-    // No client drives the rest.
+    // The cluster must finish the change by itself, without another CLI command.
     cluster.start_node(4);
     cluster.api.client.set_members(1..=4);
     cluster.wait_until_changed().await;
@@ -166,7 +167,7 @@ async fn change_resumes_after_a_crash_and_a_lost_new_node_is_removed() {
     cluster.kill(&[5]);
     cluster.remove_node(5).await;
 
-    // A node can be added while another is lost, but shares no shard with it.
+    // Node 6 can be added while node 3 is lost, but no shard may have both as voters.
     cluster.kill(&[3]);
     cluster.api.client.set_members([1, 2, 4]);
     cluster.start_joining(&[6], Role::Storage).await;
@@ -182,7 +183,8 @@ async fn change_resumes_after_a_crash_and_a_lost_new_node_is_removed() {
 #[tokio::test]
 async fn unsafe_changes_are_refused() {
     let mut cluster = Cluster::start(Settings { nodes: 4, spare_nodes: &[5, 6], ..Settings::light() }).await;
-    // A new cluster is ready before it activates its rules, and refuses every change until then.
+    // A new cluster reports ready before it activates the newest state machine version (rules), and refuses
+    // every membership change until then.
     let active_rules = async || cluster.api.metric(1, "flashsale_rules", "shard=\"0\"").await;
     let newest_rules = Some(u64::from(engine::MAX_RULES_VERSION));
     until("shard 0 runs the newest rules", TIMEOUT, async || active_rules().await == newest_rules).await;
@@ -195,7 +197,8 @@ async fn unsafe_changes_are_refused() {
     assert_refused(&cluster, "cluster rebalance --replicas 5", &["5 replicas"]).await;
     cluster.cli(&[1], "cluster rebalance --replicas 2").await.assert_fails(2, "1, 3, 5, 7");
 
-    // Node 5 has another cluster name. Node 6 has the same name, and the data of a cluster of its own.
+    // Nodes 5 and 6 each run a separate cluster. Node 5's cluster has a different name, and node 6's cluster
+    // has the same name as the cluster under test.
     let foreign = [(5, "another"), (6, "test")]
         .map(|(node, name)| (node, cluster.other_cluster_config(name, &[node], false)));
     foreign.iter().for_each(|(node, config)| cluster.start_node_with(*node, config));
@@ -206,7 +209,8 @@ async fn unsafe_changes_are_refused() {
     assert_refused(&cluster, &replace, &["node 6", "a different history"]).await;
     cluster.kill(&[5, 6]);
 
-    // The refusals have not used up the id, and neither does an empty node that only waits.
+    // Node id 6 must remain usable after the refusals, and also after an empty node with that id has
+    // connected without being added.
     for starts in 1..=2 {
         cluster.start_joining(&[6], Role::Storage).await;
         let node = cluster.node(6);
@@ -216,14 +220,14 @@ async fn unsafe_changes_are_refused() {
         std::fs::remove_dir_all(cluster.data_dir(6)).expect("the data directory is removed");
     }
 
-    // With one replica of shard 0 down, its quorum needs both others.
+    // With one replica of shard 0 down, the shard needs both remaining replicas for a quorum.
     let mut others = voters[0].iter().copied().filter(|&node| node != 1);
     let (stopped, needed) = (others.next().expect("three voters"), others.next().expect("three voters"));
     cluster.kill(&[stopped]);
     let printed = cluster.cli(&[1], "cluster status").await.stdout;
     assert!(printed.contains(&format!("warning: node 1 cannot reach node {stopped} at")), "{printed}");
     assert_refused(&cluster, &format!("cluster remove-node {needed}"), &["quorum"]).await;
-    // A new role moves nothing, but the status shows it.
+    // Restarting a node with the gateway role moves no replicas, but the status warns about the mismatch.
     let (text, section) = (std::fs::read_to_string(cluster.config_path()), format!("\nid = {stopped}\n"));
     let text = text.expect("file is read").replace(&section, &format!("{section}role = \"gateway\"\n"));
     let as_gateway = cluster.file("as-gateway.toml");

@@ -1,4 +1,6 @@
-//! One product whose stock is split over all shards.
+//! One product whose stock is split into lanes, one per shard. Each buyer reserves from one fixed lane, the
+//! home lane. The product's coordinator, which runs on the leader of lane 0's shard, moves units between
+//! lanes.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -111,7 +113,8 @@ async fn any_buyer_can_take_all_units_and_edits_reach_every_lane() {
     let mut hold = reserve(api, 3, ("bob", "last"), 1).await;
     assert_eq!(hold.status, 201, "{hold:?}");
 
-    // The stream sums the lanes, and a unit that is refunded or returned in one lane is sold in another.
+    // The stock stream reports the sum over all lanes. A unit that is refunded or returned in one lane can be
+    // sold in a different lane.
     let mut stream = EventStream::open(cluster.ports.http(1), "/v1/products/shoe/stock/stream", "").await;
     stream.wait_for("held", 3).await;
     for (buyer, next, is_refund) in [("bob", "alice", true), ("alice", "bob", false)] {

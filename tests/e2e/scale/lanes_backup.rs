@@ -1,4 +1,5 @@
-//! Backups that are taken while units move between lanes.
+//! Backups that are taken while units move between lanes. A lane is one shard's share of a product's stock,
+//! and each buyer reserves from one fixed lane, the home lane.
 
 use std::cell::Cell;
 
@@ -8,9 +9,9 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 
 const STOCK: u32 = 30;
-/// More than half of the stock, so that each hold needs a transfer.
+/// Units per hold. This is more than half of the stock, so that each hold needs a transfer between lanes.
 const QUANTITY: u32 = 20;
-/// Their home lanes are 0, 1 and 2.
+/// Buyers whose home lanes are 0, 1 and 2.
 const BUYERS: [&str; 3] = ["alice", "dora", "bob"];
 
 /// Checks that the audit passes and shows `shoe` once, with its whole stock.
@@ -21,7 +22,8 @@ async fn check_audit(api: &Api, node: u64) {
     assert_eq!(Vec::from_iter(rows.iter().map(|row| &row["total"])), [&json!(STOCK)], "{audit}");
 }
 
-/// Writes the backup `mixed`, which has the shard of lane 0 from `early` and the others from `late`.
+/// Writes an inconsistent backup named `mixed`. It takes lane 0's shard from the backup `early`, and the
+/// other shards from the backup `late`.
 fn mix_backups(cluster: &Cluster) {
     let mixed = cluster.file("mixed");
     std::fs::create_dir(&mixed).expect("create directory");
@@ -67,7 +69,7 @@ async fn backup_during_transfers_restores_every_unit_once() {
     };
     let back_up = async {
         for out in ["early", "late"] {
-            // Two rounds, so that lane 0 has sent units since the previous backup.
+            // Wait for two more holds per buyer, so that lane 0 has sent units since the previous backup.
             let target = *holds.borrow() + 2 * BUYERS.len();
             drop(holds.subscribe().wait_for(|&count| count >= target).await);
             cluster.cli(&[2], &format!("backup --out {out}")).await.assert_success();

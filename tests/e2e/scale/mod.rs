@@ -1,4 +1,5 @@
-//! Placement, growth and lanes.
+//! Tests of replica placement, of adding and removing nodes, and of lanes (a product's stock split over
+//! shards).
 
 mod cached_reads;
 mod growth;

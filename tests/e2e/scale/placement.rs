@@ -59,7 +59,8 @@ async fn gateway_is_ready_only_as_a_member_and_outlives_its_configuration() {
     let stored = cluster.data_dir(4).join("directory");
     until("the gateway has stored its peers", TIMEOUT, || ready(stored.exists())).await;
     cluster.kill(&[4]);
-    // The only storage node in this file does not run.
+    // The only storage node that this configuration lists, node 9, does not run. The gateway must use the
+    // peers that it has stored.
     let outdated = cluster.file("outdated.toml");
     std::fs::write(&outdated, settings.to_toml_with_nodes(cluster.ports, &[4, 9])).expect("write file");
     cluster.start_node_with(4, &outdated);

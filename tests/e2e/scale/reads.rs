@@ -22,7 +22,7 @@ async fn failing_webhook() -> String {
 }
 
 /// Archives `shoe`, restarts the storage nodes two days later, and starts the gateway.
-async fn finish(sale: &mut PastSale, archived_orders: u64) {
+async fn archive_shoes(sale: &mut PastSale, archived_orders: u64) {
     sale.ok(&ApiRequest::post("/v1/products/shoe/archive").admin().key("archive")).await;
     sale.cluster.kill(&NODES);
     NODES.into_iter().for_each(|node| sale.cluster.clock(node).set(0));
@@ -49,7 +49,8 @@ fn sorted<'a>(ids: impl IntoIterator<Item = &'a String>) -> Vec<String> {
     ids
 }
 
-/// Each storage node holds one shard, and `shoe` has a lane on each. Its three buyers have different home lanes.
+/// Each storage node holds one shard, and each shard has a lane (a share of the stock) of `shoe`. The three
+/// buyers reserve from three different lanes.
 #[tokio::test]
 async fn any_node_reads_every_shard() {
     let webhook_url = Some(failing_webhook().await);
@@ -70,7 +71,7 @@ async fn any_node_reads_every_shard() {
     assert_eq!(holds.len(), 6);
     assert_eq!(ids(&sale, 2, get("/v1/reservations?group=shoe")).await, holds);
 
-    finish(&mut sale, 6).await;
+    archive_shoes(&mut sale, 6).await;
     let orders = sale.all_orders(1).await;
     assert!(orders.is_sorted_by(|a, b| a["created_at"].as_str() >= b["created_at"].as_str()), "{orders:?}");
     let events = sale.cluster.events(1).await.expect("node 1 serves the events");
@@ -115,7 +116,8 @@ async fn any_node_reads_every_shard() {
         "{before:?} {after:?}"
     );
 
-    // The cut has the shards of `shoe`, which are all. The other route must work too.
+    // `shoe` has a lane on every shard, so the backup downloads all shards as one consistent set of
+    // snapshots. Also test the endpoint that returns the snapshot of a single shard.
     sale.cluster.cli(&[GATEWAY], "backup --out backup").await.assert_success();
     let snapshot = api.client.send_for_text(GATEWAY, &get("/v1/cluster/shards/0/snapshot")).await;
     assert!(snapshot.is_some_and(|snapshot| !snapshot.is_empty()));

@@ -27,7 +27,7 @@ pub(crate) static SHARED: LazyLock<Broker> = LazyLock::new(|| {
     broker
 });
 
-/// The class path. Maven fills its directory once for each version of `pom.xml`.
+/// The Java class path. Maven downloads the JAR files once for each version of `pom.xml`.
 static CLASS_PATH: LazyLock<PathBuf> = LazyLock::new(|| {
     let pom = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/sinks/kafka/pom.xml");
     let version = format!("{:.16x}", Sha256::digest(fs::read(&pom).expect("pom.xml is readable")));
@@ -133,7 +133,8 @@ impl Broker {
     /// Starts the broker and waits until it serves clients.
     pub(crate) fn start(&mut self) {
         let log = fs::File::create(self.file("broker.log")).expect("the file is created");
-        // A static is never dropped, so a shell cleans up when this process exits and closes the shell's input.
+        // `SHARED` is a static and is never dropped, so a shell supervises the broker. When this process
+        // exits, the shell's input closes, and the shell kills the broker and removes its directory.
         let script = r#"java "$@" & read -r keep; kill -9 $!; wait; [ "$keep" ] || rm -r "$0""#;
         let supervisor = Command::new("sh")
             .args(["-c", script])
@@ -210,8 +211,8 @@ pub(crate) fn run(command: &mut Command) {
     assert!(output.status.success(), "{command:?} failed:\n{stdout}{stderr}");
 }
 
-/// Returns a free address between the ports of test clusters and the ephemeral ones, so that it stays free while
-/// its broker is down.
+/// Returns a free loopback address. Its port is above the test clusters' ports and below the ephemeral range,
+/// so that it stays free while the broker is down.
 pub(crate) fn free_address() -> String {
     static NEXT: AtomicU16 = AtomicU16::new(0);
     let first = 30_000 + u16::try_from(std::process::id() % 100).expect("below 100") * 20;

@@ -118,7 +118,7 @@ async fn sink_shards(cluster: &Cluster) -> Vec<Value> {
     sinks["sinks"][0]["shards"].as_array().cloned().unwrap_or_default()
 }
 
-/// Causes every type of event but a dispute, and an erasure.
+/// Causes an erasure and an event of every other type except disputes.
 async fn sell_refund_and_archive(cluster: &Cluster, product: &str) {
     let call = async |request: ApiRequest| {
         let response = cluster.api.call(1, &request).await;

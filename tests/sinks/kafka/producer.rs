@@ -40,7 +40,7 @@ fn assert_fails(result: Result<(), SendError>, expected: &[&str]) {
 async fn keys_go_to_the_partitions_that_the_java_producer_chooses() {
     let topic = "partitions";
     SHARED.create_topic(topic, "");
-    // The hash treats each remainder of the length modulo 4 differently.
+    // Vary the key length, because the partitioner's hash has a separate case for each length modulo 4.
     let keys = Vec::from_iter((0..200).map(|number| format!("{}{number}", "Sku-_.".repeat(number % 9))));
     let input = SHARED.file("keys");
     fs::write(&input, String::from_iter(keys.iter().map(|key| format!("{key}\tjava\n")))).expect("a file");
@@ -74,7 +74,7 @@ async fn a_missing_topic_and_an_oversized_message_cause_no_gap_and_no_duplicate(
 
     assert_fails(producer.send(&messages, &mut stored).await, &["topic gaps does not exist", "create it"]);
     SHARED.create_topic(topic, "--config max.message.bytes=200000");
-    // From the second attempt on, the refused message is the first that its client sends.
+    // From the second attempt on, the oversized message is the first message that the Kafka client sends.
     for _ in 0..4 {
         assert_fails(producer.send(&messages, &mut stored).await, &["topic gaps", "max.message.bytes"]);
         assert_eq!(stored, (0..1_500).collect());
@@ -120,7 +120,7 @@ async fn tls_and_sasl_work_and_their_failures_name_the_setting() {
     }
 
     let wrong = format!("{PASSWORD}!");
-    // The same socket, by a name that the certificate lacks.
+    // The same address, spelled as a host name that the broker's certificate does not list.
     let by_name = vec![SHARED.sasl_ssl.replace("127.0.0.1", "127.1")];
     let cases: [(Options, &[&str]); 7] = [
         (login(Mechanism::Plain, &wrong, "ca.crt"), &["refused the login", "`sasl_password`"]),

@@ -1,4 +1,5 @@
-//! A webhook receiver, PostgreSQL and, with the `kafka` feature, Kafka. All refuse connections during the sale.
+//! A webhook receiver, PostgreSQL and, with the `kafka` feature, Kafka. All refuse connections during the
+//! sale.
 
 use std::future::IntoFuture;
 use std::net::Ipv4Addr;
@@ -28,7 +29,8 @@ impl Arrival {
     fn of_event(event: &Value) -> Arrival {
         let id: EventId = event["id"].as_str().and_then(|id| id.parse().ok()).expect("an event id");
         let order = event["data"]["id"].as_str().and_then(|id| id.parse().ok()).expect("an order id");
-        // The top two bits are the same in every id.
+        // The id's `random` part is the sequence number plus two top bits that are the same in every id.
+        // Clear those bits.
         Arrival { order, sequence: id.random() << 2 >> 2 }
     }
 }
@@ -85,8 +87,8 @@ impl Destinations {
         format!("\n{}\n", sections.join("\n\n"))
     }
 
-    /// Stops PostgreSQL once it has the products and its cursors. Without cursors, the sink would later copy the
-    /// current state instead of reading the journal.
+    /// Stops PostgreSQL once it has the products and a cursor for every shard. Without cursors, the sink
+    /// would later copy the current state instead of delivering the stored events.
     pub(super) async fn stop_after_products(&mut self, products: usize) {
         const IS_READY: &str = "SELECT (SELECT count(*) FROM flashsale.products) = $1
             AND (SELECT count(sequence) FROM flashsale.cursors) = $2";
@@ -120,8 +122,8 @@ impl Destinations {
         drop(tokio::spawn(axum::serve(listener, Router::new().route("/", post(receive))).into_future()));
     }
 
-    /// Returns what each consumer has received, in the order of arrival. A topic has no end, so Kafka is read until
-    /// `order_count` distinct orders have arrived.
+    /// Returns what each consumer has received, in the order of arrival. A topic has no end, so Kafka is read
+    /// until `order_count` distinct orders have arrived.
     #[cfg_attr(not(feature = "kafka"), allow(unused_variables))]
     pub(super) async fn arrivals(&self, order_count: usize) -> [(&'static str, Vec<Arrival>); Self::COUNT] {
         let webhook = std::mem::take(&mut *self.webhook_arrivals.lock().expect("lock is not poisoned"));

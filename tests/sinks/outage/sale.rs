@@ -1,4 +1,5 @@
-//! Buyers of free products. They write HTTP directly, because they share the machine with the nodes.
+//! Buyers of free products. They write raw HTTP to save CPU time, because they share the machine with the
+//! nodes.
 
 use std::io;
 use std::net::SocketAddr;
@@ -16,7 +17,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 const CONNECTIONS: usize = 256;
-/// A node waits at most five seconds for a shard.
+/// Timeout of one request. It exceeds the five seconds for which a node waits for a shard.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const PURCHASE_TIMEOUT: Duration = Duration::from_secs(120);
 const RETRY_DELAY: Duration = Duration::from_millis(50);
@@ -46,8 +47,8 @@ impl Sale {
         })
     }
 
-    /// Sells one unit to each of `buyers`, and starts `fault` halfway. Returns the acknowledged orders once both
-    /// have ended.
+    /// Sells one unit to each of `buyers`, and starts `fault` halfway. Returns the acknowledged orders once
+    /// the purchases and `fault` have finished.
     pub(super) async fn sell_during(
         self: &Arc<Sale>,
         buyers: Range<usize>,

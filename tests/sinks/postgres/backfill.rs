@@ -1,4 +1,4 @@
-//! A sink that lacks events copies the state instead.
+//! Tests backfill: a sink that has missed events copies the shard's current state instead.
 
 use engine::command::Refund;
 use engine::{Command, RefundId};
@@ -48,7 +48,8 @@ async fn missed_events_end_holds_and_erase_buyers_and_a_stale_leader_cannot_undo
     let ((mut shop, sink), admin) = (open_shop(&server).await, server.admin().await);
     let mut stale = Shop::new(0);
     stale.put_product("shoe");
-    // More than one page of the scan for erased buyers precedes the two holds.
+    // Create enough earlier holds that the sink's scan for erased buyers needs more than one page to reach
+    // the holds of Bob and Ann.
     let [_, paid] = [&mut stale, &mut shop].map(|shop| {
         (0..10_000).for_each(|buyer| _ = shop.hold("shoe", &format!("buyer-{buyer}"), "gift"));
         shop.hold("shoe", "bob", "gift");
@@ -71,7 +72,7 @@ async fn missed_events_end_holds_and_erase_buyers_and_a_stale_leader_cannot_undo
         WHERE buyer_id NOT LIKE 'buyer-%' OR status <> 'expired' ORDER BY id";
     assert_eq!(query(&admin, holds).await, format!("bob|gift|expired|NULL\n[erased]|NULL|paid|{order}"));
 
-    // An operator who skips events does not leave rows out of date.
+    // A replay that skips events triggers a backfill, so the rows are still up to date.
     shop.buy("hat", "cy");
     shop.replay(&sink, shop.events.len() as u64).await.expect("a backfill");
     assert_eq!(query(&admin, "SELECT buyer_id FROM flashsale.orders ORDER BY id").await, "[erased]\ncy");

@@ -9,7 +9,7 @@ use tokio_postgres::Client;
 use super::WAIT_TIMEOUT;
 use super::server::{PASSWORD, Server, query};
 
-/// Sells each product to each of the buyers with these numbers.
+/// Sells one unit of each product to each buyer whose number is in `buyers`.
 async fn sell(cluster: &Cluster, products: &[Product], buyers: std::ops::Range<u32>) {
     let node = cluster.running_nodes()[0];
     for buyer in buyers.map(|number| format!("buyer-{number}")) {

@@ -15,11 +15,12 @@ use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
 pub(crate) const PASSWORD: &str = "password-of-a-test";
 /// Debian's installation directory, which is not on `PATH`.
 const DEBIAN_DIR: &str = "/usr/lib/postgresql";
-/// Mounts a small tmpfs in a private namespace. The second namespace gives up root, which PostgreSQL refuses.
+/// A shell script that mounts a small tmpfs in a private namespace. It then enters a second namespace as a
+/// non-root user, because PostgreSQL refuses to run as root.
 const MOUNT_SMALL_DISK: &str =
     "mount -t tmpfs -o size=4m tmpfs small && exec unshare --map-user=1 --map-group=1 \"$@\"";
 
-/// Has the database `shop`, owned by the unprivileged role `shop`. Stopped on drop.
+/// A server with the database `shop`, owned by the unprivileged role `shop`. It is stopped on drop.
 pub(crate) struct Server {
     pub(crate) port: u16,
     /// Whether later starts mount a disk of 4 MiB at `small`.
@@ -63,7 +64,8 @@ impl Server {
         command.args(settings.iter().flat_map(|setting| ["-c", setting]));
         let log = std::fs::File::create(self.path("log")).expect("a log file");
         self.process = Some(command.stderr(log).spawn().expect("the server starts"));
-        // The log shows that this server owns the port, so no other one is ever contacted.
+        // Check the log instead of connecting, so that the test never contacts another server that took the
+        // port.
         let is_ready = async || self.log().contains("ready to accept connections");
         cluster::until("PostgreSQL is ready", Duration::from_secs(30), is_ready).await;
     }
@@ -144,7 +146,8 @@ fn program(name: &str) -> PathBuf {
     std::env::var_os("FLASHSALE_POSTGRES_BIN").map(PathBuf::from).or(debian).unwrap_or_default().join(name)
 }
 
-/// Returns the uid and gid of the `postgres` user when running as root, as which PostgreSQL refuses to run.
+/// Returns the uid and gid of the `postgres` user if this process is root, because PostgreSQL refuses to run
+/// as root.
 fn server_user() -> Option<(u32, u32)> {
     let users = std::fs::read_to_string("/etc/passwd").ok().filter(|_| geteuid().is_root())?;
     let mut fields = users.lines().find(|line| line.starts_with("postgres:"))?.split(':').skip(2);

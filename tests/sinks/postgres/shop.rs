@@ -34,7 +34,8 @@ fn price() -> Money {
 }
 
 impl Shop {
-    /// Shops that run the same commands have the same state, like replicas.
+    /// Creates an initialized shard without products. Two shops that run the same commands have the same
+    /// state, like replicas.
     pub(crate) fn new(shard: u16) -> Shop {
         let mut shop = Shop {
             writer: Writer { origin: "first".into(), cluster: "main".into(), sink: "reports".into() },
@@ -63,7 +64,8 @@ impl Shop {
         outcomes
     }
 
-    /// Lets all holds expire, and then lets all reservations leave the state.
+    /// Advances time by eight days, so that all holds expire and all reservations are then purged from the
+    /// shard.
     pub(crate) fn pass_days(&mut self) {
         for _ in 0..8 {
             self.now = self.now.after(LogDuration::from_secs(86_400));

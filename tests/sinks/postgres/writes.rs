@@ -51,7 +51,8 @@ async fn events_of_every_type_update_their_rows() {
     let refunds = "SELECT order_id, amount, restock, status, source FROM flashsale.refunds";
     assert_eq!(query(&admin, refunds).await, format!("{order}|300|f|succeeded|api"));
     assert_eq!(query(&admin, "SELECT * FROM flashsale.stock").await, "shoe|10|7|2|1");
-    // With lanes, the total can be older than the holds and orders.
+    // If a product's stock is split over shards (lanes), its stored total can be older than its holds and
+    // orders. The view must still show counts that add up.
     for (total, expected) in [(2, "shoe|2|0|1|1"), (0, "shoe|0|0|0|0")] {
         query(&admin, &format!("UPDATE flashsale.products SET total_stock = {total}")).await;
         assert_eq!(query(&admin, "SELECT * FROM flashsale.stock").await, expected);
@@ -104,7 +105,7 @@ async fn cursor_passes_an_admission() {
     assert_eq!(cursor, sequence.to_string());
 }
 
-/// A NUL would make PostgreSQL refuse the same batch for ever.
+/// No text type that the sink stores accepts NUL, because PostgreSQL would refuse the batch on every retry.
 #[test]
 fn no_stored_text_can_contain_nul() {
     for (key, value) in [("a\0", "b"), ("a", "b\0")] {
@@ -134,7 +135,8 @@ async fn only_one_of_two_leaders_applies_a_batch_even_if_one_freezes() {
             |sink| sinks::postgres::Sink::write(sink, &shop.writer, shop.position, shop.pending_events());
         let results = tokio::join!(write(&old), write(&new));
         assert!(matches!(results, (Ok(()), Err(Error::CursorMoved)) | (Err(Error::CursorMoved), Ok(()))));
-        // This is also what a leader does after it did not learn the outcome of its commit.
+        // Write the committed batch again, as a leader does when it never learned whether its commit
+        // succeeded.
         assert_eq!(shop.deliver(&old).await, Err(Error::CursorMoved));
         assert_eq!(shop.resume(&old).await, Ok(shop.events.len() as u64));
     }
