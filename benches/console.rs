@@ -1,8 +1,10 @@
-//! Measures the CPU time that an open console adds to a sale. The target is a ratio of at most 1.03.
+//! Measures the CPU time that an open operator console (the web UI) adds to a sale. The target is at most
+//! 1.03 times the CPU time of the sale alone.
 //!
-//! Reservation requests arrive at a fixed rate, and one in 1,000 is granted. Rounds alternate between the sale
-//! alone and the sale with a client that repeats the requests of the console's live page. CPU time is the sum over
-//! the three nodes. The console's cost does not depend on the rate, so a slower sale gives a higher ratio.
+//! Reservation requests arrive at a fixed rate, and one in 1,000 is granted. Rounds alternate between the
+//! sale alone and the sale with a client that repeats the requests of the console's live page. CPU time is
+//! the sum over the three nodes. The console's cost does not depend on the rate, so a slower sale gives a
+//! higher ratio.
 //!
 //! Run with `cargo bench --bench console`. After `--`, `--help` lists the options.
 
@@ -18,7 +20,7 @@ use harness::{
 use reqwest::header::{COOKIE, SET_COOKIE};
 use serde_json::json;
 
-/// The only request that the live page repeats. It does so once a second.
+/// The only request that the console's live page repeats, once a second.
 const POLL_PATH: &str = "/v1/stats";
 const SESSION_HEADER: &str = "flashsale-session";
 const RATIO_MAX: f64 = 1.03;
@@ -91,7 +93,7 @@ fn main() {
     measure(true);
     let (mut closed, mut open) = (Vec::new(), Vec::new());
     for round in 0..http.run.rounds() {
-        // Alternate the order, so that a drift in the machine's speed affects both alike.
+        // Alternate the order, so that a drift in the machine's speed affects both cases alike.
         for is_open in [round % 2 == 0, round % 2 == 1] {
             let rounds = if is_open { &mut open } else { &mut closed };
             rounds.push(measure(is_open));

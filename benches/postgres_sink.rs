@@ -1,4 +1,5 @@
-//! Measures how fast the PostgreSQL sink catches up, against one INSERT per transaction.
+//! Measures how fast the PostgreSQL sink (the event exporter) writes a backlog, compared with one INSERT per
+//! transaction.
 //!
 //! Both write the events of the same sale (a hold, its payment and its order for each buyer) to the same
 //! tables of a private server with default settings, over one connection.

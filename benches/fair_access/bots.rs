@@ -1,8 +1,10 @@
-//! The share of the units that bots get in each mode, with one unit per buyer.
+//! Measures the share of the units that bots get in each mode: open sale, queue and draw (lottery). Each
+//! buyer may get one unit.
 //!
-//! Bots arrive first. They join again, poll and try to reserve without pause, and ignore rate limits. Humans join
-//! once, poll at the given interval, and reserve when they are admitted. Everyone is present before the opening.
-//! Per-address rate limits and challenges are off, as if each bot had its own address and solved them for free.
+//! Bots arrive first. They join again, poll and try to reserve without pause, and ignore rate limits. Humans
+//! join once, poll at the given interval, and reserve when they are admitted. Everyone is present before the
+//! opening. Per-address rate limits and challenges are off, as if each bot had its own address and solved
+//! them for free.
 
 use std::cell::{Cell, RefCell};
 use std::cmp::Reverse;
@@ -18,15 +20,17 @@ use serde_json::{Value, json};
 use crate::connection::{Connection, Template, on_each, repeat};
 use crate::shop::{DISTANT_OPENING, Shop, number, rfc3339, time_until};
 
-/// Every connection of the bots is always busy, so they send about 90% of the requests or more.
+/// Connections of all bots together. Each is always busy, so the bots send about 90% of the requests or more.
 const BOT_CONNECTIONS: usize = 800;
 const HUMAN_CONNECTIONS: usize = 24;
 /// Time from the last arrival to the opening.
 const LEAD_TIME: Duration = Duration::from_secs(2);
 /// The time that a human takes to react to the opening of an open sale.
 const REACTION_MS: Range<u64> = 200..2_000;
-/// Humans poll at least every third of this.
+/// How long a buyer who is admitted from the queue may reserve. The humans' poll interval is at most a third
+/// of this time.
 const ADMISSION_SECONDS: u64 = 60;
+/// How long a connection sleeps when no buyer is due.
 const IDLE_TIME: Duration = Duration::from_millis(10);
 const TIMEOUT: Duration = Duration::from_secs(600);
 
@@ -39,7 +43,9 @@ enum Next {
 
 /// The bots or the humans. Buyers take turns on the connections, in the order in which they are due.
 struct Crowd {
+    /// Each buyer's next turn, as (due time, buyer, number of earlier turns).
     due: RefCell<BinaryHeap<Reverse<(Instant, u64, u32)>>>,
+    /// The units that these buyers have got.
     units: Cell<u64>,
 }
 
@@ -84,7 +90,7 @@ impl Crowd {
     }
 }
 
-/// Buyers with the lowest numbers are the bots.
+/// A sale of `units` to `identities` buyers. The buyers with numbers below `bots` are the bots.
 struct Sale {
     shop: Shop,
     identities: u64,
@@ -119,10 +125,11 @@ impl Sale {
         self.sell("open", None, bot, human).await
     }
 
-    /// Also returns the time that all buyers took to join.
+    /// Runs the sale with a queue. Returns the result, and the time that all buyers took to join.
     async fn queue(&self) -> (Value, Duration) {
         let group = &self.shop.add_product("queue", self.units, json!({ "payment": "none" })).await;
-        // The last buyers to be admitted race for the last units, so more slots favour the bots.
+        // The last buyers to be admitted race for the last units, so more simultaneous admissions favour the
+        // bots.
         let set_opening =
             |delay| self.shop.set_queue(group, self.units / 10, ADMISSION_SECONDS, SystemTime::now() + delay);
         set_opening(DISTANT_OPENING).await;
@@ -153,7 +160,8 @@ impl Sale {
         tokio::join!(self.sell("queue", Some(&join), bot, human), operator)
     }
 
-    /// A draw's closing time cannot be moved, so it is estimated from the queue's `arrival_time`.
+    /// Runs the sale as a draw. A draw's closing time cannot be moved, so it is estimated from the queue's
+    /// `arrival_time`.
     async fn draw(&self, arrival_time: Duration) -> Value {
         let group = &self.shop.add_product("draw", self.units, json!({ "payment": "none" })).await;
         let closes_at = SystemTime::now() + arrival_time.mul_f64(1.5) + LEAD_TIME;

@@ -30,7 +30,8 @@ impl Template {
         }
     }
 
-    /// Idempotency keys are scoped to a buyer, so all buyers can use the same one.
+    /// Returns a request to reserve one unit. Idempotency keys are scoped to a buyer, so all buyers can use
+    /// the same key.
     pub(crate) fn reserve(product: &str) -> Template {
         let (path, key) =
             (format!("/v1/products/{product}/reservations"), format!("idempotency-key: {product}\r\n"));
@@ -45,7 +46,8 @@ impl Template {
         Template::new("GET", &format!("/v1/groups/{group}/queue"), "", "")
     }
 
-    /// The product's id must also be the name of its group.
+    /// Returns a request to enter the product's draw (lottery). The product's id must also be the name of its
+    /// group.
     pub(crate) fn enter_draw(product: &str) -> Template {
         let body = format!(r#"{{"product_id":"{product}"}}"#);
         Template::new("POST", &format!("/v1/groups/{product}/draw/entries"), "", &body)
@@ -71,8 +73,8 @@ impl Connection {
         Connection { stream, response: Vec::with_capacity(4_096), body_start: 0, sends: 0 }
     }
 
-    /// Sends a request as the buyer with this number, whose id has 16 bytes. Retries until the response is
-    /// definite, and returns its status.
+    /// Sends a request with a 16-byte buyer id that contains the number `buyer`. Retries after a 503 or 504,
+    /// and returns the final status.
     pub(crate) async fn call(&mut self, template: &Template, buyer: u64) -> u16 {
         let request = format!("{}buyer-{buyer:010}{}", template.before_buyer, template.after_buyer);
         for _ in 0..SENDS_MAX {

@@ -1,7 +1,8 @@
-//! The CPU time of a join relative to a hold and of a poll relative to a refusal, and the memory per waiting buyer.
+//! Measures a queue's costs: the CPU time of a join relative to a hold (a granted reservation), the CPU time
+//! of a poll relative to a sold-out refusal, and the memory per waiting buyer.
 //!
-//! The queue is filled first. Each round then sends the same number of requests of each kind, so that a change in
-//! the machine's speed affects all kinds alike. CPU time is the sum over the three nodes.
+//! The queue is filled first. Each round then sends the same number of requests of each kind, so that a
+//! change in the machine's speed affects all kinds alike. CPU time is the sum over the three nodes.
 
 use std::time::{Duration, SystemTime};
 
@@ -13,13 +14,14 @@ use crate::connection::{Template, repeat};
 use crate::shop::{Shop, number};
 
 const CONNECTIONS: usize = 256;
-/// The number of waiting buyers for each request of one kind in a round.
+/// A round sends one request of each kind per this many waiting buyers.
 const BUYERS_PER_REQUEST: u64 = 50;
-/// Enough for the 10 ms resolution of CPU times.
+/// Minimum requests of each kind per round, because CPU times have a resolution of only 10 ms.
 const REQUESTS_MIN: u64 = 2_000;
-/// Time for followers to apply the last entries.
+/// Time for followers to apply the last log entries.
 const SETTLE_TIME: Duration = Duration::from_millis(100);
-/// A prime, so that successive polls read places that are far apart.
+/// The step between the numbers of the buyers who poll. It is a large prime, so that successive polls read
+/// distant places in the queue.
 const POLL_STRIDE: u64 = 7_368_787;
 
 /// Microseconds of CPU time per request.

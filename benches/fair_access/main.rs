@@ -1,7 +1,8 @@
-//! Measures queues, waitlists and draws on a three-node cluster. Each scenario starts its own cluster.
+//! Measures queues, waitlists and draws (lotteries) on a three-node cluster. Each scenario starts its own
+//! cluster.
 //!
-//! Run with `cargo bench --bench fair_access`. After `--`, name the scenarios to run (default: all); `--help` lists
-//! them and the sizes. Set `FLASHSALE_BIN` to measure another binary.
+//! Run with `cargo bench --bench fair_access`. After `--`, name the scenarios to run (default: all); `--help`
+//! lists them and the sizes. Set `FLASHSALE_BIN` to measure another binary.
 
 #![allow(clippy::print_stdout, clippy::unwrap_used, reason = "benchmarks print and panic")]
 

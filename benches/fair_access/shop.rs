@@ -11,7 +11,8 @@ use crate::connection::Connection;
 /// The shard of every product.
 const SHARD: u16 = 0;
 const TIMEOUT: Duration = Duration::from_secs(600);
-/// An opening time that no run reaches. The scenario moves it once all buyers have joined.
+/// A delay until a queue opens that is longer than any run. The scenario brings the opening forward once all
+/// buyers have joined.
 pub(crate) const DISTANT_OPENING: Duration = Duration::from_secs(86_400);
 
 pub(crate) struct Shop {
@@ -35,7 +36,8 @@ impl Shop {
         connections
     }
 
-    /// Creates a product with a limit of one unit per buyer. Returns its id, which is also the name of its group.
+    /// Creates a product with a limit of one unit per buyer. Returns its id, which is also the name of its
+    /// group.
     pub(crate) async fn add_product(&self, name: &str, stock: u64, fields: Value) -> String {
         let product = Product::on_shard(SHARD, name, stock);
         let response = self.cluster.api.put_product_with(&product, fields).await;
@@ -49,6 +51,7 @@ impl Shop {
         response.body
     }
 
+    /// Returns the group's access object: its mode, and the state of its queue, draw and waitlists.
     pub(crate) async fn access(&self, group: &str) -> Value {
         self.admin(ApiRequest::get(format!("/v1/groups/{group}/access"))).await
     }
@@ -72,7 +75,8 @@ impl Shop {
         self.set_access(group, settings).await;
     }
 
-    /// Starts a draw, and returns the time at which its round is due.
+    /// Starts a draw (lottery). Returns the time at which the randomness beacon publishes the round that
+    /// decides it.
     pub(crate) async fn set_draw(
         &self,
         group: &str,
@@ -89,7 +93,7 @@ impl Shop {
         until(description, TIMEOUT, || async { condition(&self.access(group).await) }).await;
     }
 
-    /// Returns the sum of the terms of all shards, which every election raises.
+    /// Returns the sum of the Raft terms of all shards, which every election raises.
     pub(crate) async fn terms(&self) -> u64 {
         let mut highest = 0;
         for node in NODES {

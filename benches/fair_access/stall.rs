@@ -1,7 +1,9 @@
-//! The effect of a large shuffle, draw and restock on another product of the same shard.
+//! Measures how three large steps delay another product of the same shard: shuffling a queue when it opens,
+//! deciding a draw (lottery), and a restock.
 //!
-//! During each step, holds arrive for the other product at a fixed rate. Their latency counts from the time at which
-//! they were due, and includes retries. The restock goes to the waitlist that the draw's losers form.
+//! During each step, holds arrive for the other product at a fixed rate. Their latency counts from the time
+//! at which they were due, and includes retries. The restock goes to the waitlist that the draw's losers
+//! form.
 
 use std::cell::{Cell, RefCell};
 use std::time::{Duration, Instant, SystemTime};
@@ -15,12 +17,14 @@ use crate::shop::{DISTANT_OPENING, Shop, number, sleep_until};
 
 const FILL_CONNECTIONS: usize = 512;
 const HOLD_CONNECTIONS: usize = 128;
+/// Length of the baseline measurement, during which no large step runs.
 const QUIET_TIME: Duration = Duration::from_secs(5);
-/// Time for the nodes to finish a snapshot that filling a list may have started.
+/// Time for the nodes to finish a snapshot that filling the queue or the draw may have started.
 const SETTLE_TIME: Duration = Duration::from_secs(3);
 /// Time from the start of a measurement to the start of its step.
 const LEAD_TIME: Duration = Duration::from_millis(100);
-/// A step is over when the leader says so. The holds continue for this long, while the followers finish it.
+/// How long the holds continue after the leader reports that a step is over, so that the followers can finish
+/// the step.
 const TAIL_TIME: Duration = Duration::from_millis(300);
 const DRAW_DELAY_SECONDS: u64 = 8;
 

@@ -1,11 +1,12 @@
-//! Measures how a node's memory, restart time and buyer's order list depend on the number of past orders.
+//! Measures how the number of past orders affects a node's memory, its restart time, and the time to list a
+//! buyer's orders.
 //!
-//! Two single nodes start from snapshots of sales that ended days ago, one with ten times the orders of the other.
-//! Each order has its own buyer. The nodes first serve the orders from memory, then archive them, and then restart
-//! in alternating rounds. The files stay in the page cache.
+//! Two single nodes start from snapshots of sales that ended days ago, one with ten times the orders of the
+//! other. Each order has its own buyer. The nodes first serve the orders from memory, then archive them (move
+//! them to files), and then restart in alternating rounds. The files stay in the page cache.
 //!
-//! Run with `cargo bench --bench history`. After `--`, `--orders` and `--baseline-orders` set the sizes, `--quick`
-//! runs a smoke test and `--json` prints one JSON object.
+//! Run with `cargo bench --bench history`. After `--`, `--orders` and `--baseline-orders` set the sizes,
+//! `--quick` runs a smoke test and `--json` prints one JSON object.
 
 #![allow(clippy::print_stdout, reason = "benchmarks print results")]
 
@@ -21,12 +22,13 @@ use harness::{RunOptions, min_median_max};
 use serde_json::json;
 use shop::Shop;
 
+/// The highest acceptable ratios of the larger node's median to the smaller node's.
 const MEMORY_TARGET: Option<f64> = Some(1.5);
 const RESTART_TARGET: Option<f64> = Some(1.5);
 const LIST_TARGET: Option<f64> = Some(2.0);
-/// Order lists per start of a node, each of another buyer.
+/// How many times the benchmark lists orders after each start of a node, each time for a different buyer.
 const LISTS: u64 = 200;
-/// Limits the rounds with live orders, because each start loads all of them.
+/// Limits the rounds with live (not yet archived) orders, because each start loads all of them.
 const LIVE_ROUNDS_MAX: usize = 3;
 /// Time for the allocator to return freed memory to the system.
 const IDLE_TIME: Duration = Duration::from_secs(5);
@@ -109,7 +111,7 @@ async fn measure_archiving(shop: &mut Shop, results: &mut Results) {
     let ready_at = Instant::now();
     shop.wait_until_archived().await;
     results.record("archiving: until all orders are in files, ms", None, millis(ready_at.elapsed()));
-    // A list fails until the index has every file.
+    // Listing orders fails until the index covers every archive file.
     shop.list_next_buyer().await;
     results.record("archiving: until they are indexed, ms", None, millis(ready_at.elapsed()));
     shop.wait_for_snapshots().await;

@@ -1,5 +1,5 @@
-//! Writes a data directory whose sales ended days ago. A release binary has no clock offset, so the engine runs
-//! here, at past log times.
+//! Writes a data directory whose sales ended days ago. A release binary's clock cannot be shifted, so this
+//! module runs the engine (the shards' state machine) directly, with past timestamps.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -25,13 +25,13 @@ pub(crate) fn buyer_id(number: u64) -> String {
     format!("buyer-{number:012}")
 }
 
-/// Creates the directory of a single node with one archived product per shard, and `orders` paid orders in total.
-/// Their reservations and idempotency keys have expired.
+/// Creates the directory of a single node with one archived product per shard, and `orders` paid orders in
+/// total. Their reservations and idempotency keys have expired.
 pub(crate) fn write(path: &Path, owner: &Owner, peer_address: &str, orders: u64) {
     let disk: Arc<dyn Disk> = Arc::new(RealDisk);
     let data_dir = DataDir::open(&disk, path, owner).expect("the data directory is created");
     let store = SnapshotStore::open(disk, &data_dir.snapshot_dir()).expect("the snapshot store opens");
-    // As after a restore, the snapshots have term 0 and name the members.
+    // As after a restore, the snapshots have term 0 and contain the Raft membership.
     let last_log_id = Some(LogId::new(LeaderId { term: 0, node_id: 0 }, 1));
     let nodes = BTreeMap::from([(owner.node, BasicNode::new(peer_address))]);
     let members = Membership::new(vec![[owner.node].into()], nodes).expect("the voter has an address");
@@ -88,7 +88,8 @@ fn run_sale(id: ShardId, shards: u16, buyers: &[u64]) -> Shard {
     shard
 }
 
-/// Returns a buyer's hold, which has an idempotency key, and its payment.
+/// Returns the two commands of a purchase: a reservation with an idempotency key, and the confirmation of its
+/// payment.
 fn purchase(shard: ShardId, now: u64, product: &ProductId, paid: Money, buyer: u64) -> [Proposal; 2] {
     let bits = scatter(buyer);
     let [high, low] =

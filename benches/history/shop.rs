@@ -12,11 +12,12 @@ const NODE: u64 = 1;
 const SHARDS: u16 = 3;
 const SEGMENT_BYTES: u32 = 64 << 20;
 const TIMEOUT: Duration = Duration::from_secs(900);
-/// Interval between polls whose end is timed.
+/// Interval between polls while a wait is being timed.
 const RETRY_INTERVAL: Duration = Duration::from_millis(1);
-/// Interval between polls during archiving, which must not take its CPU time.
+/// Interval between polls during archiving. It is long, so that polling does not slow the archiving.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
-/// A prime step between the buyers of consecutive lists, so that they read different pages.
+/// The step between the numbers of the buyers whose orders are listed. It is a large prime, so that
+/// consecutive requests read different pages.
 const BUYER_STEP: u64 = 1_000_003;
 
 pub(crate) struct Shop {
@@ -59,7 +60,7 @@ impl Shop {
         self.cluster.node(NODE).memory_bytes() as f64 / f64::from(1 << 20)
     }
 
-    /// Lists the orders of another buyer. Returns the time that it took, including retries while the node is
+    /// Lists the orders of the next buyer. Returns the time that it took, including retries while the node is
     /// unavailable.
     pub(crate) async fn list_next_buyer(&mut self) -> Duration {
         self.last_buyer = (self.last_buyer + BUYER_STEP) % self.orders;

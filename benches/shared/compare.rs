@@ -4,18 +4,18 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
 
-const BUILT: &str = env!("CARGO_BIN_EXE_flashsale");
+const BUILT_BINARY: &str = env!("CARGO_BIN_EXE_flashsale");
 
 /// Builds `compare` with this benchmark's profile, and replaces this process with it.
 pub(crate) fn run(scenario: &str) -> ! {
-    let directory = Path::new(BUILT).parent().and_then(Path::file_name).expect("a profile's directory");
+    let directory = Path::new(BUILT_BINARY).parent().and_then(Path::file_name).expect("a profile's directory");
     let profile = if directory == "debug" { "dev".as_ref() } else { directory };
     let error = Command::new(env!("CARGO"))
         .args(["run", "--quiet", "--package", "harness", "--bin", "compare", "--profile"])
         .arg(profile)
         .args(["--", scenario])
         .args(std::env::args_os().skip(1))
-        .env("FLASHSALE_BIN", harness::binary_under_test(BUILT))
+        .env("FLASHSALE_BIN", harness::binary_under_test(BUILT_BINARY))
         .exec();
     panic!("cannot run cargo: {error}");
 }

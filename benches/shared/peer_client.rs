@@ -31,7 +31,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A client that reserves units directly at shard leaders.
 pub(crate) struct PeerClient {
-    /// One per shard that has products.
+    /// One caller per shard that has products.
     callers: Vec<Rc<ShardCaller>>,
     runtime: Runtime,
 }
@@ -43,7 +43,7 @@ struct ShardCaller {
     /// The products, each with an idempotency scope that every request overwrites in place to avoid
     /// allocating.
     products: Vec<(ProductId, RefCell<IdempotencyScope>)>,
-    /// The leader's latest term and a lower bound on its log time.
+    /// The leader's latest term and a lower bound on its log time (the shard's clock, recorded in its log).
     leader_info: Cell<LeaderInfoResponse>,
     /// Sequence number of the next hold.
     next_number: Cell<u64>,
@@ -106,8 +106,8 @@ impl PeerClient {
         })
     }
 
-    /// Creates at least `count` holds and keeps them. Replaces holds that are rejected, for example by a
-    /// leader that just lost its shard.
+    /// Creates at least `count` holds and keeps them. Sends more holds if some are rejected, for example by a
+    /// node that has just lost leadership.
     pub(crate) fn create_holds(&self, count: usize, chunk_size: usize) {
         let mut missing = count;
         self.runtime.block_on(async {

@@ -8,9 +8,10 @@ use engine::limits::LIST_ENTRIES_MAX;
 use crate::sheet::{self, HEADER_SEARCH_ROWS, delimited};
 use crate::{FILE_BYTES_MAX, layout, record, text};
 
-/// Normalized headers that identify the column of buyer ids among others.
+/// Normalized headers that identify the column of buyer ids, even in a file with several columns.
 const HEADERS: [&str; 4] = ["buyerid", "buyerids", "buyer", "buyers"];
-/// Normalized headers that are accepted only for a single column. A file with several could have two of them.
+/// Normalized headers that are accepted only if the file has a single column. With several columns, two of
+/// these headers could appear, such as `id` and `email`.
 const SINGLE_COLUMN_HEADERS: [&str; 12] = [
     "id",
     "ids",
@@ -37,7 +38,7 @@ pub enum Error {
     Empty,
     #[error("no header row has the column {0:?}; check --column")]
     NoColumn(String),
-    /// The row as a spreadsheet numbers it, and the cause and remedy.
+    /// The row's number as a spreadsheet shows it, and a message with the cause and the remedy.
     #[error("row {0}: {1}")]
     Row(usize, String),
 }
@@ -158,7 +159,8 @@ impl Header {
     /// Returns the id in `row`, or `None` for a title or a header.
     fn read<'r>(&self, row: &'r Row) -> Result<Option<&'r str>, &'static str> {
         if row.number < self.row.number {
-            // In a plain list, the supposed header could be a buyer, and so could the rows above it.
+            // In a single-column list, the row that looks like a header (such as `user`) could be a buyer's
+            // id, and so could the rows above it.
             let could_be_id = row.only_cell().is_some_and(|cell| parse_id(cell).is_ok());
             let is_ambiguous = could_be_id && self.row.only_cell().is_some();
             let message =
@@ -178,7 +180,8 @@ impl Header {
     }
 }
 
-/// Returns the separator that reveals a header, or else the most cells, and that header.
+/// Detects the separator and the header row. Prefers the separator that gives the widest header, and then the
+/// separator that gives the most cells.
 fn detect_layout(text: &str, column: Option<&str>) -> (u8, Option<Header>) {
     let candidates = b"|\t;,".iter().filter_map(|&separator| {
         let (bytes, _) = delimited::normalize(text, separator);
@@ -186,7 +189,7 @@ fn detect_layout(text: &str, column: Option<&str>) -> (u8, Option<Header>) {
         let header = first_rows().find_map(|row| Header::find(row, column));
         let header_width = header.as_ref().map_or(0, |header| header.row.cells.len());
         let width = first_rows().map(|row| row.cells.len()).max();
-        // Ids such as `auth0|123` contain a pipe, so only a header can show that it is the separator.
+        // Ids such as `auth0|123` contain a pipe, so only a header can show that the pipe is the separator.
         (separator != b'|' || header_width > 1).then_some(((header_width, width), (separator, header)))
     });
     candidates.max_by_key(|(rank, _)| *rank).map_or((b',', None), |(_, layout)| layout)

@@ -33,7 +33,8 @@ pub fn total(pid: i32) -> u64 {
     by_thread_group(pid).into_values().sum()
 }
 
-/// Returns the CPU time so far of a process's main thread, in nanoseconds. A node runs its shards there.
+/// Returns the CPU time so far of a process's main thread, in nanoseconds. A flashsale node runs its shards
+/// on that thread.
 pub fn main_thread(pid: i32) -> u64 {
     Process::new(pid).unwrap().task_main_thread().unwrap().schedstat().unwrap().sum_exec_runtime
 }

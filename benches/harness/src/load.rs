@@ -20,11 +20,12 @@ const IN_STOCK_EVERY: u64 = 1_000;
 /// HTTP statuses of a reservation request.
 pub const GRANTED: u16 = 201;
 pub const REFUSED: u16 = 409;
-/// Tokens to sign for each millisecond of a run. A server that verifies more ends its run early.
+/// JWTs to sign in advance for each millisecond of a run. If the server is faster than this, the run ends
+/// early, when the tokens are used up.
 const TOKENS_PER_MILLI: u128 = 25;
 
-/// Clients whose connections stay open across runs, so that connection setup and teardown are measured only if
-/// the workload reconnects.
+/// Clients whose connections stay open across runs, so that connection setup and teardown are measured only
+/// if the workload reconnects.
 pub struct HttpClients {
     clients: Vec<Client>,
     workload: Workload,
@@ -58,8 +59,8 @@ impl HttpClients {
         HttpClients::with_workload(addresses, count, &Workload::default())
     }
 
-    /// Connects `count` clients, spread evenly over `addresses`. Each completes one request to ensure that its
-    /// connection was accepted.
+    /// Connects `count` clients, spread evenly over `addresses`. Each completes one request to ensure that
+    /// its connection was accepted.
     pub fn with_workload(addresses: &[SocketAddr], count: usize, workload: &Workload) -> HttpClients {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let (local_set, mut tasks) = (LocalSet::new(), JoinSet::new());
@@ -71,8 +72,8 @@ impl HttpClients {
         HttpClients { clients, workload: workload.clone(), runtime }
     }
 
-    /// Returns the number of attempts with `status` in each client's last response, and the number of others. No run
-    /// counts the requests that the clients send when they connect.
+    /// Counts the attempts in the clients' latest responses. Returns how many had `status`, and how many did
+    /// not. Use it to count the requests that the clients send when they connect, which belong to no run.
     pub fn count_last_responses(&self, status: u16) -> (u64, u64) {
         let counter = StatusCounter::new(&self.workload, status);
         let counts = self.clients.iter().map(|client| counter.count(&client.response));
@@ -125,7 +126,7 @@ impl HttpClients {
 impl LoadRun {
     /// Waits until the next request is due. Returns its scheduled time and whether it is for the in-stock
     /// product, or `None` if the run is over.
-    async fn next_slot(&self) -> Option<(Instant, bool)> {
+    async fn wait_for_next_request(&self) -> Option<(Instant, bool)> {
         let (due, is_for_in_stock) = match self.rate {
             None => (Instant::now(), false),
             Some(rate) => {
@@ -148,7 +149,7 @@ impl Client {
     }
 
     async fn run(mut self, run: Rc<LoadRun>) -> Client {
-        while let Some((due, is_for_in_stock)) = run.next_slot().await {
+        while let Some((due, is_for_in_stock)) = run.wait_for_next_request().await {
             let (request, counter) = if is_for_in_stock {
                 let create = || Request::new(&run.workload, &[IN_STOCK_PRODUCT]);
                 (self.in_stock_request.get_or_insert_with(create), &run.granted)

@@ -13,7 +13,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-/// Does a full handshake every time, as a new buyer would.
+/// A TLS client that does a full handshake every time, as a new buyer would.
 static CONNECTOR: LazyLock<TlsConnector> = LazyLock::new(|| {
     let mut config = ClientConfig::builder_with_provider(Arc::new(default_provider()))
         .with_safe_default_protocol_versions()
@@ -87,8 +87,8 @@ pub async fn read_response(stream: &mut (impl AsyncRead + Unpin), response: &mut
     }
 }
 
-/// Accepts any certificate. The server is a child process on loopback, and checking its two signatures would
-/// cost the client more CPU time than the handshake costs the server.
+/// Accepts any certificate. The server is a child process on loopback, and checking the certificate's and the
+/// handshake's signatures would cost the client more CPU time than the handshake costs the server.
 #[derive(Debug)]
 struct TrustChildProcess;
 

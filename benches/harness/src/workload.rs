@@ -7,6 +7,7 @@ use memchr::memmem;
 
 use crate::issuer::TokenIssuer;
 
+/// The width of the number in a buyer id or an idempotency key.
 pub(crate) const DIGITS: usize = 12;
 /// Placeholders for the numbers in buyer ids and idempotency keys.
 const BUYER: &str = "############";
@@ -15,14 +16,14 @@ const KEY: &str = "%%%%%%%%%%%%";
 /// Sequence number that makes buyers and idempotency keys unique.
 static NEXT_NUMBER: AtomicU64 = AtomicU64::new(0);
 
-/// What clients send, and how they connect. By default, each request is one attempt by a new buyer, over plain
-/// HTTP with keep-alive. Every attempt has a new idempotency key.
+/// What clients send, and how they connect. By default, each request is one reservation attempt by a new
+/// buyer, over plain HTTP with keep-alive. Every attempt has a new idempotency key.
 #[derive(Clone, Default)]
 pub struct Workload {
     pub credentials: Credentials,
     /// The products that the clients' attempts cycle through. If empty, all are for the sample product.
     pub products: Vec<String>,
-    /// Attempts per request to the batch route, or `None` for the single route.
+    /// Attempts per request to the batch endpoint, or `None` for the non-batch endpoint.
     pub batch_size: Option<usize>,
     /// Whether all attempts of a client are by the same buyer.
     pub repeats_buyer: bool,
@@ -116,7 +117,8 @@ impl Request {
 }
 
 impl Workload {
-    /// Returns the products of each request of client number `client`. They follow those of the previous client.
+    /// Returns the product of each attempt in a request of client number `client`. Each client continues the
+    /// cycle through the products where the previous client's request ends.
     pub(crate) fn products_of(&self, client: usize) -> Vec<&str> {
         if self.products.is_empty() {
             return vec!["sample"];
@@ -137,7 +139,7 @@ impl Workload {
 /// Counts the attempts in a response that have a given status.
 pub(crate) struct StatusCounter {
     status_line: String,
-    /// Finds the start of a batch result, whose first member is always `status`.
+    /// Finds the start of a batch result, whose first member is always `status`. `None` without batches.
     result: Option<memmem::Finder<'static>>,
     attempts: u64,
 }

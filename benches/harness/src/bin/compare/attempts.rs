@@ -1,8 +1,8 @@
 //! Measures the cost of refusing a reservation request, compared with a minimal web server.
 //!
-//! A sold-out cluster receives requests, each with a new buyer and idempotency key. A bare axum server receives
-//! the same load: it parses the same body, reads the same two headers and returns a response of the same length.
-//! The servers and the client share this machine, so the figure to compare is server CPU time.
+//! A sold-out cluster receives requests, each with a new buyer and idempotency key. A bare axum server
+//! receives the same load: it parses the same body, reads the same two headers and returns a response of the
+//! same length. The servers and the client share this machine, so the figure to compare is server CPU time.
 
 use std::path::Path;
 

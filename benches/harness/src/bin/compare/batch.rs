@@ -1,8 +1,10 @@
-//! Measures the batch route, compared with the single route and with pipelined Redis.
+//! Measures the batch reservation endpoint, compared with the non-batch ("single") endpoint and with
+//! pipelined Redis.
 //!
-//! A few clients with a service token send batches of attempts by new buyers, and check the status of every
-//! result. The Redis baseline serves the same route: it runs the script of `holds` once per attempt, in one
-//! pipeline per batch, and returns a response of the same shape and length.
+//! A few clients with a service token send batches of attempts (reservation requests) by new buyers, and
+//! check the status of every result. The Redis baseline serves the same route: it runs the script of the
+//! `holds` scenario once per attempt, in one pipeline per batch, and returns a response of the same shape and
+//! length.
 
 use std::path::Path;
 use std::rc::Rc;
@@ -15,9 +17,10 @@ use crate::comparison::{Comparison, Metric};
 use crate::report::Report;
 use crate::setup::{CommonOptions, Setup};
 
-/// What a backend sends at 100,000 attempts per second if it collects calls for 2 ms.
+/// The default batch size. A shop's backend sends batches of this size if it gets 100,000 attempts per second
+/// and collects them for 2 ms.
 pub(crate) const SIZE: u16 = 200;
-/// Four for each node.
+/// The default number of clients that send batches: four for each node.
 pub(crate) const CONNECTIONS: u16 = 12;
 const SINGLE: &str = "single";
 
@@ -50,7 +53,7 @@ pub(crate) fn run(options: &Options, binary: &Path) -> Report {
     }))
 }
 
-/// Returns the setups for the single route and for the batch route.
+/// Returns the setups for the non-batch endpoint and for the batch endpoint.
 fn setups(options: &Options, status: u16) -> (Setup, Setup) {
     let single = Setup::new(&options.common.http, status);
     (single.clone(), single.with_batches(options.batch_size.into(), options.batch_connections.into()))
@@ -70,7 +73,7 @@ fn holds(options: &Options, binary: &Path) -> Report {
     let (single, batched) = setups(options, GRANTED);
     let cluster = batched.cluster("batched", binary);
     let redis = batched.baseline(Baseline::Redis, &cluster);
-    // A separate cluster, so that the holds from batches do not slow the single route.
+    // A separate cluster, so that the holds from batches do not slow the non-batch endpoint.
     let single = single.cluster(SINGLE, binary);
     let targets = [Some(cluster), batched.against(&options.common), Some(single), redis];
     let (comparison, redis) = (Comparison::run(targets, &options.common), Baseline::Redis.name());

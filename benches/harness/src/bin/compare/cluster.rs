@@ -1,5 +1,5 @@
-//! `flashsale serve` processes that can be stopped and started on the same data. `flashsale up` would add its own
-//! startup and polling to a measured time, and has no gateways, zones or nodes that join later.
+//! `flashsale serve` processes that can be stopped and started on the same data. `flashsale up` would add its
+//! own startup and polling to a measured time, and has no gateways, zones or nodes that join later.
 
 use std::fmt::Write;
 use std::fs;
@@ -13,13 +13,15 @@ use rustix::process::{Pid, Signal, kill_process};
 
 /// The default number of nodes and of shards. Node `n`, counted from 0, is the preferred leader of shard `n`.
 pub(crate) const NODES: u16 = 3;
-/// Below the ephemeral ports, one of which a connection could take while the nodes are stopped.
+/// Candidates for a cluster's first port. They are below the ephemeral range, where an outgoing connection
+/// could take a node's port while the node is stopped.
 const FIRST_PORTS: Range<u16> = 32_000..32_700;
 const CONFIG_FILE: &str = "cluster.toml";
-/// Also lists the spare node, which would otherwise take part in founding the cluster.
+/// The configuration of the spare node, which joins later. Only this file lists that node, because it would
+/// otherwise take part in bootstrapping the cluster.
 const SPARE_CONFIG_FILE: &str = "cluster-with-spare.toml";
 
-/// The limits are those of `flashsale up`.
+/// The settings that all clusters share. The limits are those of `flashsale up`.
 const CONFIG: &str = r#"
 [storage]
 data = "."
@@ -34,8 +36,8 @@ per_buyer = "off"
 suspicious = "off"
 "#;
 
-/// Nodes are numbered from 0: the storage nodes, then the gateways, then a spare storage node. A node's id is its
-/// number plus 1.
+/// The shape of a cluster. Nodes are numbered from 0: the storage nodes, then the gateways, then a spare
+/// storage node. A node's id is its number plus 1.
 #[derive(Clone, Copy)]
 pub(crate) struct Topology {
     pub(crate) storage_nodes: u16,
@@ -44,7 +46,7 @@ pub(crate) struct Topology {
     /// The nodes are assigned to this many zones in turn.
     pub(crate) zones: Option<u16>,
     pub(crate) threads: u16,
-    /// The election timeouts keep their default proportion to it.
+    /// The Raft heartbeat interval. The election timeouts are 3 to 6 times as long, as they are by default.
     pub(crate) heartbeat_ms: u64,
 }
 
@@ -62,7 +64,7 @@ impl Default for Topology {
 }
 
 impl Topology {
-    /// Returns the nodes that found the cluster. The end of the range is the spare node.
+    /// Returns the numbers of the cluster's initial nodes. The range's `end` is the number of the spare node.
     pub(crate) fn nodes(&self) -> Range<u16> {
         0..self.storage_nodes + self.gateways
     }
@@ -72,7 +74,7 @@ impl Topology {
     }
 }
 
-/// Running nodes are killed on drop.
+/// A cluster's directory and node processes. Running nodes are killed on drop.
 pub(crate) struct Cluster {
     pub(crate) binary: PathBuf,
     pub(crate) admin_token: String,
@@ -84,7 +86,8 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Writes the configuration of a new cluster to `dir`, which must not exist. Its ports are free until its nodes run.
+    /// Writes the configuration of a new cluster to `dir`, which must not exist. The chosen ports are not
+    /// reserved until the nodes run.
     pub(crate) fn create(binary: &Path, dir: PathBuf, topology: Topology) -> Cluster {
         assert!(!dir.exists(), "{} holds a partly filled cluster; delete it", dir.display());
         let spare = topology.nodes().end;
@@ -108,7 +111,8 @@ impl Cluster {
         Cluster { binary, admin_token, topology, dir, first_port, nodes: Vec::new() }
     }
 
-    /// Leaves out zones and roles that have their default, so that 0.1.0 accepts the default topology.
+    /// Returns the text of a configuration file that lists `nodes`. It omits default zones and roles, so that
+    /// flashsale 0.1.0 accepts the default topology.
     fn config(&self, nodes: Range<u16>) -> String {
         let Topology { storage_nodes, shards, threads, heartbeat_ms, .. } = self.topology;
         let mut config = format!(
@@ -139,7 +143,7 @@ impl Cluster {
         self.address(self.topology.nodes().end + 1 + node)
     }
 
-    /// Starts the founding nodes without waiting for them.
+    /// Starts the initial nodes without waiting for them.
     pub(crate) fn start(&mut self) {
         self.topology.nodes().for_each(|node| self.start_node(node, &[]));
     }
@@ -194,7 +198,7 @@ impl Cluster {
     /// Signals all nodes at once, and waits until they have exited.
     pub(crate) fn stop(&mut self, signal: Signal) {
         for (_, child) in &mut self.nodes {
-            // The id of a process that was waited for may belong to another one by now.
+            // If the process has been reaped, its id may belong to another process by now.
             if child.try_wait().unwrap().is_none() {
                 kill_process(Pid::from_child(child), signal).unwrap();
             }
@@ -213,7 +217,7 @@ impl Cluster {
 impl Drop for Cluster {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            // The directory may be temporary.
+            // Print the end of each log, because a temporary directory is about to be deleted.
             for &(node, _) in &self.nodes {
                 let log = fs::read_to_string(self.log_path(node)).unwrap_or_default();
                 let last_lines = log.lines().skip(log.lines().count().saturating_sub(10));

@@ -1,4 +1,5 @@
-//! Measures targets in alternating rounds, and reports medians and ranges over the rounds.
+//! Measures targets (servers under load) in alternating rounds, and reports medians and ranges over the
+//! rounds.
 
 use harness::sync_micros;
 use serde_json::{Value, json};
@@ -47,7 +48,7 @@ impl Comparison {
         self.targets.iter().find(|target| target.name == name)
     }
 
-    /// Returns the subject's ratio to `baseline`, or `None` if that was not measured.
+    /// Returns the subject's ratio to `baseline`, or `None` if the baseline was not measured.
     pub(crate) fn row(
         &self,
         measurement: &str,

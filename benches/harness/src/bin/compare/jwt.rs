@@ -1,7 +1,7 @@
-//! Measures what a JWT that the node has already verified adds to a refusal.
+//! Measures how much CPU time a JWT adds to a refusal if the node has verified the same token before.
 //!
-//! Each client is one buyer, who retries with new idempotency keys. One sold-out cluster identifies the buyers
-//! by ES256 tokens, and another by the `Buyer-Id` header alone.
+//! Each client is one buyer, who retries with new idempotency keys. One sold-out cluster identifies the
+//! buyers by ES256 tokens, and another by the `Buyer-Id` header alone.
 
 use std::path::Path;
 
@@ -25,7 +25,7 @@ pub(crate) struct Options {
 pub(crate) fn run(options: &Options, binary: &Path) -> Report {
     let plain = Setup::new(&options.common.http, REFUSED);
     let with_jwts = plain.clone().with_jwts();
-    // The buyers repeat only after the warm-up, which needs more buyers than units to sell out.
+    // Clients reuse their buyer only after the warm-up, because selling out needs a new buyer for each unit.
     let repeat_buyers = |mut target: Target| {
         target.load.workload.repeats_buyer = true;
         target

@@ -70,9 +70,9 @@ enum Scenario {
 
 fn main() -> ExitCode {
     let scenario = Arguments::parse().scenario;
-    let beside = std::env::current_exe().unwrap().with_file_name("flashsale");
-    let binary = harness::binary_under_test(&beside.to_string_lossy());
-    if binary == beside && !binary.exists() && !matches!(scenario, Scenario::Serve(_)) {
+    let sibling_binary = std::env::current_exe().unwrap().with_file_name("flashsale");
+    let binary = harness::binary_under_test(&sibling_binary.to_string_lossy());
+    if binary == sibling_binary && !binary.exists() && !matches!(scenario, Scenario::Serve(_)) {
         eprintln!("compare: {} does not exist; build it or set FLASHSALE_BIN", binary.display());
         return ExitCode::FAILURE;
     }

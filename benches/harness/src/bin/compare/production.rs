@@ -1,7 +1,9 @@
-//! Measures what a public deployment adds to an attempt, one factor at a time and all together.
+//! Measures what a public deployment adds to the cost of a reservation request: TLS, JWTs, rate limits and
+//! new connections, one factor at a time and all together.
 //!
-//! The baselines do the same work with the same libraries: rustls with ring and the cluster's certificate, ring
-//! for JWT signatures, and governor for rate limits. With TLS, the nodes also encrypt their own traffic.
+//! The baselines do the same work with the same libraries: rustls with ring and the cluster's certificate,
+//! ring for JWT signatures, and governor for rate limits. With TLS, the nodes also encrypt the traffic
+//! between them.
 
 use std::path::Path;
 

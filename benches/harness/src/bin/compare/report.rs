@@ -6,12 +6,12 @@ use serde_json::{Value, json};
 
 pub(crate) struct Report {
     pub(crate) text: String,
-    /// An object.
+    /// The result as a JSON object.
     pub(crate) json: Value,
     pub(crate) rows: Vec<Row>,
 }
 
-/// A row of `compare table`. `Text` is `String` in a row that was parsed.
+/// A row of `compare table`. The type parameter is `String` if the row was parsed from JSON.
 #[derive(Deserialize, Serialize)]
 pub(crate) struct Row<Text = &'static str> {
     pub(crate) measurement: String,
@@ -24,7 +24,7 @@ pub(crate) struct Row<Text = &'static str> {
 }
 
 impl Report {
-    /// Joins the reports of a scenario's parts, whose JSON objects have different members.
+    /// Joins the reports of a scenario's parts. Their JSON objects must not share a key.
     pub(crate) fn join(parts: impl IntoIterator<Item = Report>) -> Report {
         let mut whole = Report { text: String::new(), json: json!({}), rows: Vec::new() };
         for mut part in parts {

@@ -66,7 +66,8 @@ impl Setup {
         }
     }
 
-    /// Starts a cluster with further `settings`. Its sample product has enough stock if holds are expected.
+    /// Starts a cluster with additional `settings`. If the load expects holds, adds enough stock to the
+    /// sample product.
     pub(crate) fn start_cluster(&self, binary: &Path, settings: &[(&str, &str)]) -> Server {
         let mut settings = settings.to_vec();
         if self.has_limits {
@@ -88,7 +89,7 @@ impl Setup {
         server
     }
 
-    /// Returns a warmed-up target for a running cluster. Batches carry its service token.
+    /// Returns a warmed-up target for a running cluster. Batch requests use the cluster's service token.
     pub(crate) fn target(&self, name: &'static str, cluster: Rc<Server>) -> Target {
         let mut load = self.load.clone();
         if load.workload.batch_size.is_some() {

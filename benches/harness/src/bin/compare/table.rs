@@ -14,8 +14,8 @@ use serde_json::json;
 
 use crate::report::Row;
 
-/// The scenarios, with arguments that make the table take about eight minutes on two cores, once the
-/// restart row's clusters are filled.
+/// The scenarios and their arguments. With these arguments the table takes about eight minutes on two cores,
+/// not counting the time to fill the clusters of `restart` with orders.
 const SCENARIOS: [(&str, &str); 8] = [
     ("attempts", "--rounds 21 --seconds 0.5"),
     ("holds", "--rounds 11 --seconds 1 --no-postgres"),
@@ -55,7 +55,7 @@ struct Output {
     missing: Vec<String>,
 }
 
-/// Fails if a scenario fails or lacks a baseline.
+/// Prints the table. Returns a failure if a scenario fails or one of its baselines cannot be started.
 pub(crate) fn run(options: &Options) -> ExitCode {
     let is_selected =
         |name: &str| options.scenarios.is_empty() || options.scenarios.iter().any(|one| one == name);

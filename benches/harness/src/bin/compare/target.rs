@@ -7,7 +7,7 @@ use std::time::Duration;
 use harness::{HttpClients, Profile, Server, Workload, cpu_time, min_median_max, ratio, sample_response};
 use serde_json::{Value, json};
 
-/// After its warm-up, a server gets this many short runs to return only the expected status.
+/// After its warm-up, a server must return only the expected status in one of at most this many short runs.
 const SETTLE_RUNS: usize = 20;
 const SETTLE_RUN_DURATION: Duration = Duration::from_millis(100);
 
@@ -49,8 +49,8 @@ impl Round {
 }
 
 impl Target {
-    /// Applies unmeasured load for the length of a round, and until every attempt has the expected status. This
-    /// sells out the sample product unless stock was added.
+    /// Applies unmeasured load for the length of a round, and until every attempt has the expected status.
+    /// This sells out the sample product unless stock was added.
     pub(crate) fn warm_up(name: &'static str, server: Rc<Server>, load: Load) -> Target {
         let target = Target { name, server, load, rounds: Vec::new(), profile: None };
         let Load { workload, status, round_duration, .. } = &target.load;

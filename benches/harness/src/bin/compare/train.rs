@@ -15,7 +15,8 @@ use crate::production::Part;
 use crate::setup::Setup;
 use crate::target::Target;
 
-/// Low enough that the nodes write a snapshot, and load it when they restart.
+/// A snapshot threshold that is low enough for the nodes to write a snapshot, and to load it when they
+/// restart.
 const SNAPSHOT_OFTEN: (&str, &str) = ("FLASHSALE__STORAGE__SNAPSHOT_LOG_BYTES", "2MiB");
 
 #[derive(Args)]

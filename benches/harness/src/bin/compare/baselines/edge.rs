@@ -21,7 +21,7 @@ use serde_json::Value;
 
 use super::EdgeOptions;
 
-/// Requests per second, as in the cluster's limits.
+/// Rate limits in requests per second. They equal those of the flashsale cluster.
 const PER_IP: u32 = 1_000_000;
 const PER_BUYER: u32 = 1_000;
 const GLOBAL: u32 = 1_000_000;

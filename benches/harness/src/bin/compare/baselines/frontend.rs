@@ -80,7 +80,7 @@ pub(super) fn write_hold(body: &mut String, id: &str, buyer: &str, quantity: u32
     body.push_str("\"}");
 }
 
-/// Returns a router with only the single route.
+/// Returns a router with only the non-batch reservation endpoint.
 pub(super) fn route<T: 'static>(handler: impl Handler<T, ()>) -> Router {
     Router::new().route("/v1/products/{id}/reservations", post(handler))
 }

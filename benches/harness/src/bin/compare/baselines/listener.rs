@@ -38,7 +38,8 @@ pub(super) async fn serve(app: App, tls_dir: Option<PathBuf>) {
     }
 }
 
-/// `axum::serve` would do the handshakes one at a time, in its accept loop.
+/// Serves HTTPS with a task per connection. `axum::serve` would do the TLS handshakes one at a time, in its
+/// accept loop.
 async fn serve_tls(listener: TcpListener, acceptor: TlsAcceptor, router: Router) {
     // Builds the routes once instead of for each request.
     let service = TowerToHyperService::new(router.with_state::<()>(()));

@@ -80,9 +80,10 @@ impl Baseline {
     }
 }
 
-/// Serves until SIGTERM and then returns, so that an instrumented build writes its profile.
+/// Serves until SIGTERM and then returns, so that an instrumented build writes its profile for profile-guided
+/// optimization.
 pub(crate) fn serve(options: &ServeOptions) {
-    // As flashsale does, in src/serve/memory.rs.
+    // flashsale also disables transparent huge pages, in src/serve/memory.rs.
     #[cfg(target_os = "linux")]
     rustix::thread::disable_transparent_huge_pages(true).unwrap();
     let (database_dir, bytes) =

@@ -15,7 +15,7 @@ use super::frontend::{self, Attempt};
 
 /// Debian's installation directory, which is not on `PATH`.
 const DEBIAN_DIR: &str = "/usr/lib/postgresql";
-/// More connections do not help, because requests for one product serialize on its row lock.
+/// Connections to the database. More do not help, because requests for one product serialize on its row lock.
 const CONNECTIONS: usize = 16;
 
 /// Starts a private PostgreSQL server. Returns `None` if PostgreSQL is not installed or `initdb` fails.

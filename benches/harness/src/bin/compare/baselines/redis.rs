@@ -21,7 +21,7 @@ use super::frontend::{self, Attempt, HEADER_BYTES};
 const SOCKET: &str = "redis.sock";
 /// More stock than a run can reserve.
 const UNITS: u32 = 1_000_000_000;
-/// Capacity for one call of the script.
+/// The number of arguments and the bytes to preallocate for one call of the script.
 const CALL_ARGUMENTS: usize = 11;
 const CALL_BYTES: usize = 256;
 

@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 
-/// The next client's address. With one each, clients stay within `limits.connections_per_ip` and do not run out of
-/// ports.
+/// The next client's source IP address. Each client has its own, so that clients stay within
+/// `limits.connections_per_ip` and do not run out of ports.
 static NEXT_SOURCE: AtomicU32 = AtomicU32::new(Ipv4Addr::new(127, 1, 0, 0).to_bits());
 
 pub(super) struct Client {

@@ -10,11 +10,12 @@ use super::crowd::{Rates, Shop};
 use super::{RATES_HEADER, rates_cells, refusal_figures};
 use crate::report::{Report, Row, thousands};
 
-/// Numbers of connections. The others are compared with the first. The last is lowered to what the open file limit
-/// allows.
+/// The numbers of connections to measure. The first is the baseline. The last is lowered to what the open
+/// file limit allows.
 const COUNTS: [usize; 3] = [14_000, 16_000, 22_000];
-/// `--quick` divides the counts and the limit by this.
+/// `--quick` divides [`COUNTS`] by this.
 const QUICK_DIVISOR: usize = 50;
+/// The connection limit with `--quick`: the default limit divided by [`QUICK_DIVISOR`].
 const QUICK_LIMIT: usize = 400;
 
 #[derive(Args)]

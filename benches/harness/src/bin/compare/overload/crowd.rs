@@ -22,7 +22,7 @@ const DEFAULT_LIMIT: usize = 20_000;
 const NODE_RESERVED_FDS: usize = 1_024;
 /// File descriptors of this process that the crowd leaves for payers and for the harness.
 const OWN_RESERVED_FDS: usize = 150;
-/// Number of clients that connect at a time before a run. It fits any listen backlog.
+/// Number of clients that connect at a time before a run. This many fit in any listen backlog.
 const CONNECTING_MAX: usize = 100;
 /// Time from the crowd's start until it is measured.
 const WARM_UP: Duration = Duration::from_secs(1);
@@ -30,7 +30,7 @@ const WARM_UP: Duration = Duration::from_secs(1);
 /// Makes buyers and idempotency keys unique.
 static NEXT_NUMBER: AtomicU64 = AtomicU64::new(0);
 
-/// A cluster with its limits on, and the products `gone` and `plenty`.
+/// A cluster with its limits on, and the products `gone` (sold out) and `plenty` (in stock).
 pub(super) struct Shop {
     server: Server,
     pub(super) address: SocketAddr,
@@ -54,7 +54,7 @@ pub(super) struct Rates {
 }
 
 impl Shop {
-    /// Starts the cluster. `None` stands for a limit's default.
+    /// Starts the cluster with these `limits.connections` and `limits.in_flight`. `None` keeps the default.
     pub(super) fn start(binary: &Path, connections: Option<usize>, in_flight: Option<usize>) -> Shop {
         let hard_limit = getrlimit(Resource::Nofile).maximum;
         setrlimit(Resource::Nofile, Rlimit { current: hard_limit, maximum: hard_limit }).unwrap();
@@ -64,7 +64,7 @@ impl Shop {
         let limits: Vec<_> =
             limits.iter().filter_map(|&(name, value)| Some((name, value?.to_string()))).collect();
         let settings: Vec<_> = limits.iter().map(|(name, value)| (*name, value.as_str())).collect();
-        // `Server::up` adds the flag itself if a limit is set.
+        // `Server::up` adds `--limits` itself if a limit is set.
         let server = Server::up(binary, if settings.is_empty() { &["--limits"] } else { &[] }, &settings);
         let address = server.addresses[0];
         for (id, stock) in [("gone", 0), ("plenty", 1_000_000)] {
@@ -82,7 +82,8 @@ impl Shop {
         }
     }
 
-    /// Returns a request from the shop's backend for the buyer `buyer`, which is also its idempotency key.
+    /// Returns a request from the shop's backend on behalf of `buyer`. The buyer's id is also the idempotency
+    /// key.
     pub(super) fn request(&self, path: &str, buyer: &str, body: &str) -> String {
         format!(
             "POST {path} HTTP/1.1\r\nhost: shop\r\nauthorization: Bearer {}\r\nbuyer-id: {buyer}\r\n\
@@ -92,8 +93,8 @@ impl Shop {
         )
     }
 
-    /// Measures a crowd of `count` clients for `duration`. Runs `meanwhile` on another thread from the start of
-    /// the measurement, and keeps up the load until it returns.
+    /// Measures a crowd of `count` clients for `duration`. Runs `meanwhile` on another thread from the start
+    /// of the measurement, and keeps up the load until `meanwhile` returns.
     pub(super) fn run_crowd<T: Send + 'static>(
         &self,
         count: usize,

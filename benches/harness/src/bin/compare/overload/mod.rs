@@ -22,7 +22,7 @@ use crate::report::{Report, Row, thousands};
 const PAYMENT_INTERVAL: Duration = Duration::from_millis(100);
 /// A payment that takes longer, including the time to connect, counts as failed.
 const PAYMENT_TIMEOUT: Duration = Duration::from_secs(10);
-/// `--quick` divides the limit by this.
+/// `--quick` divides the connection limit by this.
 const QUICK_DIVISOR: usize = 20;
 
 const RATES_HEADER: &str = "| Clients | Refusals/s | ÷ first row | Shed/s | Lost/s | Reconnects/s |";
@@ -83,8 +83,8 @@ fn prepare_payments(shop: &Shop, count: u128) -> Vec<String> {
     (0..count).map(prepare).collect()
 }
 
-/// Sends each request once, on a new connection and at a fixed rate. Returns the milliseconds that each took, or
-/// `None` if the payment did not start.
+/// Sends each request once, on a new connection and at a fixed rate. Returns the milliseconds that each took,
+/// or `None` if the payment did not start.
 fn pay(address: SocketAddr, requests: &[String]) -> Vec<Option<f64>> {
     let started_at = Instant::now();
     let payments = (0..).zip(requests).map(async |(index, request): (u32, _)| {

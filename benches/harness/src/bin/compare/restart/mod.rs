@@ -1,8 +1,8 @@
-//! Measures how long a three-node cluster with many live orders takes to restart.
+//! Measures how long a three-node cluster with many live (not archived) orders takes to restart.
 //!
-//! Each binary fills its own cluster through the API. The clusters then take turns, so only one runs at a time. A
-//! restart lasts from starting the nodes until each node has answered a linearizable read, each for another shard. The
-//! files stay in the page cache.
+//! Each binary fills its own cluster through the API. The clusters then take turns, so only one runs at a
+//! time. A restart lasts from starting the nodes until every node has answered a linearizable read (a
+//! different shard per node). The files stay in the page cache.
 
 mod orders;
 
@@ -18,6 +18,7 @@ use serde_json::json;
 use crate::cluster::{Cluster, Topology};
 use crate::report::{Report, Row, thousands};
 
+/// The ways to stop a cluster before a measured restart, each with its description.
 const STOPS: [(&str, Signal); 2] = [("a graceful stop", Signal::TERM), ("kill -9", Signal::KILL)];
 
 #[derive(clap::Args)]
@@ -66,7 +67,8 @@ pub(crate) fn run(options: &Options, binary: &Path) -> Report {
                     sample.elapsed
                 );
                 samples[index].push(sample);
-                // This stop precedes the cluster's next sample. A round ends with a graceful one, as filling does.
+                // Stop with the signal that the next sample measures. The first sample of a round needs a
+                // graceful stop, which both the previous round and `filled_cluster` end with.
                 cluster.stop(STOPS[(index + 1) % STOPS.len()].1);
             }
         }

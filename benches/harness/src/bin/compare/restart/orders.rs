@@ -1,5 +1,5 @@
-//! Places and verifies the orders. Each shard has one free product, which sells out. Each order has its own buyer and
-//! idempotency key, and keeps its reservation.
+//! Places and verifies the orders. Each shard has one product, which costs nothing and sells out. Each order
+//! has its own buyer and idempotency key, and its reservation stays in the shard's state.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -13,11 +13,12 @@ use tokio::net::TcpStream;
 
 use crate::cluster::{Cluster, NODES};
 
-/// Enough that many orders share each sync, and few enough for the usual limit of 1,024 open files.
+/// Concurrent clients per shard: enough that many orders share each disk sync, and few enough for the usual
+/// limit of 1,024 open files.
 const CONNECTIONS_PER_SHARD: usize = 300;
 /// How long a request is retried.
 const TIMEOUT: Duration = Duration::from_secs(600);
-/// Short, because it adds to the measured time.
+/// Delay between requests to a node that is not ready. It is short, because it adds to the measured time.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 const ORDER_RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -54,12 +55,14 @@ pub(super) fn verify_count(cluster: &mut Cluster, count: u64) {
     }
 }
 
-/// Repeats each shard's first and last purchase. The products are sold out, so only a stored result can succeed.
+/// Repeats each shard's first and last purchase. The products are sold out, so a retry succeeds only if the
+/// result for its idempotency key is still stored.
 pub(super) fn verify_retries(cluster: &Cluster, count: u64) {
     purchase_all(cluster, |shard| std::iter::once([0, share(count, shard) - 1].into_iter()));
 }
 
-/// Sends a request for the product of `shard` to the node with the same number, until that node can serve it.
+/// Sends a request for the product of `shard` to the node with the same number as the shard. Retries until it
+/// succeeds.
 fn request_product(cluster: &mut Cluster, shard: u16, method: Method, body: Option<&Value>) -> Value {
     let url = format!("http://{}/v1/products/{}", cluster.address(shard), product(shard));
     let (client, deadline) = (http_client(), Instant::now() + TIMEOUT);
@@ -75,7 +78,8 @@ fn request_product(cluster: &mut Cluster, shard: u16, method: Method, body: Opti
     }
 }
 
-/// Makes purchases concurrently. For a shard, `connections` returns the order numbers of each connection.
+/// Makes purchases concurrently. `connections(shard)` yields one iterator per connection, with the numbers of
+/// the orders that the connection places.
 fn purchase_all<C: Iterator<Item: Iterator<Item = u64>>>(cluster: &Cluster, connections: impl Fn(u16) -> C) {
     // Each request goes to the shard's preferred leader, which saves forwarding it.
     let clients = (0..NODES).flat_map(|shard| {

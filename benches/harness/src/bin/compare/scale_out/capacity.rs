@@ -1,4 +1,5 @@
-//! Measures how more nodes, lanes and a gateway spread the CPU time of an attempt over the nodes.
+//! Measures how more nodes, more lanes and a gateway spread the CPU time of a reservation attempt over the
+//! nodes. A lane is one shard's share of a product's stock. A gateway is a node without replicas.
 
 use std::path::Path;
 
@@ -25,7 +26,8 @@ pub(super) fn nodes(options: &LoadOptions, binary: &Path) -> Report {
     case::finish(&mut shops, &cases, vec![row])
 }
 
-/// Each product has its own cluster, so that the one without lanes pays nothing for the other's coordinator.
+/// Compares a product with six lanes and a product with one lane. Each has its own cluster, so that the cost
+/// of moving stock between the six lanes does not count for the single lane.
 pub(super) fn lanes(options: &LoadOptions, binary: &Path) -> Report {
     const LANES: [(&str, u16); 2] = [("6 lanes", 6), ("1 lane", 1)];
     let mut shops =
@@ -51,7 +53,8 @@ pub(super) fn lanes(options: &LoadOptions, binary: &Path) -> Report {
     case::finish(&mut shops, &cases, rows)
 }
 
-/// All attempts are for shard 0, so each node has one role.
+/// Compares attempts sent to a gateway with attempts sent to the leader. All are for shard 0, so each node
+/// has exactly one role: leader, follower or gateway.
 pub(super) fn gateway(options: &LoadOptions, binary: &Path) -> Report {
     const LEADER: u16 = 0;
     const GATEWAY: u16 = NODES;

@@ -10,6 +10,7 @@ use super::LoadOptions;
 use super::shop::Shop;
 use crate::report::{Report, Row, thousands};
 
+/// The reservation endpoint to call: one attempt per request, or a batch of attempts.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Route {
     Single,
@@ -34,7 +35,8 @@ pub(super) struct Load {
     pub(super) nodes: Vec<u16>,
 }
 
-/// CPU times are in microseconds per attempt with the expected status, for each node.
+/// The results of one round. CPU times are listed by node, in microseconds per attempt that had the expected
+/// status.
 #[derive(Clone, Serialize)]
 pub(super) struct Round {
     pub(super) attempts: u64,
@@ -86,7 +88,7 @@ impl Round {
 }
 
 impl Load {
-    /// Returns batches of holds that mix `products`, sent to all founding nodes.
+    /// Returns a load that sends batches of holds for `products` to all of the cluster's initial nodes.
     pub(super) fn batched_holds(shop: &Shop, products: Vec<String>) -> Load {
         Load {
             products,
@@ -146,8 +148,8 @@ pub(super) struct Case {
     pub(super) rounds: Vec<Round>,
 }
 
-/// Warms up each named load, and then measures them in alternating rounds. Panics if over 1% of a load's attempts
-/// fail, because their cost would distort the figures.
+/// Warms up each named load, and then measures them in alternating rounds. Panics if over 1% of a load's
+/// attempts fail, because their cost would distort the figures.
 pub(super) fn alternate(loads: &[(String, &Shop, Load)], options: &LoadOptions) -> Vec<Case> {
     let mut cases =
         Vec::from_iter(loads.iter().map(|(name, ..)| Case { name: name.clone(), rounds: Vec::new() }));
@@ -162,7 +164,7 @@ pub(super) fn alternate(loads: &[(String, &Shop, Load)], options: &LoadOptions) 
                 shop.wait_until_idle();
             }
         }
-        // A drift in the machine's speed then favors no load.
+        // Alternate the order, so that a drift in the machine's speed favors no load.
         order.reverse();
     }
     for case in &cases {

@@ -12,12 +12,12 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
 const CHUNK_BYTES: usize = 64 << 10;
-/// Chunks in flight in one direction of a connection. A node sends far fewer within one delay.
+/// Maximum chunks in flight in one direction of a connection. A node sends far fewer within one delay.
 const CHUNKS_MAX: usize = 8_192;
 
-/// Stops on drop.
+/// Running proxies, which stop on drop.
 pub(super) struct DelayProxies {
-    /// The proxy of each target.
+    /// The address of each target's proxy.
     pub(super) addresses: Vec<SocketAddr>,
     _runtime: Runtime,
 }
@@ -50,7 +50,7 @@ async fn proxy(client: TcpStream, target: SocketAddr, delay: Duration) -> io::Re
     tokio::try_join!(relay(from_client, to_server, delay), relay(from_server, to_client, delay)).map(drop)
 }
 
-/// Forwards one direction until it closes. Dropping `to` then passes the close on.
+/// Forwards one direction until it closes. Dropping `to` then closes that direction for the receiver too.
 async fn relay(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, delay: Duration) -> io::Result<()> {
     let (sender, mut chunks) = mpsc::channel(CHUNKS_MAX);
     let read = async move {

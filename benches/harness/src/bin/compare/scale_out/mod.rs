@@ -1,5 +1,6 @@
-//! Scenarios for clusters with more nodes, lanes, gateways, zones or shards. All nodes share this machine, so more
-//! capacity shows as less CPU time on the busiest node, not as more throughput.
+//! Scenarios for clusters with more nodes, lanes (a product's stock split over shards), gateways, zones or
+//! shards. All nodes share this machine, so more capacity shows as less CPU time on the busiest node, not as
+//! more throughput.
 
 mod capacity;
 mod case;

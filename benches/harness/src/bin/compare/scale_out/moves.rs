@@ -1,4 +1,4 @@
-//! Measures throughput while a fourth node takes over a quarter of the replicas of three others.
+//! Measures throughput while a fourth node takes over a quarter of the replicas in a three-node cluster.
 //!
 //! Each round has a new cluster, because the holds that one round adds would make the next move longer.
 
@@ -76,7 +76,8 @@ fn measure(shop: &mut Shop, Options { load: options, holds }: &Options) -> [Vec<
     let status = loop {
         let round = run(interval);
         let status = command.try_wait().unwrap();
-        // The move ended within the last interval, so that would flatter the result.
+        // Discard the interval in which the move ended, unless it is the only interval. Its time after the
+        // move would inflate the throughput.
         during.extend((status.is_none() || during.is_empty()).then_some(round));
         if let Some(status) = status {
             break status;

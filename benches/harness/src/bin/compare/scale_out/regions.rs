@@ -43,7 +43,7 @@ pub(super) fn run(Options { load: options, round_trips }: &Options, binary: &Pat
             _ => shop.create_sold_out_product(1),
         };
         let products = Vec::from_iter(shops.iter().map(create));
-        // The places are offsets from the leader. The next node is in another zone.
+        // The clients' nodes are given as offsets from the leader's number. Offset 1 is in another zone.
         let places = [
             (Route::Single, "at the leader", 0..1),
             (Route::Single, "in another zone", 1..2),
@@ -72,7 +72,7 @@ pub(super) fn run(Options { load: options, round_trips }: &Options, binary: &Pat
 
 fn start(options: &LoadOptions, binary: &Path, round_trip_ms: u64) -> Shop {
     let topology = options.topology(NODES, NODES);
-    // The round trip must be shorter than three quarters of the heartbeat.
+    // The round trip must be shorter than three quarters of the heartbeat interval.
     let heartbeat_ms = options.heartbeat_ms.unwrap_or(topology.heartbeat_ms.max(2 * round_trip_ms));
     let topology = Topology { zones: Some(ZONES), heartbeat_ms, ..topology };
     let name = format!("{round_trip_ms} ms (heartbeat {heartbeat_ms} ms)");

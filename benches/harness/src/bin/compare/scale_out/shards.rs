@@ -1,4 +1,4 @@
-//! Measures three nodes with different numbers of shards, each of which has one product.
+//! Measures three nodes with different numbers of shards. Each shard has one product.
 //!
 //! Only one cluster runs at a time, because many idle shards would take CPU time from the others.
 
@@ -32,7 +32,7 @@ pub(crate) struct Options {
     counts: Vec<u16>,
 }
 
-/// CPU and memory are means over the nodes.
+/// One run of a cluster. CPU and memory are means over the nodes.
 #[derive(Serialize)]
 struct Sample {
     start_seconds: f64,
@@ -52,7 +52,7 @@ pub(super) fn run(Options { load: options, counts }: &Options, binary: &Path) ->
     for _ in 0..options.run.rounds() {
         for &index in &order {
             let (sample, round) = measure(options, binary, counts[index]);
-            // A larger count may be too much for the machine, and end the run.
+            // Print each result at once, because a larger count may overload the machine and end the run.
             eprintln!("{} shards: {:.0} holds/s, {}", counts[index], round.rate(), json!(sample));
             cases[index].rounds.push(round);
             samples[index].push(sample);

@@ -19,12 +19,13 @@ use crate::report::{Report, thousands};
 
 /// More stock than a run can reserve, but within the per-product maximum.
 pub(super) const PLENTY: u64 = 999_000_000;
-/// Limit for each wait and each retried request.
+/// Time limit for each wait and each retried request.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// Short, because it adds to the measured failover time.
+/// Delay before a failed hold is retried. It is short, because it adds to the measured failover time.
 const RETRY_INTERVAL: Duration = Duration::from_millis(10);
-/// Longer than a leader waits before it transfers a shard to the preferred node.
+/// How long the leaders must stay unchanged to count as stable. It is longer than a leader waits before it
+/// transfers leadership to the preferred node.
 const STABLE_DURATION: Duration = Duration::from_secs(4);
 const CREATE_THREADS: usize = 16;
 const BATCH_SIZE_MAX: usize = 1_000;
@@ -61,19 +62,20 @@ struct Member {
 }
 
 impl Shard {
-    /// Returns the leader's number, which is one less than its id.
+    /// Returns the leader's node number, which is one less than its node id.
     pub(super) fn leader(&self) -> u16 {
         self.leader.unwrap() - 1
     }
 
-    /// Returns the members' numbers.
+    /// Returns the members' node numbers.
     pub(super) fn members(&self) -> impl Iterator<Item = u16> {
         self.members.iter().map(|member| member.node - 1)
     }
 }
 
 impl Shop {
-    /// Starts a cluster with `round_trip` between its zones, and waits until its leaders are balanced and stable.
+    /// Starts a cluster with `round_trip` between its zones, and waits until its leaders are balanced and
+    /// stable.
     pub(super) fn start(
         name: String,
         binary: &Path,
@@ -154,7 +156,8 @@ impl Shop {
         (led == usize::from(self.cluster.topology.shards)).then_some(shards)
     }
 
-    /// Returns a function that threads can share. It calls an idempotent route, and retries after a 5xx response.
+    /// Returns a function that sends an admin request and can be shared by threads. It retries after a 5xx
+    /// response, so the endpoint must be idempotent.
     fn admin(&self) -> impl Fn(Method, &str, Option<Value>) -> Value + Sync {
         let (client, token) = (&self.client, &self.cluster.admin_token);
         let address = self.cluster.address(self.admin_node);
@@ -173,7 +176,8 @@ impl Shop {
         }
     }
 
-    /// Creates a product on each of the first `count` shards, and returns their ids, which start with `prefix`.
+    /// Creates a product on each of the first `count` shards, and returns their ids, which start with
+    /// `prefix`.
     pub(super) fn create_products(&self, prefix: &str, count: u16, stock: u64, lanes: u16) -> Vec<String> {
         let mut ids = product_ids(prefix, self.cluster.topology.shards);
         ids.truncate(count.into());
@@ -200,8 +204,8 @@ impl Shop {
         ids
     }
 
-    /// Reserves a unit for each element of `products`, and retries until all are granted. Only one call may name a
-    /// product, because the buyers are the same in every call.
+    /// Reserves a unit for each element of `products`, and retries until all are granted. Do not pass the
+    /// same product to two calls: every call uses the same buyers and idempotency keys.
     pub(super) fn hold_each(&self, products: &[String]) {
         let attempt = |(index, product)| json!({ "product_id": product, "buyer_id": format!("first-{index}"), "idempotency_key": "1", "quantity": 1 });
         let (admin, deadline) = (self.admin(), Instant::now() + TIMEOUT);
@@ -234,7 +238,7 @@ impl Shop {
         self.granted.get()
     }
 
-    /// Kills `node`, and sends further admin requests to another one.
+    /// Kills `node`, and sends further admin requests to another node.
     pub(super) fn kill(&mut self, node: u16) {
         self.admin_node = u16::from(node == 0);
         self.cluster.kill(node);
@@ -264,7 +268,7 @@ impl Shop {
             audit["violations"],
             audit["not_reached"]
         );
-        // A follower may lag, so each product counts on its most advanced replica.
+        // A follower may lag, so use each product's highest count over its replicas.
         let mut by_product = BTreeMap::<_, u64>::new();
         for row in audit["products"].as_array().unwrap() {
             let held = by_product.entry(row["product_id"].as_str()).or_default();
