@@ -1,4 +1,6 @@
-//! A drand chain: the schedule of its rounds, their signatures, and the documents that its relays serve.
+//! A chain of drand, the public randomness beacon. A chain publishes a verifiable signature in each numbered
+//! round. This module has the schedule of the rounds, signature verification, and the documents that drand's
+//! HTTP relays serve.
 
 use blst::BLST_ERROR;
 use blst::min_sig::PublicKey;
@@ -7,7 +9,8 @@ use serde::{Deserialize, Serialize};
 use crate::encoding::{FormatError, Hex, from_json, parse_hex};
 use crate::{Signature, sha256};
 
-/// Public HTTP relays of quicknet. They need not be trusted, because every signature is verified.
+/// Public HTTP relays of quicknet, the default chain. They need not be trusted, because every signature is
+/// verified.
 pub const DEFAULT_RELAYS: [&str; 4] = [
     "https://api.drand.sh",
     "https://api2.drand.sh",
@@ -89,7 +92,8 @@ impl Chain {
 
     /// Parses a relay's `/info` document, and checks that its hash matches its contents.
     pub fn from_info_json(json: &[u8]) -> Result<Chain, BeaconError> {
-        // Other schemes have keys of other lengths, so the scheme is the more useful error.
+        // Other schemes have keys of other lengths, so check the scheme first: its error is the more useful
+        // one.
         let scheme: InfoScheme = from_json(json).map_err(BeaconError::Info)?;
         if scheme.name != SCHEME {
             return Err(BeaconError::Scheme);
@@ -115,7 +119,7 @@ impl Chain {
     /// Checks that `signature` is this chain's signature of `round`. Takes a few milliseconds of CPU.
     ///
     /// A round has one valid signature, and blst accepts only its canonical encoding. The relay or operator
-    /// that supplies the signature therefore cannot influence the seed.
+    /// that supplies the signature therefore cannot influence the seed of a draw (lottery).
     pub fn verify(&self, round: u64, signature: &Signature) -> Result<(), BeaconError> {
         let key = PublicKey::key_validate(&self.public_key).map_err(|_| BeaconError::PublicKey)?;
         let result = blst::min_sig::Signature::sig_validate(signature, true)
@@ -172,7 +176,8 @@ struct InfoScheme {
     name: String,
 }
 
-/// A relay's `/info` document. The aliases and `beacon_id` are the names in version 2 of the relay API.
+/// A relay's `/info` document. The serde aliases and `beacon_id` are the field names in version 2 of the
+/// relay API.
 #[derive(Deserialize, Serialize)]
 pub(crate) struct Info {
     pub(crate) public_key: Hex<96>,

@@ -6,10 +6,11 @@ use jiff::Timestamp;
 use serde::de::{self, DeserializeOwned};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// A parser's message can quote a value of any length.
+/// The length at which an error message is truncated. A parser's message can quote a value of any length.
 const MESSAGE_CHARS_MAX: usize = 300;
 
-/// Text that does not have the expected format. The message can quote that text, including control characters.
+/// Text that does not have the expected format. The message can quote that text, including control
+/// characters.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct FormatError(String);

@@ -1,4 +1,7 @@
-//! The verifiable draw: drand beacons, commitments, rankings and proofs.
+//! A draw: a verifiable lottery for limited stock. Each buyer's entry has a random public ticket. The
+//! operator publishes a commitment (a hash of the entries and of the draw's terms, the manifest). A later
+//! signature from drand, a public randomness beacon, then seeds the ranking. A proof lets anyone repeat the
+//! computation.
 //!
 //! With H as SHA-256:
 //!
@@ -44,7 +47,8 @@ fn sha256(parts: &[&[u8]]) -> [u8; 32] {
     hasher.finish()
 }
 
-/// Uses ring, whose assembly is faster than the `sha2` crate on processors without SHA instructions.
+/// An incremental SHA-256 hasher. It uses ring, whose assembly is faster than the `sha2` crate on processors
+/// without SHA instructions.
 struct Sha256(ring::digest::Context);
 
 impl Sha256 {

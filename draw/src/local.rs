@@ -1,7 +1,8 @@
-//! A beacon with its own key, for tests, local clusters and the simulation.
+//! A stand-in for the drand randomness beacon, with its own key, for tests, local clusters and the
+//! simulation.
 //!
-//! Anyone who has the key can compute every round in advance, so a draw that uses this beacon proves nothing
-//! to an entrant.
+//! Anyone who has the key can compute every round in advance, so a draw (lottery) that uses this beacon
+//! proves nothing to an entrant.
 
 use std::future::IntoFuture;
 use std::io;
@@ -23,7 +24,7 @@ use crate::chain::{DST, Info, Metadata, SCHEME, message};
 use crate::encoding::Hex;
 use crate::{Beacon, Chain, Signature, sha256};
 
-/// Signs rounds as quicknet does. Equal arguments give an equal chain and equal signatures.
+/// Signs rounds as drand's quicknet chain does. Equal arguments give an equal chain and equal signatures.
 #[derive(Clone)]
 pub struct LocalBeacon {
     key: SecretKey,
@@ -69,7 +70,8 @@ impl LocalBeacon {
         self.key.sign(&message(round), DST, &[]).compress()
     }
 
-    /// Starts a relay on `port` of the loopback interface. Port 0 selects a free port.
+    /// Starts a relay (an HTTP server for the rounds) on `port` of the loopback interface. Port 0 selects a
+    /// free port.
     ///
     /// The relay has its own thread, so the caller needs no runtime and may block.
     pub fn serve(&self, port: u16) -> io::Result<LocalRelay> {

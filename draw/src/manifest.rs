@@ -1,4 +1,4 @@
-//! The terms of a draw, which the commitment covers together with the entries.
+//! The terms of a draw (lottery). The draw's commitment is a hash of these terms and the entries.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -12,8 +12,9 @@ use crate::encoding::{FormatError, Hex, format_time, from_json};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Manifest {
     pub group: String,
-    /// The hash of the beacon's chain.
+    /// The hash of the randomness beacon's chain.
     pub chain: [u8; 32],
+    /// The beacon round whose signature decides the draw.
     pub round: u64,
     /// The Unix time at which entries close.
     pub closes_at_ms: u64,
@@ -21,7 +22,7 @@ pub struct Manifest {
     pub stock: BTreeMap<String, u64>,
 }
 
-/// The order of the fields is part of the commitment.
+/// A manifest as JSON. The commitment hashes this text, so the order of the fields must not change.
 #[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields, expecting = "an object")]
 struct Document {
@@ -46,10 +47,11 @@ impl Manifest {
         serde_json::to_string(&document).expect("a manifest serializes")
     }
 
-    /// Parses a manifest, and rejects any that two verifiers could read differently.
+    /// Parses a manifest, and rejects any text that two verifiers could read differently.
     pub fn from_json(json: &str) -> Result<Manifest, FormatError> {
         let Document { group, chain, round, closes_at, stock } = from_json(json.as_bytes())?;
-        // With a comma or a newline in a product id, different lists of entries could have the same lines.
+        // With a comma or a newline in a product id, different lists of entries could produce the same hashed
+        // text, and so the same commitment.
         if let Some(id) = stock.keys().chain([&group]).find(|id| !is_valid_id(id)) {
             return Err(FormatError::new(format_args!(
                 "an id must have 1 to 64 characters of A-Z a-z 0-9 _ . -, found {id:?}"
@@ -72,7 +74,8 @@ fn is_valid_id(id: &str) -> bool {
         && id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_.-".contains(&byte))
 }
 
-/// JSON parsers disagree on which of two equal keys counts, so a repeated product would commit to two stocks.
+/// Deserializes the stock, and rejects a repeated product id. JSON parsers disagree on which of two equal
+/// keys counts, so a repeated product would give one commitment two possible stocks.
 fn unique_keys<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<String, u64>, D::Error> {
     struct Stock;
 

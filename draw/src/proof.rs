@@ -1,4 +1,4 @@
-//! The public proof of a draw and its JSON format.
+//! The public proof of a draw (lottery) and its JSON format.
 
 use std::borrow::Cow;
 use std::io::{self, BufWriter, Write};
@@ -10,23 +10,25 @@ use crate::{Entry, Manifest, Signature, Ticket};
 
 const VERSION: u64 = 1;
 
-/// Everything that is needed to repeat a draw. Until the round is due, it has no signature and no winners.
+/// Everything that is needed to repeat a draw. Until the randomness beacon's round is due, the proof has no
+/// signature and no winners.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Proof {
     /// The exact text of the [`Manifest`]. Formatting it again could change its hash.
     pub manifest: String,
-    /// In any order.
+    /// The entries, in any order.
     pub entries: Vec<Entry>,
+    /// The hash of the manifest and the entries.
     pub commitment: [u8; 32],
     pub signature: Option<Signature>,
-    /// In ranking order.
+    /// The winning tickets, in ranking order.
     pub winners: Option<Vec<Ticket>>,
     /// Whether the commitment was made after the round was due.
     pub late: bool,
 }
 
 impl Proof {
-    /// Sorts `entries` by ticket and commits to them.
+    /// Sorts `entries` by ticket and computes the commitment.
     pub fn commit(manifest: &Manifest, mut entries: Vec<Entry>) -> Proof {
         entries.sort_unstable_by_key(|entry| entry.ticket);
         let manifest = manifest.to_json();
@@ -103,7 +105,8 @@ struct Document<'a> {
     late: bool,
 }
 
-/// Fails while parsing, before a field of another version can cause a less useful error.
+/// Rejects an unsupported version during parsing, before a field of that version can cause a less useful
+/// error.
 fn supported_version<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
     match u64::deserialize(deserializer)? {
         VERSION => Ok(VERSION),

@@ -1,4 +1,5 @@
-//! The formulas of the draw. Published proofs depend on every byte that is hashed here.
+//! The formulas of the draw (lottery), as the crate documentation states them. Published proofs depend on
+//! every byte that is hashed here.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -45,7 +46,7 @@ pub fn ranking<'a>(seed: &[u8; 32], tickets: impl IntoIterator<Item = &'a Ticket
 
 /// Returns the indexes of the winning `entries`, in the order of `ranking`.
 ///
-/// An entry that does not fit loses, and a later, smaller entry can still win.
+/// An entry loses if its quantity exceeds the remaining stock, but a later, smaller entry can still win.
 pub fn winners(stock: &BTreeMap<String, u64>, entries: &[Entry], ranking: &[u32]) -> Vec<u32> {
     let mut remaining = stock.clone();
     let wins = |index: &u32| {

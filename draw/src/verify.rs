@@ -1,4 +1,4 @@
-//! Verification of a proof.
+//! Verifies the proof of a draw (lottery).
 
 use std::collections::HashSet;
 
@@ -12,11 +12,12 @@ use crate::{BeaconError, Chain, Entry, Manifest, Proof, Ticket};
 pub struct VerifyOptions {
     /// A ticket that must be in the draw.
     pub ticket: Option<Ticket>,
-    /// The commitment as fetched before the round was due. A proof cannot show when it was made.
+    /// The commitment (the hash of the manifest and the entries), as fetched before the randomness beacon's
+    /// round was due. The proof alone cannot show that the commitment was made before then.
     pub commitment: Option<[u8; 32]>,
 }
 
-/// The facts of a valid proof.
+/// A summary of a valid proof.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Report {
     pub manifest: Manifest,
@@ -162,7 +163,7 @@ impl Proof {
         chain.verify(round, signature).map_err(VerifyError::Signature)?;
         let (ranking, winners) = self.rank(&manifest, signature);
         compare_winners(listed, &winners)?;
-        // Last, so that a late proof that is also wrong is reported as wrong.
+        // Checked last, so that a late proof that is also wrong is reported as wrong.
         if self.late {
             return Err(VerifyError::Late { round });
         }

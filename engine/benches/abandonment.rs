@@ -1,8 +1,9 @@
-//! Simulates, in log time, a queue in which 70% of the places are abandoned. Reports whether the product sells
-//! out, the longest time that a no-show keeps a slot, and the median error of the estimated wait.
+//! Simulates, on the shard's own clock, a queue in which 70% of the buyers are no-shows: they are admitted
+//! but never reserve. Reports whether the product sells out, the longest time that a no-show keeps a slot
+//! (one of the queue's simultaneous admissions), and the median error of the estimated wait.
 //!
-//! The other buyers reserve 2 to 30 seconds after their admission. Nine in ten then pay, after a median of one
-//! minute and at most nine.
+//! The other buyers reserve 2 to 30 seconds after their admission. Nine in ten then pay, after a median of
+//! one minute and at most nine.
 
 mod harness;
 
@@ -16,7 +17,7 @@ use harness::shop::{order, price, reservation, scatter, text};
 use harness::{Options, Report, Shop};
 
 const SLOTS: u32 = 500;
-/// Admission counts as steady after this many admission periods.
+/// The rate of admissions counts as steady after this many admission periods.
 const WARM_UP_PERIODS: u64 = 2;
 const SAMPLE_INTERVAL: LogDuration = LogDuration::from_secs(7);
 
@@ -24,7 +25,8 @@ fn main() {
     let options = Options::from_args();
     let report = Report::new("abandonment", options);
     let units = if options.quick { 2_000 } else { 10_000 };
-    // The slots allow about 125 admissions per minute, so only the lower rate limit decides the throughput.
+    // The slots allow about 125 admissions per minute, so only the limit of 100 per minute reduces the
+    // throughput.
     for (case, rate) in
         [("no rate limit", None), ("300 per minute", Some(300)), ("100 per minute", Some(100))]
     {
@@ -66,7 +68,8 @@ struct Sale {
     opened_at: LogTime,
     admission: LogDuration,
     actions: BTreeSet<(LogTime, Action)>,
-    /// A buyer can be admitted twice, if no unit was free at the end of the first admission.
+    /// The buyer and time of each admission. A buyer can be admitted twice, if no unit was free at the end of
+    /// the first admission.
     admissions: BTreeSet<(u64, LogTime)>,
     /// The no-shows that still have a slot, oldest first.
     no_shows: VecDeque<(u64, LogTime)>,
@@ -104,7 +107,8 @@ impl Sale {
         self.shop.shard.entry(&ListName::Queue(text(GROUP)), &buyer(number)).ok()
     }
 
-    /// Applies a batch at the next action or deadline. Returns false if the shard has nothing left to wait for.
+    /// Applies a batch at the next action or deadline. Returns false if the shard has nothing left to wait
+    /// for.
     fn step(&mut self) -> bool {
         let (Some(deadline), Some(&(time, action))) = (self.shop.shard.next_deadline(), self.actions.first())
         else {
@@ -118,7 +122,7 @@ impl Sale {
             (action, &self.shop.outcomes[..])
             && random(number, 2, 10) > 0
         {
-            // A product of uniform factors has the long tail of real checkout times.
+            // Multiplying uniform random factors gives the long tail of real checkout times.
             let millis = 15_000 + (3..6).map(|factor| 1 + random(number, factor, 80)).product::<u64>();
             self.actions.insert((self.shop.now.after(LogDuration(millis)), Action::Pay(number)));
         }
@@ -190,7 +194,8 @@ impl Sale {
         }
     }
 
-    /// Compares the selected estimates with the actual waits, of the buyers who were admitted.
+    /// Returns the median error of the selected estimates, in percent of the actual wait. Ignores buyers who
+    /// were never admitted.
     fn median_error(&self, select: impl Fn(&Estimate) -> bool) -> f64 {
         let error = |estimate: &Estimate| {
             let later = (estimate.buyer, estimate.at)..(estimate.buyer, LogTime::NEVER);

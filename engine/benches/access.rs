@@ -1,5 +1,6 @@
-//! Measures queues, waitlists and draws with 10^6 buyers: memory, the cost of a join and of a poll, and the
-//! longest batch of each large job. `abandonment` simulates a sale in which most buyers never return.
+//! Measures queues, waitlists and draws (lotteries) with 10^6 buyers: memory, the cost of a join and of a
+//! poll, and the longest batch of each job that spans many batches, such as a shuffle. The `abandonment`
+//! benchmark simulates a sale in which most buyers never return.
 
 mod harness;
 
@@ -66,7 +67,8 @@ fn compare_polls(report: &Report, queue: &Shop, buyers: u64) {
     });
 }
 
-/// A reservation request has an idempotency key, which a join does not need.
+/// Compares joining a queue with reserving a unit. A reservation request has an idempotency key, which a join
+/// does not need.
 fn compare_joins(report: &Report, mut queue: Shop, buyers: u64) {
     let mut holds = Shop::new(DAY);
     holds.fill(buyers, true);
@@ -143,11 +145,12 @@ fn join_all(shop: &mut Shop, buyers: Range<u64>, request: &JoinRequest) -> Timin
     firsts.map(|first| shop.execute((first..first + BATCH).map(|number| join(number, request.clone())))).sum()
 }
 
-/// Applies empty batches while steps are due, as the leader does. Returns the time of each batch of the job.
+/// Applies empty batches while the job has work due, as the leader does. Returns the time of each batch of
+/// the job.
 fn finish_job(shop: &mut Shop, first: Timing) -> Vec<Timing> {
     let mut batches = vec![first];
     while shop.shard.next_deadline().is_some_and(|deadline| deadline <= shop.now) {
-        // Late enough for a full budget of steps.
+        // A batch's budget of steps grows with the time since the previous batch. 20 ms gives the maximum.
         shop.now.0 += 20;
         batches.push(shop.execute([]));
     }

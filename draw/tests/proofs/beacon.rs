@@ -1,4 +1,4 @@
-//! Quicknet's constants, and the local beacon.
+//! Tests of the randomness beacons: the constants of drand's quicknet chain, and the local stand-in.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;

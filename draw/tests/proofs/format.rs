@@ -1,4 +1,4 @@
-//! Known answers, serialization and parsing.
+//! Known-answer tests of a draw (lottery), and the serialization and parsing of its proof.
 
 use draw::{Chain, Entry, LocalBeacon, Manifest, Proof, VerifyOptions};
 use proptest::collection::vec;

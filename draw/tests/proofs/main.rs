@@ -1,4 +1,4 @@
-//! Tests of beacons, proofs and their verification.
+//! Tests of randomness beacons, the proofs of draws (lotteries), and their verification.
 
 mod beacon;
 mod format;
@@ -6,7 +6,8 @@ mod tampering;
 
 use draw::{Chain, Proof, Report, VerifyError, VerifyOptions};
 
-/// A proof with the real signature of quicknet's round 123. Its other values were not computed by this crate.
+/// A proof with the real signature of round 123 of drand's quicknet chain. Its other values were not computed
+/// by this crate.
 const ROUND_123: &str = include_str!("../round-123.json");
 
 fn proof() -> Proof {

@@ -1,4 +1,4 @@
-//! A change to any part of a proof is detected and named.
+//! Tests that verification detects a change to any part of a proof, and reports the matching error.
 
 use draw::{Chain, Proof, Ticket, VerifyError, VerifyOptions};
 

@@ -1,4 +1,4 @@
-//! Commands for the queue, waitlist or draw of the shop's first product.
+//! Commands for the queue, waitlist or draw (lottery) of the shop's first product.
 
 use engine::access::{AccessCommand, JoinRequest, Mode, QueueSettings};
 use engine::{BuyerId, Command, LogDuration, limits};

@@ -1,4 +1,4 @@
-//! Fuzzes decoding the content of journal segments and archive files.
+//! Fuzzes decoding the content of journal segments (stored events) and archive files (stored orders).
 
 #![no_main]
 

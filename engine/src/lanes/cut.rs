@@ -1,4 +1,6 @@
-//! Checks that views of a product's lanes, taken at different instants, could have existed together.
+//! Checks that views of a product's lanes form a consistent cut: although taken at different instants, they
+//! could have existed together. A lane is one shard's share of a product's stock. Lane 0 receives all edits
+//! of the product's sale terms, and the other lanes copy them.
 
 use crate::types::lane::{LaneView, Neighbour};
 
@@ -11,7 +13,8 @@ pub enum CutError {
     Duplicated { from: u16, to: u16 },
     #[error("lane {from} has settled a transfer that lane {to} has not received")]
     Lost { from: u16, to: u16 },
-    /// The transfers match, so views from different instants do not explain this.
+    /// The units do not add up although the lanes agree on all transfers, so the timing of the views is not
+    /// the cause.
     #[error("the lanes and their transfers have {counted} units, but the product's total is {total}")]
     Total { counted: u64, total: u64 },
 }

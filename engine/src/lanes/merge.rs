@@ -1,4 +1,5 @@
-//! Combines the lanes of a product into one product.
+//! Combines the views of a product's lanes into one view of the product. A lane is one shard's share of a
+//! product's stock.
 
 use crate::codec::Extension;
 use crate::types::lane::LaneUsage;
@@ -8,7 +9,7 @@ use crate::types::{ProductStatus, Stock};
 /// Returns the whole product, given views of its lanes in any order, or `None` if lane 0 is not among them.
 ///
 /// The views need not be from one instant: the total depends only on lane 0, and transfers do not change it.
-/// A missing lane counts as one that has no buyers yet.
+/// A missing lane counts as having no held or sold units.
 pub fn merge<'a>(lanes: impl IntoIterator<Item = &'a ProductView>) -> Option<ProductView> {
     let lanes: Vec<_> = lanes.into_iter().collect();
     let first = *lanes.iter().find(|lane| lane.lane_index() == 0)?;
@@ -22,7 +23,7 @@ pub fn merge<'a>(lanes: impl IntoIterator<Item = &'a ProductView>) -> Option<Pro
     Some(product)
 }
 
-/// Adds the other lanes to a view of lane 0. Returns the view of a whole product unchanged.
+/// Adds the other lanes to a view of lane 0. If `first` already shows a whole product, returns it unchanged.
 pub(crate) fn whole_product(first: ProductView, others: impl Iterator<Item = LaneUsage>) -> ProductView {
     let Some(lane) = first.lane.0 else { return first };
     let total = first.stock.total.saturating_add_signed(lane.exported);

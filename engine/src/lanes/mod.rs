@@ -2,8 +2,8 @@
 //! product is sold out, and moves units between lanes.
 //!
 //! It does no I/O. Each shard owns its lane's state and transfer steps ([`crate::types::lane`]).
-//! [`Rebalancer`] turns a read of all lanes into transfers and a bound on the stock. The caller may
-//! crash at any point, and a new rebalancer can start from scratch.
+//! [`Rebalancer`] turns a read of all lanes into transfers and an upper bound on the available stock. The
+//! caller may crash at any point, and a new rebalancer can start from scratch.
 
 mod cut;
 mod home;

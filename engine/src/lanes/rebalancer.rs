@@ -6,11 +6,12 @@ use super::totals::{StockBound, bound_stock};
 use crate::types::ProductId;
 use crate::types::lane::{LaneView, Transfer};
 
-/// The units that the requests waiting at one lane need.
+/// The units needed by the reservation requests that wait at one lane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Demand {
     pub lane: u16,
-    /// The units of the first request. Fewer are of no use, because the others wait behind it.
+    /// The units that the first request needs. Fewer units would serve no request, because the others wait
+    /// behind the first.
     pub quantity: u64,
     /// The units that the other requests can use.
     pub extra: u64,
@@ -19,7 +20,8 @@ pub struct Demand {
 /// The result of one round of reads. Its transfers can run concurrently.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Plan {
-    /// Applies to the demands that arrived before the round started.
+    /// An upper bound on the available stock. It is valid for the demands that arrived before the round
+    /// started.
     pub bound: Option<StockBound>,
     /// Transfers that were sent and not settled. They continue with `ReceiveUnits`.
     pub unfinished: Vec<Transfer>,
@@ -29,17 +31,17 @@ pub struct Plan {
 
 /// Plans the transfers of one product.
 ///
-/// Concurrent rebalancers are safe, but they could take the same units from each other indefinitely. Run one at
-/// a time per product.
+/// Concurrent rebalancers are safe, but they could take the same units from each other indefinitely. Run one
+/// at a time per product.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rebalancer {
     product: ProductId,
-    /// The last round that read every lane.
+    /// The views from the last round that read every lane.
     previous: Vec<LaneView>,
 }
 
-/// Returns whether a lane with `available` units should be refilled to an even `share`. Waiting until half of
-/// it is gone keeps transfers rare, and leaves time to complete them.
+/// Returns whether a lane with `available` units should be refilled to `share`, its even share of the stock.
+/// Refilling when half of the share is gone keeps transfers rare, and leaves time to complete them.
 pub fn is_low(available: u64, share: u64) -> bool {
     available < share.div_ceil(2)
 }
@@ -71,8 +73,9 @@ impl Rebalancer {
         transfers.collect()
     }
 
-    /// A lane's target is what its demands are granted, plus an even share of the remaining units. Lanes that
-    /// are well below their target get units from those that are furthest above theirs.
+    /// Plans new transfers. A lane's target is the units granted to its demands, plus an even share of the
+    /// remaining units. Lanes that are well below their target get units from the lanes that are furthest
+    /// above their target.
     fn refill(&self, lanes: &[&LaneView], demands: &[Demand]) -> Vec<Transfer> {
         let (granted, remaining) = grant(lanes, demands);
         let share = remaining.checked_div(lanes.len() as u64).unwrap_or(0);
@@ -86,7 +89,7 @@ impl Rebalancer {
             }
             let mut missing = granted + share - to.stock.available;
             while missing > 0 {
-                // A pair of lanes has one transfer at a time.
+                // A pair of lanes has at most one transfer in flight in each direction.
                 let sources = lanes.iter().zip(&mut surplus).filter_map(|(from, surplus)| {
                     let link = from.neighbours.get(usize::from(to.lane))?;
                     (*surplus > 0 && link.in_transit == 0).then_some((from.lane, link.last_sent + 1, surplus))
@@ -108,8 +111,8 @@ impl Rebalancer {
     }
 }
 
-/// Assigns the available units to `demands`: first to each one's first request, in order, then evenly to their
-/// other requests. Returns the units for each of `lanes`, and the units that remain.
+/// Assigns the available units to `demands`: first to the first request of each demand, in order, then evenly
+/// to the other requests. Returns the units for each of `lanes`, and the units that remain.
 fn grant(lanes: &[&LaneView], demands: &[Demand]) -> (Vec<u64>, u64) {
     let mut remaining = lanes.iter().map(|lane| lane.stock.available).fold(0, u64::saturating_add);
     let (mut granted, mut extras) = (vec![0; lanes.len()], Vec::new());

@@ -5,33 +5,38 @@ use bincode::{Decode, Encode};
 use crate::types::Refusal;
 use crate::types::lane::LaneView;
 
-/// A limit on the units that all lanes together had at one instant.
+/// An upper bound on the units that were available in all lanes together at one instant. It is computed from
+/// two rounds of reads of all lanes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct StockBound {
     available_max: u64,
-    /// The count of the second round, which is newer than the limit and therefore shown to buyers.
+    /// The available units in the second round of reads. Buyers are shown this count, because it is newer
+    /// than the bound.
     available: u64,
+    /// Whether some units are held, and so may become available again.
     may_return: bool,
 }
 
 impl StockBound {
-    /// Returns the refusal of a request for `quantity` units, if the bound proves that there were too few. It
-    /// applies only to requests that arrived before the second round of reads started.
+    /// Returns the refusal of a request for `quantity` units, if the bound proves that fewer units were
+    /// available. It applies only to requests that arrived before the second round of reads started.
     pub fn refusal(self, quantity: u64) -> Option<Refusal> {
         let StockBound { available_max, available, may_return } = self;
         (available_max < quantity).then_some(Refusal::SoldOut { available, may_return })
     }
 }
 
-/// Bounds the units that were available when the second of two rounds of reads started. Each round reads every
-/// lane, and `first` must have ended before that, by any length of time. Returns `None` if a lane gained units.
+/// Bounds the units that were available when the second of two rounds of reads started. Each round reads
+/// every lane, and the first round must have ended at any time before the second started. Returns `None` if a
+/// lane gained units.
 ///
 /// If a lane's `gain_count` is the same in both rounds, its available stock can only have decreased since
-/// `first`. Units in transit at that instant are counted in their source's first view, either as available or
-/// as in transit. So the sum over `first` is an upper bound, and a refusal based on it is linearizable.
+/// `first`. Units that are in transit when the second round starts are counted in their source's first view,
+/// either as available or as in transit. So the sum over `first` is an upper bound, and a refusal based on it
+/// is linearizable.
 ///
-/// Two equal sums would not be enough: both rounds can miss a unit that is released in one lane just before
-/// one is reserved in another.
+/// Two equal sums would not be enough: both rounds can miss a unit that is released in one lane just before a
+/// unit is reserved in another lane.
 pub(super) fn bound_stock(first: &[LaneView], second: &[LaneView]) -> Option<StockBound> {
     let is_unchanged = |(first, second): (&LaneView, &LaneView)| first.gain_count == second.gain_count;
     #[cfg(feature = "injected-bugs")]

@@ -1,4 +1,5 @@
-//! Routes access commands, and handles joining and leaving for all three kinds of list.
+//! Dispatches the commands for queues, waitlists and draws (lotteries), and handles joining and leaving for
+//! all three kinds of list.
 
 use super::{conflict, draw, mode, queue, waitlist};
 use crate::shard::Shard;
@@ -36,7 +37,7 @@ pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &AccessCommand)
 
 /// What a valid request to join would do.
 pub(super) enum Join {
-    /// Return the buyer's entry.
+    /// Return the buyer's existing entry.
     Existing(Slot),
     New {
         /// `None` for a waitlist that does not exist yet.
@@ -48,8 +49,9 @@ pub(super) enum Join {
 
 /// The position of a new entry.
 pub(super) enum Order {
-    /// Behind the other entries of this tier.
+    /// Behind the other entries of this tier. A list is sorted by tier first.
     Next(Tier),
+    /// At this sort key, which is copied from the buyer's place in the queue.
     Key(u64),
 }
 
@@ -110,14 +112,15 @@ impl Shard {
             self.remove_entry(ended);
         }
         let key = match order {
-            Order::Next(tier) => tier.key(self.take_number(list)),
+            Order::Next(tier) => tier.key(self.take_entry_number(list)),
             Order::Key(key) => key,
         };
         let (status, deadline) = (EntryStatus::Waiting, LogTime::NEVER);
         self.add_entry(Entry { buyer: buyer.clone(), list, key, status, deadline, product, quantity, ids })
     }
 
-    /// Returns the buyer's entry if it is for the same units, and refuses a request for others.
+    /// Handles a repeated join. Returns the existing entry if the product and quantity are the same, and
+    /// otherwise refuses.
     pub(super) fn same_entry(&self, slot: Slot, product: Slot, quantity: u32) -> Result<Join, Refusal> {
         let entry = self.access.entry(slot);
         let is_same = (entry.product, entry.quantity) == (product, quantity);
@@ -148,7 +151,8 @@ fn join(ctx: &mut ApplyContext<'_>, buyer: &BuyerId, request: &JoinRequest) -> H
         }
     };
     let joined = ctx.shard.access.entry(slot).clone();
-    // The response includes an immediate admission or offer. Steps never add entries, but may delete this one.
+    // The response includes an immediate admission or offer. Steps never add entries, so the slot cannot be
+    // reused, but they may delete this entry.
     ctx.take_access_steps();
     let view = ctx.shard.entry_view(ctx.shard.access.get_entry(slot).unwrap_or(&joined));
     Ok((Done::Entry(Box::new(view)), CommandTarget::Admin))

@@ -1,5 +1,8 @@
-//! A group's draw. The leader computes the commitment and the ranking on another thread, and verifies the
-//! beacon. The shard records them, and decides each entry once. Each handler returns a product of the group.
+//! A draw: a verifiable lottery for the units of a group of products. On another thread, the leader computes
+//! the commitment (a hash of the entries and stock), verifies the randomness beacon's signature and computes
+//! the ranking. The shard records the results, and decides each entry once.
+//!
+//! Each command handler returns a product of the group, from which the caller builds the response.
 
 use std::collections::BTreeSet;
 
@@ -31,7 +34,8 @@ pub(super) fn plan_entry(
     Ok(Join::New { list: Some(id), product, order: Order::Next(Tier::Early) })
 }
 
-/// Compares times, because a phase changes late if a batch runs out of steps.
+/// Refuses unless the draw accepts entries now. It checks the clock and not the phase, because the phase
+/// changes late if a batch uses up its budget of steps.
 pub(super) fn check_open(shard: &Shard, draw: &Draw) -> Result<(), Refusal> {
     match draw.settings.opens_at {
         Some(opens_at) if shard.now < opens_at => Err(Refusal::SaleNotStarted { opens_at }),
@@ -52,6 +56,7 @@ pub(super) fn schedule(draw: &Draw, index: &ListIndex) -> Schedule {
     Schedule { step_at, purge_at, needs_leader: phase.freezes_products() }
 }
 
+/// Takes the draw's next step, and returns whether a step was due.
 pub(super) fn step(shard: &mut Shard, id: ListId) -> bool {
     let Some(draw) = shard.access.list(id).draw() else { return false };
     let Schedule { step_at, purge_at, .. } = schedule(draw, shard.access.index(id));
@@ -104,6 +109,8 @@ pub(super) fn reveal(shard: &mut Shard, id: ListId, signature: [u8; 48]) -> Resu
     Ok(product)
 }
 
+/// Decides the next part of the ranking. `numbers` identifies the entries in ranking order, and `start` must
+/// equal the number of entries decided so far.
 pub(super) fn allocate(
     ctx: &mut ApplyContext<'_>,
     id: ListId,
@@ -122,8 +129,9 @@ pub(super) fn allocate(
     Ok(product)
 }
 
-/// The result depends only on the stock at closing, as the proof does. Limits were checked at entry, and a
-/// pause or the product's own sale window must not change who wins.
+/// Reserves the entry's units if it wins, and otherwise adds the buyer to the waitlist. As in the public
+/// proof, the result depends only on the ranking and the stock at closing. The buyer's limits were checked on
+/// entering, and a pause or the product's own sale window must not change who wins.
 fn decide(ctx: &mut ApplyContext<'_>, id: ListId, slot: Slot) {
     let Entry { buyer, product, quantity, .. } = ctx.shard.access.entry(slot).clone();
     let Some(draw) = ctx.shard.access.list(id).draw() else { return };

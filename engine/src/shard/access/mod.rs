@@ -1,8 +1,12 @@
-//! Fair access: queues, waitlists and draws.
+//! Fair access: the three kinds of list that decide which buyers get units. A queue is a waiting room that
+//! admits buyers to a group of products. A waitlist offers a product's freed units to buyers in order. A draw
+//! is a lottery for a group's units. An entry is one buyer's record in a list, and a [`Slot`] is the index at
+//! which an entry, a product or another record is stored.
 //!
-//! Commands add and remove entries. Everything else, such as an admission or an offer, is a step that follows
-//! from the state. Due steps run at the start of each batch and after each command, up to a budget per batch.
-//! While steps remain, [`Shard::next_deadline`] makes the leader propose further batches.
+//! Commands add and remove entries. Everything else, such as an admission or an offer, is a step: a change
+//! that each replica derives from the state, without a command. Due steps run at the start of each batch and
+//! after each command, up to a budget per batch. While steps remain, [`Shard::next_deadline`] makes the
+//! leader propose further batches.
 
 mod commands;
 mod draw;
@@ -40,7 +44,7 @@ fn conflict(conflict: AccessConflict) -> Refusal {
 }
 
 impl Shard {
-    /// Refuses a buyer whom the mode of the product's group does not allow to take units.
+    /// Refuses a reservation unless the product's group is in open mode, or its queue has admitted the buyer.
     pub(super) fn check_admitted(&self, product: Slot, buyer: &BuyerId) -> Result<(), Refusal> {
         let is_admitted = |place: &Entry| place.status == EntryStatus::Admitted && self.now < place.deadline;
         match (self.mode_of(product), self.queue_of(product)) {
@@ -58,7 +62,8 @@ impl Shard {
             .map_or(Ok(()), |phase| Err(conflict(AccessConflict::DrawPhase(phase))))
     }
 
-    /// Refuses to split a product of a group with a queue or a draw, which controls only this shard's units.
+    /// Refuses to split a product's stock over shards (lanes) if its group has a queue or a draw. Those lists
+    /// control only this shard's units.
     pub(super) fn check_lanes_allowed(&self, group: &str) -> Result<(), Refusal> {
         let member = self.products.first_of_group(group);
         let is_open = member.is_none_or(|member| self.mode_of(member) == ModeKind::Open);
@@ -81,7 +86,8 @@ impl Shard {
         self.access.non_empty_lists().any(is_open)
     }
 
-    /// Removes a buyer's entries. A draw keeps the entry without the buyer's id, because its proof needs it.
+    /// Removes a buyer's entries. A draw keeps the entry without the buyer's id, because the draw's proof
+    /// needs the entry.
     pub(super) fn erase_entries(&mut self, buyer: &BuyerId) {
         let entries = self.access.non_empty_lists().filter_map(|id| self.find_entry(id, buyer));
         for slot in entries.collect::<Vec<_>>() {
@@ -92,8 +98,8 @@ impl Shard {
         }
     }
 
-    /// Stores a list, and makes it its group's queue or draw or its product's waitlist. Returns the list that
-    /// had that role.
+    /// Stores a list as the current queue or draw of its group, or as the current waitlist of its product.
+    /// Returns the list that it replaces.
     pub(crate) fn register_list(&mut self, list: List) -> Option<ListId> {
         let (id, product) = (list.id, list.product);
         self.products.watch_group(product);
@@ -108,7 +114,7 @@ impl Shard {
         replaced
     }
 
-    /// Brings the supplies and schedules up to date with the changed products and lists.
+    /// Recomputes the [`Supply`] of each changed product, and the [`Schedule`] of each affected list.
     pub(crate) fn schedule_access(&mut self) {
         while let Some(product) = self.products.pop_touched() {
             self.waitlist_of(product).into_iter().for_each(|id| self.access.reschedule(id));
@@ -225,7 +231,7 @@ impl Shard {
         }
     }
 
-    /// Creates a list, and drops the one that it replaces.
+    /// Creates a list, and drops the list that it replaces.
     fn create_list(&mut self, product: Slot, kind: ListKind) -> ListId {
         let id = self.access.next_list();
         self.access.set_next_list(id.wrapping_add(1), &mut self.digest);
@@ -249,7 +255,7 @@ impl Shard {
         self.update_supply(product);
     }
 
-    fn take_number(&mut self, list: ListId) -> u64 {
+    fn take_entry_number(&mut self, list: ListId) -> u64 {
         let list = self.access.change_list(list);
         let number = list.next_number;
         list.next_number = number.wrapping_add(1);
@@ -278,7 +284,8 @@ impl Shard {
 }
 
 impl ApplyContext<'_> {
-    /// Renews the budget and takes the due steps. Call it at the start of each batch, with the time since the last.
+    /// Renews the budget and takes the due steps. Call it at the start of each batch, with the time since the
+    /// previous batch.
     pub(super) fn begin_access_steps(&mut self, elapsed: LogDuration) {
         let earned = usize::try_from(elapsed.0).unwrap_or(usize::MAX).saturating_mul(ACCESS_STEPS_PER_MS);
         let budget = earned.clamp(ACCESS_STEPS_MIN, ACCESS_STEPS_PER_BATCH);
@@ -287,7 +294,8 @@ impl ApplyContext<'_> {
         self.take_access_steps();
         let is_exhausted = self.shard.access.budget == 0;
         self.shard.access.budget += reserved;
-        // Offers come first in the usual order. Many busy waitlists must not keep queues and draws from a turn.
+        // Waitlists come first in the usual order. Spend the reserved budget in reverse order, so that many
+        // busy waitlists cannot starve queues and draws.
         if is_exhausted {
             self.take_due_steps(|access, now| access.due_steps(now).rev().take(access.budget).collect());
         }
@@ -324,10 +332,10 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Takes the list's next step, and returns whether one was due.
+    /// Takes the list's next step, and returns whether a step was due.
     fn step(&mut self, id: ListId) -> bool {
         let Some(list) = self.shard.access.get(id) else { return false };
-        let is_done = match list.kind {
+        let has_stepped = match list.kind {
             ListKind::Queue(_) => queue::step(self, id),
             ListKind::Waitlist => waitlist::step(self, id),
             ListKind::Draw(_) => draw::step(self.shard, id),
@@ -338,7 +346,7 @@ impl ApplyContext<'_> {
                 true
             }
         };
-        is_done || self.shard.purge_oldest_entry(id)
+        has_stepped || self.shard.purge_oldest_entry(id)
     }
 
     /// Updates the queue place or the waitlist entry of a buyer whose hold has just ended.
@@ -360,7 +368,7 @@ impl ApplyContext<'_> {
 }
 
 impl Shard {
-    /// Returns whether the list had an entry.
+    /// Removes one entry of the list. Returns `false` if the list is empty.
     fn remove_any_entry(&mut self, id: ListId) -> bool {
         let index = self.access.index(id);
         let timed = index.admitted.first().or(index.others.first()).map(|&(.., slot)| slot);
@@ -368,7 +376,7 @@ impl Shard {
         slot.map(|slot| self.remove_entry(slot)).is_some()
     }
 
-    /// Returns whether an ended entry had reached the end of its retention.
+    /// Removes the oldest ended entry if its retention period is over. Returns whether it did.
     fn purge_oldest_entry(&mut self, id: ListId) -> bool {
         let oldest = self.access.index(id).others.first().filter(|&&(time, ..)| time <= self.now).copied();
         oldest.map(|(.., slot)| self.remove_entry(slot)).is_some()

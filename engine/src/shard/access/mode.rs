@@ -1,4 +1,6 @@
-//! Sets a group's mode and settings. Each handler returns a product of the group.
+//! Sets the mode in which a group of products is sold (open, queue or draw, which is a lottery), and the
+//! mode's settings. Each command handler returns a product of the group, from which the caller builds the
+//! response.
 
 use super::conflict;
 use crate::shard::Shard;
@@ -19,7 +21,8 @@ pub(super) fn set(shard: &mut Shard, group: &GroupId, mode: &Mode, force: bool) 
         Mode::Draw(settings) => validate_draw(settings)?,
     }
     let product = shard.find_group(group)?;
-    // A shorter offer, chosen once the result is known, would pass the winners' units down the ranking.
+    // `offer` is the time that winners have to pay. An operator who knows the result could shorten it to pass
+    // the winners' units down the ranking.
     if let (Mode::Draw(new), Some((_, Draw { settings: old, .. }))) = (mode, shard.draw_of(product))
         && (new.closes_at, new.beacon) == (old.closes_at, old.beacon)
         && new.offer != old.offer
@@ -33,7 +36,8 @@ pub(super) fn set(shard: &mut Shard, group: &GroupId, mode: &Mode, force: bool) 
     Ok(product)
 }
 
-/// Changes the settings of the current queue or draw, unless `mode` describes a different one.
+/// Changes the settings of the current queue or draw, unless `mode` describes a different queue or draw.
+/// Returns whether it changed them.
 fn update_in_place(shard: &mut Shard, product: Slot, mode: &Mode) -> bool {
     let is_future = |opens_at: Option<LogTime>| opens_at.is_some_and(|time| time > shard.now);
     // A list that has opened cannot go back to before its opening.
@@ -58,7 +62,8 @@ fn check_replaceable(shard: &Shard, product: Slot, mode: &Mode, force: bool) -> 
         return Err(Refusal::Invalid(Field::Access(AccessField::DrawClosesAt)));
     }
     let is_restricted = *mode != Mode::Open;
-    // An archived product never sells again, so a queue or draw need not control its units.
+    // A queue or draw cannot control stock that is split over shards (lanes). An archived product is exempt,
+    // because it never sells again.
     let sells_in_lanes = |member: &Product| member.lane.is_some() && !member.archived;
     if is_restricted
         && shard.products.has_lanes_in_group_of(product)
@@ -69,7 +74,8 @@ fn check_replaceable(shard: &Shard, product: Slot, mode: &Mode, force: bool) -> 
     let waiting = |id| u64::from(shard.access.index(id).waiting.len());
     let mut discarded = 0;
     if let Some((id, draw)) = shard.draw_of(product) {
-        // Once the round is due, the operator can know the result. Cancelling would allow another try.
+        // Once the randomness beacon's round is due, the operator can know the result. Cancelling would let
+        // the operator repeat the draw for a different result.
         let due_at = draw.settings.beacon.due_at;
         let is_decided = (due_at..due_at.after(DRAW_CANCEL_DELAY)).contains(&shard.now);
         if waiting(id) > 0 && (is_decided || draw.progress.phase == DrawPhase::Allocating) {
@@ -142,7 +148,7 @@ pub(super) fn change_queue(shard: &mut Shard, group: &GroupId, patch: &QueuePatc
 }
 
 fn set_queue_settings(shard: &mut Shard, id: ListId, settings: QueueSettings) {
-    // A higher rate must not wait for the end of the old interval.
+    // If the admission rate is raised, the next admission must not wait for the old, longer interval.
     let latest_us = shard.now.0.saturating_mul(1_000).saturating_add(super::queue::interval_us(&settings));
     shard.access.change_queue(id, |queue| {
         if queue.settings.admit_per_minute != settings.admit_per_minute {

@@ -1,4 +1,6 @@
-//! The waiting room. A buyer's entry is called a place.
+//! A queue: the waiting room of a group of products. A buyer's entry is called a place. An admission lets a
+//! buyer reserve for a limited time, and normally takes one of the queue's `max_active` admission slots.
+//! Those are unrelated to the type [`Slot`], which is a record's storage index.
 
 use super::commands::{Join, Order};
 use super::{IMMEDIATELY, conflict};
@@ -13,8 +15,8 @@ use crate::types::limits::{ACCESS_RETENTION, ADMIT_BUYERS_MAX};
 use crate::types::view::ReservationStatus;
 use crate::types::{BuyerId, Field, GroupId, LogTime, Refusal};
 
-/// How far admissions may catch up with the rate limit. Batches are some milliseconds apart, so a high rate
-/// needs several admissions in each.
+/// How far the admission schedule may lag behind the clock, which bounds a burst of admissions. Batches are
+/// some milliseconds apart, so a high rate needs several admissions in each batch.
 const RATE_TOLERANCE_US: u64 = 100_000;
 
 impl Shard {
@@ -34,11 +36,12 @@ impl Shard {
         }
     }
 
+    /// Returns whether any buyer who joined before the opening has yet to get a random position.
     pub(super) fn has_unshuffled(&self, queue: ListId) -> bool {
         self.access.index(queue).waiting.first().is_some_and(|first| Tier::Early.contains(first.key))
     }
 
-    /// Frees the slot of an entry that is about to end, if it has one.
+    /// Frees the admission slot, if any, of the entry stored at `slot`. Call it before the admission ends.
     pub(super) fn release_slot(&mut self, slot: Slot) {
         let (entry, now) = (self.access.entry(slot), self.now);
         if entry.has_slot() {
@@ -51,12 +54,13 @@ fn is_before_opening(shard: &Shard, queue: &Queue) -> bool {
     queue.settings.opens_at.is_some_and(|opens_at| shard.now < opens_at)
 }
 
+/// Returns the time between admissions under the rate limit, or 0 if there is no limit.
 pub(super) fn interval_us(settings: &QueueSettings) -> u64 {
     settings.admit_per_minute.map_or(0, |rate| 60_000_000_u64.div_ceil(rate.max(1).into()))
 }
 
-/// A buyer whose admission expired gets a new place at the back. One who is done keeps that status, so that a
-/// page that joins on every load does not queue a finished buyer again.
+/// Validates a request to join. A buyer whose admission expired gets a new place at the back. A buyer with
+/// the status `Done` keeps it, so that a page that joins on every load does not queue a finished buyer again.
 pub(super) fn plan_join(shard: &Shard, group: &GroupId, buyer: &BuyerId) -> Result<Join, Refusal> {
     let product = shard.find_group(group)?;
     let (id, queue) = shard.require_queue(product)?;
@@ -74,7 +78,8 @@ pub(super) fn plan_join(shard: &Shard, group: &GroupId, buyer: &BuyerId) -> Resu
     Ok(Join::New { list: Some(id), product, order: Order::Next(tier) })
 }
 
-/// These admissions take no slot, so that a long presale cannot stall the queue.
+/// Admits `buyers` at an operator's request, for example for a presale. These admissions take no admission
+/// slot, so that a long presale cannot stall the queue.
 pub(super) fn admit_early(
     ctx: &mut ApplyContext<'_>,
     group: &GroupId,
@@ -127,17 +132,19 @@ enum Step {
     EndAdmission(Slot),
     /// Moves the first place to its random position.
     Shuffle([u8; 16]),
-    /// Records that the group has sold out or ended, or no longer has.
+    /// Records that the group has sold out or ended, or that it is on sale again.
     SetFinished(bool),
     Admit,
 }
 
-/// Returns the queue's earliest step and its time. Of steps that are both due, an admission comes last.
+/// Returns the earliest time at which a step is due, and the step to take. If several steps are due, an
+/// admission comes last.
 fn next_step(shard: &Shard, list: &List, queue: &Queue) -> Option<(LogTime, Step)> {
     let index = shard.access.index(list.id);
     let state = shard.queue_state(list, queue);
-    // The state changes with the clock at the opening. The schedule must not, or a replica that recomputes it
-    // after loading a snapshot could order the lists differently.
+    // `queue_state` changes as soon as the clock reaches the opening time, but the schedule must change only
+    // with `Step::Open`. Otherwise a replica that recomputes the schedule after loading a snapshot could
+    // order the lists differently.
     let state = if queue.has_opened || state == QueueState::Ended { state } else { QueueState::Scheduled };
     let is_finished = matches!(state, QueueState::SoldOut | QueueState::Ended);
     let can_admit = state == QueueState::Admitting
@@ -157,7 +164,8 @@ fn next_step(shard: &Shard, list: &List, queue: &Queue) -> Option<(LogTime, Step
 
 pub(super) fn schedule(shard: &Shard, list: &List, queue: &Queue) -> Schedule {
     Schedule {
-        // After all offers, which can take the free units or finish a place.
+        // Later than `IMMEDIATELY`, so that waitlist offers run first. An offer can take the free units or
+        // mark a place as done.
         step_at: next_step(shard, list, queue).map(|(time, _)| time.max(LogTime(IMMEDIATELY.0 + 1))),
         purge_at: purge_time(shard, list.id, queue),
         needs_leader: needs_seed(shard, list.id, queue),
@@ -211,8 +219,9 @@ fn admit(shard: &mut Shard, id: ListId, slot: Slot, deadline: LogTime) {
     });
 }
 
-/// A buyer who has a hold has used the admission, and can still pay for it. If there is nothing to reserve, the
-/// buyer is not a no-show and waits again at the same position: one returned unit can admit many buyers.
+/// Ends an admission whose time is up. A buyer with a hold has used the admission, and can still pay for the
+/// hold. If there is nothing to reserve, the buyer is not at fault and waits again at the same position. That
+/// happens because a single returned unit can cause many buyers to be admitted.
 fn end_admission(shard: &mut Shard, slot: Slot) {
     let place = shard.access.entry(slot);
     let hash = hashing::of_text(&shard.secret.unwrap_or_default(), &place.buyer);
@@ -235,7 +244,7 @@ fn end_admission(shard: &mut Shard, slot: Slot) {
     }
 }
 
-/// An order ends the buyer's admission and frees its slot.
+/// If the hold was paid, ends the buyer's admission and frees its admission slot.
 pub(super) fn on_hold_ended(shard: &mut Shard, reservation: Slot) {
     let hold = shard.reservations.at(reservation);
     if hold.status == ReservationStatus::Paid {

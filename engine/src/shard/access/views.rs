@@ -1,4 +1,4 @@
-//! Reads of queues, waitlists and draws.
+//! Reads of queues, waitlists and draws (lotteries).
 
 use std::collections::BTreeMap;
 
@@ -39,7 +39,8 @@ impl Shard {
         Ok(self.entry_view(self.access.entry(self.find_named_entry(name, buyer)?)))
     }
 
-    /// Returns the work that waits for the leader. It does not allocate if there is none.
+    /// Returns the tasks that the leader must do: seeding a queue's shuffle or advancing a draw. Does not
+    /// allocate if there are no tasks.
     pub fn access_tasks(&self) -> Vec<AccessTask> {
         let task = |list: &List| match &list.kind {
             ListKind::Queue(queue) => {
@@ -76,7 +77,8 @@ impl Shard {
         self.find_entry(list, buyer).ok_or(Refusal::NotFound)
     }
 
-    /// Returns `None` if the product's id starts with a dot, so that its group has no name.
+    /// Returns the mode and lists of the product's group. Returns `None` if the product's id starts with a
+    /// dot, because the group's name is then empty.
     pub(super) fn access_view(&self, product: Slot) -> Option<AccessView> {
         Some(AccessView {
             group: GroupId::new(self.products.at(product).id.group()).ok()?,
@@ -158,7 +160,8 @@ pub struct DrawSnapshot {
 }
 
 impl DrawSnapshot {
-    /// Collects and sorts the entries. Cost: O(entries of the shard), so do not call it on the shard's thread.
+    /// Collects and sorts the entries. Cost: O(entries of the shard), so do not call it on the shard's
+    /// thread.
     pub fn read(self) -> DrawContents {
         let entries = self.entries.iter().filter(|entry| entry.list == self.view.id);
         let mut entries: Vec<DrawEntry> = entries

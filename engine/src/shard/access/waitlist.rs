@@ -1,4 +1,6 @@
-//! A product's waitlist. An offer is an ordinary hold that the shard creates for an entry.
+//! A product's waitlist: buyers who wait, in order, for units to become free. An offer is an ordinary hold
+//! that the shard creates for a waiting buyer. The product's group may also have a queue or a draw (lottery),
+//! which the waitlist must not bypass.
 
 use super::commands::{Join, Order};
 use super::{IMMEDIATELY, conflict, queue};
@@ -15,8 +17,8 @@ use crate::types::view::ReservationStatus;
 use crate::types::{BuyerId, ConflictState, Field, LogDuration, LogTime, ProductId, Refusal};
 
 impl Shard {
-    /// Returns the available units that no waitlist entry is about to get. It differs from the available
-    /// stock only while there are more offers to make than fit in one batch.
+    /// Returns the available units that no waitlist entry is about to get. The result differs from the
+    /// available stock only while there are more offers to make than fit in one batch.
     pub(in crate::shard) fn unclaimed_units(&self, product: Slot) -> u64 {
         let available = self.products.at(product).stock.available;
         let waiting = self.waitlist_of(product).map(|id| &self.access.index(id).waiting);
@@ -35,7 +37,7 @@ impl Shard {
         running.map(|id| u64::from(self.access.index(id).waiting.len())).sum()
     }
 
-    /// Validates the units that a buyer asks to wait for, and returns the product.
+    /// Validates the product and quantity that a buyer asks to wait for, and returns the product.
     pub(super) fn find_wanted_product(&self, product: &ProductId, quantity: u32) -> Result<Slot, Refusal> {
         if !(1..=QUANTITY_MAX).contains(&quantity) {
             return Err(Refusal::Invalid(Field::Quantity));
@@ -47,7 +49,7 @@ impl Shard {
         self.products.find(self.secret.as_ref().ok_or(Refusal::NotReady)?, product).ok_or(Refusal::NotFound)
     }
 
-    /// Refuses units of a sale that has ended, or that would exceed the buyer's limits.
+    /// Refuses if the sale has ended, or if `quantity` would exceed the buyer's limits.
     pub(super) fn check_can_buy(&self, product: Slot, buyer: &BuyerId, quantity: u32) -> Result<(), Refusal> {
         if self.sale_end(product).is_some() {
             return Err(Refusal::SaleEnded);
@@ -59,7 +61,7 @@ impl Shard {
         self.buyers.find(hashing::of_text(self.secret.as_ref()?, buyer), buyer)
     }
 
-    /// Returns the phase of the draw that the product's waitlist must wait for.
+    /// Returns the phase of the group's draw if it is not done yet. Until then, the waitlist makes no offers.
     fn undecided_draw(&self, product: Slot) -> Option<DrawPhase> {
         self.draw_of(product).map(|(_, draw)| draw.progress.phase).filter(|&phase| phase < DrawPhase::Done)
     }
@@ -99,7 +101,8 @@ fn order_under_mode(shard: &Shard, product: Slot, buyer: &BuyerId) -> Result<Ord
     let last = Ok(Order::Next(Tier::Last));
     if let Some((id, queue)) = shard.queue_of(product) {
         let is_sold_out = shard.queue_state(shard.access.list(id), queue) == QueueState::SoldOut;
-        // An offer ends the sell-out. A buyer must still be able to join ahead of later buyers who already have.
+        // Once an offer holds units, the queue is no longer in the state `SoldOut`. A waiting buyer must
+        // still be able to join if buyers from further back in the queue are already on the waitlist.
         let would_be_overtaken = |key| {
             let waitlist = shard.waitlist_of(product).map(|id| &shard.access.index(id).waiting);
             !Tier::Early.contains(key) && waitlist.is_some_and(|list| list.count_before(key) < list.len())
@@ -136,7 +139,8 @@ pub(super) fn clear(shard: &mut Shard, product: &ProductId) -> Result<(), Refusa
     Ok(())
 }
 
-/// Returns the hold that leaving cancels. A buyer who is paying for it cannot leave.
+/// Returns the offered hold that is cancelled if the entry's buyer leaves. Refuses if the buyer is paying for
+/// that hold.
 pub(super) fn offer_to_cancel(shard: &Shard, entry: Slot) -> Result<Option<Slot>, Refusal> {
     let entry = shard.access.entry(entry);
     let offer = entry.ids().reservation.filter(|_| entry.status == EntryStatus::Offered);
@@ -179,7 +183,8 @@ pub(super) fn step(ctx: &mut ApplyContext<'_>, id: ListId) -> bool {
     if ctx.shard.check_can_buy(product, &buyer, quantity).is_err() {
         ctx.shard.end_entry(slot, EntryStatus::LimitReached);
     } else if let Some(hold) = ctx.grant(slot, EntryStatus::Offered, None) {
-        // The buyer has had a turn. Keeping the place would let them decline and rejoin at the front forever.
+        // The buyer has had a turn. Keeping the place in the queue would let them decline and rejoin at the
+        // front forever.
         queue::finish_place(ctx.shard, product, &buyer, &[EntryStatus::Waiting, EntryStatus::Admitted]);
         on_hold_ended(ctx.shard, hold);
     }
@@ -210,7 +215,7 @@ impl ApplyContext<'_> {
     }
 }
 
-/// Ends the entry whose offer this reservation was, unless the reservation is still live.
+/// If this reservation was a waitlist offer and has ended, ends the offer's entry.
 pub(super) fn on_hold_ended(shard: &mut Shard, reservation: Slot) {
     let hold = shard.reservations.at(reservation);
     let status = match hold.status {

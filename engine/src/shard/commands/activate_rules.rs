@@ -8,7 +8,7 @@ use crate::types::{Field, Refusal};
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ActivateRules) -> HandlerResult {
     ctx.check_operator_key_limit()?;
     // A replica that does not support the version would refuse here and diverge from the others. To prevent
-    // that, it exits before applying the batch.
+    // that, such a replica exits before applying the batch.
     if !(ctx.shard.rules_version..=ctx.shard.max_rules).contains(&command.version) {
         return Err(Refusal::Invalid(Field::Rules));
     }
@@ -20,7 +20,8 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ActivateRules) -> Handle
     OK_NO_RESPONSE
 }
 
-/// Moves the events out of the replicated state, and dates the products that are already archived.
+/// Moves the events out of the replicated state, and records the current time as the archiving time of
+/// products that are already archived.
 fn migrate_to_rules_2(shard: &mut Shard) {
     if shard.outbox.has_consumers() {
         let start = shard.oldest_cursor();

@@ -1,5 +1,5 @@
-//! Moves settled orders between memory and archive files. Sales statistics and stock do not change, and no
-//! event is emitted.
+//! Moves settled orders (no provider call or operator action is pending) between memory and archive files. Sales
+//! statistics and stock do not change, and no event is emitted.
 
 use std::collections::BTreeSet;
 
@@ -14,6 +14,7 @@ use crate::types::archive::{ArchiveFile, ArchiveFileId, ArchiveOrders, ArchiveTo
 use crate::types::limits::ARCHIVE_FILE_ORDERS_MAX;
 use crate::types::{ConflictState, OrderId, Refusal};
 
+/// The refusal of a command that does not match the current orders or archive files.
 const STALE: Refusal = Refusal::Conflict(ConflictState::ArchiveChanged);
 
 pub(super) fn archive_orders(ctx: &mut ApplyContext<'_>, command: &ArchiveOrders) -> HandlerResult {
@@ -29,7 +30,7 @@ pub(super) fn archive_orders(ctx: &mut ApplyContext<'_>, command: &ArchiveOrders
     let found = command.orders.iter().map(|&id| find_archivable(shard, id));
     let (slots, orders): (Vec<Slot>, Vec<ArchivedOrder>) = found.collect::<Option<_>>().ok_or(STALE)?;
     let is_distinct = slots.iter().collect::<BTreeSet<_>>().len() == slots.len();
-    let file = describe(command.file, &orders)
+    let file = describe_file(command.file, &orders)
         .filter(|_| is_distinct && ArchiveOrders::new(command.file, &orders) == *command)
         .ok_or(STALE)?;
 
@@ -54,8 +55,9 @@ fn find_archivable(shard: &Shard, id: OrderId) -> Option<(Slot, ArchivedOrder)> 
     is_archivable.then(|| (slot, ArchivedOrder::new(order, product, shard.buyers.id(order.buyer), &refunds)))
 }
 
-/// Returns `None` unless there are orders, all of one product and currency.
-fn describe(id: ArchiveFileId, orders: &[ArchivedOrder]) -> Option<ArchiveFile> {
+/// Returns the metadata of a file with `orders`, or `None` if they are empty or differ in product or
+/// currency.
+fn describe_file(id: ArchiveFileId, orders: &[ArchivedOrder]) -> Option<ArchiveFile> {
     let (product, currency) =
         orders.iter().map(|order| (&order.product, order.price.currency)).all_equal_value().ok()?;
     let (oldest_at, newest_at) = orders.iter().map(|order| order.created_at).minmax().into_option()?;
@@ -71,8 +73,9 @@ fn describe(id: ArchiveFileId, orders: &[ArchivedOrder]) -> Option<ArchiveFile> 
     })
 }
 
-/// Returns whether a product's group has a limit, or a product that can still be given one. Otherwise the
-/// buyers leave memory too, and a product that joins the group later does not count these orders.
+/// Returns whether the product's archived orders may still count against a per-buyer limit of its group. They
+/// may if a product of the group has such a limit, or is not archived and so can still get one. Otherwise the
+/// buyers are removed from memory too, and a product that joins the group later does not count these orders.
 fn may_count_in_group(shard: &Shard, product: Slot) -> bool {
     let mut members = shard.products.in_group_of(product);
     members.any(|member| !member.archived || member.terms.max_per_buyer_in_group.is_some())
@@ -92,7 +95,8 @@ fn remove_order(shard: &mut Shard, slot: Slot, keeps_units: bool) {
     shard.remove_order_and_refunds(slot);
 }
 
-/// Frees the unused parts of the arrays that are indexed by slot. Doing that on each removal would slow a sale.
+/// Frees the unused parts of the arrays that are indexed by [`Slot`]. Doing that on each removal would slow a
+/// sale.
 fn release_unused_memory(shard: &mut Shard) {
     shard.buyers.release_unused();
     shard.orders.release_unused();
@@ -151,7 +155,8 @@ fn add_order(shard: &mut Shard, secret: &[u8; 16], product: Slot, archived: &Arc
     }
 }
 
-/// Replaces a file with a version in which the restored positions are empty.
+/// Replaces a file with a new version that omits the orders that were restored to memory. Their positions are
+/// left empty.
 pub(super) fn rewrite_file(ctx: &mut ApplyContext<'_>, id: ArchiveFileId) -> HandlerResult {
     ctx.check_operator_key_limit()?;
     ctx.check_key_unused()?;

@@ -13,7 +13,8 @@ use crate::state::{NO_SLOT, Slot, hashing};
 use crate::types::view::{CaptureStatus, RefundStatus};
 use crate::types::{BuyerId, ConflictState, EventPayload, Field, LogTime, Refusal};
 
-/// Cost: a lookup in each list, one scan of the stored results and, if the shard knows the buyer, of the reservations and the
+/// Erases the buyer. Costs a lookup in each queue, waitlist and draw (lottery), and a scan of the results
+/// stored for idempotency keys. If the shard knows the buyer, it also scans the reservations and the
 /// idempotency records.
 pub(super) fn run(ctx: &mut ApplyContext<'_>, buyer: &BuyerId) -> HandlerResult {
     ctx.check_operator_key_limit()?;
@@ -26,12 +27,14 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, buyer: &BuyerId) -> HandlerResult 
     shard.erase_entries(buyer);
     if let Some(from) = shard.buyers.find(hashing::of_text(&secret, buyer), buyer) {
         let to = shard.buyers.find_or_add(&secret, &BuyerId::erased());
-        // A buyer is removed with its last reference, so keep one on both until all records have moved.
+        // A buyer is removed with its last reference, so hold a reference to both buyers until all records
+        // have moved.
         [from, to].into_iter().for_each(|slot| shard.buyers.add_ref(slot));
         move_records(shard, from, to);
         [from, to].into_iter().for_each(|slot| shard.buyers.remove_ref(slot));
     }
-    // This also refuses any archive file that is being written with the buyer's data.
+    // The new generation also makes the shard refuse any archive file that is being written, which could
+    // contain the buyer's data.
     shard.archive.advance_generation(&mut shard.digest);
     ctx.emit(|_| EventPayload::Erasure(buyer.clone()));
     let tombstone = Tombstone {
@@ -80,7 +83,8 @@ fn check_unused(shard: &Shard, buyer: &BuyerId) -> Result<(), Refusal> {
     Err(Refusal::Conflict(state))
 }
 
-/// A succeeded refund that is only polled in case the bank returns it does not count as open.
+/// Returns whether a payment, capture or refund of the buyer is unfinished. A succeeded refund does not
+/// count, although it is still polled in case the bank returns it.
 fn has_open_payment(shard: &Shard, buyer: Slot) -> bool {
     let is_pending = |order: Slot| {
         let mut refunds = shard.refunds.of_order(order, None).map(|slot| shard.refunds.at(slot));
