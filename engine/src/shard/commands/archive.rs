@@ -1,5 +1,5 @@
-//! Moves settled orders (no provider call or operator action is pending) between memory and archive files. Sales
-//! statistics and stock do not change, and no event is emitted.
+//! Moves settled orders (no provider call or operator action is pending) between memory and archive files.
+//! Sales statistics and stock do not change, and no event is emitted.
 
 use std::collections::BTreeSet;
 
