@@ -40,17 +40,23 @@ pub(crate) struct NodeHandler {
     pub(crate) node: NodeId,
     /// HTTP address for clients.
     pub(crate) http: String,
+    /// The newest state machine version that this node supports.
     pub(crate) max_rules: u16,
     pub(crate) replicas: Replicas,
+    /// The leader and members of every shard, as known to this node.
     pub(crate) directory: Directory,
+    /// Carries out cluster changes: adding nodes, removing nodes and rebalancing.
     pub(crate) coordinator: Coordinator,
     pub(crate) peers: Peers,
     pub(crate) registry: PeerRegistry,
     pub(crate) snapshots: SnapshotStore,
     pub(crate) archive: Archive,
+    /// Answers the reads of nodes that cache a shard instead of holding a replica.
     pub(crate) mirror: Mirror,
+    /// Passes on requests for units of products whose stock is split over shards (lanes).
     pub(crate) lanes: Lanes,
     pub(crate) delivery_status: DeliveryStatus,
+    /// Reads the HTTP layer's counters of reservation and purchase requests.
     pub(crate) attempt_source: AttemptSource,
     pub(crate) reads: RemoteReads,
     pub(crate) is_short_of_memory: Arc<AtomicBool>,
@@ -152,8 +158,8 @@ impl Handler for NodeHandler {
         writer?.map_err(io::Error::other)
     }
 
-    /// Handles forwarded requests without spawning a task. Each request completes by its deadline, and the
-    /// last one to complete sends the response.
+    /// Handles a batch of forwarded requests without spawning a task. Each request completes by its deadline,
+    /// and the last request to complete sends the response for the whole batch.
     fn call_inline(
         &self,
         incoming: IncomingCall,

@@ -4,7 +4,7 @@
 //! - [`shard`]: the logic that admits requests and applies committed entries.
 //! - [`route`]: routing of requests to the shard's leader.
 //! - [`payments`], [`provider_events`], [`delivery`]: calls that a leader makes to external services.
-//! - [`access`]: the leader's part of shuffles and draws.
+//! - [`access`]: the leader's part of shuffling a waiting queue and of draws (lotteries).
 //! - [`product_cache`], [`changes`]: local reads and change notifications.
 //! - `lanes`: the coordination of products whose stock is split across shards.
 //! - `mirror`: cached reads of the shards that this node does not hold.

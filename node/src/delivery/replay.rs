@@ -1,4 +1,4 @@
-//! Moves a consumer's cursor at an operator's request.
+//! Replays events at an operator's request, by moving the cursor of a consumer (a webhook or a sink).
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use super::destination::Position;
 use crate::Node;
 use crate::shard::request::ShardOp;
 
-/// Interval between checks whether the replica has applied a replay.
+/// Interval at which to check whether the replica has applied a replay.
 const APPLY_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The first event of a replay. Only [`ReplayStart::Now`] skips events that were not delivered yet.
@@ -115,7 +115,7 @@ impl Node {
 struct Plan {
     shard: ShardId,
     cursor: u64,
-    /// The replay count before this replay.
+    /// The number of earlier replays of this consumer on the shard.
     replay_count: u32,
     event_count: u64,
 }

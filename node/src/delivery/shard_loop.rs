@@ -1,4 +1,7 @@
-//! The delivery loop of one consumer and one shard.
+//! The loop that delivers one shard's events to one consumer (a webhook or a sink).
+//!
+//! The consumer's cursor is the sequence number of the last event that it acknowledged. An operator can move
+//! the cursor with a replay. Events are "missed" if they were dropped before they could be delivered.
 
 use std::time::Duration;
 
@@ -17,7 +20,8 @@ use crate::replica::Replica;
 
 /// Delay before rereading a cursor or events that are not available yet.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
-/// Delay after skipping the newest events, so that a busy shard's unwanted events are not read one by one.
+/// Delay after skipping the newest events because the destination does not want them. Without it, a busy
+/// shard's unwanted events would be read one by one.
 const SKIP_DELAY: Duration = Duration::from_millis(10);
 /// Interval between checks for a replay, and between updates of the lag in seconds.
 const MONITOR_INTERVAL: Duration = Duration::from_secs(1);
@@ -51,10 +55,11 @@ struct ShardLoop<'a, D> {
     destination: &'a D,
     policy: DeliveryPolicy,
     progress: &'a Progress,
+    /// Limits the consumer's batches in memory, across all shards, to [`BATCHES_MAX`].
     batches: &'a Semaphore,
 }
 
-/// The result of one attempt to deliver what follows the cursor.
+/// The result of one attempt to deliver the events after the cursor.
 enum Attempt {
     /// The events up to this sequence number were delivered.
     Delivered(u64),
@@ -96,8 +101,8 @@ impl<D: Destination> ShardLoop<'_, D> {
     async fn deliver_from(&self, start: Position, delivered: &watch::Sender<u64>) {
         let Some(mut cursor) = self.resume(start).await else { return };
         let mut newest = self.replica.stats.watch_event_sequence();
-        // A retry rereads its batch, so that a buyer who is erased during an outage is not sent afterwards. It
-        // ends at the same event, which keeps its id.
+        // A retry rereads its batch, so that the data of a buyer who is erased during an outage is not sent
+        // afterwards. The reread batch ends at the same event, so that the batch keeps its id.
         let (mut retry_until, mut missed_until) = (u64::MAX, 0);
         loop {
             delivered.send_replace(cursor);
@@ -214,7 +219,7 @@ impl<D: Destination> ShardLoop<'_, D> {
     /// Tracks the time of the oldest undelivered event, also while the destination is slow or down. Returns after
     /// a replay. On an idle shard it only reads counters.
     async fn monitor(&self, replay_count: u32, delivered: &watch::Sender<u64>) {
-        let (stats, mut checked_index, mut dated_cursor) = (&self.replica.stats, None, None);
+        let (stats, mut checked_index, mut cursor_of_pending_time) = (&self.replica.stats, None, None);
         loop {
             sleep(MONITOR_INTERVAL).await;
             let applied_index = stats.applied_index();
@@ -227,8 +232,8 @@ impl<D: Destination> ShardLoop<'_, D> {
             let cursor = *delivered.borrow();
             if *stats.watch_event_sequence().borrow() <= cursor {
                 self.progress.set_oldest_pending(self.shard, None);
-            } else if dated_cursor.replace(cursor) != Some(cursor) {
-                // An event that cannot be read has been waiting at least from now on.
+            } else if cursor_of_pending_time.replace(cursor) != Some(cursor) {
+                // If the event cannot be read, its time is unknown, so the lag is measured from now.
                 let occurred_at = self.node.next_event_time(self.shard, cursor).await;
                 let pending_at = occurred_at.unwrap_or_else(|| self.node.log_time(self.shard));
                 self.progress.set_oldest_pending(self.shard, Some(pending_at));

@@ -1,4 +1,4 @@
-//! The delivery status of the whole cluster, as any node can report it.
+//! The cluster-wide status of event delivery to consumers (webhooks and sinks). Any node can report it.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -19,10 +19,11 @@ use crate::remote::Read;
 use crate::shard::request::ShardOp;
 use crate::{Node, call};
 
-/// Well below a client's timeout, so that a hung peer does not fail the whole status request.
+/// Timeout for a call to a peer. It is well below a client's timeout, so that a hung peer does not fail the
+/// whole status request.
 const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 
-const NO_REPLICA: &str = "no replica reported the cursor; run `flashsale cluster status`";
+const NO_REPLICA_ERROR: &str = "no replica reported the cursor; run `flashsale cluster status`";
 
 /// One node's response to [`call::DELIVERY_STATUS`]: an entry for each consumer in its configuration.
 pub(super) type NodeReport = BTreeMap<ConsumerName, ShardReport>;
@@ -55,12 +56,13 @@ impl DeliveryStatus {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsumerStatus {
     pub leader: Option<NodeId>,
-    /// The last acknowledged event.
+    /// The sequence number of the last acknowledged event.
     pub cursor: u64,
     pub lag_events: u64,
     /// The age of the oldest retained event that is not acknowledged.
     pub lag: Duration,
-    /// The number of missed events that the reachable nodes have counted since they started.
+    /// The number of events that were dropped before delivery, as counted by the reachable nodes since they
+    /// started.
     pub missed_events: u64,
     /// Consecutive failed attempts.
     pub failures: u32,
@@ -88,7 +90,7 @@ impl Node {
             let cursor = positions.get(&name).map_or(newest, |position| position.cursor);
             let pending_at = if newest > cursor { self.next_event_time(shard, cursor).await } else { None };
             let (failures, error) = failures_of_leader(&name, leader, &reports);
-            let error = error.or_else(|| (!is_readable).then(|| NO_REPLICA.to_owned()));
+            let error = error.or_else(|| (!is_readable).then(|| NO_REPLICA_ERROR.to_owned()));
             let of_all_nodes = reports.values().filter_map(|report| report.get(&name));
             statuses.push(ConsumerStatus {
                 leader,
@@ -103,7 +105,7 @@ impl Node {
         statuses
     }
 
-    /// Returns a replica's newest event and the position of each of its consumers.
+    /// Returns the sequence number of a replica's newest event, and the position of each of its consumers.
     pub(crate) async fn consumers(&self, shard: ShardId) -> Option<(u64, BTreeMap<ConsumerName, Position>)> {
         if !self.holds(shard) {
             return self.read_remote(shard, Read::Consumers, PEER_TIMEOUT).await.ok();

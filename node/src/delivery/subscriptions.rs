@@ -20,12 +20,13 @@ const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 const SYNC_INTERVAL: Duration = Duration::from_secs(60);
 /// Delay after a failed sync.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
-/// How long a consumer that no reachable node has in its configuration keeps its cursor. The journal keeps its
-/// events meanwhile, whatever their age.
+/// How long a consumer keeps its cursor once no reachable node is configured with it. Meanwhile, the journal
+/// (the event files) keeps the consumer's events, whatever their age.
 const REMOVAL_GRACE: Duration = Duration::from_secs(3_600);
 
-/// Subscribes `configured` and unsubscribes other consumers on the shards that this node leads, until the future
-/// is dropped. Run it on the node's thread, so that it reacts before the first client does.
+/// Subscribes `configured` and unsubscribes other consumers on the shards that this node leads, until the
+/// future is dropped. Run it on the node's thread, so that a new leader subscribes the consumers before it
+/// handles the first client request.
 pub async fn sync_subscriptions(node: &Node, configured: &BTreeSet<ConsumerName>) {
     let sync = |replica: Arc<Replica>| async move {
         let mut sync = ConsumerSync::new(configured);
@@ -52,7 +53,8 @@ pub(super) async fn while_leader(replica: &Replica, task: impl Future<Output = (
     }
 }
 
-/// The configured consumers, and the time since which each other one has been unconfigured.
+/// The configured consumers, and for each other consumer of the shard, when it was first seen to be
+/// unconfigured.
 struct ConsumerSync<'a> {
     configured: &'a BTreeSet<ConsumerName>,
     unconfigured_since: BTreeMap<ConsumerName, Instant>,
@@ -99,7 +101,8 @@ impl ConsumerSync<'_> {
         true
     }
 
-    /// Protects the consumers that peers are configured with, as during a slow rolling restart.
+    /// Restarts the grace period of `consumers`, which a peer is still configured with. Configurations differ
+    /// during a slow rolling restart, for example.
     fn restart_grace(&mut self, consumers: impl IntoIterator<Item = ConsumerName>) {
         for consumer in consumers {
             self.unconfigured_since.remove(&consumer);

@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep_until};
 use super::Directory;
 use crate::call;
 
+/// Timeout for asking a shard's leader to confirm the membership.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
 /// Pause after every voter has been tried.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
@@ -37,7 +38,8 @@ impl Directory {
     /// Returns `None` if no leader confirms it or a change is uncommitted.
     pub(crate) async fn confirmed_members(&self, shard: ShardId) -> Option<Members> {
         self.0.replicas.slot(shard)?;
-        // Not the slot's leader: a replica that was removed hears from no leader.
+        // Use the leader that peers report, not `Slot::leader`: a removed replica no longer hears from any
+        // leader, so its own information is stale.
         let leader = self.view().shard(shard).leader?.node;
         if leader == self.0.config.node {
             return self.confirm_as_leader(shard).await;
@@ -67,7 +69,8 @@ impl Directory {
     /// must be safe to repeat. Successive calls go to the same voter for as long as it responds.
     ///
     /// # Errors
-    /// Fails at `deadline`, or as soon as a replica has rejected the call itself and no other has answered it.
+    /// Fails at `deadline`. Fails earlier if a replica rejects the call permanently and no other voter
+    /// answers it.
     pub(crate) async fn call_replica(
         &self,
         shard: ShardId,
@@ -102,8 +105,9 @@ impl Directory {
         Err(if may_have_executed { SubmitError::OutcomeUnknown } else { SubmitError::Unavailable })
     }
 
-    /// Returns the connected voters of `shard` on other nodes, starting with `first`. If that is not one of them,
-    /// the start depends on this node and the shard, which spreads the callers over the voters.
+    /// Returns the connected voters of `shard` on other nodes, starting with `first`. If `first` is not among
+    /// them, the starting voter depends on this node's id and the shard, which spreads the callers over the
+    /// voters.
     fn voters_from(&self, shard: ShardId, first: NodeId) -> Vec<NodeId> {
         let members = self.members(shard);
         let mut voters = self.0.peers.connected_nodes();

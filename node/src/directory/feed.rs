@@ -1,4 +1,5 @@
-//! What a node reports about its own Raft groups, numbered so that a peer fetches only the changes.
+//! A node's feed of reports about its own Raft groups. Reports are numbered, so that a peer fetches only the
+//! changes. The feed also passes on the layout (the cluster's list of nodes).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +13,8 @@ use crate::membership::layout::Layout;
 use crate::replica::Replica;
 use crate::shard::request::LeaderTerm;
 
-/// Keeps an update below the frame limit even with the longest addresses.
+/// Maximum reports in one update. This keeps an update below the peer frame limit even with the longest
+/// addresses.
 const REPORTS_PER_UPDATE_MAX: usize = 512;
 
 /// One replica's view of its group.
@@ -21,10 +23,11 @@ pub(crate) struct GroupReport {
     pub(crate) shard: ShardId,
     /// `None` during an election.
     pub(crate) leader: Option<LeaderTerm>,
-    /// Whether the reporting replica is that leader.
+    /// Whether the reporting replica is itself `leader`.
     pub(crate) is_leader: bool,
     /// The newest membership in the replica's log, which may be uncommitted.
     pub(crate) members: Members,
+    /// The version of the state machine rules that the shard runs.
     pub(crate) active_rules: u16,
 }
 
@@ -49,7 +52,7 @@ impl GroupReport {
 /// A position in a node's feed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Cursor {
-    /// Random for each run of the node, because the numbers restart with it.
+    /// Random for each run of the node, because report numbers start over after a restart.
     pub(crate) epoch: u64,
     pub(crate) number: u64,
 }
@@ -65,7 +68,7 @@ pub(crate) struct UpdateRequest {
 pub(crate) struct Update {
     pub(crate) cursor: Cursor,
     pub(crate) reports: Vec<GroupReport>,
-    /// Present if it is newer than the caller's.
+    /// The responder's layout, if it is newer than the caller's.
     pub(crate) layout: Option<Layout>,
     /// Whether the responder's configuration lists the caller.
     pub(crate) is_caller_configured: bool,
@@ -73,8 +76,8 @@ pub(crate) struct Update {
 
 pub(super) struct Feed {
     end: Cursor,
-    /// The last report of each shard with its number. It stays after the replica closes, and newer reports of
-    /// other nodes override it.
+    /// The last report of each shard, with its number. A report stays here after the replica closes; peers
+    /// override it with the newer reports of other nodes.
     reports: BTreeMap<ShardId, (u64, GroupReport)>,
     layout: Option<Arc<Layout>>,
 }
@@ -84,7 +87,7 @@ impl Feed {
         Feed { end: Cursor { epoch, number: 0 }, reports: BTreeMap::new(), layout: None }
     }
 
-    /// Adds `report` unless it repeats the shard's last one, and returns whether it was added.
+    /// Adds `report` unless it equals the shard's previous report, and returns whether it was added.
     pub(super) fn push(&mut self, report: GroupReport) -> bool {
         let is_new = self.reports.get(&report.shard).is_none_or(|(_, last)| *last != report);
         if is_new {

@@ -1,8 +1,10 @@
-//! Tracks the leader and the members of every shard, including the shards that this node does not hold.
+//! The cluster directory: tracks the leader and the members of every shard, including the shards that this
+//! node has no replica of. It also distributes the layout (the cluster's nodes and any change in progress).
 //!
-//! Each node reports the state of its own Raft groups ([`feed`]) and long-polls the reports of all other nodes
-//! ([`sync`]). A change of leader therefore reaches a node without a replica one message later than it reaches
-//! the members. The merged result ([`view`]) only directs requests: the receiver checks that it is the leader.
+//! Each node reports the state of its own Raft groups ([`feed`]) and long-polls the reports of all other
+//! nodes ([`sync`]). A node without a replica therefore learns of a new leader one message later than the
+//! shard's members do. The merged result ([`view`]) is only a routing hint: the node that receives a request
+//! checks that it is the leader.
 
 mod calls;
 pub(crate) mod feed;
@@ -40,23 +42,23 @@ struct Inner {
     peers: Peers,
     registry: PeerRegistry,
     view: Mutex<View>,
-    /// Changes with the members of any shard, and with the layout.
+    /// Notified when the layout or the members of any shard change.
     changes: watch::Sender<()>,
     feed: watch::Sender<Feed>,
     store: Store,
-    /// The content of the file at startup.
+    /// What `store` contained at startup.
     stored: Stored,
     /// For each shard, the voter that [`Directory::call_replica`] tries first, or 0 before the first call.
     sources: Box<[AtomicU64]>,
-    /// The nodes that [`Directory::warn_about_overrides`] has logged.
+    /// The nodes that [`Directory::warn_about_overrides`] has already warned about.
     logged_overrides: Mutex<BTreeSet<NodeId>>,
 }
 
 impl Directory {
-    /// Loads what the node knew before it stopped, and connects to the nodes that it knew.
+    /// Loads the state that was stored before the node stopped, and connects to the peers listed there.
     ///
     /// # Errors
-    /// Fails if the file exists and cannot be read.
+    /// Fails if the file with the stored state exists and cannot be read.
     pub(crate) fn open(
         disk: Arc<dyn Disk>,
         config: &Config,
@@ -96,8 +98,9 @@ impl Directory {
         local.newer(self.view().shard(shard).members.clone())
     }
 
-    /// Returns whether this node may have been removed from `shard`. Its own leadership proves nothing: a leader
-    /// that is transferring sends no heartbeats, so it may never learn of the next term.
+    /// Returns whether this node may have been removed from `shard`. That is possible even if it considers
+    /// itself the leader: a leader that is transferring leadership sends no heartbeats, so it may never learn
+    /// of the next term.
     pub(crate) fn may_be_removed(&self, shard: ShardId) -> bool {
         let own_id = self.0.config.node;
         // The local membership may have a higher index and still be outdated, if a new leader truncated it.
@@ -150,7 +153,7 @@ impl Directory {
         self.view().preferred_leader(shard).filter(|node| voters.contains(node))
     }
 
-    /// Returns a receiver that changes with the members of any shard, and with the layout.
+    /// Returns a receiver that is notified when the layout or the members of any shard change.
     pub(crate) fn watch(&self) -> watch::Receiver<()> {
         self.0.changes.subscribe()
     }
@@ -159,7 +162,8 @@ impl Directory {
         self.0.view.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Copies what is known about a shard to its slot, unless the local replica maintains the slot.
+    /// Copies the shard's reported leader, members and rules version to its slot (the node's per-shard
+    /// handles). Does nothing while the local replica serves, because the replica then updates the slot.
     fn update_slot(&self, slot: &Slot) {
         if slot.is_serving() {
             return;

@@ -1,5 +1,6 @@
-//! The part of the directory that survives a restart, so that a node with an outdated configuration finds the
-//! cluster and never bootstraps a group a second time.
+//! The part of the cluster directory (this node's knowledge of nodes and shards) that survives a restart.
+//! With it, a node with an outdated configuration still finds the cluster, and never bootstraps a Raft group
+//! a second time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -20,7 +21,7 @@ use crate::membership::layout::Layout;
 
 const MAGIC: [u8; 8] = *b"FLASHDIR";
 const FILE_NAME: &str = "directory";
-/// Pause between writes, so that the changes of many shards share one.
+/// Pause between writes, so that one write covers the changes of many shards.
 const WRITE_PAUSE: Duration = Duration::from_millis(100);
 const RETRY_PAUSE: Duration = Duration::from_secs(10);
 
@@ -85,7 +86,7 @@ impl Directory {
         }
     }
 
-    /// Returns `None` if the node's own logs contain everything that the file would.
+    /// Returns the content for the file, or `None` if the node's own Raft logs already contain all of it.
     fn to_stored(&self) -> Option<Stored> {
         let (own_id, layout) = (self.0.config.node, self.layout());
         let shards = || self.0.replicas.slots().iter().map(|slot| slot.shard);
@@ -110,7 +111,8 @@ mod tests {
 
     use super::*;
 
-    /// Later releases must read these bytes. The samples of the peer protocol cover the layout.
+    /// A file in format 1, which later releases must be able to read. It has no layout, because the samples
+    /// of the peer protocol already test that encoding.
     const FORMAT_1: &[u8] = b"FLASHDIR\xc4\x7a\x75\x8a\x01\x01\xfb\x2c\x01\x03\x63\x3a\x31\x02\x00\x01\x00";
 
     #[tokio::test]

@@ -1,4 +1,5 @@
-//! The directory's background task: reports the local groups and long-polls the reports of the other nodes.
+//! The cluster directory's background task: reports the local Raft groups and long-polls the reports of the
+//! other nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,21 +23,23 @@ use crate::replica::Replica;
 /// Time after which a long poll returns without an update. The connection's pings detect a hung peer sooner.
 const POLL_WAIT: Duration = Duration::from_secs(10);
 const POLL_TIMEOUT: Duration = Duration::from_secs(12);
-/// Pause between updates, so that the elections of many shards share one.
+/// Pause between polls, so that one update covers the elections of many shards.
 const POLL_PAUSE: Duration = Duration::from_millis(5);
 const RECONNECT_PAUSE: Duration = Duration::from_millis(100);
 /// Pause after an update from a node that is not known to belong to the cluster.
 const UNLISTED_PAUSE: Duration = Duration::from_millis(500);
 /// Pause after polling a node whose release has no directory.
 const UNSUPPORTED_PAUSE: Duration = Duration::from_secs(5);
-/// Interval between checks of a shard's rules version, until it is the newest.
+/// Interval between checks of a shard's rules (state machine) version. The checks stop once the shard runs
+/// the newest version that this node supports.
 const RULES_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 impl Directory {
     /// Keeps the directory current until `stop` is cancelled. The stored replicas must be open.
     pub(crate) async fn run(self, stop: CancellationToken) {
         let work = async {
-            // The local groups come first, because they determine which peers are believed.
+            // Report the local groups first, because their memberships determine which peers' reports are
+            // trusted.
             for replica in self.0.replicas.all() {
                 self.report(&replica).await;
             }
@@ -82,7 +85,8 @@ impl Directory {
         self.0.feed.send_if_modified(|feed| feed.push(report));
     }
 
-    /// Acts on `reports` that were just merged, and that changed the members of the `changed` shards.
+    /// Connects to new members, notifies watchers and updates the shards' slots after `reports` were merged.
+    /// `changed` lists the shards whose members changed.
     fn publish(&self, reports: &[GroupReport], changed: &[ShardId]) {
         if !changed.is_empty() {
             let mut addresses = BTreeMap::new();
@@ -100,7 +104,8 @@ impl Directory {
         slots.for_each(|slot| self.update_slot(slot));
     }
 
-    /// Takes over the slots of replicas that stop serving.
+    /// Updates a shard's slot (the node's per-shard handles) from the peers' reports when its local replica
+    /// stops serving. Never returns.
     async fn update_released_slots(&self) {
         let mut changes = self.0.replicas.watch();
         while changes.changed().await.is_ok() {
@@ -108,7 +113,7 @@ impl Directory {
         }
     }
 
-    /// Follows every node that is configured, stored or learned of.
+    /// Polls every node that is in the configuration, in the stored addresses, or known to be in the cluster.
     async fn follow_peers(&self) {
         let mut changes = self.watch();
         let mut followed = BTreeSet::from([self.0.config.node]);

@@ -1,4 +1,7 @@
 //! Merges the reports of all nodes into one view of the cluster.
+//!
+//! The layout is the cluster's stored list of nodes and preferred leaders. A cluster has no layout until its
+//! first change. "Founding" refers to the initial bootstrap of the cluster.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,13 +22,15 @@ pub(super) struct ShardView {
     pub(super) leader: Option<LeaderTerm>,
     /// Empty until the first report.
     pub(super) members: Members,
+    /// The highest state machine version that a replica has reported as active.
     pub(super) active_rules: u16,
 }
 
 pub(super) struct View {
     shards: Vec<ShardView>,
     pub(super) layout: Option<Arc<Layout>>,
-    /// The preferred leaders without a layout. Empty until they are needed after a change of members.
+    /// Each shard's preferred leader, used if there is no layout. Computed on demand, and cleared when
+    /// members change.
     balanced_leaders: Vec<NodeId>,
     /// Configured nodes to which the founding placement assigns no replica.
     founders_without_replicas: BTreeSet<NodeId>,
@@ -55,7 +60,8 @@ impl View {
         &self.shards[usize::from(shard.0)]
     }
 
-    /// Returns the nodes of the layout, or without one the founding nodes that no membership can list.
+    /// Returns the nodes of the layout. Without a layout, returns the configured nodes that were given no
+    /// replica, because they appear in no Raft membership.
     pub(super) fn nodes(&self) -> BTreeSet<NodeId> {
         match &self.layout {
             Some(layout) => layout.nodes.keys().copied().collect(),
@@ -107,7 +113,8 @@ impl View {
     /// Merges the reports of the peer `from`, and returns the shards whose members changed.
     ///
     /// A configured peer may hold the data of another cluster of the same name, whose terms and indexes mean
-    /// nothing here. Unless [`View::lists`] the peer, it is therefore believed only about unknown shards.
+    /// nothing here. Unless [`View::lists`] is true for the peer, its reports are therefore accepted only for
+    /// shards whose membership is still unknown.
     pub(super) fn merge_from_peer(&mut self, from: NodeId, reports: &[GroupReport]) -> Vec<ShardId> {
         let mut changed = Vec::new();
         for only_unknown in [true, false] {
@@ -127,7 +134,8 @@ impl View {
     /// Merges one report, and returns whether the shard's members changed.
     pub(super) fn merge(&mut self, report: &GroupReport) -> bool {
         let known = &mut self.shards[usize::from(report.shard.0)];
-        // A higher index alone does not decide: a new leader may have truncated that entry.
+        // A membership with a higher log index is not necessarily newer: a new leader may have truncated that
+        // entry.
         let is_newer = report.leader >= known.leader
             && (report.is_leader || report.members.log_index > known.members.log_index);
         known.leader = known.leader.max(report.leader);

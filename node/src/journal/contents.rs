@@ -1,4 +1,5 @@
-//! Tracks which events a shard's journal holds, and which it lacks. Does no I/O.
+//! Tracks which events a shard's journal (its event files and write queue) holds, and which it lacks. Does no
+//! I/O.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -35,7 +36,7 @@ pub(super) enum Location {
     Disk(Segment),
 }
 
-/// Each event is in at most one segment or queued block.
+/// The index of one journal. Each event is in at most one segment file or queued block.
 #[derive(Default)]
 pub(super) struct Contents {
     pub(super) progress: Progress,
@@ -68,7 +69,7 @@ impl Contents {
         self.queued_bytes
     }
 
-    /// Returns the first of the events in `within` that the journal holds.
+    /// Returns the lowest sequence number in `within` that the journal holds.
     pub(super) fn first_held(&self, within: &Sequences) -> Option<u64> {
         self.held.first_in(within).map(|held| *held.start())
     }
@@ -127,7 +128,8 @@ impl Contents {
         self.held.remove(&segment.sequences());
     }
 
-    /// Drops the segments that end by `sequence` and all earlier events. Returns those segments.
+    /// Drops the segments that end at or before `sequence`, and all events older than those segments. Returns
+    /// the dropped segments.
     pub(super) fn drop_through(&mut self, sequence: u64) -> Vec<Segment> {
         let dropped = self.segments.extract_if(..=sequence, |_, segment| segment.last <= sequence);
         let dropped: Vec<Segment> = dropped.map(|(_, segment)| segment).collect();
@@ -145,7 +147,8 @@ impl Contents {
         self.floor.max(self.progress.oldest_cursor)
     }
 
-    /// Iterates over the events after `cursor` that the journal should hold and lacks, including lost ones.
+    /// Iterates over the ranges of events after `cursor` that the journal should hold but lacks, including
+    /// lost events.
     pub(super) fn gaps(&self, cursor: u64) -> impl Iterator<Item = Sequences> {
         self.held.gaps(self.complete_after().max(cursor).saturating_add(1)..=self.progress.applied)
     }
@@ -155,7 +158,7 @@ impl Contents {
         self.gaps(0).flat_map(|gap| self.lost.gaps(gap))
     }
 
-    /// Explains why the applied event `sequence` is not held.
+    /// Returns the error for a read of the applied event `sequence`, which the journal does not hold.
     pub(super) fn absence(&self, sequence: u64) -> ReadError {
         let later = sequence..=self.progress.applied;
         let pending = self.pending_gaps().find(|gap| *gap.end() >= sequence).map(|gap| *gap.start());
@@ -166,7 +169,8 @@ impl Contents {
         }
     }
 
-    /// Returns the first cursor, from `cursor` on, at which a read does not miss events.
+    /// Returns the first cursor at or after `cursor` from which a read does not fail with
+    /// [`ReadError::Missed`].
     pub(super) fn skip_missed(&self, cursor: u64) -> u64 {
         match self.absence(cursor.saturating_add(1)) {
             ReadError::Missed { resume_after } => resume_after,

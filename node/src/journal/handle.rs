@@ -1,4 +1,4 @@
-//! The asynchronous interface of one shard's journal, and its background writer.
+//! The asynchronous interface of one shard's journal (its event files), and the journal's background writer.
 
 use std::io;
 use std::sync::Arc;
@@ -19,11 +19,13 @@ use crate::Config;
 
 pub(super) const SEGMENT_BYTES_MAX: u64 = 16 << 20;
 const SEGMENT_BYTES_MIN: u64 = 64 << 10;
-/// Minimum number of segments in a shard's share of the size limit, so that dropping one loses little.
+/// Minimum number of segments into which a shard's share of the size limit is divided, so that dropping a
+/// segment removes only a small part of the events.
 const SEGMENTS_PER_SHARD: u64 = 8;
 /// Queue size that starts a flush. It is small, because a sync of the Raft log may wait behind the write.
 pub(super) const FLUSH_BYTES: usize = 1 << 20;
-/// Time after which a smaller queue is flushed. It grows with the number of shards, to limit the sync rate.
+/// Minimum time after which a queue smaller than [`FLUSH_BYTES`] is flushed. The actual delay grows with the
+/// number of shards, to limit the sync rate.
 const FLUSH_DELAY_MIN: Duration = Duration::from_secs(1);
 const FLUSH_DELAY_PER_SHARD: Duration = Duration::from_millis(20);
 /// Queue size above which the replica stops applying entries.
@@ -54,7 +56,8 @@ impl Journal {
         Journal { store: Arc::new(store), flush_delay, closed: CancellationToken::new() }
     }
 
-    /// Takes the new events of `engine`. Call it after every change to the state. Does not block.
+    /// Moves the new events of `engine` to the write queue. Call it after every change to the state. Does not
+    /// block.
     pub(crate) fn record(&self, engine: &mut engine::Shard) {
         let (blocks, progress) = (engine.take_event_blocks(), Progress::of(engine));
         let mut contents = self.store.contents();
@@ -128,7 +131,8 @@ impl Journal {
         }
     }
 
-    /// Returns the applied events from `after + 1` to `last`.
+    /// Returns the sequence numbers from `after + 1` to `last`, limited to the events that the replica has
+    /// applied.
     pub(super) fn applied_range(&self, after: u64, last: u64) -> Sequences {
         after.saturating_add(1)..=last.min(self.store.contents().progress.applied)
     }
@@ -142,7 +146,7 @@ impl Journal {
         self.blocking(read).await.map_err(|_| ReadError::Unavailable)?
     }
 
-    /// Like [`crate::Node::read_events`], but does not redact.
+    /// Like [`crate::Node::read_events`], but does not redact erased buyers.
     pub(super) async fn read_events(&self, after: u64, limit: usize) -> Result<Vec<Event>, ReadError> {
         let sequences = self.applied_range(after, after.saturating_add(limit as u64));
         if sequences.is_empty() {

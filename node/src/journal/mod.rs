@@ -1,8 +1,8 @@
 //! The event journal: each replica's events on disk (ADR 21).
 //!
-//! The inventory actor queues the events that it applies, and a task syncs them to segment files. Until then,
-//! replaying the Raft log reproduces them, so a snapshot waits for the journal before the log is purged. A
-//! replica fetches the events that it skipped or lost from its peers.
+//! The inventory actor queues the events that it applies, and a task syncs them to segment files. Events that
+//! are not synced yet can only be reproduced by replaying the Raft log, so a snapshot waits for the journal
+//! to sync before the log is purged. A replica that skipped or lost events fetches them from its peers.
 
 mod contents;
 mod handle;
@@ -46,7 +46,8 @@ const SCRUB_INTERVAL: Duration = Duration::from_secs(60);
 pub struct Retention {
     /// Age after which events are dropped, once every webhook and sink has acknowledged them.
     pub max_age: Duration,
-    /// Size of the journals of all shards above which the oldest events are dropped, acknowledged or not.
+    /// Maximum total size of all shards' journals. Above it, the oldest events are dropped, acknowledged or
+    /// not.
     pub max_bytes: u64,
 }
 
@@ -56,7 +57,8 @@ impl Default for Retention {
     }
 }
 
-/// Name of the consumer that makes a shard journal its events for `GET /v1/events`. It never acknowledges them.
+/// Name of a built-in consumer that never acknowledges events. Its subscription makes a shard write its
+/// events to the journal, for `GET /v1/events`.
 pub const READERS_CONSUMER: &str = "readers";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode, thiserror::Error)]
@@ -138,7 +140,7 @@ pub(crate) async fn run(
     stop.run_until_cancelled(join(shards, maintenance)).await;
 }
 
-/// Verifies one segment after another, so that damage is repaired while peers still have the events.
+/// Verifies the segments one at a time, so that damage is repaired while peers still have the events.
 async fn scrub(replicas: &Replicas) {
     loop {
         sleep(SCRUB_INTERVAL).await;

@@ -4,7 +4,8 @@ use std::ops::RangeInclusive;
 
 pub(super) type Sequences = RangeInclusive<u64>;
 
-/// Sorted ranges that neither overlap nor touch. A journal has one, plus one for each gap.
+/// A set of sequence numbers, stored as sorted ranges that neither overlap nor touch. The events of a journal
+/// form one range, plus one more range for each gap.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RangeSet(Vec<Sequences>);
 

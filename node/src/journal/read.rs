@@ -1,4 +1,5 @@
-//! Reads a shard's events from the local journal, or from a node that holds the shard.
+//! Reads a shard's events from the local journal (event files), or from a node that has a replica of the
+//! shard.
 
 use std::sync::Arc;
 
@@ -12,7 +13,7 @@ use crate::remote::{READ_TIMEOUT, Read};
 use crate::replica::Replica;
 use crate::shard::clock::ClockReading;
 
-/// The encoded size at which a response with events ends. It is half of the largest peer frame.
+/// Encoded size at which a response takes no more events. It is half of the maximum peer frame size.
 const RUN_BYTES_MAX: usize = 4 << 20;
 
 /// The events in one response to another node.
@@ -25,8 +26,8 @@ pub(crate) struct EventRun {
 
 impl Node {
     /// Reads up to `limit` consecutive events after the sequence number `after`, with erased buyers redacted.
-    /// Returns none if the replica has applied no later event. Returns fewer than `limit` only at the newest
-    /// event or before a gap.
+    /// The result is empty if the replica has applied no later event. It is shorter than `limit` only if it
+    /// reaches the newest event or a gap.
     pub async fn read_events(
         &self,
         shard: ShardId,
@@ -66,7 +67,7 @@ impl Node {
         }
     }
 
-    /// Like [`Node::read_events`], within the size of one response.
+    /// Like [`Node::read_events`], but truncates the events to fit one response to another node.
     pub(crate) async fn read_event_run(
         &self,
         shard: ShardId,
@@ -95,7 +96,7 @@ impl Node {
     }
 
     /// Reads consecutive events from `after + 1` up to at most `last`, about 1 MiB per call, for a backup.
-    /// Returns none if this replica has applied none of them. Erased buyers are not redacted.
+    /// The result is empty if this replica has applied none of those events. Erased buyers are not redacted.
     pub async fn read_event_blocks(
         &self,
         shard: ShardId,

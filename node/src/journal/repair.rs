@@ -1,4 +1,5 @@
-//! Fills the gaps in a journal from peers, and serves their requests ([`call::JOURNAL`]).
+//! Fetches the events that a replica's journal (its event files) lacks from peers, and serves the same
+//! requests from peers ([`call::JOURNAL`]).
 
 use std::time::Duration;
 
@@ -17,16 +18,17 @@ use crate::call;
 use crate::replica::Replica;
 
 const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
-/// Well below the timeout of a replacement step.
+/// Timeout for asking a peer which events it lacks. It is well below the timeout of a node replacement step.
 const GAPS_TIMEOUT: Duration = Duration::from_secs(1);
-/// Short, because a client waits for the result.
+/// Timeout for asking peers how far they have dropped events. It is short, because a client waits for the
+/// result.
 const FLOOR_TIMEOUT: Duration = Duration::from_millis(250);
 /// Maximum number of gaps in a response.
 const GAPS_MAX: usize = 4_096;
-/// Backoff between attempts while a gap is neither filled nor lost.
+/// Initial backoff between attempts while a gap is neither filled nor known to be lost.
 const RETRY_MIN: Duration = Duration::from_millis(100);
 const RETRY_MAX: Duration = Duration::from_secs(2);
-/// Interval between requests for lost events, which a peer that was down may have.
+/// Interval between requests for events that count as lost. A peer that was down may still have them.
 const LOST_RETRY_INTERVAL: Duration = Duration::from_secs(300);
 
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -73,8 +75,8 @@ pub(crate) async fn handle_call(replica: &Replica, body: &[u8]) -> Result<Bytes,
     }
 }
 
-/// Returns whether `node` lacks no event of the shard that this node holds. A release without a journal has
-/// its events in the replicated state.
+/// Returns whether `node` has every event of the shard that this node holds. Also true if `node` runs a
+/// release without a journal, which keeps its events in the replicated state.
 pub(crate) async fn is_copied_to(replica: &Replica, peers: &Peers, node: NodeId) -> bool {
     let (body, deadline) = (codec::encode(&JournalRequest::Gaps).into(), Instant::now() + GAPS_TIMEOUT);
     match peers.call(node, replica.shard.0, call::JOURNAL, body, deadline).await {
@@ -86,7 +88,7 @@ pub(crate) async fn is_copied_to(replica: &Replica, peers: &Peers, node: NodeId)
     }
 }
 
-/// Returns whether this node lacks no event of the shard that `node` can supply.
+/// Returns whether this node has every event of the shard that `node` can supply.
 pub(crate) async fn is_copied_from(replica: &Replica, peers: &Peers, node: NodeId) -> bool {
     let mut cursor = 0;
     while let Some(gap) = next_gap(replica, cursor) {
@@ -101,11 +103,11 @@ pub(crate) async fn is_copied_from(replica: &Replica, peers: &Peers, node: NodeI
     replica.journal.sync().await.is_ok()
 }
 
-/// Returns the highest sequence number up to which a peer that responds has dropped events.
+/// Asks the connected members up to which sequence number they have dropped events, and returns the maximum.
 pub(super) async fn highest_peer_floor(replica: &Replica, peers: &Peers) -> u64 {
     let deadline = Instant::now() + FLOOR_TIMEOUT;
     let fetch_floor = |node| async move {
-        // No event has the sequence number 0, so the response has only the peer's positions.
+        // No event has the sequence number 0, so the response has no blocks, only `applied` and `floor`.
         let body = codec::encode(&JournalRequest::Fetch(0..=0)).into();
         let response = peers.call(node, replica.shard.0, call::JOURNAL, body, deadline).await.ok()?;
         Some(codec::decode::<FetchResponse>(&response).ok()?.floor)
@@ -137,7 +139,7 @@ fn next_gap(replica: &Replica, cursor: u64) -> Option<Sequences> {
     replica.journal.store.contents().gaps(cursor).next()
 }
 
-/// A member's response to a request for events, if it supplied none.
+/// The reason why a member supplied none of the requested events.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Absence {
     /// The member holds none of the events.
@@ -146,7 +148,7 @@ pub(super) enum Absence {
         floor: u64,
     },
     Unreachable,
-    /// The member is running and may hold the events.
+    /// The request failed, but the member is running and may hold the events.
     Failed,
 }
 
@@ -165,8 +167,8 @@ pub(super) fn lost_through(absences: &[Absence]) -> u64 {
     applied_by_all.max(dropped_by_any)
 }
 
-/// Stores a part of `gap` from the first member that has one, and returns whether it did. Otherwise, records
-/// which part is lost.
+/// Fetches and stores events of `gap` from the first member that has any, and returns whether that succeeded.
+/// If no member has any, records which part of `gap` is lost.
 async fn fetch(replica: &Replica, peers: &Peers, gap: &Sequences) -> bool {
     let (journal, members) = (&replica.journal, replica.membership.get());
     // Fetched events would only add to a queue that cannot be written.
@@ -199,7 +201,7 @@ async fn fetch(replica: &Replica, peers: &Peers, gap: &Sequences) -> bool {
     false
 }
 
-/// Returns at least one block within `gap`.
+/// Fetches events of `gap` from `node`. On success, the result has at least one block.
 async fn fetch_from(
     replica: &Replica,
     peers: &Peers,

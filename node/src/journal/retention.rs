@@ -1,4 +1,4 @@
-//! Drops the oldest segments of a node's journals by age, total size and free disk space.
+//! Drops the oldest segments of a node's journals (event files) by age, total size and free disk space.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -24,11 +24,12 @@ const IDLE_SPACE_INTERVAL: Duration = Duration::from_secs(15);
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// Free disk space, in Raft log segments, below which acknowledged events are dropped early.
 const FREE_LOG_SEGMENTS_MIN: u64 = 4;
-/// Number of each shard's newest segments that a disk shortage does not drop, so that polling clients that
-/// keep up miss nothing.
+/// Number of newest segments per shard that are kept even if the disk is nearly full, so that a polling
+/// client misses no events as long as it keeps up.
 const NEWEST_SEGMENTS_KEPT: usize = 2;
 
-/// Returns the end of the segments that are both acknowledged and older than `max_age`, or 0.
+/// Returns the last sequence number of the leading segments that are both acknowledged and older than
+/// `max_age`, or 0 if there is no such segment.
 pub(super) fn expired_through(contents: &Contents, max_age: Duration, now: LogTime) -> u64 {
     let expired = contents.segments().take_while(|segment| {
         segment.last <= contents.progress.acknowledged
@@ -51,7 +52,7 @@ struct Candidate {
 /// The segments to drop.
 #[derive(Debug, Default)]
 pub(super) struct Plan {
-    /// The last sequence number to drop, by the journal's position.
+    /// The last sequence number to drop from each journal, keyed by the journal's index in the planned slice.
     pub(super) drop_through: BTreeMap<usize, u64>,
     warning: Option<&'static str>,
 }
@@ -62,7 +63,8 @@ pub(super) fn plan(journals: &[Journal], retention: Retention, now: LogTime, sho
     for (position, journal) in journals.iter().enumerate() {
         let contents = journal.store.contents();
         let expired_through = expired_through(&contents, retention.max_age, now);
-        // Only a journal's oldest segments can be dropped, so their times must not decrease.
+        // A journal must drop its segments in sequence order. Cap each segment's time at the times of the
+        // later segments, so that sorting by time keeps that order.
         let mut newest_at = LogTime::NEVER;
         for (rank, segment) in contents.segments().rev().enumerate() {
             newest_at = newest_at.min(segment.newest_at);

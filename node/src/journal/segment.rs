@@ -1,19 +1,19 @@
 //! The format and names of segment files. A segment holds consecutive events of one shard.
 //!
-//! A file starts with [`FILE_HEADER`], followed by frames. A frame is an [`EventBlock`]'s bytes after this
-//! header, in little-endian order:
+//! A file starts with [`FILE_HEADER`], followed by frames. Each frame consists of the following little-endian
+//! header and then a body, which is the bytes of an [`EventBlock`]:
 //!
 //! | Bytes | Content |
 //! |---|---|
 //! | 8 | Sequence number of the first event |
-//! | 8 | Time that no event in the frame is later than |
+//! | 8 | Upper bound on the times of the frame's events |
 //! | 4 | Number of events |
 //! | 4 | Length of the body |
 //! | 4 | CRC-32C of the body |
 //! | 4 | CRC-32C of the shard id and the preceding fields |
 //!
-//! The name of a sealed segment states its last event. Bytes after that event are left from a failed or
-//! interrupted write, and are ignored.
+//! A sealed segment is no longer written to, and its file name includes the sequence number of its last
+//! event. Bytes after that event are left from a failed or interrupted write, and are ignored.
 
 use std::io;
 use std::sync::Arc;
@@ -29,7 +29,7 @@ const FRAME_HEADER_BYTES: usize = 32;
 /// Size up to which small blocks are merged into one frame. A read costs at least one frame.
 const FRAME_BYTES: usize = 64 << 10;
 
-/// A segment file, as far as it is synced.
+/// Describes the synced part of a segment file. `first` and `last` are event sequence numbers.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Segment {
     pub(super) first: u64,
@@ -41,7 +41,7 @@ pub(super) struct Segment {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Status {
-    /// Events can be appended. The time is that of its first block.
+    /// Events can be appended. The value is the time of the segment's first block.
     Open(LogTime),
     /// A write or sync failed, so the file must not be written again. It is not renamed yet.
     Failed,
@@ -61,7 +61,7 @@ impl Segment {
         }
     }
 
-    /// Parses the name of a sealed segment. `bytes` is zero.
+    /// Parses the file name of a sealed segment. The name has no size, so `bytes` is zero in the result.
     pub(super) fn from_sealed_name(name: &str) -> Option<Segment> {
         let mut numbers = name.strip_suffix(".events")?.split('-').map(|number| number.parse().ok());
         let (first, last, newest_at) = (numbers.next()??, numbers.next()??, LogTime(numbers.next()??));
@@ -138,7 +138,7 @@ impl Frame {
     }
 }
 
-/// The frames of one segment that reads have passed so far.
+/// The headers of a segment's leading frames, as far as reads have scanned the file.
 #[derive(Default)]
 pub(super) struct FrameIndex(Vec<Frame>);
 

@@ -1,7 +1,8 @@
-//! One shard's journal files. The functions that use the disk block the thread.
+//! The files of one shard's event journal. The functions that use the disk block the thread.
 //!
 //! The directory holds segments, damaged segments whose intact events are not rewritten yet, and an empty
-//! file whose name is the retention floor. Renaming that file needs no free space.
+//! file. That file's name is the retention floor: the sequence number up to which events were dropped.
+//! Raising the floor only renames the file, which needs no free space.
 
 use std::collections::VecDeque;
 use std::io;
@@ -20,7 +21,8 @@ use super::segment::{self, FILE_HEADER, FrameIndex, Segment, SegmentReader, Stat
 
 const DAMAGED_SUFFIX: &str = ".damaged";
 const FLOOR_SUFFIX: &str = ".floor";
-/// Longest time between a segment's events. Retention drops whole segments, so it is late by at most this.
+/// Maximum time span of a segment's events. Retention drops whole segments, so an event can outlive its
+/// maximum age by this much.
 const SEGMENT_SPAN_MAX: LogDuration = LogDuration::from_secs(3_600);
 /// Number of segments whose frame index is cached: one for each consumer.
 const INDEXES_MAX: usize = engine::limits::CONSUMERS_MAX;
@@ -33,7 +35,7 @@ pub(super) struct Store {
     segment_bytes: u64,
     /// Never locked during I/O, so the shard's actor can use it.
     contents: Mutex<Contents>,
-    /// Locked, before `contents`, for every change to the files.
+    /// Locked for every change to the files. Lock it before `contents`.
     files: Mutex<Files>,
     /// Frame indexes by their segment's first sequence number, most recently used last.
     indexes: Mutex<VecDeque<(u64, Arc<Mutex<FrameIndex>>)>>,
@@ -52,7 +54,7 @@ struct Files {
 }
 
 impl Store {
-    /// Opens the journal of `shard`. Of the segments, it reads only those that were not sealed.
+    /// Opens the journal of `shard`. Sealed segments are not read; their names describe them.
     pub(super) fn open(
         disk: Arc<dyn Disk>,
         data_dir: &Path,
@@ -172,7 +174,8 @@ impl Store {
         locked(&self.contents)
     }
 
-    /// Fails after [`Store::close`], when another process may own the directory.
+    /// Locks the files for a change. Fails after [`Store::close`], because another process may then own the
+    /// directory.
     fn files(&self) -> io::Result<MutexGuard<'_, Files>> {
         let files = locked(&self.files);
         if files.is_closed { Err(io::Error::other("the event journal is closed")) } else { Ok(files) }
@@ -186,7 +189,7 @@ impl Store {
         SegmentReader::new(self.shard, self.disk.open(path)?)
     }
 
-    /// Writes and syncs the queued events. After an error, the unsynced ones are still queued.
+    /// Writes and syncs the queued events. After an error, the unsynced events are still queued.
     pub(super) fn flush(&self) -> io::Result<()> {
         let mut files = self.files()?;
         let result = self.write_queue(&mut files);
@@ -230,7 +233,7 @@ impl Store {
         Ok(())
     }
 
-    /// Returns the open segment that `block` continues, or a new one with no bytes.
+    /// Returns the open segment that `block` continues, or a new, empty segment.
     fn segment_for(&self, block: &EventBlock) -> Segment {
         let EventBlock { first_sequence: first, newest_at, .. } = *block;
         let has_room = |segment: &Segment| {
@@ -273,7 +276,8 @@ impl Store {
         Ok(())
     }
 
-    /// Stops writing to a segment after a failure, because a later sync could succeed without effect.
+    /// Stops writing to a segment after a failure, because a later sync could report success although the
+    /// earlier data never reached the device.
     fn abandon(&self, segment: Segment) {
         if segment.bytes == 0 {
             // If the file remains, the next attempt truncates it.
@@ -305,7 +309,7 @@ impl Store {
         Ok(())
     }
 
-    /// Removes the segments that end by `sequence`, and raises the floor to the end of the last one.
+    /// Removes the segments that end at or before `sequence`, and raises the floor to the last removed event.
     pub(super) fn drop_through(&self, sequence: u64) -> io::Result<()> {
         let mut files = self.files()?;
         let dropped = self.contents().drop_through(sequence);
@@ -374,7 +378,8 @@ impl Store {
             let result = reader.and_then(|reader| reader.read(&segment, &mut locked(&index), sequence));
             match (result, &mut files) {
                 (Ok(block), _) => return Ok(Arc::new(block)),
-                // The segment may have been sealed, dropped or replaced meanwhile. Retry while none can be.
+                // The segment may have been sealed, dropped or replaced meanwhile. Retry with the files
+                // locked, which prevents such changes.
                 (Err(_), None) => {
                     files = Some(self.files().map_err(|_| ReadError::Unavailable)?);
                     locked(&self.indexes).retain(|(first, _)| *first != segment.first);
@@ -399,7 +404,8 @@ impl Store {
         index
     }
 
-    /// Replaces a segment that failed with `error` by its intact events. Returns `error` unless it is damage.
+    /// If `error` means that `segment` is damaged, replaces the segment with its intact events. Otherwise,
+    /// returns `error`.
     fn salvage(&self, files: &mut Files, segment: &Segment, error: io::Error) -> io::Result<()> {
         if !segment::is_damage(&error) {
             return Err(error);
@@ -439,11 +445,11 @@ impl Store {
     }
 }
 
-/// Ignores poisoning, since no code panics while it holds these locks.
 pub(super) fn directory(data_dir: &Path, shard: ShardId) -> PathBuf {
     data_dir.join("journal").join(shard.0.to_string())
 }
 
+/// Ignores poisoning, since no code panics while it holds these locks.
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,4 +1,4 @@
-//! Tests of the journal on a simulated disk.
+//! Tests of the journal (a shard's event files) on a simulated disk.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -15,7 +15,7 @@ use super::*;
 use crate::fuzzing::random::SeededRng;
 
 const SHARD: ShardId = ShardId(3);
-/// Room for about 50 events.
+/// Size of a segment, which fits about 50 events.
 const SEGMENT_BYTES: u64 = 950;
 
 /// Returns an event whose time is its sequence number in seconds.
@@ -187,7 +187,7 @@ fn run_until_failure(disk: &SimDisk) -> u64 {
         let result = match first {
             61 => store.drop_through(50),
             91 => {
-                // Damage that loses no event.
+                // Damage only the file header, so that no event is lost.
                 disk.flip_bit(&files_ending(disk, ".events")[0], 0, 0);
                 store.scrub_after(0);
                 Ok(())

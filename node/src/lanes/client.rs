@@ -1,4 +1,5 @@
-//! Reads and changes the lanes of a product through the leaders of their shards.
+//! Reads and changes the lanes of a product through the leaders of their shards. A lane is one shard's share
+//! of the product's stock. Lane 0 is the source of the sale terms (price, limits and so on).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,13 +16,15 @@ use crate::Node;
 use crate::route::Router;
 use crate::shard::request::ShardOp;
 
-/// Timeout for one read or command of a coordinator. A lane without a leader delays the others by this long.
+/// Timeout for one read or command of a coordinator. A lane whose shard has no leader delays the other lanes
+/// by this long.
 pub(super) const STEP_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Clone)]
 pub(super) struct LaneClient {
     router: Router,
     shard_count: u16,
+    /// Lets a backup pause the commands; see [`super::Lanes::gate`].
     gate: Arc<RwLock<()>>,
 }
 
@@ -55,7 +58,7 @@ impl LaneClient {
         join_all((0..lane_count).map(|lane| self.read(product, lane, deadline))).await
     }
 
-    /// Copies lane 0's terms to each lane that is missing or behind.
+    /// Copies lane 0's sale terms to each lane that is missing or has outdated terms.
     pub(super) async fn sync(&self, product: &ProductId, deadline: Instant) -> Result<(), SubmitError> {
         let query = ShardOp::Query(Query::LaneTerms(product.clone()));
         let Some(ShardResponse::LaneTerms(source)) = self.request(product, 0, query, deadline).await? else {
@@ -75,13 +78,14 @@ impl LaneClient {
         self.submit(&source.product, lane, command, deadline).await
     }
 
-    /// Performs all steps of a transfer. A later read finds one that stops halfway.
+    /// Performs all steps of a transfer of units between lanes. If it stops halfway, a later read of the
+    /// lanes finds the unfinished transfer.
     pub(super) async fn start_transfer(&self, transfer: &Transfer) -> Result<(), SubmitError> {
         self.step(&transfer.product, transfer.from, Command::SendUnits(transfer.clone())).await?;
         self.finish_transfer(transfer).await
     }
 
-    /// Completes a transfer that is known to be sent.
+    /// Completes a transfer whose source lane is known to have sent the units.
     pub(super) async fn finish_transfer(&self, transfer: &Transfer) -> Result<(), SubmitError> {
         self.step(&transfer.product, transfer.to, Command::ReceiveUnits(transfer.clone())).await?;
         self.step(&transfer.product, transfer.from, Command::SettleUnits(transfer.clone())).await
@@ -108,8 +112,9 @@ impl LaneClient {
         response.map(drop).ok_or(SubmitError::Unavailable)
     }
 
-    /// Returns `None` if the lane does not exist. Any other refusal counts as a failure to retry: a lane has sold
-    /// the units that it was to send, another coordinator was faster, or the shard has not activated lanes yet.
+    /// Sends `op` to the lane's shard. Returns `None` if the lane does not exist. Any other refusal becomes a
+    /// retryable error, because its cause is temporary: the lane has sold the units that it was to send,
+    /// another coordinator was faster, or the shard has not activated lanes yet.
     async fn request(
         &self,
         product: &ProductId,

@@ -1,5 +1,6 @@
-//! The coordinator of one product. It works in rounds: it reads all lanes, answers the requests that the reads
-//! decide, and performs the transfers that [`Rebalancer`] plans.
+//! The coordinator of one product whose stock is split into lanes, one per shard. It works in rounds. Each
+//! round reads all lanes and performs the transfers of units that [`Rebalancer`] plans. A lane's request for
+//! units is answered once the lane has enough, or the reads prove that the whole product has too few.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -21,19 +22,20 @@ const ROUND_INTERVAL: Duration = Duration::from_millis(5);
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
 /// Time for which gathered units stay in lane 0 if no stock adjustment follows.
 const KEEP_DURATION: Duration = Duration::from_secs(1);
-/// Maximum jobs in a coordinator's queue, and requests in a round. Each of up to 64 lanes sends one at a time.
+/// Maximum jobs in a coordinator's queue, and maximum requests in a round. A product has up to 64 lanes, and
+/// each lane sends one request at a time.
 pub(super) const JOBS_MAX: usize = 256;
 
 pub(super) enum Job {
     Request(PendingRequest),
-    /// Runs a round, because a lane may be missing, behind or low.
+    /// Runs a round, because a lane may be missing, have outdated sale terms, or be low on units.
     Check,
     /// Like `Check`, and also reports the lanes' counts to lane 0.
     Report,
 }
 
 /// Units that were gathered in lane 0 for a stock reduction.
-struct Kept {
+struct GatheredUnits {
     demand: Demand,
     until: Instant,
     /// The product's total before the reduction.
@@ -48,9 +50,11 @@ pub(super) struct Coordinator {
     rebalancer: Rebalancer,
     /// The unanswered requests, in arrival order.
     requests: Vec<PendingRequest>,
-    /// Only the newest, because a caller that repeats a request needs its units once.
-    kept: Option<Kept>,
+    /// The units kept in lane 0 for the newest stock reduction only, because a caller that repeats its
+    /// request needs the units just once.
+    kept: Option<GatheredUnits>,
     should_report: bool,
+    /// The counts that this coordinator last reported to lane 0.
     reported: Vec<LaneUsage>,
 }
 
@@ -91,7 +95,8 @@ impl Coordinator {
             if jobs.is_closed() {
                 return;
             }
-            // A bound applies only to requests that arrived before the round, so none is accepted during it.
+            // A round's upper bound on the stock is valid only for requests that arrived before the round, so
+            // no request is accepted during a round.
             while self.requests.len() < JOBS_MAX
                 && let Ok(job) = jobs.try_recv()
             {
@@ -100,7 +105,8 @@ impl Coordinator {
             self.requests.retain(|pending| !pending.answer.is_closed());
             next_round_at = Instant::now() + ROUND_INTERVAL;
             let is_finished = self.round().await;
-            // A sold-out check fails if a lane gains units between two rounds, so the second follows at once.
+            // A sold-out check compares two rounds, and fails if a lane gains units between them. The second
+            // round therefore starts at once.
             is_immediate = !is_immediate && !self.requests.is_empty();
             backoff = (!is_finished)
                 .then(|| backoff.map_or(ROUND_INTERVAL, |backoff: Duration| BACKOFF_MAX.min(backoff * 2)));
@@ -115,7 +121,7 @@ impl Coordinator {
         }
     }
 
-    /// Returns whether every lane was read and none needed a change.
+    /// Runs one round. Returns whether every lane was read and no lane needed a change.
     async fn round(&mut self) -> bool {
         let reads = self.client.read_all(&self.product, self.lane_count, Instant::now() + STEP_TIMEOUT).await;
         let is_any_missing = reads.iter().any(|read| matches!(read, Ok(None)));
@@ -136,7 +142,7 @@ impl Coordinator {
         let usage = self.usage_to_report(&views);
         let sync = async {
             if should_sync {
-                // The next round finds a lane that this fails to update.
+                // If this fails to update a lane, the next round notices and retries.
                 let _result = self.client.sync(&self.product, now + STEP_TIMEOUT).await;
             }
         };
@@ -154,8 +160,9 @@ impl Coordinator {
         is_balanced && views.iter().all(Option::is_some) && !should_sync && !self.should_report
     }
 
-    /// Performs the transfers of `plan`, and returns the new ones that completed. The destination of an unfinished
-    /// one may have had its units before the round, so only the next round can tell what it gained.
+    /// Performs the transfers of `plan`, and returns the new transfers that completed. Resumed transfers are
+    /// left out: their destination may have received the units before this round's read, so only the next
+    /// round can tell what it gained.
     async fn transfer(&self, plan: &Plan) -> Vec<Transfer> {
         let unfinished = plan.unfinished.iter().map(|transfer| self.client.finish_transfer(transfer));
         let new = plan.new.iter().map(|transfer| self.client.start_transfer(transfer));
@@ -188,8 +195,8 @@ impl Coordinator {
         checks.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Answers the requests whose lane has had enough units. Another read would not show them, because the
-    /// lane's waiting requests take them on arrival.
+    /// Answers the requests whose lane has enough units, counting the `completed` transfers. Another read
+    /// would not show those units, because buyers waiting in the lane take them as soon as they arrive.
     fn answer_served(&mut self, views: &[Option<LaneView>], completed: &[Transfer]) {
         let is_served = |pending: &mut PendingRequest| {
             let Demand { lane, quantity, .. } = pending.request.demand;
@@ -201,7 +208,7 @@ impl Coordinator {
         for PendingRequest { request, answer, .. } in self.requests.extract_if(.., is_served) {
             if let Some(total) = total(views).filter(|_| request.should_keep) {
                 self.kept =
-                    Some(Kept { demand: request.demand, until: Instant::now() + KEEP_DURATION, total });
+                    Some(GatheredUnits { demand: request.demand, until: Instant::now() + KEEP_DURATION, total });
             }
             let _ignored = answer.send(None);
         }
@@ -210,13 +217,14 @@ impl Coordinator {
     /// Returns the counts of the lanes other than lane 0, if a report is due and they have changed.
     fn usage_to_report(&mut self, views: &[Option<LaneView>]) -> Option<Vec<LaneUsage>> {
         let usage: Vec<LaneUsage> = views.iter().skip(1).flatten().map(LaneUsage::from).collect();
-        // Versions count too: a gateway may have reported other counts since, which have now changed back.
+        // The comparison includes the versions. Equal counts are not enough: a gateway may have reported
+        // different counts in the meantime, and the counts may since have changed back.
         self.should_report &= usage != self.reported;
         self.should_report.then_some(usage)
     }
 }
 
-/// Returns the product's total, which lane 0 knows.
+/// Returns the product's total stock over all lanes, or `None` if lane 0 was not read.
 fn total(views: &[Option<LaneView>]) -> Option<u64> {
     views.first()?.as_ref().map(|view| view.stock.total.saturating_add_signed(view.exported))
 }

@@ -1,5 +1,6 @@
-//! Runs the coordinators of the products whose lane 0 this node leads, wakes them when the product cache shows
-//! work, and passes each request to the coordinator on this node or another.
+//! Runs the coordinators of products whose stock is split into lanes, one per shard. A product's coordinator
+//! runs on the leader of lane 0's shard. The dispatcher wakes a coordinator when the product cache shows work
+//! for it, and routes each request for units to the coordinator, on this node or another node.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,7 +27,8 @@ use crate::{Node, call};
 
 /// Interval between scans of the product cache. A scan sends nothing for a product that has not changed.
 const SCAN_INTERVAL: Duration = Duration::from_millis(100);
-/// Interval between the checks and reports of a product that changes, unless a lane needs one sooner.
+/// Interval at which the coordinator of a changing product checks the lanes and reports their counts to lane
+/// 0. A check runs sooner if a lane needs it.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum coordinators that one scan starts, so that a new leader does not read all its products at once.
 const STARTS_PER_SCAN_MAX: usize = 64;
@@ -38,13 +40,13 @@ pub(crate) struct Dispatcher {
     product_cache: Arc<ProductCache>,
     client: LaneClient,
     stats: Arc<LaneStats>,
-    running: BTreeMap<ProductId, Running>,
+    running: BTreeMap<ProductId, CoordinatorHandle>,
     /// The coordinators, and the calls to other nodes.
     tasks: FuturesUnordered<BoxFuture<'static, ()>>,
 }
 
-/// A coordinator on this node. It stops when this is dropped.
-struct Running {
+/// The handle of a coordinator on this node. Dropping the handle stops the coordinator.
+struct CoordinatorHandle {
     jobs: mpsc::Sender<Job>,
     /// The sum of the lanes' versions when the last report was requested.
     reported_version: Option<u64>,
@@ -90,13 +92,13 @@ impl Dispatcher {
     }
 
     /// Returns the product's coordinator, and starts it if necessary.
-    fn coordinator(&mut self, product: &ProductId) -> &mut Running {
+    fn coordinator(&mut self, product: &ProductId) -> &mut CoordinatorHandle {
         self.running.entry(product.clone()).or_insert_with(|| {
             let (jobs, queue) = mpsc::channel(JOBS_MAX);
             let lane_count = self.product_cache.lane_count(product);
             let (client, stats) = (self.client.clone(), Arc::clone(&self.stats));
             self.tasks.push(Coordinator::new(product.clone(), lane_count, client, stats).run(queue).boxed());
-            Running { jobs, reported_version: None, next_report_at: Instant::now() }
+            CoordinatorHandle { jobs, reported_version: None, next_report_at: Instant::now() }
         })
     }
 
@@ -123,7 +125,7 @@ impl Dispatcher {
             if now >= running.next_report_at && running.jobs.try_send(Job::Report).is_ok() {
                 (running.reported_version, running.next_report_at) = (version, now + REPORT_INTERVAL);
             } else if needs_round(&lanes) {
-                // A full queue causes a round too.
+                // If the queue is full, the queued jobs cause a round anyway.
                 drop(running.jobs.try_send(Job::Check));
             }
         }

@@ -1,8 +1,8 @@
 //! Coordinates the lanes of a product. A lane is one shard's share of the product's stock (ADR 11).
 //!
-//! Each product with lanes has one coordinator, on the leader of lane 0's shard. It copies edits to the other
-//! lanes, moves units between them, and proves that the product is sold out. It keeps no durable state, and a
-//! brief overlap of two coordinators during a failover is safe.
+//! Each product with lanes has one coordinator, on the leader of lane 0's shard. The coordinator copies
+//! product edits from lane 0 to the other lanes, moves units between lanes, and proves when the product is
+//! sold out. It keeps no durable state, and a brief overlap of two coordinators during a failover is safe.
 
 mod client;
 mod coordinator;
@@ -25,15 +25,15 @@ use self::client::LaneClient;
 pub(crate) use self::dispatcher::Dispatcher;
 use crate::Node;
 
-/// Maximum requests that wait for the dispatcher. A lane sends one at a time.
+/// Maximum requests that wait for the dispatcher. Each lane sends one request at a time.
 const QUEUED_MAX: usize = 16_384;
 /// Time after which a request is sent again, with the lane's current demand.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// Pause after a request that reached no coordinator.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
-/// A request to a product's coordinator. The answer is a bound on the stock if the product has too few units,
-/// and `None` once the lane has enough.
+/// A lane's request for units, sent to the product's coordinator. The answer is an upper bound on the stock
+/// if the whole product has too few units, and `None` once the lane has enough.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct UnitsRequest {
     product: ProductId,
@@ -54,8 +54,8 @@ pub(crate) struct PendingRequest {
 #[derive(Clone)]
 pub(crate) struct Lanes {
     requests: mpsc::Sender<PendingRequest>,
-    /// Held for reading while a command changes a lane on behalf of another. A backup holds it for writing, so
-    /// that the shards that it captures are likely to agree.
+    /// Lets a backup pause the commands that coordinate lanes. Each such command holds the read lock. A
+    /// backup holds the write lock, so that its snapshots of different shards are likely to agree.
     pub(crate) gate: Arc<RwLock<()>>,
     stats: Arc<LaneStats>,
 }
@@ -69,9 +69,11 @@ pub struct LaneStats {
     pub transferred_units: AtomicU64,
     /// Rounds that proved that the product has too few units for a waiting request.
     pub sold_out_checks: AtomicU64,
-    /// Rounds with waiting requests, for each of which the product may have enough units.
+    /// Rounds with waiting requests that could not prove the product sold out for any of those requests,
+    /// because it may have enough units.
     pub in_stock_checks: AtomicU64,
-    /// Rounds with waiting requests in which a lane had gained units or could not be read.
+    /// Rounds with waiting requests that yielded no bound on the stock, because a lane had gained units or
+    /// could not be read.
     pub inconclusive_checks: AtomicU64,
 }
 
@@ -82,8 +84,8 @@ impl Lanes {
         (Lanes { requests, gate: Arc::default(), stats: Arc::default() }, queue)
     }
 
-    /// Requests units for a lane. Returns a bound if the product had too few at an instant during the call, and
-    /// `None` if units have arrived or the request failed.
+    /// Requests units for a lane. Returns an upper bound on the stock if the whole product had too few units
+    /// at some instant during the call. Returns `None` if units have arrived or the request failed.
     pub(crate) async fn request_units(&self, product: ProductId, demand: Demand) -> Option<StockBound> {
         let answer = self.send(UnitsRequest { product, demand, should_keep: false }, false).await;
         if answer.is_err() {
@@ -126,11 +128,12 @@ impl Node {
         LaneClient::new(self).sync(product, deadline).await
     }
 
-    /// Moves units to lane 0 until it has `units` available, and keeps them there for a second or until the next
-    /// stock adjustment. Also succeeds, without moving any, if the whole product has fewer.
+    /// Moves units to lane 0 until it has `units` available, and keeps them there for a second or until the
+    /// next stock adjustment. If the whole product has fewer than `units`, succeeds without moving any.
     ///
     /// # Errors
-    /// Fails if neither is known by `deadline`. The product's total does not change in any case.
+    /// Fails if, by `deadline`, the units are neither gathered nor known to be lacking. The product's total
+    /// stock does not change in any case.
     pub async fn gather_units(
         &self,
         product: &ProductId,
