@@ -136,7 +136,8 @@ impl Handler for NodeHandler {
     }
 
     fn on_unknown_shard(&self, shard: u16, is_from_leader: bool) {
-        // The first election of a new group needs the votes of empty replicas. A deleted replica does not vote.
+        // The first election of a new group needs the votes of empty replicas. A deleted replica does not
+        // vote.
         let slot = self.replicas.slot(ShardId(shard));
         if let Some(slot) = slot.filter(|slot| is_from_leader || !slot.is_deleted()) {
             slot.open_requests.notify_one();

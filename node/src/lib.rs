@@ -1,4 +1,5 @@
-//! A cluster node, with replicas of some or all shards. A shard is a Raft group that owns some of the products.
+//! A cluster node, with replicas of some or all shards. A shard is a Raft group that owns some of the
+//! products.
 //!
 //! - [`actors`]: the inventory, expiry and payment saga actors.
 //! - [`shard`]: the logic that admits requests and applies committed entries.

@@ -1,5 +1,5 @@
-//! Stops a shard's new holds and joins while any of its members is short of memory. Every member stores them,
-//! so the leader's own memory is not enough to decide.
+//! Makes a shard refuse new stock holds and new queue, waitlist and lottery entries while any of its members
+//! is short of memory. Every member stores that data, so checking only the leader's memory is not enough.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use crate::shard::inbox::Work;
 use crate::shard::message::Message;
 use crate::{Node, call};
 
-/// At full load, a node's memory grows by about 50 MB in this time.
+/// Interval between polls of the peers. At full load, a node's memory grows by about 50 MB in this time.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Node {
@@ -29,7 +29,8 @@ impl Node {
     }
 }
 
-/// Keeps the local replicas informed until `stop` is cancelled. A peer that does not respond is not short.
+/// Tells each local replica whether a member of its shard is short of memory, until `stop` is cancelled. A
+/// peer that does not respond counts as having enough memory.
 pub(crate) async fn run(
     own_id: NodeId,
     is_short_of_memory: Arc<AtomicBool>,

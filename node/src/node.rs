@@ -42,14 +42,19 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 pub struct Node {
     pub(crate) config: Config,
     pub(crate) replicas: Replicas,
+    /// The leader and members of every shard, as known to this node.
     pub(crate) directory: Directory,
     pub(crate) router: Router,
+    /// Records and carries out cluster changes: adding nodes, removing nodes and rebalancing.
     pub(crate) coordinator: Coordinator,
     pub(crate) product_cache: Arc<ProductCache>,
+    /// Cached reads of the shards that this node does not serve.
     pub(crate) mirror: Mirror,
+    /// The handle for requesting units of a product whose stock is split over shards (lanes).
     pub(crate) lanes: Lanes,
     pub(crate) payment_tasks: Arc<PaymentTaskQueue>,
     pub(crate) peers: Peers,
+    /// The recorded identities of this node and its peers, and the history of node replacements.
     pub(crate) registry: PeerRegistry,
     pub(crate) server: Server,
     pub(crate) log: Log,
@@ -57,9 +62,12 @@ pub struct Node {
     pub(crate) snapshots: SnapshotStore,
     pub(crate) archive: Archive,
     pub(crate) delivery_status: DeliveryStatus,
+    /// Reads the HTTP layer's counters of reservation and purchase requests.
     pub(crate) attempt_source: AttemptSource,
+    /// The state of the reads that this node sends to, or serves for, other nodes.
     pub(crate) reads: RemoteReads,
     pub(crate) is_short_of_memory: Arc<AtomicBool>,
+    /// The public randomness beacon whose signatures decide draws (lotteries).
     pub(crate) beacon: Beacon,
     pub(crate) beacon_fetch_stats: Arc<FetchStats>,
     /// The task that opens and deletes replicas.
@@ -70,7 +78,7 @@ pub struct Node {
     pub(crate) stop: CancellationToken,
     /// Cancelled at the start of shutdown. Disables leader balancing and incoming leadership transfers.
     pub(crate) draining: CancellationToken,
-    // Holds the directory lock for the lifetime of the node.
+    // Holds the lock on the data directory for the lifetime of the node.
     pub(crate) data_dir: DataDir,
 }
 
@@ -165,7 +173,7 @@ impl Node {
         self.directory.is_member()
     }
 
-    /// Returns whether this node has a voting replica of `shard`, whose state reads may use.
+    /// Returns whether this node has a voting replica of `shard` that can serve reads.
     pub fn holds(&self, shard: ShardId) -> bool {
         self.replicas.slot(shard).is_some_and(Slot::is_serving)
     }

@@ -57,15 +57,17 @@ pub(crate) struct Replica {
     pub(crate) audit_pages: AuditPageCache,
     pub(crate) membership: SharedMembership,
     pub(crate) leadership_check: Arc<LeadershipCheck>,
+    /// The leader's pending tasks for queues and draws (lotteries).
     pub(crate) access: PublishedAccess,
+    /// The cached views of the shard's queues, waitlists and draws.
     pub(crate) access_views: AccessViews,
     pub(crate) local_reads: LocalReads,
     /// `Some` if this node has deleted an earlier replica of the shard.
     pub(crate) tombstone: Option<Tombstone>,
-    /// What the actor was last told about the memory of the shard's members.
+    /// Whether a member of the shard is short of memory, as last reported to the inventory actor.
     pub(crate) is_short_of_memory: AtomicBool,
     closed: CancellationToken,
-    /// The futures in [`Replica::while_open`].
+    /// Tracks the futures that run in [`Replica::while_open`], so that stopping can wait for them.
     users: TaskTracker,
     state_machine_dropped: CancellationToken,
 }
@@ -227,7 +229,8 @@ impl Replica {
         })
     }
 
-    /// Runs `future` unless the replica closes first, in which case it is dropped before the replica stops.
+    /// Runs `future` and returns its output. If the replica closes first, drops `future` before the replica
+    /// stops, and returns `None`.
     pub(crate) async fn while_open<F: Future>(&self, future: F) -> Option<F::Output> {
         let _user = self.users.token();
         tokio::select! {
@@ -248,8 +251,8 @@ impl Replica {
         stop_actor(self.shard, &self.inbox, &self.journal).await;
     }
 
-    /// After [`Replica::stop`], waits until openraft can no longer send entries or a snapshot to the inbox. Only
-    /// then may another replica use it.
+    /// After [`Replica::stop`], waits until openraft can no longer send entries or a snapshot to the inbox.
+    /// Only then may another replica use it.
     pub(crate) async fn wait_for_release(&self) {
         self.state_machine_dropped.cancelled().await;
     }

@@ -31,12 +31,14 @@ pub(crate) struct Slot {
     /// Closed unless a replica is open.
     pub(crate) inbox: Arc<Inbox>,
     pub(crate) stats: Arc<ShardStats>,
-    /// Set by the replica while it serves, and otherwise by the directory.
+    /// The shard's leader. Set by the replica while it serves, and otherwise by the cluster directory, from
+    /// the reports of other nodes.
     pub(crate) leader: watch::Sender<Option<NodeId>>,
     /// `Some` while this node leads the shard and is ready.
     pub(crate) leader_info: watch::Receiver<Option<LeaderInfo>>,
     pub(crate) leader_info_sender: watch::Sender<Option<LeaderInfo>>,
-    /// Set by the open replica, and otherwise by the directory. The founding voters until then.
+    /// The shard's membership. Set by the open replica, and otherwise by the cluster directory. Until either
+    /// has set it, it lists the voters of the initial placement.
     pub(crate) membership: SharedMembership,
     /// The shard's part of the write-ahead log. It keeps this node's vote when the replica is deleted.
     pub(crate) log: ShardLog,
@@ -73,7 +75,7 @@ impl Slot {
         self.replica.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Returns whether the replica votes, so that reads may use its state.
+    /// Returns whether the replica is a voter and can therefore serve reads.
     pub(crate) fn is_serving(&self) -> bool {
         *self.serving.borrow()
     }
@@ -129,7 +131,7 @@ impl Replicas {
         self.slot(shard)?.replica()
     }
 
-    /// Returns the replica of `shard` if it is open and votes, so that reads may use its state.
+    /// Returns the replica of `shard` if it is open and a voter, and can therefore serve reads.
     pub(crate) fn serving(&self, shard: ShardId) -> Option<Arc<Replica>> {
         self.slot(shard).filter(|slot| slot.is_serving())?.replica()
     }
@@ -139,13 +141,14 @@ impl Replicas {
         self.slots.iter().filter_map(Slot::replica).collect()
     }
 
-    /// Returns a receiver that changes when a replica opens, closes, or starts or stops serving.
+    /// Returns a receiver that is notified when a replica opens, closes, or starts or stops serving.
     pub(crate) fn watch(&self) -> watch::Receiver<()> {
         self.changes.subscribe()
     }
 
-    /// Runs `task` once for each replica that is open or opens later, and drops its future when the replica
-    /// closes. Never returns. The caller must keep polling it, because a replica that closes waits for the drop.
+    /// Runs `task` once for each replica that is open or opens later, and drops the task's future when the
+    /// replica closes. Never returns. The caller must keep polling `for_each`, because a closing replica
+    /// waits until its task's future is dropped.
     pub(crate) async fn for_each<F: Future<Output = ()>>(&self, task: impl Fn(Arc<Replica>) -> F) {
         let mut changes = self.watch();
         let mut started: BTreeMap<ShardId, Weak<Replica>> = BTreeMap::new();
@@ -168,7 +171,7 @@ impl Replicas {
         }
     }
 
-    /// Publishes the replica of `slot`, or that it has none.
+    /// Sets or clears the open replica of `slot`, and notifies watchers.
     pub(crate) fn set(&self, slot: &Slot, replica: Option<Arc<Replica>>) {
         *slot.replica.write().unwrap_or_else(PoisonError::into_inner) = replica;
         self.changes.send_replace(());

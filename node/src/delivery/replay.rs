@@ -100,7 +100,8 @@ impl Node {
         if let CommandResult::Refused(refusal) = result.map_err(ReplayError::Submit)? {
             return Err(ReplayError::Refused(refusal));
         }
-        // Wait for the replica that this node reads, so that a status request to this node shows the new cursor.
+        // Wait for the replica that this node reads, so that a status request to this node shows the new
+        // cursor.
         let is_old = |position: Position| position.replay_count == plan.replay_count;
         while Instant::now() + APPLY_POLL_INTERVAL < deadline
             && self.consumer_position(plan.shard, consumer).await.is_some_and(is_old)

@@ -97,7 +97,8 @@ impl<D: Destination> ShardLoop<'_, D> {
         }
     }
 
-    /// Delivers batches in order, and publishes the cursor after each. Returns if the destination's cursor moves.
+    /// Delivers batches in order, and publishes the cursor after each. Returns if the destination's cursor
+    /// moves.
     async fn deliver_from(&self, start: Position, delivered: &watch::Sender<u64>) {
         let Some(mut cursor) = self.resume(start).await else { return };
         let mut newest = self.replica.stats.watch_event_sequence();
@@ -216,8 +217,8 @@ impl<D: Destination> ShardLoop<'_, D> {
         }
     }
 
-    /// Tracks the time of the oldest undelivered event, also while the destination is slow or down. Returns after
-    /// a replay. On an idle shard it only reads counters.
+    /// Tracks the time of the oldest undelivered event, also while the destination is slow or down. Returns
+    /// after a replay. On an idle shard it only reads counters.
     async fn monitor(&self, replay_count: u32, delivered: &watch::Sender<u64>) {
         let (stats, mut checked_index, mut cursor_of_pending_time) = (&self.replica.stats, None, None);
         loop {

@@ -35,8 +35,8 @@ pub async fn sync_subscriptions(node: &Node, configured: &BTreeSet<ConsumerName>
     node.replicas.for_each(sync).await;
 }
 
-/// Waits until this node leads the shard, then runs `task` until it completes or the term ends. Returns `false`
-/// if the node has stopped.
+/// Waits until this node leads the shard, then runs `task` until it completes or the term ends. Returns
+/// `false` if the node has stopped.
 pub(super) async fn while_leader(replica: &Replica, task: impl Future<Output = ()>) -> bool {
     let mut leader_info = replica.leader_info.clone();
     let term = match leader_info.wait_for(Option::is_some).await {
@@ -68,8 +68,8 @@ impl ConsumerSync<'_> {
     /// Syncs the shard's consumers periodically.
     async fn run(&mut self, node: &Node, replica: &Replica) {
         if *replica.stats.watch_event_sequence().borrow() == 0 {
-            // A consumer gets only the events after its subscription, and clients may be retrying requests to a
-            // new shard already. Queue every subscription before yielding, without reading the state first.
+            // A consumer gets only the events after its subscription, and clients may be retrying requests to
+            // a new shard already. Queue every subscription before yielding, without reading the state first.
             let subscribe = |name: &ConsumerName| {
                 let command = ShardOp::Command(Command::Subscribe(name.clone()), None);
                 node.request(replica.shard, command, Instant::now() + COMMIT_TIMEOUT)

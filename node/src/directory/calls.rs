@@ -34,8 +34,8 @@ impl Directory {
         }
     }
 
-    /// Returns the membership of `shard` from its leader, after a leadership check that starts after this call.
-    /// Returns `None` if no leader confirms it or a change is uncommitted.
+    /// Returns the membership of `shard` from its leader, after a leadership check that starts after this
+    /// call. Returns `None` if no leader confirms it or a change is uncommitted.
     pub(crate) async fn confirmed_members(&self, shard: ShardId) -> Option<Members> {
         self.0.replicas.slot(shard)?;
         // Use the leader that peers report, not `Slot::leader`: a removed replica no longer hears from any

@@ -89,8 +89,9 @@ impl View {
         is_newer
     }
 
-    /// Returns the node that should lead `shard`. All nodes must agree, or they would pass the leadership back and
-    /// forth. The result therefore does not depend on the configuration, which may differ between them.
+    /// Returns the node that should lead `shard`. All nodes must agree, or they would pass the leadership
+    /// back and forth. The result therefore does not depend on the configuration, which may differ between
+    /// them.
     pub(super) fn preferred_leader(&mut self, shard: ShardId) -> Option<NodeId> {
         let index = usize::from(shard.0);
         if let Some(layout) = &self.layout {

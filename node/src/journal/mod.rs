@@ -85,8 +85,8 @@ pub struct JournalStats {
     pub is_write_failing: bool,
 }
 
-/// Writes the journal of `shard` into a new data directory, from `blocks` in ascending order. The events up to
-/// the sequence number `floor` count as dropped. Blocks the thread.
+/// Writes the journal of `shard` into a new data directory, from `blocks` in ascending order. The events up
+/// to the sequence number `floor` count as dropped. Blocks the thread.
 ///
 /// # Errors
 /// Fails if `blocks` yields an error or a malformed block, and on I/O errors.

@@ -176,7 +176,8 @@ fn events_are_lost_only_if_dropped_or_absent_everywhere() {
     assert_eq!(lost_through(&[lacks(90, 20), Absence::Failed]), 0);
 }
 
-/// Appends, seals, salvages and drops until an operation fails. Returns the last event that a flush confirmed.
+/// Appends, seals, salvages and drops until an operation fails. Returns the last event that a flush
+/// confirmed.
 fn run_until_failure(disk: &SimDisk) -> u64 {
     let Ok(store) = try_open(disk) else { return 0 };
     for first in (1..=150).step_by(15) {

@@ -16,7 +16,8 @@ use tokio::time::{Instant, sleep_until, timeout};
 use super::client::{LaneClient, STEP_TIMEOUT};
 use super::{LaneStats, PendingRequest};
 
-/// Minimum time between the starts of rounds. Under load, one round therefore serves the requests of all lanes.
+/// Minimum time between the starts of rounds. Under load, one round therefore serves the requests of all
+/// lanes.
 const ROUND_INTERVAL: Duration = Duration::from_millis(5);
 /// Maximum pause before unfinished work is tried again, if no request arrives.
 const BACKOFF_MAX: Duration = Duration::from_secs(5);

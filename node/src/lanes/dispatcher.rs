@@ -27,8 +27,8 @@ use crate::{Node, call};
 
 /// Interval between scans of the product cache. A scan sends nothing for a product that has not changed.
 const SCAN_INTERVAL: Duration = Duration::from_millis(100);
-/// Interval at which the coordinator of a changing product checks the lanes and reports their counts to lane
-/// 0. A check runs sooner if a lane needs it.
+/// Interval at which the coordinator of a changing product checks the lanes and reports their counts to the
+/// first lane. A check runs sooner if a lane needs it.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum coordinators that one scan starts, so that a new leader does not read all its products at once.
 const STARTS_PER_SCAN_MAX: usize = 64;
@@ -121,7 +121,8 @@ impl Dispatcher {
             if running.reported_version == version {
                 continue;
             }
-            // Every change is followed by a round, which also finds a transfer that an earlier leader started.
+            // Every change is followed by a round, which also finds a transfer that an earlier leader
+            // started.
             if now >= running.next_report_at && running.jobs.try_send(Job::Report).is_ok() {
                 (running.reported_version, running.next_report_at) = (version, now + REPORT_INTERVAL);
             } else if needs_round(&lanes) {

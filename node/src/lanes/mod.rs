@@ -150,8 +150,8 @@ impl Node {
         timeout_at(deadline, gather).await.map_err(|_| SubmitError::Unavailable)
     }
 
-    /// Reads each of the product's `lane_count` lanes linearizably, though not at one instant. Leaves out a lane
-    /// that does not exist yet.
+    /// Reads each of the product's `lane_count` lanes linearizably, though not at one instant. Leaves out a
+    /// lane that does not exist yet.
     ///
     /// # Errors
     /// Fails if a lane's shard does not respond by `deadline`.

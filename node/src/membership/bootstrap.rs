@@ -1,10 +1,10 @@
-//! Initializes the Raft groups of a new cluster, one per shard. Each group's preferred leader bootstraps it;
-//! after a delay, any of its founding voters does.
+//! Initializes the Raft groups of a new cluster, one per shard. Each group's preferred leader bootstraps it.
+//! After a delay, any of the group's initial ("founding") voters may do so.
 //!
 //! An empty node does not imply a new cluster: it may be about to join a running one, or its disk may not be
-//! mounted. A group is therefore bootstrapped only after every configured storage node reports that it neither
-//! has the group nor knows of it. A quorum is not enough: two empty nodes would form a quorum while the third
-//! node, which has all the data, restarts.
+//! mounted. A group is therefore bootstrapped only after every configured storage node reports that it
+//! neither has the group nor knows of it. A quorum is not enough: two empty nodes would form a quorum while
+//! the third node, which has all the data, restarts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -41,7 +41,8 @@ enum GroupState {
     Unknown,
 }
 
-/// Bootstraps the new groups that this node founds, then logs what a node outside the cluster is waiting for.
+/// Bootstraps the new groups of which this node is an initial voter. Then, if this node is not a cluster
+/// member, logs what it is waiting for.
 pub(crate) async fn run(
     config: Config,
     replicas: Replicas,
@@ -63,7 +64,8 @@ pub(crate) async fn run(
     stop.run_until_cancelled(bootstrap).await;
 }
 
-/// Runs until all groups that this node would found exist. Returns whether a peer reported one of them.
+/// Runs until every group of which this node is an initial voter exists. Returns `true` if the last of those
+/// groups turned out to exist on a peer.
 async fn bootstrap_groups(
     config: &Config,
     replicas: &Replicas,
@@ -91,11 +93,11 @@ async fn bootstrap_groups(
             return false;
         }
         let statuses = fetch_statuses(config, peers).await;
-        let (is_late, mut all_exist) = (Instant::now() >= fallback_at, true);
+        let (is_fallback_due, mut all_exist) = (Instant::now() >= fallback_at, true);
         for (replica, placement) in candidates {
             let state = group_state(&statuses, usize::from(replica.shard.0), &storage_peers);
             all_exist &= state == GroupState::Exists;
-            if state == GroupState::New && (placement.leader == config.node || is_late) {
+            if state == GroupState::New && (placement.leader == config.node || is_fallback_due) {
                 initialize_group(config, &replica, &placement.voters).await;
             }
         }
@@ -104,7 +106,7 @@ async fn bootstrap_groups(
         }
         let is_silent = |peer: &&NodeId| statuses.iter().all(|status| status.node != **peer);
         let silent = Vec::from_iter(storage_peers.iter().filter(is_silent));
-        if is_late && !silent.is_empty() && !std::mem::replace(&mut has_logged, true) {
+        if is_fallback_due && !silent.is_empty() && !std::mem::replace(&mut has_logged, true) {
             let node = config.node;
             info!(
                 node,

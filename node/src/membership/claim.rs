@@ -1,9 +1,13 @@
-//! Keeps a replacement and a cluster change from starting together.
+//! Keeps a node replacement and a cluster change (add, remove or rebalance) from starting at the same time.
 //!
-//! A change is recorded in the register of shard 0, and a replacement in the nodes' replacement histories, which a
-//! change surveys after it has read the register. A replacement therefore claims the register, records its pair of
-//! ids, and releases the register. Both writes are compare-and-sets that require that no change is in progress. A
-//! change that reads before the release finds the claim or loses its own write, and a later one finds the pair.
+//! The two are recorded in different places. A change is stored with the layout (the cluster's list of nodes)
+//! in the register, a versioned value in the state of shard 0. A replacement is stored in each node's
+//! replacement history. A change reads the register first, and the histories afterwards.
+//!
+//! A replacement therefore writes a claim to the register, records its old and new node ids in the histories,
+//! and then releases the claim. Both register writes are compare-and-sets, and both require that no change is
+//! in progress. A change that reads the register before the release either finds the claim or fails its own
+//! compare-and-set. A change that reads it after the release finds the ids in the histories.
 
 use bincode::{Decode, Encode};
 use engine::ShardId;
@@ -16,11 +20,11 @@ use crate::membership::replace::ReplaceError;
 use crate::membership::requests::ChangeError;
 use crate::shard::clock::ClockReading;
 
-/// Time after which a claim counts as abandoned. If a wrong clock ends a claim early and a change is recorded, the
-/// release refuses the replacement before any membership has changed.
+/// Time after which a claim counts as abandoned. A wrong clock can end a claim early and let a change start.
+/// Releasing the claim then fails, so the replacement is refused before any membership has changed.
 const LIFETIME_MS: u64 = 10_000;
 
-/// A replacement that is recording its pair of ids.
+/// Marks that a replacement is recording its old and new node ids. Cluster changes are refused meanwhile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Claim {
     pub(crate) old: NodeId,
@@ -34,7 +38,7 @@ impl Claim {
         Claim { old, new, claimed_at_ms: ClockReading::now().wall_ms }
     }
 
-    /// Returns why a change is refused, unless the claim is abandoned.
+    /// Returns the reason to refuse a cluster change, or `None` if the claim is abandoned.
     pub(super) fn conflict(self) -> Option<String> {
         let Claim { old, new, claimed_at_ms } = self;
         (ClockReading::now().wall_ms.abs_diff(claimed_at_ms) < LIFETIME_MS).then(|| {
@@ -44,15 +48,16 @@ impl Claim {
 }
 
 impl Coordinator {
-    /// Returns whether a cluster change could be recorded now. While shard 0 has no quorum, a replacement repairs the
-    /// other shards without a claim.
+    /// Returns whether a cluster change could be recorded now. While shard 0 has no quorum, a replacement
+    /// repairs the other shards without a claim.
     pub(super) fn can_record_change(&self) -> bool {
         let reachable = self.peers.connected_nodes().into_iter().chain([self.config.node]).collect();
         !self.has_initial_rules() && self.directory.members(ShardId(0)).is_quorum(&reachable)
     }
 
-    /// Claims the register, or releases it if `claim` is `None`. `validated` is the layout against which the
-    /// replacement was checked. Returns the reason to wait if the write is not known to have succeeded.
+    /// Writes `claim` to the register, or releases the claim if `claim` is `None`. `validated` is the layout
+    /// against which the replacement was checked. Returns the reason to wait if the write is not known to
+    /// have succeeded.
     pub(crate) async fn set_claim(
         &self,
         claim: Option<Claim>,

@@ -1,7 +1,9 @@
-//! Stores the layout, and drives the change in progress to its end.
+//! Stores the layout (the cluster's nodes and the change in progress), and drives that change to completion.
+//! The layout is kept in the register, a versioned value in the replicated state of shard 0.
 //!
-//! Every node runs a coordinator, but only the one on shard 0's leader drives. It needs no state of its own: its
-//! successor reads the change from the layout, and each shard's progress from that shard's log.
+//! Every node runs a coordinator, but only the coordinator on shard 0's leader drives changes. It needs no
+//! state of its own: its successor reads the change from the layout, and each shard's progress from that
+//! shard's log.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -37,19 +39,20 @@ const LAYOUT_SHARD: ShardId = ShardId(0);
 const CONCURRENT_MOVES_MAX: usize = 2;
 /// Interval between local checks for a new layout.
 const WATCH_INTERVAL: Duration = Duration::from_millis(250);
-/// Interval between the steps of a shard.
+/// Interval between the steps of one shard's move.
 const STEP_INTERVAL: Duration = Duration::from_millis(100);
 const STEP_TIMEOUT: Duration = Duration::from_secs(10);
 const LAYOUT_TIMEOUT: Duration = Duration::from_secs(2);
-/// Short, because the cluster status waits for the stages.
+/// Timeout for fetching the stages from the driving coordinator. It is short, because a cluster status
+/// request waits for them.
 const STAGES_TIMEOUT: Duration = Duration::from_millis(500);
 /// Delay after a failure to retire removed nodes.
 const RETIRE_RETRY_DELAY: Duration = Duration::from_secs(10);
 
-/// The stage of each shard that the driving coordinator has started on.
+/// The stage of each shard whose move the driving coordinator has started.
 pub(super) type Stages = BTreeMap<u16, ReplaceStage>;
 
-/// Clones share their state.
+/// Records and carries out cluster changes. Clones share their state.
 #[derive(Clone)]
 pub(crate) struct Coordinator {
     pub(crate) config: Arc<Config>,
@@ -59,11 +62,12 @@ pub(crate) struct Coordinator {
     pub(crate) peers: Peers,
     pub(crate) registry: PeerRegistry,
     pub(crate) archive: Archive,
-    /// The version of the layout that this node last drove, and its stages. Starts as the default.
+    /// The layout version whose change this node last drove, and the stages of that change. Initialize it
+    /// with `Default`.
     pub(crate) stages: Arc<Mutex<(u64, Stages)>>,
 }
 
-/// The encoded value of the register, which is empty instead if it has neither field.
+/// The value that is encoded in the register. If both fields are `None`, the register holds no bytes instead.
 #[derive(Default, Encode, Decode)]
 struct RegisterValue {
     layout: Option<Layout>,
@@ -73,7 +77,7 @@ struct RegisterValue {
 /// The content of the register.
 pub(super) struct StoredLayout {
     pub(super) version: u64,
-    /// `None` if this cluster has not stored one.
+    /// `None` if this cluster has not stored a layout.
     pub(super) layout: Option<Layout>,
     pub(super) claim: Option<Claim>,
 }
@@ -106,12 +110,14 @@ impl Coordinator {
         }
     }
 
-    /// Stores `layout` if the register is still at `version`. Returns whether it is known to have been stored.
+    /// Stores `layout` if the register is still at `version`. Returns whether it is known to have been
+    /// stored.
     pub(super) async fn write_layout(&self, version: u64, layout: &mut Layout) -> Result<bool, ChangeError> {
         self.write_register(version, Some(layout), None).await
     }
 
-    /// Like [`Coordinator::write_layout`], for the whole content of the register.
+    /// Like [`Coordinator::write_layout`], but also sets the claim with which a node replacement blocks
+    /// changes.
     pub(super) async fn write_register(
         &self,
         version: u64,
@@ -175,7 +181,8 @@ impl Coordinator {
         self.replicas.slot(LAYOUT_SHARD).is_some_and(|slot| slot.leader_info.borrow().is_some())
     }
 
-    /// Publishes layouts whose writer crashed before it could, and retires removed nodes. Never returns.
+    /// Publishes a stored layout if its writer crashed before publishing it, and retires the ids of removed
+    /// nodes so that they cannot connect again. Never returns.
     async fn watch_layout(&self) {
         loop {
             sleep(WATCH_INTERVAL).await;
@@ -209,8 +216,9 @@ impl Coordinator {
             && let Ok(StoredLayout { version, layout: None, claim }) = self.adopt(&register)
             && claim.and_then(Claim::conflict).is_none()
         {
-            // The register has an abandoned claim, or a layout that came with a backup and would apply again after a
-            // second restore under the first name. A failure is retried at the next check.
+            // Clear the register. It holds either an abandoned claim, or a layout restored from a backup.
+            // That layout is ignored because it has the old cluster name, but it would take effect again if
+            // the data were later restored under that name. A failure is retried at the next check.
             drop(self.write_register(version, None, None).await);
         }
     }
@@ -261,7 +269,8 @@ impl Coordinator {
             }
             let mut stage = self.step_on_leader(shard).await;
             if stage == ReplaceStage::Done {
-                // A deposed leader can report an outdated membership, and nodes are retired on this result.
+                // Confirm the result, because a deposed leader can report an outdated membership, and nodes
+                // are permanently retired once all shards are done.
                 let confirmed = self.directory.confirmed_members(shard).await;
                 if !confirmed.is_some_and(|members| planned.is_complete(&members)) {
                     stage = ReplaceStage::Swapping;
@@ -304,7 +313,7 @@ impl Coordinator {
         }
     }
 
-    /// Returns the stages of the change in layout `version`, or nothing if no coordinator reports them.
+    /// Returns the stages of the change in layout `version`, or `None` if no coordinator reports them.
     pub(super) async fn fetch_stages(&self, version: u64) -> Option<Stages> {
         let leader = self.leader(LAYOUT_SHARD)?;
         let (driven, stages): (u64, Stages) = if leader == self.config.node {

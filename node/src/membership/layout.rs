@@ -1,7 +1,8 @@
-//! The cluster's nodes and the change in progress, stored in the register of shard 0.
+//! The layout: the cluster's nodes and the change in progress. It is stored in the register, a versioned
+//! value in the replicated state of shard 0.
 //!
-//! Each shard's log still defines its membership. The layout adds what no such log has: gateways, zones, the
-//! replica count, the preferred leaders, and the voters that a change leads to.
+//! Each shard's Raft log remains the source of that shard's membership. The layout adds what the logs lack:
+//! gateways, zones, the replica count, the preferred leaders, and the target voters of a change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -16,9 +17,9 @@ use crate::membership::placement::{self, StorageNodes};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Layout {
-    /// The cluster's name. A restored cluster has a new one, and ignores the layout in its backup.
+    /// The cluster's name. A restored cluster has a new name, so it ignores the layout in its backup.
     pub cluster: String,
-    /// The version of the register. 0 in a layout that is derived because none is stored.
+    /// The version of the register, or 0 if no layout is stored and this value comes from `Layout::derive`.
     pub version: u64,
     /// Number of replicas of each shard, once the change in progress is complete.
     pub replicas: u16,
@@ -27,9 +28,11 @@ pub struct Layout {
     /// The preferred leader of each shard. Empty until the first change.
     pub leaders: Vec<NodeId>,
     pub change: Option<ActiveChange>,
-    /// The nodes that completed changes have added. Adding one again is a repeated request, not a reused id.
+    /// The nodes that were added by completed changes. A request to add such a node again is treated as a
+    /// retry, not as reuse of its id.
     pub added: BTreeSet<NodeId>,
-    /// The nodes that have been removed or replaced. Every node that learns of them retires their ids.
+    /// The nodes that have been removed or replaced. Every node that receives this layout retires their ids,
+    /// which can then never be used again.
     pub removed: BTreeSet<NodeId>,
 }
 
@@ -84,16 +87,17 @@ impl PlannedMove {
 }
 
 impl Layout {
-    /// Derives the layout of a cluster that has none from the `members` of each shard. Nodes without replicas
-    /// come from the configuration, unless the `history` has retired them.
+    /// Derives a layout from the `members` of each shard, for a cluster that has not stored a layout. Nodes
+    /// without replicas come from the configuration, unless the `history` has retired them.
     pub(crate) fn derive(config: &Config, members: &[Members], history: &ReplacementHistory) -> Layout {
         let logged = members.iter().flat_map(|members| members.addresses.clone());
         let mut peers: BTreeMap<NodeId, String> = logged.collect();
         // Any other configured storage node that lacks replicas has yet to be added.
-        let founded_empty = founded_empty(&config.storage_nodes(), config.replicas, config.shards, history);
+        let initially_empty =
+            initially_empty_nodes(&config.storage_nodes(), config.replicas, config.shards, history);
         for (&node, address) in config.members.iter().filter(|(node, _)| !history.retired().contains(node)) {
             let is_gateway = config.attributes_of(node).role == Role::Gateway;
-            if is_gateway || founded_empty.contains(&node) || peers.contains_key(&node) {
+            if is_gateway || initially_empty.contains(&node) || peers.contains_key(&node) {
                 peers.insert(node, address.clone());
             }
         }
@@ -127,7 +131,7 @@ impl Layout {
         self.removed.extend(leaving);
     }
 
-    /// Gives the place of the `outgoing` nodes to `new`.
+    /// Replaces the `outgoing` nodes with `new`, also as preferred leaders.
     pub(crate) fn replace_nodes(&mut self, outgoing: &BTreeSet<NodeId>, new: NodeId, node: LayoutNode) {
         self.nodes.retain(|id, _| !outgoing.contains(id));
         self.nodes.insert(new, node);
@@ -136,7 +140,8 @@ impl Layout {
         self.leaders.iter_mut().filter(|leader| outgoing.contains(leader)).for_each(|leader| *leader = new);
     }
 
-    /// Returns whether `request` has been carried out. A rebalance is planned anew instead.
+    /// Returns whether `request` has been carried out. Always `false` for a rebalance, which is planned again
+    /// on every request.
     pub(crate) fn has_completed(&self, request: &ClusterChange) -> bool {
         match request {
             ClusterChange::Add { nodes, replicas } => {
@@ -161,9 +166,10 @@ impl Layout {
     }
 }
 
-/// Returns the `configured` nodes that had no replica when the cluster was founded. The placement depends on the ids,
-/// so each replacement counts as the founder whose place it has taken.
-fn founded_empty(
+/// Returns the `configured` nodes that were given no replica when the cluster was bootstrapped. The initial
+/// placement depends on the node ids, so a replacement node is counted under the id of the original node that
+/// it replaced.
+fn initially_empty_nodes(
     configured: &StorageNodes,
     replicas: u16,
     shards: u16,
@@ -184,7 +190,8 @@ fn founded_empty(
 }
 
 impl ActiveChange {
-    /// Returns why another change or a replacement is refused.
+    /// Returns the message that refuses another change or a node replacement while this change is in
+    /// progress.
     pub(crate) fn conflict(&self) -> String {
         format!(
             "another change is in progress: run `{}` to wait for it; if it waits for a node that is permanently \
@@ -220,7 +227,7 @@ mod tests {
     #[test]
     fn founder_without_replicas_is_recognized_after_a_replacement() {
         let empty = |nodes: [NodeId; 4], history: &ReplacementHistory| {
-            Vec::from_iter(founded_empty(
+            Vec::from_iter(initially_empty_nodes(
                 &nodes.into_iter().map(|node| (node, None)).collect(),
                 3,
                 1,

@@ -6,11 +6,11 @@ use raft::types::StoredMembership;
 use crate::replica::Replica;
 use crate::replicas::Replicas;
 
-/// Updates the shard's shared membership, whether the replica serves and whether it may start elections. Returns
-/// whether the replica serves.
+/// Updates three things from `stored`: the shard's shared membership, whether the replica serves reads, and
+/// whether it may start elections. Returns whether the replica serves.
 ///
-/// The directory connects to new members. A learner must not: the memberships that it replays have outdated
-/// addresses and retired nodes.
+/// Connecting to new members is left to the cluster directory. It must not happen here, because a learner
+/// replays old memberships, which have outdated addresses and retired nodes.
 pub(crate) fn publish(replicas: &Replicas, replica: &Replica, stored: &StoredMembership) -> bool {
     let Some((members, slot)) = Members::from_log(stored).zip(replicas.slot(replica.shard)) else {
         return false;
@@ -21,7 +21,8 @@ pub(crate) fn publish(replicas: &Replicas, replica: &Replica, stored: &StoredMem
         replica.raft.runtime_config().elect(is_current);
     }
     let is_serving = is_current && members.is_voter(*replica.raft.node_id());
-    // A learner replays memberships that are older than the one that the node knows from its peers.
+    // A learner replays old memberships, which must not replace a newer membership that the node has learned
+    // from its peers.
     if is_serving || members.log_index >= slot.membership.get().log_index {
         slot.membership.set(members);
     }

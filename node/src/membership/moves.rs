@@ -1,8 +1,10 @@
-//! Moves a shard to the voters that the change in progress gives it, one step at a time, on the shard's leader.
+//! Moves a shard to the target voters of the cluster change in progress, one step at a time. Runs on the
+//! shard's leader.
 //!
-//! The incoming nodes are added as learners, catch up, and copy the journal and the archive. One joint-consensus
-//! change then switches to the new voters. Each step depends only on the logged membership and the layout, so
-//! any leader can resume at any time.
+//! The incoming nodes are added as learners, catch up, and copy the journal (event files) and the archive
+//! (order files). One joint-consensus change then switches to the new voters. Each step depends only on the
+//! logged membership and the layout (the stored list of nodes and planned moves), so any leader can resume at
+//! any time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,8 +24,8 @@ use crate::replica::Replica;
 impl Coordinator {
     /// Takes the next step of the replica's shard, and returns the resulting stage.
     ///
-    /// The leader reads the target from the layout itself, so a delayed request or a deposed coordinator cannot
-    /// move the shard to the target of an earlier change.
+    /// The leader reads the target from the layout itself, so a delayed request or a deposed coordinator
+    /// cannot move the shard to the target of an earlier change.
     pub(super) async fn step(&self, replica: &Replica) -> Result<ReplaceStage, ReplaceStage> {
         let view = LeaderView::of(replica, &self.peers)?;
         let stored = self.read_layout().await.map_err(|error| ReplaceStage::Waiting(error.to_string()))?;
@@ -40,7 +42,7 @@ impl Coordinator {
         let next_step = next_step(&view.members, &target, view.leader, &lags);
         if next_step.is_promoting(&view.members) {
             self.check_connections(&planned.to, &(&planned.to - &view.members.all_voters())).await?;
-            // The leader comes first, because the other voters are compared with it.
+            // Check the leader's files first, because the other voters' files are compared with the leader's.
             let outgoing = &(&view.members.all_voters() - &planned.to) & &view.connected;
             check_files_fetched(replica, &self.peers, &self.archive, outgoing).await?;
             for node in Vec::from_iter(lags.keys().copied().filter(|&node| node != view.leader)) {
@@ -55,9 +57,10 @@ impl Coordinator {
         Ok(view.take(replica, next_step, successors).await)
     }
 
-    /// Checks that every `incoming` node and every other `target` voter have connected to each other, and so have
-    /// registered each other's data directory. A quorum is not enough: a voter that was down would accept the
-    /// first directory that it meets, and could form a quorum with a node that has since lost its data.
+    /// Checks that each `incoming` node and each other `target` voter have connected to each other. On
+    /// connecting, a node records the id of its peer's data directory, so that it can later detect that the
+    /// peer lost its data. A quorum is not enough: a voter that was down would trust the first id that it
+    /// sees, and could form a quorum with a node that has lost its data in the meantime.
     pub(crate) async fn check_connections(
         &self,
         target: &BTreeSet<NodeId>,
@@ -80,8 +83,8 @@ impl Coordinator {
     }
 }
 
-/// Computes the next step toward the `target` voters, given with their addresses. `lags` has the target nodes
-/// that `leader` is connected to, with their lag in entries if it is known.
+/// Computes the next step toward the `target` voters, given with their addresses. `lags` has an entry for
+/// each target node that `leader` is connected to: its lag in log entries, if known.
 fn next_step(
     members: &Members,
     target: &BTreeMap<NodeId, String>,
@@ -100,7 +103,8 @@ fn next_step(
     if !strays.is_empty() {
         return add(ChangeMembers::RemoveNodes(strays));
     }
-    // A single node may have logged no address, or one that only it can reach.
+    // A cluster that started as a single node may have logged no address, or an address that other nodes
+    // cannot reach.
     let is_outdated = |logged: &String, address: &String| {
         logged != address && (logged.is_empty() || voters != target_voters)
     };
@@ -118,7 +122,8 @@ fn next_step(
     let is_ready =
         |node: &NodeId| lags.get(node).copied().flatten().is_some_and(|lag| lag <= PROMOTION_LAG_MAX);
     let ready = BTreeSet::from_iter(target.keys().copied().filter(is_ready));
-    // Every incoming node must have caught up, but only a quorum of the others.
+    // Every incoming node must have caught up. Existing voters may lag, as long as a quorum of the target
+    // voters has caught up.
     let has_quorum = is_quorum(std::slice::from_ref(&target_voters), &ready);
     let awaited = target_voters.difference(&ready).find(|node| !has_quorum || !voters.contains(node));
     if let Some(node) = awaited {
@@ -130,8 +135,8 @@ fn next_step(
     if !target.contains_key(&leader) && !ready.is_disjoint(&voters) {
         return ChangeStep::TransferLeadership;
     }
-    // An outgoing leader without a successor stays for one more step. If it left now, the shard would have no
-    // leader until an election timeout.
+    // An outgoing leader that has no caught-up voter to hand over to stays a voter for one more step. If it
+    // left now, the shard would have no leader until an election timeout.
     target_voters.insert(leader);
     set_voters(target_voters)
 }

@@ -1,14 +1,14 @@
 //! Decides which nodes hold and lead each shard. The result depends only on the arguments.
 //!
-//! In order of priority: a shard's replicas are spread evenly over zones, nodes hold equal numbers of replicas,
-//! and few replicas move. Leaders are balanced last, because a leadership transfer copies no data.
+//! In order of priority: a shard's replicas are spread evenly over zones, nodes hold equal numbers of
+//! replicas, and few replicas move. Leaders are balanced last, because a leadership transfer copies no data.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use raft::types::NodeId;
 
-/// The zone of each storage node. A node without one counts as a zone of its own.
+/// The zone of each storage node. A node with no zone counts as a zone of its own.
 pub(crate) type StorageNodes = BTreeMap<NodeId, Option<String>>;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,8 +18,8 @@ pub(crate) struct ShardPlacement {
     pub(crate) leader: NodeId,
 }
 
-/// Returns the placement of a new cluster. Every release must compute the same one, because each founding node
-/// computes it by itself.
+/// Returns the initial placement of a new cluster. Every release must compute the same result, because each
+/// node computes it independently during bootstrap.
 pub(crate) fn founding(nodes: &StorageNodes, replicas: u16, shards: u16) -> Vec<ShardPlacement> {
     let leaders = nodes.keys().cycle().take(usize::from(shards));
     plan(&Vec::from_iter(leaders.map(|&leader| BTreeSet::from([leader]))), nodes, replicas)
@@ -56,12 +56,12 @@ pub(crate) fn leaders(voters: &[BTreeSet<NodeId>]) -> Vec<NodeId> {
     planner.place_leaders(&planner.current).into_iter().map(|node| ids[node]).collect()
 }
 
-/// Returns the positions in `ids` of each shard's `voters`, without those that are not in it.
+/// Converts each shard's `voters` to their indexes in `ids`. Leaves out the voters that are not in `ids`.
 fn positions(voters: &[BTreeSet<NodeId>], ids: &[NodeId]) -> Vec<Vec<usize>> {
     voters.iter().map(|voters| voters.iter().filter_map(|id| ids.binary_search(id).ok()).collect()).collect()
 }
 
-/// Identifies nodes by their position in id order.
+/// Computes a placement. Nodes are identified by their index in the sorted list of node ids.
 struct Planner {
     /// The zone of each node, as the position of the zone's first node.
     zones: Vec<usize>,
@@ -71,13 +71,14 @@ struct Planner {
 
 impl Planner {
     /// Returns the shard's leader in round-robin order. Where the planner has a choice, it places a replica
-    /// there, so that the consecutive shards of a product's lanes get different leaders.
+    /// on that node, so that consecutive shards get different leaders. This spreads the load of a product
+    /// whose stock is split over consecutive shards (lanes).
     fn round_robin(&self, shard: usize) -> usize {
         shard % self.zones.len()
     }
 
     /// Returns how many of `voters` are in the zone of `node`.
-    fn zone_share(&self, voters: &[usize], node: usize) -> usize {
+    fn voters_in_zone(&self, voters: &[usize], node: usize) -> usize {
         voters.iter().filter(|&&voter| self.zones[voter] == self.zones[node]).count()
     }
 
@@ -88,7 +89,7 @@ impl Planner {
         }
         placed.balance(|shard, voters, from, to| {
             let keeps_spread = self.zones[from] == self.zones[to]
-                || self.zone_share(voters, from) > self.zone_share(voters, to);
+                || self.voters_in_zone(voters, from) > self.voters_in_zone(voters, to);
             keeps_spread.then(|| {
                 let is_new = |node: &usize| !self.current[shard].contains(node);
                 let copies = i8::from(is_new(&to)) - i8::from(is_new(&from));
@@ -106,7 +107,7 @@ impl Planner {
             let voters = &placed.shards[shard];
             let rank = |&node: &usize| {
                 let distance = (node + node_count - self.round_robin(shard)) % node_count;
-                (self.zone_share(voters, node), placed.loads[node], distance)
+                (self.voters_in_zone(voters, node), placed.loads[node], distance)
             };
             let worst = voters.iter().copied().max_by_key(rank);
             let best = (0..node_count).filter(|node| !voters.contains(node)).min_by_key(rank);
@@ -143,7 +144,8 @@ impl Planner {
     }
 }
 
-/// Swaps leaders between shards, which keeps the balance, so that fewer consecutive shards have the same one.
+/// Swaps leaders between shards so that fewer consecutive shards have the same leader. A swap does not change
+/// how many shards each node leads.
 fn separate_neighbours(leaders: &mut [usize], voters: &[Vec<usize>]) {
     let repeats = |leaders: &[usize]| leaders.windows(2).filter(|pair| pair[0] == pair[1]).count();
     for second in 1..leaders.len() {
@@ -200,7 +202,8 @@ impl Assignment {
 
     /// Evens out the loads. `cost(shard, its nodes, from, to)` ranks a handover, or forbids it with `None`.
     fn balance<C: Ord>(&mut self, cost: impl Fn(usize, &[usize], usize, usize) -> Option<C>) {
-        // A node that cannot shed load stays so, because later chains start at nodes with no more load.
+        // A node that cannot shed load now never can, because later chains start at nodes whose load is no
+        // higher.
         let mut unsettled = BTreeSet::from_iter(0..self.loads.len());
         while let Some(&source) = unsettled.iter().min_by_key(|&&node| Reverse(self.loads[node])) {
             let chain = self.find_chain(source, &cost);
@@ -214,8 +217,9 @@ impl Assignment {
         }
     }
 
-    /// Returns a shortest chain of handovers from `source` to the least loaded node that it can reach, if that
-    /// node has at least two shards fewer. Zones and voter sets can forbid a direct handover where a chain exists.
+    /// Returns a shortest chain of handovers from `source` to the least loaded node that it can reach.
+    /// Returns an empty chain unless that node has at least two shards fewer than `source`. Chains are needed
+    /// because zones and voter sets can forbid a direct handover.
     fn find_chain<C: Ord>(
         &self,
         source: usize,

@@ -1,4 +1,5 @@
-//! Validates a requested change and computes the layout that records it, without I/O.
+//! Validates a requested cluster change and computes the layout (the stored list of nodes and planned shard
+//! moves) that records it. Does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +20,8 @@ pub(crate) fn propose(current: &Layout, request: &ClusterChange, survey: &Survey
     let superseded = take_superseded(&mut layout, request, survey)?;
     for (id, node) in &mut layout.nodes {
         if let Some(Ok(report)) = survey.reports.get(id) {
-            // The known address has been seen to work. Only a single node may have none.
+            // Keep the known address, which has been seen to work. Only the node of a single-node cluster may
+            // have no address.
             let peer = if node.peer.is_empty() { &report.node.peer } else { &node.peer };
             *node = LayoutNode { peer: peer.clone(), ..report.node.clone() };
         }
@@ -55,7 +57,8 @@ pub(crate) fn propose(current: &Layout, request: &ClusterChange, survey: &Survey
     let moves = voters.into_iter().zip(placement).map(|(from, shard)| PlannedMove { from, to: shard.voters });
     let mut moves = Vec::from_iter(moves);
     for (shard, (planned, members)) in moves.iter_mut().zip(&survey.members).enumerate() {
-        // Adding a node is the first step in removing a lost one, so it skips the moves that would wait for that.
+        // An operator may have to add a node before a lost node can be removed. An addition therefore skips
+        // the moves that would wait for the lost node.
         if matches!(request, ClusterChange::Add { .. })
             && planned.from.len() == planned.to.len()
             && planned.from.intersection(&planned.to).any(|&node| !survey.is_reachable(node))
@@ -67,7 +70,8 @@ pub(crate) fn propose(current: &Layout, request: &ClusterChange, survey: &Survey
                 layout.leaders[shard] = responding;
             }
         }
-        // The moves of a superseded change must be cleaned up in any case, so its successor waits instead.
+        // A superseding change is never refused for unavailable nodes, because the unfinished moves of the
+        // old change must be cleaned up in any case. It waits for those nodes instead.
         if !planned.is_complete(members) && !is_superseding {
             check_availability(current, shard, planned, request, survey)?;
         }
@@ -77,8 +81,9 @@ pub(crate) fn propose(current: &Layout, request: &ClusterChange, survey: &Survey
     Ok(layout)
 }
 
-/// Takes the change in progress out of `layout` if `request` may supersede it, so that a lost node never blocks
-/// the cluster. Refuses `request` during any other change or a replacement.
+/// Takes the change in progress out of `layout` if `request` may supersede it. Only the removal of a joining
+/// or unreachable node may, so that a lost node never blocks the cluster. Refuses any other request while a
+/// change or a node replacement is in progress.
 fn take_superseded(
     layout: &mut Layout,
     request: &ClusterChange,
@@ -99,8 +104,8 @@ fn take_superseded(
     }
 }
 
-/// Gives up what the superseded change can no longer achieve without the `removed` node: first the removal of
-/// nodes that still respond, then the replica count, down to `replicas_min`.
+/// Scales back the superseded change if too few storage nodes remain without the `removed` node. First
+/// cancels the removal of nodes that still respond, then lowers the replica count, down to `replicas_min`.
 fn fit_remaining_nodes(
     layout: &mut Layout,
     leaving: &mut BTreeSet<NodeId>,
@@ -152,11 +157,12 @@ fn add_nodes(layout: &mut Layout, nodes: &BTreeMap<NodeId, String>, survey: &Sur
     }
 }
 
-/// Refuses a node that has the name of this cluster, which the handshake checks, but belongs to another.
+/// Refuses a node that belongs to another cluster with the same name. The handshake checks only the name.
 fn check_origin(layout: &Layout, id: NodeId, report: &NodeReport, survey: &Survey) -> Result<(), String> {
     let (theirs, ours) = (report.members.len(), survey.members.len());
     if theirs != ours {
-        // A node that has dialled it has also registered its directory.
+        // A member that has connected to the node has also recorded the id of its data directory, so the node
+        // cannot return under the same node id with an empty directory.
         let is_id_used = survey.reports.values().flatten().any(|other| other.connected.contains(&id));
         let suffix = if is_id_used { " and an unused id" } else { "" };
         return Err(format!(
@@ -201,7 +207,7 @@ fn check_counts(
         ClusterChange::Remove { node } if storage_count == 0 => {
             Err(format!("node {node} is the only storage node: add another one first"))
         }
-        // Lowering the replica count may need the node, so it is no remedy here.
+        // Lowering the replica count may need the unreachable node, so it is not suggested here.
         ClusterChange::Remove { node } if !survey.is_reachable(*node) => Err(format!(
             "removing node {node} would leave {storage_count} storage nodes for {replicas} replicas: {}",
             replacement_remedy(*node)
@@ -218,7 +224,7 @@ fn check_counts(
     }
 }
 
-/// Returns how to get rid of a lost node that the cluster has too few storage nodes to remove.
+/// Returns advice for dealing with a lost node when the cluster has too few storage nodes to remove it.
 fn replacement_remedy(node: NodeId) -> String {
     format!(
         "replace it with `flashsale cluster replace --old {node} --new ID --peer HOST:PORT`, or add a storage \
@@ -258,7 +264,8 @@ fn check_availability(
         }
     }
     let target_responding = planned.to.iter().filter(|&&node| survey.is_reachable(node)).count();
-    // An incoming node must connect to every other voter.
+    // A majority of the target voters is enough only if the move adds no node, because an incoming node must
+    // connect to every other voter.
     if planned.to.is_subset(&planned.from) && target_responding * 2 > planned.to.len() {
         return Ok(());
     }
@@ -266,8 +273,8 @@ fn check_availability(
         let leaving = removed.into_iter().chain([node]).collect();
         current.storage_nodes(&leaving).len() >= usize::from(current.replicas)
     };
-    // Of two lost nodes, one has to be removed first. Its moves wait until the second removal supersedes them,
-    // so that removal must leave enough nodes too.
+    // Removing a lost node is allowed even if a target voter is lost too. Otherwise, neither of two lost
+    // nodes could be removed. The move then waits for the second removal, which must also leave enough nodes.
     let removes_lost_node = removed.is_some_and(|node| !survey.is_reachable(node));
     match find_silent(&planned.to).filter(|&(node, _)| !(removes_lost_node && can_also_remove(node))) {
         Some((node, reason)) => {

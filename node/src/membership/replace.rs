@@ -142,7 +142,8 @@ impl Node {
         let all_done = shards.iter().all(|(_, stage)| *stage == ReplaceStage::Done);
         let mut wait_reason = None;
         if all_done {
-            // The layout comes first, because other changes are refused only until the old node is retired.
+            // Update the layout (the stored list of nodes) before retiring the old node. Other cluster
+            // changes are refused only until that node is retired, and must not start from the old layout.
             wait_reason = match self.coordinator.record_replacement(replacement, &outgoing).await {
                 Ok(()) => self.retire(&preflight, outgoing, new, deadline).await,
                 Err(error) => Some(error.to_string()),
@@ -151,8 +152,8 @@ impl Node {
         Ok(ReplaceProgress { is_done: all_done && wait_reason.is_none(), shards, wait_reason })
     }
 
-    /// Checks that the new node is reachable and has no other cluster's data. Returns its state of each
-    /// shard.
+    /// Checks that the new node is reachable and has no other cluster's data. Returns what the new node
+    /// already has of each shard.
     async fn check_new_node(
         &self,
         replacement: &Replacement,
@@ -219,7 +220,8 @@ impl Node {
         Ok(())
     }
 
-    /// Like [`Node::record_start`], but excludes a cluster change that starts at the same time; see [`super::claim`].
+    /// Like [`Node::record_start`], but prevents a cluster change from starting at the same time; see
+    /// [`super::claim`].
     async fn start_exclusively(
         &self,
         replacement: &Replacement,
@@ -280,8 +282,8 @@ impl Node {
     }
 
     /// Sends a replacement update to `node`. Returns `Ok(Some(reason))` if it conflicts with that node's
-    /// history, and `Err` if it was not persisted for another reason. Only a node that has yet to be accepted
-    /// needs an `address`.
+    /// history, and `Err` if it was not persisted for another reason. `address` is needed only for the new
+    /// node, which is not a known peer yet.
     async fn send_update(
         &self,
         node: NodeId,
@@ -327,8 +329,8 @@ impl Node {
     }
 
     /// Notifies every member that the `outgoing` nodes are retired (removed for good). Returns a reason to
-    /// wait until both the new node and a quorum of the other members have persisted that. Waiting for all
-    /// members could block forever, because some may be lost too.
+    /// wait unless both the new node and a quorum of the other members have persisted the retirement. Waiting
+    /// for all members could block forever, because some may be lost too.
     async fn retire(
         &self,
         preflight: &ReplacementPreflight,
@@ -371,6 +373,7 @@ fn waiting_progress(shards: &[ShardId], reason: &str) -> ReplaceProgress {
     ReplaceProgress { is_done: false, shards: shards.collect(), wait_reason: Some(reason.to_owned()) }
 }
 
+/// Returns the start of a sentence about `nodes`, such as "node 1 is" or "node 1 and node 2 are".
 fn subject_phrase(nodes: &BTreeSet<NodeId>) -> String {
     let names: Vec<String> = nodes.iter().map(|node| format!("node {node}")).collect();
     format!("{} {}", names.join(" and "), if names.len() == 1 { "is" } else { "are" })

@@ -1,4 +1,5 @@
-//! Records cluster changes and replacements in the layout and reports their progress, on any node.
+//! Records cluster changes and node replacements in the layout (the list of nodes that shard 0 stores), and
+//! reports their progress. Runs on any node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,9 +19,10 @@ use crate::membership::layout::{ActiveChange, ClusterChange, Layout, LayoutNode}
 use crate::membership::proposal;
 use crate::membership::replace::Replacement;
 
-/// Number of times that a request is planned while other requests change the layout.
+/// Maximum attempts to plan a request while concurrent requests keep changing the layout.
 const ATTEMPTS_MAX: usize = 3;
-/// Leaves most of a replacement call's time to its steps.
+/// Timeout for reading the layout during a node replacement. It is short, to leave most of the call's time
+/// for the membership steps.
 const REPLACEMENT_READ_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,8 +54,8 @@ pub enum ChangeError {
 }
 
 impl Node {
-    /// Records `request`, which the cluster then carries out by itself, or reports its progress if it is already
-    /// recorded. A dry run only validates and plans. Cancel safe.
+    /// Records `request`, which the cluster then carries out by itself, or reports its progress if it is
+    /// already recorded. A dry run only validates and plans. Cancel safe.
     ///
     /// # Errors
     /// See [`ChangeError`].
@@ -65,8 +67,9 @@ impl Node {
         Box::pin(self.coordinator.submit(request, is_dry_run)).await
     }
 
-    /// Returns the newest layout that this node knows, and the progress of its change. Needs no quorum. The nodes
-    /// that respond have their present zone and role, which the stored layout adopts only with the next change.
+    /// Returns the newest layout that this node knows, and the progress of its change. Needs no quorum. For
+    /// nodes that respond, the result has the zone and role that they report now; the stored layout adopts
+    /// those values only with the next change.
     ///
     /// # Errors
     /// Fails if this node knows no node of the cluster.
@@ -92,7 +95,7 @@ impl Node {
 
 impl Coordinator {
     async fn submit(&self, request: &ClusterChange, is_dry_run: bool) -> Result<ChangeProgress, ChangeError> {
-        let done = || ChangeProgress { change: Some(request.clone()), ..idle() };
+        let done = || ChangeProgress { change: Some(request.clone()), ..idle_progress() };
         for _ in 0..ATTEMPTS_MAX {
             let stored = self.read_layout().await?;
             match &stored.layout {
@@ -164,8 +167,8 @@ impl Coordinator {
         }
     }
 
-    /// Returns the stored layout, or the newest known one if shard 0 is unavailable: a replacement must be able
-    /// to repair the other shards meanwhile.
+    /// Returns the stored layout. If shard 0 is unavailable, returns the newest layout that this node knows,
+    /// because a replacement must still be able to repair the other shards.
     pub(super) async fn layout_for_replacement(&self) -> Option<Layout> {
         if self.has_initial_rules() {
             return None;
@@ -194,7 +197,7 @@ impl Coordinator {
         if let Some(change) = &layout.change {
             return Err(ChangeError::Refused(change.conflict()));
         }
-        // The next change fills in what a node that does not respond has not reported.
+        // If the new node does not respond, use default attributes. The next cluster change fills them in.
         let reported = self.fetch_report(replacement.new).await.unwrap_or_default().node;
         layout.replace_nodes(
             outgoing,
@@ -207,7 +210,8 @@ impl Coordinator {
             .ok_or_else(|| ChangeError::Unavailable("the layout changed concurrently".to_owned()))
     }
 
-    /// Returns whether shard 0 runs the rules version that has no register.
+    /// Returns whether shard 0 still runs the first version of the state machine rules, which cannot store a
+    /// layout.
     pub(super) fn has_initial_rules(&self) -> bool {
         self.replicas.slots().first().is_none_or(|slot| slot.stats.active_rules() <= INITIAL_RULES_VERSION)
     }
@@ -217,7 +221,7 @@ impl Coordinator {
     }
 
     async fn progress(&self, layout: &Layout) -> ChangeProgress {
-        let Some(change) = &layout.change else { return idle() };
+        let Some(change) = &layout.change else { return idle_progress() };
         let members = self.known_members();
         match self.fetch_stages(layout.version).await {
             Some(stages) => describe(change, &members, &stages),
@@ -229,7 +233,7 @@ impl Coordinator {
     }
 }
 
-fn idle() -> ChangeProgress {
+fn idle_progress() -> ChangeProgress {
     ChangeProgress { is_done: true, change: None, moves: Vec::new(), wait_reason: None }
 }
 

@@ -1,4 +1,4 @@
-//! Carries out one step of a replacement or a move on a shard's leader.
+//! Carries out one step of a node replacement or a shard move, on the shard's leader.
 
 use std::collections::BTreeSet;
 
@@ -29,8 +29,9 @@ pub(super) enum ChangeStep {
 }
 
 impl ChangeStep {
-    /// Returns whether the incoming nodes need the journal and the archive before this step. An outgoing leader
-    /// checks too, because it may have files that its successor lacks.
+    /// Returns whether this step changes the voters or the leader, so that the incoming nodes must first have
+    /// the journal (event files) and the archive (order files). A leadership transfer counts, because the
+    /// outgoing leader may have files that its successor lacks.
     pub(super) fn is_promoting(&self, members: &Members) -> bool {
         let changes_voters = matches!(self, ChangeStep::Change(ChangeMembers::ReplaceAllVoters(_), ..));
         (changes_voters || *self == ChangeStep::TransferLeadership) && !members.is_joint()
@@ -48,7 +49,8 @@ pub(super) struct LeaderView {
 }
 
 impl LeaderView {
-    /// Fails with the stage to report if this node does not lead, or a membership change is uncommitted.
+    /// Reads the leader's state. If this node does not lead or a membership change is uncommitted, the error
+    /// is the stage to report.
     pub(super) fn of(replica: &Replica, peers: &Peers) -> Result<LeaderView, ReplaceStage> {
         let metrics = replica.raft.metrics().borrow_watched().clone();
         if metrics.state != ServerState::Leader || !metrics.vote.committed {
@@ -95,7 +97,7 @@ impl LeaderView {
     }
 }
 
-/// Fails with the stage to report unless `node` has the replica's journal and archive.
+/// Checks that `node` has copied the replica's journal and archive. If not, the error is the stage to report.
 pub(super) async fn check_files_copied(
     replica: &Replica,
     peers: &Peers,
@@ -111,7 +113,8 @@ pub(super) async fn check_files_copied(
     Ok(())
 }
 
-/// Fails with the stage to report while the leader lacks events or archive files that `outgoing` voters have.
+/// Checks that the leader has all events and archive files that the `outgoing` voters have. If not, the error
+/// is the stage to report.
 pub(super) async fn check_files_fetched(
     replica: &Replica,
     peers: &Peers,

@@ -1,4 +1,4 @@
-//! Collects the nodes' own reports, on which a change is validated and planned.
+//! Collects a report from each node. A cluster change is validated and planned from these reports.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,7 +26,8 @@ pub(crate) struct NodeReport {
     pub(crate) replacements: ReplacementHistory,
     /// The newest membership of each shard that the node knows.
     pub(crate) members: Vec<Members>,
-    /// 0 if the node knows no stored layout.
+    /// The version of the newest layout (the stored list of nodes) that the node knows, or 0 if it knows
+    /// none.
     pub(crate) layout_version: u64,
 }
 
@@ -76,8 +77,8 @@ impl Coordinator {
         decode_report(self.peers.call(node, 0, call::NODE_REPORT, Bytes::new(), deadline).await)
     }
 
-    /// Queries the `members`, and the `newcomers` at their addresses. The reports of newcomers are not merged,
-    /// because they may describe another cluster.
+    /// Queries the `members`, and the `newcomers` at their addresses. The reports of newcomers are not
+    /// merged, because they may describe another cluster.
     pub(super) async fn survey(
         &self,
         members: impl Iterator<Item = NodeId>,
@@ -107,7 +108,8 @@ impl Coordinator {
         decode_report(self.call_newcomer(node, peer, call::NODE_REPORT, Bytes::new(), deadline).await)
     }
 
-    /// Calls a node that may yet be refused. This leaves no address, connection or registration on either node.
+    /// Calls a node that is not a member and may still be refused. The call leaves no stored address, open
+    /// connection or record of the peer's identity on either node.
     pub(super) async fn call_newcomer(
         &self,
         node: NodeId,

@@ -12,7 +12,7 @@ use crate::call;
 use crate::product_cache::{ChangesPage, ChangesRequest, ProductCache, ShardSummary};
 use crate::replicas::Slot;
 
-/// Minimum time between the starts of two polls. The changes within it cost the replica one call.
+/// Minimum time between the starts of two polls. All changes within this time cost the replica a single call.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long a replica waits for a change before it responds without one. A replica that loses its leader
 /// meanwhile refuses the next poll, so this also limits how long the cache follows a stale replica.

@@ -1,9 +1,11 @@
-//! Cached reads of the shards that this node does not serve, and the answers to other nodes that need them.
+//! The mirror: cached reads of the shards for which this node has no serving replica. It also answers the
+//! same reads from other nodes, for the shards that this node does serve.
 //!
 //! - `follow`: keeps the product cache current by polling a replica.
 //! - `queries`: sends the queries of waiting buyers to a replica, in batches.
 //!
-//! Access views and draw proofs are fetched on demand; see [`crate::access`].
+//! The views of queues, waitlists and draws (lotteries), and the proofs of draws, are fetched on demand; see
+//! [`crate::access`].
 
 pub(crate) mod follow;
 mod queries;
@@ -34,7 +36,7 @@ use crate::replica::Replica;
 use crate::replicas::Replicas;
 use crate::{Config, Node, call};
 
-/// Clones share the state.
+/// The cache of the shards that this node does not serve. Clones share the state.
 #[derive(Clone)]
 pub(crate) struct Mirror {
     node: NodeId,
@@ -53,7 +55,8 @@ pub(crate) struct MirroredShard {
     is_loaded: AtomicBool,
     /// Whether no replica answered the last poll.
     is_unavailable: AtomicBool,
-    /// The highest event sequence that a request has waited for. Polls do not pause until the cache has it.
+    /// The highest event sequence number that a request has waited for. Until the cache has that event, polls
+    /// follow each other without a pause.
     wanted_sequence: watch::Sender<u64>,
     pub(crate) queries: QueryQueue,
     pub(crate) access_views: RemoteViews,
@@ -109,7 +112,8 @@ impl Mirror {
             .ok()
     }
 
-    /// Handles [`call::CACHE_CHANGES`], [`call::LOCAL_QUERIES`], [`call::ACCESS_VIEWS`] and [`call::DRAW_PROOF`].
+    /// Handles [`call::CACHE_CHANGES`], [`call::LOCAL_QUERIES`], [`call::ACCESS_VIEWS`] and
+    /// [`call::DRAW_PROOF`].
     pub(crate) async fn handle_call(
         &self,
         shard: ShardId,
@@ -163,8 +167,8 @@ impl Node {
         })
     }
 
-    /// Waits until the product cache has the shard's events up to `sequence`, and so has the local replica if
-    /// it serves. Returns `None` for an unknown shard.
+    /// Waits until the product cache has the shard's events up to `sequence`. If the local replica serves,
+    /// also waits until it has applied them. Returns `None` for an unknown shard.
     pub async fn catch_up(&self, shard: ShardId, sequence: u64) -> Option<()> {
         let (slot, state) = (self.replicas.slot(shard)?, self.mirror.shard(shard)?);
         state.wanted_sequence.send_modify(|wanted| *wanted = sequence.max(*wanted));

@@ -1,5 +1,6 @@
-//! Sends queries to a replica on another node in batches. With one call per query, the polls of waiting buyers
-//! would use up the connection's calls, which forwarded reservations need.
+//! Sends queries to a replica on another node in batches. A peer connection allows a limited number of
+//! concurrent calls. With one call per query, the polls of waiting buyers would reach that limit and block
+//! forwarded reservations.
 
 use std::time::Duration;
 
@@ -17,11 +18,11 @@ use crate::replica::Replica;
 const CALLS_MAX: usize = 4;
 const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 
-type Waiting = (Query, oneshot::Sender<QueryResult>);
+type QueuedQuery = (Query, oneshot::Sender<QueryResult>);
 
 pub(crate) struct QueryQueue {
-    sender: mpsc::Sender<Waiting>,
-    receiver: Mutex<mpsc::Receiver<Waiting>>,
+    sender: mpsc::Sender<QueuedQuery>,
+    receiver: Mutex<mpsc::Receiver<QueuedQuery>>,
 }
 
 impl Default for QueryQueue {
@@ -51,7 +52,7 @@ impl QueryQueue {
     }
 }
 
-async fn send(mirror: &Mirror, shard: ShardId, mut batch: Vec<Waiting>) {
+async fn send(mirror: &Mirror, shard: ShardId, mut batch: Vec<QueuedQuery>) {
     batch.retain(|(_, reply_to)| !reply_to.is_closed());
     if batch.is_empty() {
         return;

@@ -1,4 +1,5 @@
-//! A cached product: what each of its shards has of it, and the whole product that readers see.
+//! A cached product: the part that each shard holds, and the merged product that readers see. A product has
+//! several parts if its stock is split into lanes, one per shard.
 
 use std::sync::Arc;
 
@@ -9,7 +10,7 @@ use smallvec::SmallVec;
 
 #[derive(Default)]
 pub(super) struct Entry {
-    /// `None` while only lanes other than lane 0 have reached this cache.
+    /// The merged product. `None` until lane 0, which has the sale terms, has reached this cache.
     pub(super) whole: Option<Arc<ProductView>>,
     /// One per shard, in no particular order.
     pub(super) parts: SmallVec<[Part; 1]>,
@@ -19,15 +20,15 @@ pub(super) struct Entry {
 #[derive(Clone, Encode, Decode)]
 pub(super) struct Part {
     pub(super) shard: ShardId,
-    /// A log index at which the shard had this state. It is not before the part's last change, but it can be
-    /// later, by a different amount on each node.
+    /// A log index at which the shard had this state. It is at or after the index of the part's last change,
+    /// and can differ between nodes.
     pub(super) changed_at: u64,
     pub(super) view: Arc<ProductView>,
     pub(super) sales_stats: Option<SalesStats>,
 }
 
 impl Entry {
-    /// Computes the whole product after a change of a part, and returns the previous one.
+    /// Recomputes `whole` after a part has changed, and returns its previous value.
     pub(super) fn merge(&mut self) -> Option<Arc<ProductView>> {
         let whole = match self.parts.as_slice() {
             [part] if part.view.lane.is_none() => Some(Arc::clone(&part.view)),

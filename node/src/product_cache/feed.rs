@@ -1,7 +1,8 @@
 //! Copies a shard's part of the cache to another node, as pages of what changed after a log index.
 //!
-//! Log indexes and product ids mean the same on every replica. So a source keeps no state for a reader, and a
-//! reader can change its source between any two pages.
+//! Log indexes and product ids mean the same on every replica. The sending node (the source) therefore keeps
+//! no state for the receiving node (the reader), and a reader can switch to another source between any two
+//! pages.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -16,17 +17,18 @@ use super::entry::Part;
 use super::{ProductCache, range_after};
 use crate::changes::RESERVATIONS_MAX;
 
-/// Maximum recently changed products that a shard remembers. A reader that is further behind causes a scan.
+/// Maximum recently changed products that are remembered per shard. For a reader that is further behind, the
+/// source scans all products.
 const RECENT_PRODUCTS_MAX: usize = 4_096;
-/// Maximum products that one page visits, which limits the time for which it holds the lock.
+/// Maximum products examined for one page. This limits how long the cache's lock is held.
 const PAGE_VISITS_MAX: usize = 8_192;
 const PAGE_PRODUCTS_MAX: usize = 2_048;
-/// A page ends with the product that reaches this size.
+/// Approximate maximum size of a page. The product that reaches this size is the last on the page.
 const PAGE_BYTES: usize = 1 << 20;
 /// How long after a request for changed reservations the replica keeps collecting them.
 const COLLECT_FOR: Duration = Duration::from_secs(5);
 
-/// A shard's single values at one log index.
+/// A shard's values that do not belong to any product, as of one log index.
 #[derive(Clone, Copy, Default, Encode, Decode)]
 pub(crate) struct ShardSummary {
     pub(crate) applied_index: u64,
@@ -63,7 +65,8 @@ pub(super) struct Feed {
     summary: watch::Sender<ShardSummary>,
     /// The highest [`Part::changed_at`] of the shard.
     last_changed_at: u64,
-    /// `None` until the first request, so that a cluster whose nodes hold every shard does not maintain it.
+    /// `None` until another node first requests changes. If every node holds every shard, it is never
+    /// maintained.
     recent: Option<RecentProducts>,
     /// Every reservation that changed after `reservations_since`, with the log index, oldest first.
     reservations: VecDeque<(u64, ReservationId)>,
@@ -142,7 +145,8 @@ impl ProductCache {
         }
     }
 
-    /// Starts or continues to record the changes of `shard` that requests like this one need.
+    /// Starts or continues to record the changes of `shard` that are needed to answer requests like
+    /// `request`.
     pub(crate) fn record_changes(&self, shard: ShardId, request: &ChangesRequest) {
         let mut state = self.write();
         let feed = state.feed(shard);
@@ -201,13 +205,13 @@ impl ProductCache {
         page
     }
 
-    /// Stores the products of another node's page. `completed` is set with the last page of a series: it is the
-    /// oldest summary of the series, because a product can change after its page was read.
+    /// Stores the products of another node's page. Pass `completed` with the last page of a series. It must
+    /// be the oldest summary among the series' pages, because a product can change after its page was read.
     pub(crate) fn apply_changes(&self, shard: ShardId, page: ChangesPage, completed: Option<ShardSummary>) {
         let has_parts = !page.parts.is_empty();
         let mut state = self.write();
         for part in page.parts {
-            // The nodes that hold a frozen product log it.
+            // Ignore whether the product just became frozen: the nodes with a replica of its shard log that.
             state.insert(part, false);
         }
         if let Some(summary) = completed {

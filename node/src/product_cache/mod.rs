@@ -1,7 +1,8 @@
 //! Node-local, possibly stale cache of all products, for reads that do not need the leader.
 //!
-//! A shard's local replica fills it, or else the mirror, which copies it from another node. Both write while a
-//! replica moves, so every write names the log index of its data, and older data never replaces newer data.
+//! A shard's products come from its local replica. Without a local replica, the `mirror` module copies them
+//! from another node. Both write while a replica moves to or from this node, so every write carries the log
+//! index of its data, and older data never replaces newer data.
 
 mod entry;
 mod feed;
@@ -21,11 +22,12 @@ use self::feed::Feed;
 pub(crate) use self::feed::{ChangesPage, ChangesRequest, ShardSummary};
 use crate::changes::ChangeTracker;
 
-/// Product views by id. A product with lanes appears as one product. A read is one lookup under a read lock.
+/// Product views by id. A product whose stock is split over shards (lanes) appears as one product. A read is
+/// one lookup under a read lock.
 #[derive(Default)]
 pub struct ProductCache {
     state: RwLock<State>,
-    /// Whether any product has lanes. If none has, attempts need not take the lock.
+    /// Whether any product has lanes. If none has, reservation and purchase requests need not take the lock.
     has_lanes: AtomicBool,
     changes: ChangeTracker,
 }
@@ -53,7 +55,7 @@ pub(crate) struct ReplicaUpdate {
 pub(crate) struct UpdateResult {
     /// The products that were just frozen for inconsistent stock.
     pub(crate) newly_frozen: Vec<ProductId>,
-    /// Whether another node needs [`ReplicaUpdate::reservations`] for its streams.
+    /// Whether another node needs [`ReplicaUpdate::reservations`], to stream changes to its clients.
     pub(crate) wants_reservations: bool,
 }
 
@@ -112,7 +114,8 @@ impl ProductCache {
         &self.changes
     }
 
-    /// Returns the sales statistics of all the product's lanes, or `None` before its first reservation or order.
+    /// Returns the sales statistics of all the product's lanes, or `None` before its first reservation or
+    /// order.
     pub fn sales_stats(&self, product: &ProductId) -> Option<SalesStats> {
         self.read().products.get(product)?.sales_stats()
     }
@@ -162,7 +165,8 @@ impl ProductCache {
     }
 
     fn finish_write(&self, state: RwLockWriteGuard<'_, State>, has_changed_products: bool) {
-        // Every attempt reads the flag, so it is written only once.
+        // Every reservation and purchase request reads the flag, so write it only once to avoid cache line
+        // contention.
         if !state.with_lanes.is_empty() && !self.has_lanes.load(Ordering::Relaxed) {
             self.has_lanes.store(true, Ordering::Relaxed);
         }
@@ -186,7 +190,8 @@ impl State {
         self.feeds.entry(shard).or_default()
     }
 
-    /// Stores `part` unless a newer one is stored. Returns the product's id if the part just became frozen.
+    /// Stores `part` unless the shard's stored part is newer. Returns the product's id if the part just
+    /// became frozen.
     fn insert(&mut self, mut part: Part, should_keep_stats: bool) -> Option<ProductId> {
         let (shard, changed_at, view) = (part.shard, part.changed_at, Arc::clone(&part.view));
         let id = &view.id;

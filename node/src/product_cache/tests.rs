@@ -141,8 +141,8 @@ fn changed_reservations_are_complete_or_absent() {
     assert_eq!((after(1), after(2)), (None, ids(2..RESERVATIONS_MAX as u64 + 1)));
 }
 
-/// Three replicas apply one log at different speeds. The first one's cache also copies pages from the other two,
-/// changing its source at random.
+/// Three replicas apply one log at different speeds. The first replica's cache also copies pages from the
+/// other two caches, and picks the source of each page at random.
 #[test]
 fn copy_is_complete_and_never_moves_backwards() {
     const PRODUCTS: usize = 6_000;
@@ -153,7 +153,7 @@ fn copy_is_complete_and_never_moves_backwards() {
     };
     for seed in 0..4 {
         let mut rng = SeededRng(seed);
-        // The products that each entry changes. The first creates them all.
+        // The products that each log entry changes. Entry 1 creates all products.
         let mut log = vec![Vec::new(), Vec::from_iter(0..PRODUCTS)];
         for _ in 2..=ENTRIES {
             let count = [1, 50, 3_000][rng.below(3)];

@@ -1,4 +1,4 @@
-//! One shard's page of a list, computed by a node that holds the shard.
+//! One shard's page of a list of reservations or orders, computed by a node that has a replica of the shard.
 
 use bincode::{Decode, Encode};
 use engine::lists::{Filter, ListCursor, Page};
@@ -16,8 +16,9 @@ pub struct PageQuery<S> {
     pub limit: usize,
 }
 
-/// The lists of the shards that this node holds. A page reflects the event `sequence_min`, which the replica has
-/// applied. It is `None` if the lists are unavailable.
+/// Lists the reservations and orders of the shards that this node holds. A page includes the effects of all
+/// events up to the sequence number `sequence_min`, which the replica has already applied. The methods return
+/// `None` if the lists are unavailable.
 pub trait LocalLists {
     fn shard_reservations(
         &self,
@@ -26,7 +27,7 @@ pub trait LocalLists {
         query: PageQuery<ReservationStatus>,
     ) -> impl Future<Output = Option<Page<ReservationView>>>;
 
-    /// The page includes archived orders.
+    /// Returns a page of the shard's orders, including archived orders.
     fn shard_orders(
         &self,
         shard: ShardId,
@@ -54,8 +55,8 @@ impl Node {
         self.read_remote(shard, Read::Orders(query), READ_TIMEOUT).await
     }
 
-    /// Returns the list position of a reservation. That of an unknown one, which may also name a shard that does
-    /// not exist, is estimated from its id.
+    /// Returns the list position of a reservation. If the reservation is unknown, the position is estimated
+    /// from `id`, even if `id` refers to a shard that does not exist.
     pub async fn reservation_cursor(&self, id: ReservationId) -> Result<ListCursor, SubmitError> {
         let shard = ShardId(id.shard().0 % self.config.shards);
         if !self.holds(shard) {

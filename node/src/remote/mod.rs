@@ -25,13 +25,14 @@ use tracing::debug;
 use crate::archive::Target;
 use crate::{Node, call};
 
-/// Timeout for a read of a few disk accesses. It is below a client's timeout, because only a call that reaches its
-/// own deadline makes the next one avoid a replica that hangs.
+/// Timeout for a read that needs a few disk accesses. It is below a client's timeout, because a call must
+/// reach its own deadline for the next call to avoid a replica that hangs.
 pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(3);
-/// Maximum reads that wait, and maximum reads in progress.
+/// Maximum queued reads, and also maximum reads in progress.
 const READS_MAX: usize = 1_024;
 
-/// Variant order is part of the peer protocol: add new variants at the end. [`serve`] has the response types.
+/// A read that another node executes. Variant order is part of the peer protocol: add new variants at the
+/// end. [`serve`] shows the response type of each variant.
 #[derive(Encode, Decode)]
 pub(crate) enum Read {
     Events {
@@ -64,7 +65,10 @@ pub(crate) enum Read {
     Export(ExportRequest),
 }
 
-/// A request about the state that one node keeps for a backup. `id` names a cut or a download.
+/// A request about the state that one node keeps for a backup. `id` identifies a download or a cut.
+///
+/// A product's stock can be split over several shards (lanes). A cut is a set of snapshots ("captures") of
+/// those shards that agree on the stock moved between them.
 #[derive(Encode, Decode)]
 pub(crate) enum ExportRequest {
     PauseLanes {
@@ -73,7 +77,7 @@ pub(crate) enum ExportRequest {
     Capture {
         id: u64,
     },
-    /// Ends the pause, and drops the captures of an incomplete cut.
+    /// Ends the pause that `PauseLanes` started. If the cut is incomplete, also drops its snapshots.
     EndCut {
         id: u64,
         is_complete: bool,
@@ -89,7 +93,7 @@ pub(crate) enum ExportRequest {
 
 #[derive(Encode, Decode)]
 pub(crate) struct Request {
-    /// The event that the replica must have applied.
+    /// The sequence number of the event that the replica must have applied before it reads.
     sequence_min: u64,
     timeout_ms: u32,
     read: Read,
@@ -109,12 +113,14 @@ struct QueuedRead {
     reply: oneshot::Sender<Result<Bytes, Refusal>>,
 }
 
-/// The queue of other nodes' reads, and the state of this node's own. Clones share them.
+/// The queue of reads that other nodes sent to this node, and the freshness that this node requires of the
+/// reads that it sends. Clones share both.
 #[derive(Clone)]
 pub(crate) struct RemoteReads {
     queue: mpsc::Sender<QueuedRead>,
     receiver: Arc<Mutex<Option<mpsc::Receiver<QueuedRead>>>>,
-    /// For each shard, the event that this node's remote reads must reflect.
+    /// For each shard, the event sequence number that a replica must have applied to answer this node's
+    /// reads.
     sequences_min: Arc<[AtomicU64]>,
 }
 
@@ -147,7 +153,7 @@ pub(crate) struct ExportClient {
 }
 
 impl ExportClient {
-    /// The error is a reason for the log.
+    /// Sends `request` and decodes the response. The error is a message for logging.
     pub(crate) async fn call<T: Decode<()>>(
         &self,
         shard: ShardId,
@@ -167,7 +173,7 @@ impl ExportClient {
 }
 
 impl Node {
-    /// Makes later reads of `shard` from other nodes reflect the event `sequence`.
+    /// Makes this node's later remote reads of `shard` include all events up to `sequence`.
     pub fn require_sequence(&self, shard: ShardId, sequence: u64) {
         if let Some(sequence_min) = self.reads.sequences_min.get(usize::from(shard.0)) {
             sequence_min.fetch_max(sequence, Ordering::Relaxed);

@@ -21,7 +21,8 @@ use crate::journal::ReadError;
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Node {
-    /// Serves other nodes' reads of this node's shards, and the cuts of backups, until the future is dropped.
+    /// Serves other nodes' reads of this node's shards, and backup requests for snapshots, until the future
+    /// is dropped.
     ///
     /// # Panics
     /// Panics if it is called twice.
@@ -92,7 +93,7 @@ impl Node {
     }
 }
 
-/// Encodes a response. Without one, the refusal makes the caller try another replica.
+/// Encodes `response`. For `None`, returns a refusal that makes the caller try another replica.
 fn respond<T: Encode>(response: Option<T>) -> Result<Bytes, Refusal> {
     Ok(codec::encode(&response.ok_or(Refusal::UnknownShard)?).into())
 }
@@ -101,7 +102,7 @@ fn respond_events<T: Encode>(result: Result<T, ReadError>) -> Result<Bytes, Refu
     respond(Some(result).filter(|result| !matches!(result, Err(ReadError::Unavailable))))
 }
 
-/// The response is `None` for an outdated file.
+/// Encodes a file's bytes as `Some`, or `None` if the requested file is outdated.
 fn respond_file(result: Result<Bytes, BackupReadError>) -> Result<Bytes, Refusal> {
     match result {
         Ok(bytes) => respond(Some(Some(&bytes[..]))),

@@ -18,7 +18,8 @@ use crate::replica::{Replica, ReplicaDeps, SavedState};
 use crate::replicas::store::ReplicaStore;
 use crate::replicas::{Replicas, Slot};
 
-/// Interval between checks for whether a replica is still a member. A voter checks only local state.
+/// Interval between checks for whether a replica is still a member. For a voter, the check normally needs no
+/// call to a peer.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Pause after a replica has failed to open or to be deleted.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
@@ -31,7 +32,8 @@ pub(crate) struct Lifecycle {
 }
 
 impl Lifecycle {
-    /// Opens the replicas that have data, and those that this node may have to found. `states` is in shard order.
+    /// Opens the replicas that have data, and the replicas whose Raft group this node may have to bootstrap.
+    /// `states` is in shard order.
     pub(crate) async fn open_at_startup(&self, states: Vec<SavedState>) -> Result<(), Error> {
         let config = &self.deps.config;
         let founding = config.founding_placement();
@@ -47,8 +49,8 @@ impl Lifecycle {
         Ok(())
     }
 
-    /// Runs until `stop` is cancelled at the start of shutdown. It then finishes what it has begun, and leaves the
-    /// replicas open.
+    /// Opens and deletes replicas until `stop` is cancelled at the start of shutdown. An opening or deletion
+    /// in progress is then finished, and the open replicas stay open.
     pub(crate) async fn run(self, stop: CancellationToken) {
         join_all(self.replicas.slots().iter().map(|slot| self.run_slot(slot, &stop))).await;
     }
@@ -78,12 +80,12 @@ impl Lifecycle {
         stop.run_until_cancelled(self.wait_for_removal(slot)).await?;
         self.replicas.set(slot, None);
         replica.stop().await;
-        // After the stop, when the replica's tasks can no longer set it.
+        // Clear the flag only after the stop, when the replica's tasks can no longer set it again.
         self.replicas.set_serving(slot, false);
         stop.run_until_cancelled(replica.wait_for_release()).await?;
         drop(replica);
-        // Only a confirmation that follows the stop counts. Until then, the leader could have added the replica
-        // again and relied on what it acknowledged.
+        // Confirm the removal again now that the replica has stopped. Before the stop, the leader could have
+        // added the replica back and relied on the entries that it acknowledged.
         let Some(removal_index) = stop.run_until_cancelled(self.confirm_removal(slot.shard)).await? else {
             return Some(self.open(slot, stop).await);
         };
@@ -94,7 +96,8 @@ impl Lifecycle {
                 info!(shard = %slot.shard, "deleted the replica, because the shard has moved to other nodes");
             }
         }
-        // A request that arrived meanwhile may predate the removal. A leader that needs the replica retries.
+        // Discard a pending request to open the replica, which may predate the removal. A leader that needs
+        // the replica retries.
         let _stale = slot.open_requests.notified().now_or_never();
         Some(result)
     }
@@ -102,7 +105,8 @@ impl Lifecycle {
     async fn wait_for_removal(&self, slot: &Slot) {
         loop {
             sleep(CHECK_INTERVAL).await;
-            // The leader may stop replicating to a removed voter before that voter has the entry that removes it.
+            // The leader may stop replicating to a removed voter before that voter has the entry that removes
+            // it.
             let is_in_doubt = !slot.is_serving() || self.directory.may_be_removed(slot.shard);
             if is_in_doubt && !self.may_be_downgraded() && self.confirm_removal(slot.shard).await.is_some() {
                 return;
@@ -110,19 +114,21 @@ impl Lifecycle {
         }
     }
 
-    /// Returns whether the node may still return to a release that cannot read the deletion of a replica.
+    /// Returns whether the node may still be downgraded to a release that cannot read the record of a deleted
+    /// replica.
     fn may_be_downgraded(&self) -> bool {
         self.replicas.slots().iter().all(|slot| slot.stats.active_rules() <= INITIAL_RULES_VERSION)
     }
 
-    /// Returns the index of the shard's current membership, if its leader confirms that it excludes this node.
+    /// Returns the log index of the shard's current membership, if the shard's leader confirms that this node
+    /// is not a member.
     async fn confirm_removal(&self, shard: ShardId) -> Option<u64> {
         let members = self.directory.confirmed_members(shard).await?;
         members.log_index.filter(|_| !members.contains(self.deps.config.node))
     }
 
     async fn open(&self, slot: &Slot, stop: &CancellationToken) -> Result<(), Error> {
-        // Shutdown itself can end the wait that led here.
+        // The wait that led here may have ended only because of the shutdown.
         if stop.is_cancelled() {
             return Ok(());
         }
@@ -135,7 +141,8 @@ impl Lifecycle {
 
     async fn start(&self, slot: &Slot, state: SavedState) -> Result<(), Error> {
         let replica = Arc::new(Replica::start(&self.deps, slot, state).await?);
-        // The Raft metrics do not show the stored membership yet. If the group has failed, its watcher exits.
+        // Read the membership from the Raft state, because the metrics do not show it yet. An error means
+        // that the group has failed, which the task that watches the group handles.
         let stored =
             replica.raft.with_raft_state(|state| Arc::clone(state.membership_state.effective())).await;
         if let Ok(stored) = stored {

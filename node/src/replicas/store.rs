@@ -1,4 +1,5 @@
-//! Deletes a replica's data so that a crash at any point leaves either all of it or a tombstone.
+//! Deletes a replica's data so that a crash at any point leaves either all of the data or a tombstone (a
+//! durable record of the deletion).
 
 use std::io;
 use std::path::PathBuf;
@@ -34,8 +35,8 @@ impl ReplicaStore {
         Ok(())
     }
 
-    /// Deletes the replica, which the committed membership at `removal_index` excludes. After an error, the data
-    /// must not be used; [`ReplicaStore::finish_deletion`] tries again.
+    /// Deletes the replica, which the committed membership at `removal_index` excludes. After an error, the
+    /// data must not be used; [`ReplicaStore::finish_deletion`] tries again.
     pub(crate) async fn delete(&self, slot: &Slot, removal_index: u64) -> io::Result<()> {
         let earlier = slot.tombstone.borrow().and_then(|earlier| earlier.last_log_id);
         // A replica that has just installed a snapshot may not have purged its log up to it yet.
@@ -59,7 +60,8 @@ impl ReplicaStore {
         self.remove_data(slot).await
     }
 
-    /// Records that the data written from now on must survive a restart.
+    /// Finishes any deletion and marks the tombstone as reopened, so that a restart does not remove the new
+    /// replica's data.
     pub(crate) async fn prepare_to_open(&self, slot: &Slot) -> io::Result<()> {
         let Some(tombstone) = slot.tombstone().filter(|tombstone| !tombstone.is_reopened) else {
             return Ok(());

@@ -28,7 +28,7 @@ impl Random {
     }
 }
 
-fn plain_nodes(count: u16) -> StorageNodes {
+fn nodes_without_zones(count: u16) -> StorageNodes {
     (1..=NodeId::from(count)).map(|id| (id, None)).collect()
 }
 
@@ -44,6 +44,7 @@ fn load(placement: &[ShardPlacement], node: NodeId) -> usize {
     placement.iter().filter(|shard| shard.voters.contains(&node)).count()
 }
 
+/// Returns how many replicas must be copied to get from `before` to `after`.
 fn copies(before: &[ShardPlacement], after: &[ShardPlacement]) -> usize {
     before.iter().zip(after).map(|(before, after)| after.voters.difference(&before.voters).count()).sum()
 }
@@ -52,7 +53,7 @@ fn is_within_one(counts: impl Iterator<Item = usize> + Clone) -> bool {
     counts.clone().max() <= counts.min().map(|least| least + 1)
 }
 
-/// Asserts the properties of every placement.
+/// Asserts the properties that every placement must have.
 fn check(placement: &[ShardPlacement], nodes: &StorageNodes, replicas: u16, seed: u64) {
     let same_zone = |a: NodeId, b: NodeId| a == b || (nodes[&a].is_some() && nodes[&a] == nodes[&b]);
     let lead_count = |node: &NodeId| placement.iter().filter(|shard| shard.leader == *node).count();
@@ -103,8 +104,8 @@ fn growth_copies_only_the_share_of_the_new_nodes() {
         let (replicas, shards) = (random.replicas(), 1 + random.below(48));
         let old_count = replicas + random.below(5);
         let new_count = old_count + 1 + random.below(6);
-        let before = founding(&plain_nodes(old_count), replicas, shards);
-        let after = plan(&voters(&before), &plain_nodes(new_count), replicas);
+        let before = founding(&nodes_without_zones(old_count), replicas, shards);
+        let after = plan(&voters(&before), &nodes_without_zones(new_count), replicas);
         // The old nodes keep as much as a balanced placement lets them.
         let (share, remainder) = ((replicas * shards) / new_count, (replicas * shards) % new_count);
         let kept_max = usize::from(share * old_count + remainder.min(old_count));
@@ -118,7 +119,7 @@ fn removal_copies_little_more_than_the_removed_share() {
         let mut random = Random(seed);
         let (replicas, shards) = (random.replicas(), 1 + random.below(48));
         let count = replicas + 1 + random.below(8);
-        let (mut nodes, removed) = (plain_nodes(count), NodeId::from(1 + random.below(count)));
+        let (mut nodes, removed) = (nodes_without_zones(count), NodeId::from(1 + random.below(count)));
         let before = founding(&nodes, replicas, shards);
         nodes.remove(&removed);
         let after = plan(&voters(&before), &nodes, replicas);
@@ -140,7 +141,7 @@ fn full_replication_has_round_robin_leaders_in_any_zones() {
 #[test]
 fn six_consecutive_shards_have_six_leaders_after_founding_or_growth() {
     let zoned = |count| (1..=count).map(|id| (id, Some(format!("zone-{}", id % 3)))).collect();
-    for (three, six) in [(plain_nodes(3), plain_nodes(6)), (zoned(3), zoned(6))] {
+    for (three, six) in [(nodes_without_zones(3), nodes_without_zones(6)), (zoned(3), zoned(6))] {
         let grown = plan(&voters(&founding(&three, 3, 12)), &six, 3);
         for placement in [founding(&six, 3, 12), grown] {
             assert_eq!(leaders(&placement), [1, 2, 3, 4, 5, 6, 1, 2, 3, 4, 5, 6]);
@@ -156,14 +157,14 @@ fn neighbours_with_one_leader_are_separated() {
     assert_eq!(leaders, [0, 1, 0, 1]);
 }
 
-/// Nodes of different releases must found the same groups.
+/// Pins the initial voters, because nodes of different releases must bootstrap the same groups.
 #[test]
 fn founding_voters_are_fixed() {
     let describe = |nodes: StorageNodes| {
         let digits = |voters: &BTreeSet<NodeId>| String::from_iter(voters.iter().map(NodeId::to_string));
         Vec::from_iter(voters(&founding(&nodes, 3, 8)).iter().map(digits)).join(" ")
     };
-    assert_eq!(describe(plain_nodes(5)), "145 234 135 245 125 134 234 135");
+    assert_eq!(describe(nodes_without_zones(5)), "145 234 135 245 125 134 234 135");
     let zoned = (1..=7).map(|id| (id, Some(format!("zone-{}", id % 3))));
     assert_eq!(describe(zoned.collect()), "123 246 357 456 357 126 237 156");
 }

@@ -6,7 +6,7 @@ use crate::membership::change::tests::members;
 
 const SHARDS: u16 = 6;
 
-/// A cluster in which nodes 1 to 9 run, and those that are not members are empty.
+/// A cluster in which nodes 1 to 9 are running. The nodes that are not members have no data.
 struct Cluster {
     layout: Layout,
     survey: Survey,

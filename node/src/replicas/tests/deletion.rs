@@ -153,7 +153,8 @@ async fn crash_at_any_step_of_a_deletion_leaves_the_replica_or_its_tombstone() {
             let storage = storage.crash(seed);
             let left_over = storage.data(SHARD).await;
 
-            // The recovery is interrupted too, by a power loss that also undoes what a kill left unsynced.
+            // Interrupt the recovery too, with a power loss. It also discards the unsynced writes that
+            // survived a process kill.
             storage.disk.cut_power_after(operations / 2 + seed);
             let _interrupted = storage.store.recover(storage.replicas.slots()).await;
             let storage = storage.crash(seed + 100).recovered().await;
