@@ -1,4 +1,6 @@
-//! The transfers that the rebalancer plans for given stocks and demands.
+//! Tests which transfers the rebalancer plans between lanes, for given stocks and demands. A lane is one
+//! shard's share of a product's stock. In one round, the rebalancer reads every lane and then plans
+//! transfers.
 
 use engine::Stock;
 use engine::lane::{LaneView, Neighbour};
@@ -15,7 +17,8 @@ fn views(available: &[u64]) -> Vec<Option<LaneView>> {
     (0..).zip(available).map(view).collect()
 }
 
-/// Returns the lanes' units after one round. A demand is `(lane, quantity, extra)`.
+/// Returns each lane's available units after one round. A demand is `(lane, quantity, extra)`: the lane's
+/// first waiting request needs `quantity` units, and the requests behind it can use `extra` more.
 fn after_round(available: &[u64], demands: &[(u16, u64, u64)]) -> Vec<u64> {
     let demands =
         Vec::from_iter(demands.iter().map(|&(lane, quantity, extra)| Demand { lane, quantity, extra }));
@@ -47,6 +50,7 @@ fn demands_are_served_in_order_and_share_the_rest() {
     assert_eq!(after_round(&[13, 0, 0, 0], &[(1, 1, 99), (2, 1, 99), (3, 1, 2)]), [0, 5, 5, 3]);
 }
 
+/// The bound is an upper bound on the total available stock, which justifies a sold-out refusal.
 #[test]
 fn unreachable_lane_prevents_a_bound_but_not_transfers() {
     let (mut rebalancer, mut lanes) = (Rebalancer::new(text("shoe")), views(&[1, 0, 0]));

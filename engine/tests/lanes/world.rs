@@ -1,5 +1,8 @@
-//! The system under exploration: the lanes of one product, each on its own shard, a few buyers, and a coordinator
-//! that runs the rebalancer for the buyers whose home lane has too few units.
+//! The system whose states the tests explore: one product, a few buyers and a coordinator.
+//!
+//! The product's stock is split into lanes, one per shard. Each buyer reserves from one fixed lane, the home
+//! lane. If that lane has too few units, the coordinator reads all lanes and runs the rebalancer, which
+//! transfers units between lanes or finds that the product is sold out.
 
 use std::rc::Rc;
 
@@ -11,7 +14,7 @@ use engine::{Command, Outcome, ProductId, Proposal, Refusal, SaleTerms, Shard, S
 use crate::fixtures::{self, ACTIVATE_RULES_2, INIT, START, cancel, one_unit, put_product, sale_terms, text};
 
 const PRODUCT: &str = "shoe";
-/// More transfers on one path mean that units move back and forth.
+/// Maximum transfers in one explored sequence of moves. More would mean that units bounce between lanes.
 const TRANSFERS_MAX: u64 = 16;
 
 /// The stock, lanes, buyers and fault budget of one exploration.
@@ -40,7 +43,8 @@ enum BuyerState {
     New,
     /// The home lane had too few units.
     Waiting {
-        /// Whether all lanes together have had too few at some instant since.
+        /// Whether the total available stock has been less than the buyer's quantity at any time during the
+        /// wait.
         was_sold_out: bool,
     },
     Holding,
@@ -48,6 +52,7 @@ enum BuyerState {
     Refused,
 }
 
+/// A transition from one state of the system to the next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Move {
     /// The buyer with this index takes its next step.
@@ -58,23 +63,24 @@ pub(crate) enum Move {
     Transfer(usize),
     /// Like `Transfer`, but the response is lost, so the coordinator abandons the transfer.
     LoseResponse(usize),
-    /// A new coordinator starts. The old one's transfers continue beside it.
+    /// A new coordinator starts. The old coordinator's transfers continue concurrently.
     Failover,
 }
 
-/// A round of reads in progress.
+/// A round in progress, in which the coordinator reads every lane once.
 #[derive(Clone, Debug)]
 struct Round {
-    /// The buyers that were waiting when it started.
+    /// The buyers that were waiting when the round started.
     buyers: Vec<usize>,
     views: Vec<Option<LaneView>>,
 }
 
-/// The next command of a transfer.
+/// A transfer of units between lanes that has not finished.
 #[derive(Clone, Debug)]
-struct Step {
+struct PendingTransfer {
     command: Command,
-    /// Whether a previous coordinator started it, so that the current one does not wait for it.
+    /// Whether a previous coordinator started the transfer. If so, the current coordinator does not wait for
+    /// it.
     is_orphan: bool,
 }
 
@@ -89,7 +95,7 @@ pub(crate) struct World {
     buyers: Vec<BuyerState>,
     rebalancer: Rebalancer,
     round: Option<Round>,
-    steps: Vec<Step>,
+    pending_transfers: Vec<PendingTransfer>,
     losses_left: u8,
     failovers_left: u8,
 }
@@ -113,22 +119,23 @@ impl World {
             buyers: vec![BuyerState::New; scenario.buyers.len()],
             rebalancer: Rebalancer::new(product()),
             round: None,
-            steps: Vec::new(),
+            pending_transfers: Vec::new(),
             losses_left: scenario.lost_responses,
             failovers_left: scenario.failovers,
             scenario: Rc::new(scenario),
         };
         (0..world.scenario.lanes).for_each(|lane| world.read(lane).expect("no buyer is waiting"));
-        while !world.steps.is_empty() {
-            world.step(0, true);
+        while !world.pending_transfers.is_empty() {
+            world.advance_transfer(0, true);
         }
         world
     }
 
     /// Returns a key that identifies this state.
     pub(crate) fn key(&self) -> String {
-        let World { views, buyers, rebalancer, round, steps, losses_left, failovers_left, .. } = self;
-        format!("{views:?} {buyers:?} {rebalancer:?} {round:?} {steps:?} {losses_left} {failovers_left}")
+        let World { views, buyers, rebalancer, round, losses_left, failovers_left, .. } = self;
+        let pending = &self.pending_transfers;
+        format!("{views:?} {buyers:?} {rebalancer:?} {round:?} {pending:?} {losses_left} {failovers_left}")
     }
 
     pub(crate) fn moves(&self) -> Vec<Move> {
@@ -145,15 +152,15 @@ impl World {
         };
         let mut moves: Vec<Move> = (0..self.buyers.len()).filter(can_step).map(Move::Buyer).collect();
         let has_work = !self.waiting_buyers().is_empty() || self.has_unsettled_transfer();
-        let can_start = has_work && self.steps.iter().all(|step| step.is_orphan);
+        let can_start = has_work && self.pending_transfers.iter().all(|transfer| transfer.is_orphan);
         let is_unread = |&lane: &u16| {
             self.round.as_ref().map_or(can_start, |round| round.views[usize::from(lane)].is_none())
         };
         moves.extend((0..self.scenario.lanes).filter(is_unread).map(Move::Read));
-        moves.extend((0..self.steps.len()).map(Move::Transfer));
-        moves.extend((0..self.steps.len()).filter(|_| self.losses_left > 0).map(Move::LoseResponse));
+        moves.extend((0..self.pending_transfers.len()).map(Move::Transfer));
+        moves.extend((0..self.pending_transfers.len()).filter(|_| self.losses_left > 0).map(Move::LoseResponse));
         // At any other time, a failover only repeats reads.
-        moves.extend((self.failovers_left > 0 && !self.steps.is_empty()).then_some(Move::Failover));
+        moves.extend((self.failovers_left > 0 && !self.pending_transfers.is_empty()).then_some(Move::Failover));
         moves
     }
 
@@ -161,19 +168,19 @@ impl World {
     ///
     /// # Errors
     /// Returns a description of the violated invariant.
-    pub(crate) fn apply_move(&mut self, step: Move) -> Result<(), String> {
-        match step {
+    pub(crate) fn apply_move(&mut self, next_move: Move) -> Result<(), String> {
+        match next_move {
             Move::Buyer(index) => self.buy_or_cancel(index),
             Move::Read(lane) => self.read(lane)?,
-            Move::Transfer(index) => self.step(index, true),
+            Move::Transfer(index) => self.advance_transfer(index, true),
             Move::LoseResponse(index) => {
                 self.losses_left -= 1;
-                self.step(index, false);
+                self.advance_transfer(index, false);
             }
             Move::Failover => {
                 self.failovers_left -= 1;
                 (self.rebalancer, self.round) = (Rebalancer::new(product()), None);
-                self.steps.iter_mut().for_each(|step| step.is_orphan = true);
+                self.pending_transfers.iter_mut().for_each(|transfer| transfer.is_orphan = true);
             }
         }
         let available = available_units(&self.views);
@@ -196,7 +203,7 @@ impl World {
         (count(BuyerState::Holding) + count(BuyerState::Cancelled), count(BuyerState::Refused))
     }
 
-    /// Returns the number of transfers after the initial ones.
+    /// Returns the number of transfers, excluding those that first shared out the stock.
     pub(crate) fn transfers(&self) -> u64 {
         let links = self.views.iter().flat_map(|view| &view.neighbours);
         links.map(|link| link.last_sent).sum::<u64>() - u64::from(self.scenario.lanes - 1)
@@ -215,7 +222,7 @@ impl World {
     fn buy_or_cancel(&mut self, index: usize) {
         let (plan, number) = (self.scenario.buyers[index], index as u64 + 1);
         if self.buyers[index] == BuyerState::Holding {
-            self.apply(plan.home_lane, cancel(number));
+            self.apply_to_lane(plan.home_lane, cancel(number));
             self.buyers[index] = BuyerState::Cancelled;
             return;
         }
@@ -224,7 +231,7 @@ impl World {
         let name =
             (0..).map(|suffix: u32| format!("buyer-{index}-{suffix}")).find(is_at_home).expect("a name");
         let reserve = Reserve { quantity: plan.quantity, ..one_unit(number, PRODUCT, &name) };
-        self.buyers[index] = match self.apply(plan.home_lane, Command::Reserve(reserve)) {
+        self.buyers[index] = match self.apply_to_lane(plan.home_lane, Command::Reserve(reserve)) {
             Outcome::Done(_) => BuyerState::Holding,
             Outcome::Refused(Refusal::SoldOut { .. }) => BuyerState::Waiting { was_sold_out: false },
             other => panic!("expected a hold or a sold-out refusal, got {other:?}"),
@@ -261,26 +268,26 @@ impl World {
         }
         let commands = plan.unfinished.into_iter().map(Command::ReceiveUnits);
         let commands = commands.chain(plan.new.into_iter().map(Command::SendUnits));
-        self.steps.extend(commands.map(|command| Step { command, is_orphan: false }));
+        self.pending_transfers.extend(commands.map(|command| PendingTransfer { command, is_orphan: false }));
         Ok(())
     }
 
-    fn step(&mut self, index: usize, gets_response: bool) {
-        let command = self.steps[index].command.clone();
+    fn advance_transfer(&mut self, index: usize, gets_response: bool) {
+        let command = self.pending_transfers[index].command.clone();
         let (lane, next) = match command.clone() {
             Command::SendUnits(transfer) => (transfer.from, Some(Command::ReceiveUnits(transfer))),
             Command::ReceiveUnits(transfer) => (transfer.to, Some(Command::SettleUnits(transfer))),
             Command::SettleUnits(Transfer { from, .. }) => (from, None),
             other => panic!("expected a step of a transfer, got {other:?}"),
         };
-        let is_done = matches!(self.apply(lane, command), Outcome::Done(_));
+        let is_done = matches!(self.apply_to_lane(lane, command), Outcome::Done(_));
         match next.filter(|_| is_done && gets_response) {
-            Some(next) => self.steps[index].command = next,
-            None => drop(self.steps.remove(index)),
+            Some(next) => self.pending_transfers[index].command = next,
+            None => drop(self.pending_transfers.remove(index)),
         }
     }
 
-    fn apply(&mut self, lane: u16, command: Command) -> Outcome {
+    fn apply_to_lane(&mut self, lane: u16, command: Command) -> Outcome {
         let index = usize::from(lane);
         Rc::make_mut(&mut self.logs[index]).push(command);
         let (shard, outcomes) = replay(lane, &self.logs[index]);
@@ -292,7 +299,8 @@ impl World {
         outcomes.into_iter().next_back().expect("one outcome per command")
     }
 
-    /// Checks that units are conserved across the lanes, are not oversold, and come to rest.
+    /// Checks that units are conserved across the lanes, are not oversold, and do not keep moving between
+    /// lanes.
     fn check(&self) -> Result<(), String> {
         let (total, stock) = (total_units(&self.views), self.scenario.stock);
         if total != stock {
@@ -320,7 +328,8 @@ fn product() -> ProductId {
     text(PRODUCT)
 }
 
-/// Omits the version, which no decision depends on, so that more paths lead to the same state.
+/// Returns the view of the shard's lane with the stock version set to 0. No decision depends on the version,
+/// and without it more sequences of moves lead to the same state.
 fn view(shard: &Shard) -> LaneView {
     let mut view = shard.lane(&product()).expect("the lane exists");
     view.stock.version = 0;

@@ -1,4 +1,5 @@
-//! Parses and formats the commands and views of queues, waitlists and draws.
+//! Parses and formats the commands and views of "access": the queues, waitlists and draws (lotteries) that
+//! decide which buyers may reserve.
 
 use engine::access::{
     AccessCommand, AccessConflict, AccessEvent, AccessTask, AccessView, BeaconRound, DrawContents,
@@ -10,14 +11,14 @@ use super::print::{optional, to_words};
 use super::words::Words;
 use super::{clock, names};
 
-/// Returns `None` if `verb` does not start an access command.
+/// Parses a queue, waitlist or draw command. Returns `None` if `verb` starts another kind of command.
 pub(crate) fn command(verb: &str, words: &mut Words<'_>) -> Option<AccessCommand> {
     Some(match verb {
-        "mode" => set_mode(words),
+        "mode" => parse_set_mode(words),
         "change-queue" => {
             let (group, mut patch) = (words.parse("a group"), QueuePatch::default());
             while let Some(word) = words.next() {
-                queue_setting(word, words, &mut patch);
+                parse_queue_setting(word, words, &mut patch);
             }
             AccessCommand::ChangeQueue(group, patch)
         }
@@ -43,7 +44,7 @@ pub(crate) fn command(verb: &str, words: &mut Words<'_>) -> Option<AccessCommand
     })
 }
 
-fn set_mode(words: &mut Words<'_>) -> AccessCommand {
+fn parse_set_mode(words: &mut Words<'_>) -> AccessCommand {
     let (group, kind) = (words.parse("a group"), words.next());
     let (mut patch, mut force) = (QueuePatch::default(), false);
     let (mut opens_at, mut closes_at, mut due_at, mut offer) = (None, LogTime(0), None, None);
@@ -54,7 +55,7 @@ fn set_mode(words: &mut Words<'_>) -> AccessCommand {
             "closes" => closes_at = words.time(),
             "due" => due_at = Some(words.time()),
             "offer" => offer = Some(words.duration()),
-            _ => queue_setting(word, words, &mut patch),
+            _ => parse_queue_setting(word, words, &mut patch),
         }
     }
     let (message, five_minutes) = (patch.message.flatten(), LogDuration::from_secs(300));
@@ -79,7 +80,7 @@ fn set_mode(words: &mut Words<'_>) -> AccessCommand {
     AccessCommand::SetMode { group, mode, force }
 }
 
-fn queue_setting(word: &str, words: &mut Words<'_>, patch: &mut QueuePatch) {
+fn parse_queue_setting(word: &str, words: &mut Words<'_>, patch: &mut QueuePatch) {
     match word {
         "slots" => patch.max_active = Some(words.parse("a number")),
         "rate" => patch.admit_per_minute = Some(Some(words.parse("a number"))),
@@ -93,6 +94,7 @@ fn queue_setting(word: &str, words: &mut Words<'_>, patch: &mut QueuePatch) {
     }
 }
 
+/// Parses a list of buyers: `alice,bob`, or `50*b` for `b1` to `b50`.
 fn buyers(word: &str) -> Option<Vec<BuyerId>> {
     match word.split_once('*') {
         Some((count, name)) => {
@@ -137,12 +139,12 @@ pub(crate) fn entry_query(words: &mut Words<'_>) -> Query {
 
 pub(crate) fn view(view: &AccessView) -> String {
     format!("{} in {} mode", view.group, to_words(view.mode))
-        + &optional("; ", view.queue.as_ref().map(queue))
-        + &optional("; ", view.draw.as_ref().map(draw))
+        + &optional("; ", view.queue.as_ref().map(format_queue))
+        + &optional("; ", view.draw.as_ref().map(format_draw))
         + &optional("; waitlisted: ", Some(view.waitlisted).filter(|&count| count > 0))
 }
 
-fn queue(view: &QueueView) -> String {
+fn format_queue(view: &QueueView) -> String {
     let QueueView { settings, waiting, active, admitted_total, no_show_total, .. } = view;
     format!(
         "{}, {waiting} waiting, {active} of {} slots, {admitted_total} admitted, {no_show_total} no-shows",
@@ -153,7 +155,7 @@ fn queue(view: &QueueView) -> String {
         + if view.seed.is_some() { ", shuffled" } else { "" }
 }
 
-fn draw(view: &DrawView) -> String {
+fn format_draw(view: &DrawView) -> String {
     let progress = view.progress;
     let results = format!("{} decided, {} won", progress.decided, progress.winners);
     format!("draw {} {}, {} entries", view.id, to_words(progress.phase), view.entries)
@@ -195,7 +197,7 @@ pub(crate) fn conflict(conflict: AccessConflict) -> String {
 pub(crate) fn leader_tasks(shard: &Shard) -> Vec<String> {
     let task = |task| match task {
         AccessTask::Shuffle { queue, group } => format!("shuffle queue {queue} of {group}"),
-        AccessTask::Draw(view) => format!("advance {}", draw(&view)),
+        AccessTask::Draw(view) => format!("advance {}", format_draw(&view)),
     };
     shard.access_tasks().into_iter().map(task).collect()
 }
@@ -206,5 +208,5 @@ pub(crate) fn draw_contents(contents: DrawContents) -> Vec<String> {
         let (ticket, result) = (entry.ticket[0], if entry.has_won { ", won" } else { "" });
         format!("ticket {ticket}: entry {}, {} x {}{result}", entry.number, entry.quantity, entry.product)
     });
-    [draw(&contents.view)].into_iter().chain(stock).chain(entries).collect()
+    [format_draw(&contents.view)].into_iter().chain(stock).chain(entries).collect()
 }

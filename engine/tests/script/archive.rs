@@ -1,4 +1,5 @@
-//! The steps that write and read archive files, as a node does.
+//! The script steps that write and read archive files, as a node does. These files hold the orders of
+//! finished sales.
 
 use std::collections::BTreeMap;
 
@@ -12,13 +13,15 @@ use crate::archive_files::ArchiveFiles;
 #[derive(Default)]
 pub(crate) struct Archiver {
     files: ArchiveFiles,
-    /// The content of each file of the last `plan` step.
+    /// The orders of each file that the last `plan` step proposed to write.
     plan: Vec<Vec<ArchivedOrder>>,
     /// The latest location of each order that was ever archived.
     locations: BTreeMap<OrderId, RestoreOrder>,
 }
 
 impl Archiver {
+    /// Plans the archive files for the products that were archived by the time `archived_by`. Returns one
+    /// line of output per file.
     pub(crate) fn plan(&mut self, shard: &Shard, archived_by: LogTime) -> Vec<String> {
         self.plan = shard.snapshot().into_archive_files(archived_by).collect();
         assert!(self.plan.is_empty() || shard.has_finished_sales(archived_by), "the node would not plan");
@@ -35,17 +38,17 @@ impl Archiver {
         match verb {
             "archive-orders" => {
                 let orders = &self.plan[words.parse::<usize>("a part of the plan") - 1];
-                self.files.write(version(words).unwrap_or(generation), orders)
+                self.files.write(parse_version(words).unwrap_or(generation), orders)
             }
             "restore" => {
                 self.locations.extend(self.files.entries(shard).into_iter().map(|at| (at.order.id(), at)));
                 let mut command = self.locations[&words.order()].clone();
-                command.file.version = version(words).unwrap_or(command.file.version);
+                command.file.version = parse_version(words).unwrap_or(command.file.version);
                 Command::RestoreOrder(Box::new(command))
             }
             _ => {
                 let file = words.read("a file", |word| shard.archive().file(word.parse().ok()?));
-                self.files.rewrite(file, version(words).unwrap_or(generation))
+                self.files.rewrite(file, parse_version(words).unwrap_or(generation))
             }
         }
     }
@@ -68,7 +71,7 @@ impl Archiver {
     }
 }
 
-fn version(words: &mut Words<'_>) -> Option<u64> {
+fn parse_version(words: &mut Words<'_>) -> Option<u64> {
     let mut version = None;
     while let Some(word) = words.next() {
         match word {

@@ -1,4 +1,4 @@
-//! Parses edits of holds: `edit r1 by alice quantity 2`, `edit r1 charge shipping 4.95`.
+//! Parses edits of held reservations: `edit r1 by alice quantity 2`, `edit r1 charge shipping 4.95`.
 
 use engine::{AmountLimits, ChargeKind, ChargeLine, EditReservation, MetadataPatch};
 

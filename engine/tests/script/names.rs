@@ -1,5 +1,6 @@
 //! Short names for ids: `r1` is a reservation, `o1` an order, `f1` a refund, `t1` a return and `a1` an
-//! adjustment. The ids that the shard generates for offers and wins are numbered from 101 as they appear.
+//! adjustment. The shard generates ids itself for waitlist offers and for the winners of a draw (lottery).
+//! Those ids are numbered from 101, in order of appearance.
 
 use std::cell::RefCell;
 
@@ -9,28 +10,28 @@ use engine::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId, ShardId};
 pub(crate) const SHARD: ShardId = ShardId(3);
 const ID_TIMESTAMP_MS: u64 = 1_795_737_600_000;
 
-const FIRST_GENERATED: usize = 101;
+const FIRST_GENERATED_NUMBER: usize = 101;
 
 thread_local! {
     /// The generated ids of the script that runs on this thread.
-    static GENERATED: RefCell<Vec<[u8; 16]>> = const { RefCell::new(Vec::new()) };
+    static GENERATED_IDS: RefCell<Vec<[u8; 16]>> = const { RefCell::new(Vec::new()) };
 }
 
 pub(crate) fn forget_generated() {
-    GENERATED.take();
+    GENERATED_IDS.take();
 }
 
 fn generated_id(number: u64) -> Option<[u8; 16]> {
-    let index = usize::try_from(number).ok()?.checked_sub(FIRST_GENERATED)?;
-    GENERATED.with_borrow(|ids| ids.get(index).copied())
+    let index = usize::try_from(number).ok()?.checked_sub(FIRST_GENERATED_NUMBER)?;
+    GENERATED_IDS.with_borrow(|ids| ids.get(index).copied())
 }
 
 fn generated_number(id: [u8; 16]) -> usize {
-    GENERATED.with_borrow_mut(|ids| {
+    GENERATED_IDS.with_borrow_mut(|ids| {
         if !ids.contains(&id) {
             ids.push(id);
         }
-        FIRST_GENERATED + ids.iter().take_while(|&&known| known != id).count()
+        FIRST_GENERATED_NUMBER + ids.iter().take_while(|&&known| known != id).count()
     })
 }
 

@@ -1,4 +1,5 @@
-//! Parses task reports and provider events: `report r1 try 2 declined no-money`, `webhook r1 event evt-1`.
+//! Parses the script steps about the payment provider: a task's report of a provider call (`report r1 try 2
+//! declined no-money`), and a provider event (`webhook r1 event evt-1`).
 
 use engine::RefundId;
 use engine::command::{PaymentChanged, ProviderEvent};
