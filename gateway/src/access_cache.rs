@@ -1,5 +1,5 @@
-//! A short-lived cache of each group's public access state. Any number of clients cost a shard a few local
-//! reads per second and group.
+//! A short-lived cache of each product group's public access state: its mode, and the status of its queue or
+//! draw (lottery). However many clients poll a group, its shard serves only a few local reads per second.
 
 use std::collections::HashMap;
 use std::num::NonZeroU32;
@@ -20,11 +20,13 @@ use crate::problem::Problem;
 use crate::responses::expect_access;
 use crate::view::{DrawJson, QueueStatusJson};
 
-/// The age at which the next request reads a group again.
+/// The age at which a cached result is stale, so that the next request refreshes it.
 const FRESH_FOR: Duration = Duration::from_millis(250);
-/// The greatest age that is served during that read. It keeps requests from piling up behind a busy shard.
-const STALE_FOR: Duration = Duration::from_secs(1);
-/// Without such a reading, requests wait for the read until it has taken this long, and then fail.
+/// Maximum age of a cached result that is served while another request refreshes it. Serving stale results
+/// keeps requests from piling up behind a busy shard.
+const STALE_AGE_MAX: Duration = Duration::from_secs(1);
+/// How long after the start of a refresh other requests stop waiting for it and fail. They wait only if no
+/// cached result is younger than [`STALE_AGE_MAX`].
 const READ_WAIT_MAX: Duration = Duration::from_millis(500);
 const GROUPS_MAX: usize = 16_384;
 /// The rate at which this node asks leaders on behalf of anonymous clients.
@@ -37,18 +39,21 @@ pub(crate) struct PublicAccess {
     pub(crate) draw: Option<(DrawView, Bytes)>,
 }
 
-/// Errors are cached too. Otherwise each waiting request would repeat a read that fails.
-type Reading = Result<Arc<PublicAccess>, Problem>;
+/// The result of result a group's state. Errors are cached too; otherwise each waiting request would repeat
+/// a read that fails.
+type ReadResult = Result<Arc<PublicAccess>, Problem>;
 
 pub(crate) struct AccessCache {
-    /// Has only groups that exist.
+    /// Contains only groups that exist.
     groups: RwLock<HashMap<GroupId, Arc<CachedGroup>>>,
+    /// Rate limit of [`Context::confirm_with_leader`].
     confirmations: DefaultDirectRateLimiter,
 }
 
 #[derive(Default)]
 struct CachedGroup {
-    last: Mutex<Option<(tokio::time::Instant, Reading)>>,
+    /// The time and result of the latest read.
+    last: Mutex<Option<(tokio::time::Instant, ReadResult)>>,
     /// Held by the one request that reads the group.
     reader: tokio::sync::Mutex<()>,
     /// The time until which other requests wait for `reader`.
@@ -78,11 +83,12 @@ impl AccessCache {
 }
 
 impl CachedGroup {
-    fn last(&self) -> MutexGuard<'_, Option<(tokio::time::Instant, Reading)>> {
+    fn last(&self) -> MutexGuard<'_, Option<(tokio::time::Instant, ReadResult)>> {
         self.last.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Makes the caller the group's reader, or returns the time until which to wait for the current one.
+    /// Makes the caller the group's reader. If another request is the reader, returns the time until which to
+    /// wait for it.
     fn try_start_read(&self) -> Result<tokio::sync::MutexGuard<'_, ()>, tokio::time::Instant> {
         let now = tokio::time::Instant::now();
         let mut wait_until = self.wait_until.lock().unwrap_or_else(PoisonError::into_inner);
@@ -91,14 +97,14 @@ impl CachedGroup {
         Ok(reader)
     }
 
-    fn younger_than(&self, age: Duration) -> Option<Reading> {
+    fn younger_than(&self, age: Duration) -> Option<ReadResult> {
         let last = self.last();
-        last.as_ref().filter(|(read_at, _)| read_at.elapsed() < age).map(|(_, reading)| reading.clone())
+        last.as_ref().filter(|(read_at, _)| read_at.elapsed() < age).map(|(_, result)| result.clone())
     }
 }
 
 impl PublicAccess {
-    fn render(view: AccessView) -> Reading {
+    fn render(view: AccessView) -> ReadResult {
         let queue_status = to_json_bytes(&QueueStatusJson::from(&view)).map_err(|_| Problem::internal())?;
         let draw = view.draw.map(|draw| to_json_bytes(&DrawJson::from(&draw)).map(|body| (draw, body)));
         let draw = draw.transpose().map_err(|_| Problem::internal())?;
@@ -108,34 +114,35 @@ impl PublicAccess {
 
 impl<P: Ports> Context<P> {
     /// Returns a group's public state, which can be about a second out of date.
-    pub(crate) async fn public_access(&self, group: &GroupId, deadline: Instant) -> Reading {
+    pub(crate) async fn public_access(&self, group: &GroupId, deadline: Instant) -> ReadResult {
         let cached = match self.access_cache.find(group) {
             Some(cached) => cached,
             None if self.knows_group(group) => self.access_cache.insert(group),
             None => return Box::pin(self.confirm_with_leader(group, deadline)).await,
         };
-        if let Some(reading) = cached.younger_than(FRESH_FOR) {
-            return reading;
+        if let Some(result) = cached.younger_than(FRESH_FOR) {
+            return result;
         }
-        let _reader = match (cached.try_start_read(), cached.younger_than(STALE_FOR)) {
+        let _reader = match (cached.try_start_read(), cached.younger_than(STALE_AGE_MAX)) {
             (Ok(reader), _) => reader,
-            (Err(_), Some(reading)) => return reading,
+            (Err(_), Some(result)) => return result,
             (Err(until), None) => Box::pin(timeout_at(until, cached.reader.lock()))
                 .await
                 .map_err(|_| SubmitError::Unavailable)?,
         };
-        if let Some(reading) = cached.younger_than(FRESH_FOR) {
-            return reading;
+        if let Some(result) = cached.younger_than(FRESH_FOR) {
+            return result;
         }
         // Boxed, so that the future of a cache hit stays small.
-        let reading = Box::pin(self.read_access(group, deadline)).await.and_then(PublicAccess::render);
-        *cached.last() = Some((tokio::time::Instant::now(), reading.clone()));
-        reading
+        let result = Box::pin(self.read_access(group, deadline)).await.and_then(PublicAccess::render);
+        *cached.last() = Some((tokio::time::Instant::now(), result.clone()));
+        result
     }
 
-    /// Asks the leader about a group, draw or result that this node does not know, because it may be new. Anonymous
-    /// clients can cause this, so above a fixed rate the result is `not_found`.
-    pub(crate) async fn confirm_with_leader(&self, group: &GroupId, deadline: Instant) -> Reading {
+    /// Reads a group's state from the leader. Use it if this node does not know a group, a draw or a draw's
+    /// result, which may be too new to have reached this node. Anonymous clients can trigger the call, so
+    /// above a fixed rate it returns `not_found`.
+    pub(crate) async fn confirm_with_leader(&self, group: &GroupId, deadline: Instant) -> ReadResult {
         self.access_cache.confirmations.check().map_err(|_| Problem::not_found())?;
         PublicAccess::render(self.access_from_leader(group, deadline).await?)
     }

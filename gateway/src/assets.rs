@@ -64,8 +64,8 @@ impl Asset {
         }
     }
 
-    /// Returns the uncompressed content, or `None` if the file is not valid gzip. Browsers never need it, so
-    /// it is computed on first use.
+    /// Returns the uncompressed content, or `None` if the file is not valid gzip. Browsers accept gzip and
+    /// never need this content, so it is computed on first use.
     pub(crate) fn inflated(&self) -> Option<Bytes> {
         let inflate = || {
             let mut content = Vec::new();

@@ -1,4 +1,5 @@
-//! Reads the metrics of reservation and purchase requests as plain numbers. It adds no work to a request.
+//! Reads the metrics of attempts (reservation and purchase requests) as plain numbers. It uses the existing
+//! metrics, so it adds no work to a request.
 
 use std::sync::LazyLock;
 
@@ -15,7 +16,8 @@ pub struct AttemptCounters(pub(crate) Metrics);
 impl AttemptCounters {
     pub fn read(&self) -> AttemptCounts {
         let metrics = &self.0;
-        // These are refused before their route is known. In a sale, most of them are attempts.
+        // Counts of requests that were refused before their route was known. During a sale, most such
+        // requests are attempts.
         let before_routing = [
             ("shed_before_routing", metrics.shed.get()),
             ("limited_before_routing", metrics.refusal_count("ip") + metrics.refusal_count("global")),

@@ -30,7 +30,9 @@ pub struct Backend<I, L, C, P> {
     pub cluster_admin: Arc<C>,
     /// The payment provider.
     pub payments: Arc<P>,
+    /// Delivery of events to webhooks, PostgreSQL and Kafka.
     pub sinks: Arc<dyn Sinks>,
+    /// Queues, waitlists and draws (lotteries).
     pub access: Arc<dyn FairAccess>,
     pub imports: Arc<dyn ImportPlanner>,
     pub statistics: Arc<dyn Statistics>,

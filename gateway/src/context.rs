@@ -50,8 +50,11 @@ pub(crate) struct Shared<P> {
     pub(crate) registry: Arc<Mutex<Registry>>,
     pub(crate) drain_flag: DrainFlag,
     pub(crate) streams: StreamHub,
+    /// The public state of each group's queue or draw (lottery).
     pub(crate) access_cache: AccessCache,
+    /// The hosted sale page.
     pub(crate) shop: Shop,
+    /// Each shard's key for signing stream URLs.
     pub(crate) ticket_keys: TicketKeys,
     pub(crate) request_timeout: Duration,
     pub(crate) body_bytes_max: usize,
@@ -127,7 +130,8 @@ impl<P: Ports> Context<P> {
         self.command_output(shard, deadline, self.ports.inventory().submit(submission))
     }
 
-    /// Like [`Context::submit`], but has no effect if the idempotency key was refused after `arrived_at`.
+    /// Like [`Context::submit`], but has no effect if the leader refused a request with the same idempotency
+    /// key after `arrived_at`.
     pub(crate) fn submit_delayed(
         &self,
         shard: ShardId,
@@ -139,7 +143,7 @@ impl<P: Ports> Context<P> {
         self.command_output(shard, deadline, self.ports.inventory().submit_delayed(submission))
     }
 
-    /// Like [`Context::submit`], for several commands of one shard. Returns one result for each.
+    /// Like [`Context::submit`], for several commands of one shard. Returns one result per command.
     pub(crate) async fn submit_all(
         &self,
         shard: ShardId,
@@ -181,7 +185,7 @@ impl<P: Ports> Context<P> {
         Submission { shard, command, scope, arrived_at: self.arrival_time(deadline), deadline }
     }
 
-    /// A deadline is the arrival time plus `request_timeout`.
+    /// Returns the time at which a request arrived. Its deadline is that time plus `request_timeout`.
     pub(crate) fn arrival_time(&self, deadline: Instant) -> Instant {
         deadline.checked_sub(self.request_timeout).unwrap_or(deadline)
     }
@@ -244,7 +248,8 @@ impl<P: Ports> Context<P> {
             return self.catch_up_shards((0..shard_count).map(ShardId).collect(), deadline).await;
         };
         self.catch_up_shards(vec![self.shard_of(&product)], deadline).await?;
-        // The group's products are now known. Their lanes are on the same consecutive shards.
+        // The group's products are now known. A product's stock can be split over several shards (lanes). All
+        // products of a group use the same consecutive shards, so the largest lane count covers them all.
         let group = ProductFilter { sku: None, group: product.group().parse().ok() };
         let products = self.ports.inventory().products(&group, None, PRODUCTS_PER_SHARD);
         let lanes = products.into_iter().map(|view| view.terms.lanes).max().unwrap_or(1);
@@ -286,7 +291,8 @@ impl<P: Ports> Context<P> {
     }
 }
 
-/// Returns the shard that executed a command sent to `shard`. They differ if it was resent to another lane.
+/// Returns the shard that executed a command sent to `shard`. The two differ if the command was resent to
+/// another shard that has a share (lane) of the product's stock.
 fn shard_of_response(response: &ShardResponse, shard: ShardId) -> ShardId {
     if let ShardResponse::Reservation(reservation) = response { reservation.id.shard() } else { shard }
 }

@@ -62,8 +62,8 @@ pub(crate) fn escape(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }
 
-/// Renders the page of a script: it loads the assets `{bundle}.css` and `{bundle}.js`, and the script draws
-/// into `#app`. `title` is plain text.
+/// Renders the HTML shell of a single-page app. It loads the assets `{bundle}.css` and `{bundle}.js`, and the
+/// script renders into `#app`. `title` is plain text.
 pub(crate) fn shell(assets: &Assets, title: &str, bundle: &str, csp: &Csp) -> Page {
     let script =
         format!("<script type=\"module\" src=\"{}\"></script>\n", assets.url(&format!("{bundle}.js")));

@@ -20,17 +20,20 @@ use crate::port::{Inventory, SubmitError};
 use crate::problem::{Code, Problem};
 use crate::responses;
 
-/// Time after its arrival in which a stock reduction is repeated if buyers take the gathered units. A repeat is dated
-/// anew, so it would pass the refusal of a client's retry. Clients are assumed not to retry sooner.
-const REPEAT_WINDOW: Duration = Duration::from_millis(100);
-/// Pause before a stock reduction is repeated. The leader rejects a request that it cannot date after its last
-/// refusal of the same idempotency key, and it dates in milliseconds.
-const REPEAT_PAUSE: Duration = Duration::from_millis(25);
+/// How long after its arrival a stock reduction is retried, if buyers take the units that were gathered for
+/// it. Each retry gets a new arrival time, which bypasses the leader's check that the idempotency key has not
+/// been refused since the request arrived. A retry could thus succeed after the client's own retry was
+/// refused. Clients are assumed not to retry within this window.
+const REDUCTION_RETRY_WINDOW: Duration = Duration::from_millis(100);
+/// Pause before a stock reduction is retried. The leader rejects a request unless its arrival time is clearly
+/// after the last refusal of the same idempotency key, and it measures these times in milliseconds.
+const REDUCTION_RETRY_PAUSE: Duration = Duration::from_millis(25);
 /// The number of a group's products whose lanes are updated concurrently.
 const CONCURRENT_SYNCS: usize = 16;
 
 impl<P: Ports> Context<P> {
-    /// Returns the shard of the buyer's home lane. `buyer` is `None` if authentication failed.
+    /// Returns the shard for a buyer's reservation request: the shard of the one lane that this buyer always
+    /// uses (the home lane). `buyer` is `None` if authentication failed.
     pub(crate) fn shard_of_attempt(&self, product: &ProductId, buyer: Option<&BuyerId>) -> ShardId {
         let inventory = self.ports.inventory();
         match (inventory.lane_count(product), buyer) {
@@ -52,7 +55,8 @@ impl<P: Ports> Context<P> {
         )))
     }
 
-    /// Reads one lane from its leader. Lane 0 has the current terms. Returns `None` if the lane does not exist.
+    /// Reads one lane from its leader. Lane 0 has the product's current sale terms. Returns `None` if the
+    /// lane does not exist.
     pub(crate) async fn read_lane(
         &self,
         id: &ProductId,
@@ -87,8 +91,8 @@ impl<P: Ports> Context<P> {
         Ok(views.into_iter().flatten().map(|view| *view).collect())
     }
 
-    /// Records the other lanes' current counts in lane 0, so that its next results and events show the whole
-    /// product. Returns those lanes.
+    /// Records the other lanes' current stock counts in lane 0, so that lane 0's next results and events show
+    /// the whole product. Returns the views of the other lanes.
     async fn report_lanes(
         &self,
         id: &ProductId,
@@ -112,7 +116,8 @@ impl<P: Ports> Context<P> {
     ) -> Result<CommandOutput, Problem> {
         let lanes = self.ports.inventory().lane_count(id);
         if lanes > 1 {
-            // An unreachable lane must not prevent a pause. The result then has that lane's last known counts.
+            // Errors are ignored, because an unreachable lane must not prevent an operator from pausing the
+            // product. The result then has that lane's last known counts.
             let now = Instant::now();
             _ = self.report_lanes(id, lanes, now + deadline.saturating_duration_since(now) / 4).await;
         }
@@ -125,7 +130,7 @@ impl<P: Ports> Context<P> {
 
     async fn sync_lanes(&self, id: &ProductId, deadline: Instant) -> Result<(), Problem> {
         let result = with_deadline(deadline, self.ports.inventory().sync_lanes(id, deadline)).await;
-        result.and_then(Result::ok).ok_or_else(lanes_behind)
+        result.and_then(Result::ok).ok_or_else(lanes_behind_problem)
     }
 
     /// Waits until all lanes of a group's products have the group's last change.
@@ -136,7 +141,7 @@ impl<P: Ports> Context<P> {
         deadline: Instant,
     ) -> Result<(), Problem> {
         // The cache may not have the group's newest products yet.
-        self.catch_up(headers, Some(ProductId::from(group)), deadline).await.map_err(|_| lanes_behind())?;
+        self.catch_up(headers, Some(ProductId::from(group)), deadline).await.map_err(|_| lanes_behind_problem())?;
         let filter = ProductFilter { sku: None, group: Some(group.clone()) };
         let mut products = self.ports.inventory().products(&filter, None, usize::MAX);
         products.retain(|product| product.terms.lanes > 1);
@@ -165,7 +170,7 @@ impl<P: Ports> Context<P> {
             return self.submit(shard, command, Some(scope), deadline).await;
         }
         let arrived_at = self.arrival_time(deadline);
-        let mut dated_at = arrived_at;
+        let mut claimed_arrival = arrived_at;
         loop {
             let others = self.report_lanes(id, lanes, deadline).await?;
             let first = self.read_lane(id, 0, deadline).await?;
@@ -176,36 +181,39 @@ impl<P: Ports> Context<P> {
                 StockChange::OnHand(units) => (stock.available + stock.held).saturating_sub(units),
             };
             let is_possible = removed <= stock.available;
-            if dated_at > arrived_at + REPEAT_WINDOW {
+            if claimed_arrival > arrived_at + REDUCTION_RETRY_WINDOW {
                 let refusal = Refusal::StockCommitted { held: stock.held, sold: stock.sold };
-                return Err(if is_possible { units_taken() } else { refusal.into() });
+                return Err(if is_possible { units_taken_problem() } else { refusal.into() });
             }
             if is_possible && removed > 0 {
-                // Lane 0 also gets its share of the rest, because its buyers take units meanwhile.
+                // Lane 0 also gets its share of the remaining units, because its buyers keep reserving in the
+                // meantime.
                 let units = removed + (stock.available - removed) / u64::from(lanes);
                 let gathered = with_deadline(deadline, inventory.gather_units(id, units, deadline)).await;
                 gathered.and_then(Result::ok).ok_or(SubmitError::Unavailable)?;
             }
-            match self.submit_delayed(shard, (command.clone(), scope.clone()), dated_at, deadline).await {
+            match self.submit_delayed(shard, (command.clone(), scope.clone()), claimed_arrival, deadline).await {
                 Err(problem) if is_possible && problem.code() == Code::StockCommitted => {}
-                // A node that was just paused dates the request before this loop's own refusal.
-                Err(problem) if dated_at > arrived_at && problem.code() == Code::Unavailable => {}
+                // A node whose process was just suspended backdates requests to the start of the suspension.
+                // The leader then sees this retry as older than the refusal of the previous try, and rejects
+                // it.
+                Err(problem) if claimed_arrival > arrived_at && problem.code() == Code::Unavailable => {}
                 result => return result,
             }
-            tokio::time::sleep(REPEAT_PAUSE).await;
-            dated_at = Instant::now();
+            tokio::time::sleep(REDUCTION_RETRY_PAUSE).await;
+            claimed_arrival = Instant::now();
         }
     }
 }
 
-fn units_taken() -> Problem {
+fn units_taken_problem() -> Problem {
     Problem::from(SubmitError::Unavailable).detail(
         "buyers took the units while they were collected from the product's lanes; the request had no effect, so \
          retry, or pause the product first",
     )
 }
 
-fn lanes_behind() -> Problem {
+fn lanes_behind_problem() -> Problem {
     Problem::from(SubmitError::OutcomeUnknown).detail(
         "the change is stored, but has not reached every lane yet; it will once their shards are available, and \
          repeating the request waits for that",

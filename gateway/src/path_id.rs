@@ -93,7 +93,7 @@ impl<A: PathParam, B: PathParam, S: Send + Sync> FromRequestParts<S> for PathIds
     }
 }
 
-/// `params` is `None` if the path is not valid UTF-8.
+/// Parses the path parameter at `index`. `params` is `None` if the path is not valid UTF-8.
 fn parse_param<T: PathParam>(params: Option<&RawPathParams>, index: usize) -> Result<T, Problem> {
     let value = params.and_then(|params| params.iter().nth(index)).and_then(|(_, text)| text.parse().ok());
     value.ok_or_else(|| Problem::invalid_field(T::NAME, T::EXPECTED))

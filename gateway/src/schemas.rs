@@ -76,7 +76,7 @@ pub(crate) fn buyer_ids() -> Array {
     ArrayBuilder::new().items(buyer_id()).min_items(Some(1)).max_items(Some(limits::ADMIT_BUYERS_MAX)).build()
 }
 
-/// Excludes `.` and `..`, as [`product_id`] does.
+/// A buyer id in a URL path. Excludes `.` and `..`, as [`product_id`] does.
 pub(crate) fn buyer_id_in_path() -> Object {
     bounded_string(r"^(?!\.{1,2}$)[!-~]*$", 255).examples(["alice"]).build()
 }
@@ -240,6 +240,7 @@ pub(crate) fn event_cursor() -> Object {
     string().pattern(Some("^[A-Za-z0-9_-]+$")).examples(["now"]).build()
 }
 
+/// The name of a shard snapshot that was taken for a backup.
 pub(crate) fn capture_name() -> Object {
     string().pattern(Some("^[0-9]{1,10}-[0-9a-f]{16}$")).build()
 }
@@ -284,6 +285,7 @@ pub(crate) fn refund_source() -> Object {
     string().enum_values(Some(["api", "provider"])).description(Some(description)).build()
 }
 
+/// The status of a buyer's place in a queue.
 pub(crate) fn place_status() -> Object {
     string().enum_values(Some(["waiting", "admitted", "expired", "done"])).build()
 }

@@ -1,4 +1,7 @@
-//! The bodies of the operator routes that set a group's mode, change its queue and admit buyers.
+//! The bodies of the operator routes that set a product group's mode, change its queue and admit buyers. The
+//! mode is how buyers get units: `open`, `queue` or `draw` (lottery).
+//!
+//! A draw is decided by a beacon: a public service that publishes a random signature in numbered rounds.
 
 use engine::access::{BeaconRound, DrawSettings, Mode, ModeKind, QueuePatch, QueueSettings};
 use engine::limits::{ADMIT_BUYERS_MAX, EXTERNAL_HOLD_MAX, HOLD_MAX, LIST_ENTRIES_MAX};
@@ -15,7 +18,8 @@ use crate::{schemas, time};
 
 const ADMISSION_SECONDS_DEFAULT: u64 = 300;
 const DRAW_DELAY_SECONDS_DEFAULT: u64 = 300;
-/// With the public beacon, the commitment must have time to be published and saved before the round is due.
+/// Minimum time from the close of a draw to its beacon round, if the public beacon is used. The commitment
+/// (the hash of the draw's entries and stock) must be published and saved before the round is due.
 const PUBLIC_DRAW_DELAY_SECONDS_MIN: u64 = 60;
 pub(crate) const DRAW_DELAY_SECONDS_MAX: u64 = 7 * 86_400;
 
@@ -214,7 +218,7 @@ impl Form for AdmissionForm {
 }
 
 impl AdmissionForm {
-    /// Returns the buyers and the end of their admissions.
+    /// Returns the buyers and the time at which their admissions expire.
     pub(crate) fn validate(self) -> Result<(Vec<BuyerId>, Option<LogTime>), Problem> {
         Self::check("buyer_ids", (1..=ADMIT_BUYERS_MAX).contains(&self.buyer_ids.len()))?;
         let parse = |(index, id): (usize, &String)| {

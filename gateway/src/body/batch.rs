@@ -1,7 +1,8 @@
 //! The body of `POST /v1/reservations/batch`.
 //!
-//! The list is first split into unparsed attempts, so that an attempt of the wrong shape fails alone. Strings
-//! borrow from the body unless they contain escapes.
+//! An attempt is one reservation request in the batch. The list is first split into unparsed attempts, so
+//! that a malformed attempt does not fail the others. Strings borrow from the body unless they contain
+//! escapes.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -22,9 +23,9 @@ use crate::problem::Problem;
 use crate::schemas;
 
 const ATTEMPTS_MAX: usize = 1_000;
-/// Room for the longest ids, key and CAPTCHA token. The single route has them in its path and headers, so they do
-/// not count towards the size limit of an attempt.
-const HEAD_BYTES_MAX: usize = 9_000;
+/// Maximum size of an attempt's ids, idempotency key and CAPTCHA token. The non-batch endpoint receives them
+/// in the path and headers, so they do not count towards the body size limit.
+const NON_BODY_BYTES_MAX: usize = 9_000;
 
 /// Parameters for creating several reservations.
 #[derive(Deserialize, ToSchema)]
@@ -74,14 +75,15 @@ fn bounded_list<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<&'de R
 struct AttemptForm<'a> {
     #[schema(schema_with = schemas::product_id)]
     #[serde(borrow)]
-    product_id: Text<'a>,
-    // Optional here, as is the key, so that its absence is reported as on the single route.
+    product_id: StringOrInteger<'a>,
+    // `buyer_id` and `idempotency_key` are required. They are `Option`s so that omitting one returns the same
+    // error as the non-batch endpoint.
     #[schema(schema_with = schemas::buyer_id, required = true)]
     #[serde(borrow)]
-    buyer_id: Option<Text<'a>>,
+    buyer_id: Option<StringOrInteger<'a>>,
     #[schema(schema_with = schemas::idempotency_key, required = true)]
     #[serde(borrow)]
-    idempotency_key: Option<Text<'a>>,
+    idempotency_key: Option<StringOrInteger<'a>>,
     #[schema(minimum = 1, maximum = 1_000_000)]
     #[serde(deserialize_with = "integer")]
     quantity: u32,
@@ -92,38 +94,39 @@ struct AttemptForm<'a> {
     /// The solution to the `challenge` from a `challenge_required` result.
     #[schema(value_type = Option<String>)]
     #[serde(borrow)]
-    challenge_solution: Option<Text<'a>>,
+    challenge_solution: Option<StringOrInteger<'a>>,
 }
 
 impl AttemptForm<'_> {
-    /// Returns the least JSON that the fields outside the single route's body take. It never overestimates, so an
-    /// attempt that fits in a batch also fits in that body.
-    fn head_bytes(&self) -> usize {
+    /// Returns a lower bound on the JSON size of the fields that the non-batch endpoint receives outside its
+    /// body. An attempt that a batch accepts therefore also fits that endpoint's body limit.
+    fn non_body_bytes_min(&self) -> usize {
         let fields = [
             (r#""product_id":,"#, Some(&self.product_id)),
             (r#""buyer_id":,"#, self.buyer_id.as_ref()),
             (r#""idempotency_key":,"#, self.idempotency_key.as_ref()),
             (r#""challenge_solution":,"#, self.challenge_solution.as_ref()),
         ];
-        fields.into_iter().filter_map(|(syntax, text)| Some(syntax.len() + text?.json_bytes())).sum()
+        fields.into_iter().filter_map(|(syntax, text)| Some(syntax.len() + text?.json_bytes_min())).sum()
     }
 }
 
 /// A string, or an integer as its decimal digits, because many shops have numeric user and product ids.
-struct Text<'a>(Cow<'a, str>);
+struct StringOrInteger<'a>(Cow<'a, str>);
 
-impl Text<'_> {
-    /// Returns the least JSON that the value takes. Only a borrowed one is certain to have had quotes.
-    fn json_bytes(&self) -> usize {
+impl StringOrInteger<'_> {
+    /// Returns a lower bound on the value's size in JSON. Quotes count only for a borrowed string, because an
+    /// owned value may have been an integer.
+    fn json_bytes_min(&self) -> usize {
         self.0.len() + if matches!(self.0, Cow::Borrowed(_)) { 2 } else { 0 }
     }
 }
 
-impl<'de: 'a, 'a> Deserialize<'de> for Text<'a> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Text<'a>, D::Error> {
-        struct TextVisitor;
+impl<'de: 'a, 'a> Deserialize<'de> for StringOrInteger<'a> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<StringOrInteger<'a>, D::Error> {
+        struct StringOrIntegerVisitor;
 
-        impl<'de> Visitor<'de> for TextVisitor {
+        impl<'de> Visitor<'de> for StringOrIntegerVisitor {
             type Value = Cow<'de, str>;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -143,7 +146,7 @@ impl<'de: 'a, 'a> Deserialize<'de> for Text<'a> {
             }
         }
 
-        Ok(Text(deserializer.deserialize_any(TextVisitor)?))
+        Ok(StringOrInteger(deserializer.deserialize_any(StringOrIntegerVisitor)?))
     }
 }
 
@@ -160,8 +163,8 @@ impl Form for AttemptForm<'_> {
     ];
 }
 
-/// An attempt with a valid product id. The errors of the other parts are kept, because rate limits take
-/// precedence over them.
+/// An attempt with a valid product id. Errors in the other fields are stored and reported later, because a
+/// rate limit error takes precedence over them.
 pub(crate) struct BatchAttempt<'a> {
     pub(crate) product: ProductId,
     pub(crate) buyer: Result<BuyerId, Problem>,
@@ -171,17 +174,17 @@ pub(crate) struct BatchAttempt<'a> {
 }
 
 impl<'a> BatchAttempt<'a> {
-    /// Parses an item of [`BatchForm::attempts`]. `body_bytes_max` is the single route's body limit.
+    /// Parses an item of [`BatchForm::attempts`]. `body_bytes_max` is the non-batch endpoint's body limit.
     pub(crate) fn parse(item: &'a RawValue, body_bytes_max: usize) -> Result<BatchAttempt<'a>, Problem> {
         let json = item.get();
-        let check_size = |head_bytes: usize| {
-            let fits = json.len() <= body_bytes_max + head_bytes;
+        let check_size = |non_body_bytes: usize| {
+            let fits = json.len() <= body_bytes_max + non_body_bytes;
             if fits { Ok(()) } else { Err(too_large(AttemptForm::SUBJECT, body_bytes_max)) }
         };
         // Also checked before parsing, because parsed metadata is many times larger than its JSON.
-        check_size(HEAD_BYTES_MAX)?;
+        check_size(NON_BODY_BYTES_MAX)?;
         let form: AttemptForm<'a> = parse_text(json)?;
-        check_size(form.head_bytes())?;
+        check_size(form.non_body_bytes_min())?;
         let solution = form.challenge_solution.map(|solution| solution.0);
         let AttemptForm { quantity, reference, metadata, .. } = form;
         Ok(BatchAttempt {

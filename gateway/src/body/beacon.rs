@@ -1,4 +1,5 @@
-//! The body of a request that submits a beacon's signature.
+//! The body of a request that submits a beacon's signature. The beacon is a public service (drand) that
+//! publishes a random signature in numbered rounds. One round's signature decides a draw (lottery).
 
 use serde::Deserialize;
 use utoipa::ToSchema;

@@ -95,7 +95,7 @@ impl CardForm {
         check_method(&method, self.confirmation_token.is_some())?;
         let return_url: Option<ReturnUrl> = Self::parse_optional("return_url", self.return_url.as_deref())?;
         Self::check("return_url", return_url.as_deref().is_none_or(is_return_url))?;
-        // Checkout pages send the input field as it is: possibly empty, or with surrounding spaces.
+        // Checkout pages send the input field unchanged, so it may be empty or have surrounding spaces.
         let email = self.receipt_email.as_deref().map(str::trim).filter(|email| !email.is_empty());
         let receipt_email: Option<EmailAddress> = Self::parse_optional("receipt_email", email)?;
         Self::check("receipt_email", email.is_none_or(is_email_address))?;
@@ -110,8 +110,9 @@ impl CardForm {
     }
 }
 
-/// Rejects values that the provider would report as an unknown card, which costs the buyer a payment attempt.
-/// A card number must not reach the log or the provider's error message at all.
+/// Rejects values that the provider would report as an unknown card, because that failure would use up one of
+/// the buyer's payment attempts. Also rejects a card number, which must never reach the log or the provider's
+/// error message.
 fn check_method(method: &str, is_token_field: bool) -> Result<(), Problem> {
     let is_card_number = method.chars().all(|c| c.is_ascii_digit() || c == '-') && method.len() >= 12;
     let detail = match is_token_field {
@@ -129,8 +130,8 @@ fn check_method(method: &str, is_token_field: bool) -> Result<(), Problem> {
     Err(Problem::invalid(detail))
 }
 
-/// Returns whether `text` has the form `name@host.domain`. The provider would refuse the whole payment
-/// otherwise.
+/// Returns whether `text` has the form `name@host.domain`. The provider refuses the whole payment if its
+/// receipt address is malformed.
 pub(super) fn is_email_address(text: &str) -> bool {
     text.split_once('@').is_some_and(|(name, domain)| {
         let is_label =

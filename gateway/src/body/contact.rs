@@ -54,7 +54,8 @@ impl Form for ContactForm {
 }
 
 impl ContactForm {
-    /// Returns a change to the metadata keys of the `collected` details. The other keys belong to the shop.
+    /// Returns a patch of the reservation's metadata that sets only the details that the sale page collects
+    /// (`collected`). The other metadata keys belong to the shop.
     pub(crate) fn validate(self, collected: ContactDetails) -> Result<MetadataPatch, Problem> {
         let ContactForm { name, email, phone, line1, line2, city, postal_code, state, country } = self;
         let values = [name, email, phone, line1, line2, city, postal_code, state, country];

@@ -1,4 +1,4 @@
-//! The bodies with which a buyer joins a waitlist or enters a draw.
+//! The bodies of the requests that join a waitlist or enter a draw (lottery).
 
 use engine::{GroupId, ProductId, limits};
 use serde::Deserialize;

@@ -94,7 +94,8 @@ impl Form for PurchaseForm {
 
 impl PurchaseForm {
     pub(crate) fn validate(self) -> Result<(ReservationFields, Option<Card>), Problem> {
-        // The two forms cannot be fields of this one: serde's `flatten` does not reject unknown fields.
+        // `PurchaseForm` repeats the fields of these two forms, because serde's `flatten` does not reject
+        // unknown fields.
         let reservation =
             ReservationForm { quantity: self.quantity, reference: self.reference, metadata: self.metadata };
         let card = CardForm {

@@ -59,7 +59,7 @@ impl Form for ReservationPatch {
 }
 
 impl ReservationPatch {
-    /// Returns the changes as a command, whose reservation and sender the caller must set.
+    /// Returns the changes as a command. The caller must fill in the command's reservation and sender.
     pub(crate) fn validate(self) -> Result<EditReservation, Problem> {
         let ReservationPatch { quantity, metadata, expires_at, charges } = self;
         Self::check(

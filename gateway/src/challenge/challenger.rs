@@ -1,4 +1,5 @@
-//! Enforces anti-bot challenges (a proof of work or a CAPTCHA) on the reservation requests and joins that need one.
+//! Enforces anti-bot challenges (a proof of work or a CAPTCHA) on reservation requests, and on joins:
+//! requests to enter a queue, waitlist or draw (lottery).
 
 use std::sync::Arc;
 
@@ -24,7 +25,8 @@ const CAPTCHA_HINT: &str = "get a token for the `site_key` in `challenge` and re
 /// Maximum CAPTCHA token length. Turnstile tokens have up to 2,048 characters; hCaptcha tokens can be longer.
 const TOKEN_BYTES_MAX: usize = 8_192;
 
-/// The part of a request that can carry a solution. It is read only if the request requires one.
+/// The part of a request that can carry a challenge's solution. It is read only if the request requires a
+/// challenge.
 pub(crate) trait SolutionSource: Sync {
     fn solution(&self) -> Result<Option<&[u8]>, Problem>;
 }
@@ -77,7 +79,8 @@ impl Challenger {
         })
     }
 
-    /// Like [`Challenger::enforce`], for a request to join a list. Its scope can name a group.
+    /// Like [`Challenger::enforce`], for a request to join a queue, waitlist or draw. It does not check that
+    /// `scope.product` exists, because for a queue that field names a group.
     pub(crate) fn enforce_on_join<S: Inventory>(
         &self,
         inventory: &S,

@@ -12,8 +12,8 @@ use subtle::ConstantTimeEq;
 use super::token::Role;
 use crate::time;
 
-/// Must be `1` on every request that uses a session. Only a same-origin script can send it, because CORS
-/// never allows it.
+/// A header that must be `1` on every request that uses a session. Only a same-origin script can send it,
+/// because the CORS policy never allows this header.
 const SESSION_HEADER: HeaderName = HeaderName::from_static("flashsale-session");
 const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 const COOKIE_PREFIX: &str = "flashsale_session_";
@@ -56,8 +56,8 @@ impl Sessions {
         name.clone_into(&mut self.cluster);
     }
 
-    /// Starts a session for `token`, which the caller has found to have `role`. The cookies replace any
-    /// session that the request has.
+    /// Starts a session for `token`. The caller must have verified that the token has `role`. The returned
+    /// cookies replace any session that the request has.
     pub(super) fn start(&self, role: Role, token: &str, headers: &HeaderMap) -> (Session, Vec<SetCookie>) {
         let (key, expires_at) = (key_of(token), LogTime(time::now().0 + LIFETIME_SECS * 1_000));
         let (name, value) = (self.cookie_name(&key), self.cookie_value(&key, expires_at));
@@ -91,8 +91,9 @@ impl Sessions {
         })
     }
 
-    /// Cookies ignore ports, so clusters on one host need different names. The name also depends on the token,
-    /// because all local clusters have the same cluster name.
+    /// Returns a cookie name derived from the cluster name and the token. Cookies ignore ports, so clusters
+    /// on one host need different cookie names. The cluster name alone is not enough, because all local
+    /// clusters share it.
     fn cookie_name(&self, key: &hmac::Key) -> String {
         format!("{COOKIE_PREFIX}{}", &self.sign(key, "name")[..8])
     }
@@ -118,8 +119,9 @@ fn key_of(token: &str) -> hmac::Key {
     hmac::Key::new(hmac::HMAC_SHA256, token.as_bytes())
 }
 
-/// Splits bytes and not text, because another application on the host may have set a cookie that is not
-/// ASCII. HTTP/2 clients send several `Cookie` headers.
+/// Returns the value of the cookie `name`. It searches all `Cookie` headers, because HTTP/2 clients send
+/// several. It splits them as bytes, because another application on the host may have set a cookie that is
+/// not ASCII.
 fn cookie<'h>(headers: &'h HeaderMap, name: &str) -> Option<&'h str> {
     let lines = headers.get_all(header::COOKIE).iter();
     let mut pairs = lines.flat_map(|line| line.as_bytes().split(|&byte| byte == b';'));

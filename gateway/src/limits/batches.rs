@@ -1,4 +1,5 @@
-//! Bounds the memory and the attempts of the batches in progress.
+//! Limits the total body size and the total number of attempts (reservation requests) of the batches in
+//! progress.
 //!
 //! The in-flight limit counts a batch as one request, although it can be a thousand times larger. A batch that
 //! does not fit waits in arrival order, because refusing it would make the client send the whole body again.
@@ -14,7 +15,8 @@ use crate::metrics::Metrics;
 use crate::port::SubmitError;
 use crate::problem::Problem;
 
-/// Total size of the bodies in progress: 16 of the largest, or about a thousand with 1,000 plain attempts.
+/// Maximum total size of the bodies in progress. It fits 16 bodies of the largest size, or about a thousand
+/// bodies that each have 1,000 attempts without optional fields.
 const BODY_BYTES_MAX: usize = 128 << 20;
 
 pub(crate) struct BatchCapacity {

@@ -1,9 +1,10 @@
 //! Decides which payment requests may exceed the node's limits on total load.
 //!
-//! The gateway cannot tell a forged reservation id from a real one without asking the shard. Instead, each payment
-//! request takes a token from its client's bucket, and returns it unless it fails with a client error. A client
-//! with an empty bucket is limited like any other. The bucket thus bounds both a client's invalid requests and its
-//! concurrent ones, such as requests whose body never arrives.
+//! The gateway cannot tell a forged reservation id from a real one without asking the shard. Instead, each
+//! payment request takes a token from its client's bucket. The token is put back unless the request fails
+//! with a client error. A client with an empty bucket gets no exemption from the limits. The bucket thus
+//! bounds both a client's invalid requests and its concurrent requests, such as those whose body never
+//! arrives.
 //!
 //! Valid requests are bounded too: each [`PaymentStep`] has a bucket for the whole node, at the global rate.
 
@@ -27,10 +28,11 @@ const BURST: u32 = 8;
 /// cannot keep even one stalled request in flight.
 const REFILL_PERIOD: Duration = Duration::from_secs(6);
 
-/// The kinds of payment request. They have separate rates, so that cheap ones cannot use up the rate of payments.
+/// The kinds of payment request. Each kind has its own rate limit, so that cheap reads cannot use up the
+/// allowance for payments.
 #[derive(Clone, Copy, Hash)]
 pub(crate) enum PaymentStep {
-    /// Succeeds without a reservation.
+    /// `GET /v1/payment-config`, which succeeds even if the caller has no reservation.
     ReadConfig,
     Read,
     Write,
@@ -53,8 +55,10 @@ pub(crate) fn payment_step<B>(request: &Request<B>) -> Option<PaymentStep> {
     (is_step && id.parse::<ReservationId>().is_ok()).then_some(step)
 }
 
-/// One bucket per client address or, for callers that are exempt from address limits, per buyer.
+/// The token buckets that give payment requests priority. There is one bucket per client address or, for
+/// callers that are exempt from address limits, per buyer.
 pub(crate) struct PaymentPriority {
+    /// The time at which each client's bucket is full again, measured from `started_at`.
     full_at_by_client: RateTable,
     per_step: Option<TokenBuckets>,
     api_tokens: Tokens,
@@ -69,7 +73,8 @@ impl PaymentPriority {
     pub(super) fn new(global: Option<Rate>, api_tokens: Tokens) -> PaymentPriority {
         PaymentPriority {
             full_at_by_client: RateTable::default(),
-            // These refusals are neither sent nor counted, because the global limit then decides.
+            // Refusals by these buckets are neither sent nor counted, because a request above this rate falls
+            // back to the global limit.
             per_step: global.map(|rate| TokenBuckets::new("global", rate, "", Counter::default())),
             api_tokens,
             hasher: KeyHasher::default(),
@@ -80,7 +85,7 @@ impl PaymentPriority {
     /// Returns whether a payment request from this client may exceed the limits.
     pub(crate) fn applies_to(&self, client: Option<IpAddr>, headers: &HeaderMap) -> bool {
         let full_at = self.key(client, headers).and_then(|key| self.full_at_by_client.get(key));
-        after_taking(full_at, self.started_at.elapsed()).is_some()
+        full_at_after_taking(full_at, self.started_at.elapsed()).is_some()
     }
 
     /// Counts a request against the node's rate for `step`, and returns whether it is within that rate.
@@ -91,7 +96,7 @@ impl PaymentPriority {
     /// Takes a token for a payment request, if the client has a bucket that is not empty.
     pub(crate) fn start(&self, client: Option<IpAddr>, headers: &HeaderMap) -> Option<PaymentToken> {
         let (key, now) = (self.key(client, headers)?, self.started_at.elapsed());
-        self.full_at_by_client.update(key, |full_at| match after_taking(full_at, now) {
+        self.full_at_by_client.update(key, |full_at| match full_at_after_taking(full_at, now) {
             Some(full_at) => (Some(PaymentToken(key)), full_at.into()),
             None => (None, full_at.unwrap_or_default()),
         })
@@ -106,8 +111,8 @@ impl PaymentPriority {
         }
     }
 
-    /// Returns `None` for a service token that names no buyer. One bucket for all of a backend's requests would let
-    /// a few failures take the priority from every buyer.
+    /// Returns the key of the caller's bucket, or `None` for a service token that names no buyer. If all
+    /// requests of a shop's backend shared a bucket, a few failures would take the priority from every buyer.
     fn key(&self, client: Option<IpAddr>, headers: &HeaderMap) -> Option<HashedKey> {
         match (client, headers.get("buyer-id")) {
             (Some(client), _) => Some(self.hasher.hash_key(&client)),
@@ -120,7 +125,7 @@ impl PaymentPriority {
 }
 
 /// Returns the time at which a bucket is full again after one more token is taken, or `None` if it is empty.
-fn after_taking(full_at: Option<Nanos>, now: Duration) -> Option<Duration> {
+fn full_at_after_taking(full_at: Option<Nanos>, now: Duration) -> Option<Duration> {
     let full_at = full_at.map_or(now, Duration::from).max(now) + REFILL_PERIOD;
     (full_at <= now + BURST * REFILL_PERIOD).then_some(full_at)
 }

@@ -1,7 +1,8 @@
-//! Limits on polls: reads of a queue, waitlist or draw.
+//! Limits on polls: the reads that buyers repeat while they wait in a list (a queue, a waitlist or a draw,
+//! which is a lottery).
 //!
-//! Thousands of waiting buyers can share an address, so successful polls are limited only per buyer. An address
-//! is limited in its failed polls, which cost a signature check or a query to the leader.
+//! Thousands of waiting buyers can share an address, so successful polls are limited only per buyer. Failed
+//! polls are limited per address, because each costs a signature check or a query to the leader.
 
 use std::net::IpAddr;
 
@@ -17,17 +18,19 @@ use crate::metrics::Metrics;
 use crate::port::SubmitError;
 use crate::problem::{Code, Problem, ProblemExtension};
 
-/// Clients that follow `poll_after_seconds` poll a list at most once per second, and may wait on dozens
-/// of lists. Not configurable, because a lower rate would refuse buyers who follow that instruction.
+/// Rate limit on one buyer's polls. Clients that follow `poll_after_seconds` poll a list at most once per
+/// second, and may wait on dozens of lists. Not configurable, because a lower rate would refuse buyers who
+/// follow that instruction.
 const BUYER_RATE: &str = "50/s burst 100";
-/// The allowance for invalid credentials, as a multiple of `per_ip`. It is large because exceeding it also
-/// refuses the address's valid JWTs that are not cached.
+/// The rate of polls with invalid credentials that an address may send, as a multiple of `per_ip`. It is
+/// large because above this rate even valid JWTs from the address are refused, unless they are cached.
 const CREDENTIAL_FAILURES_FACTOR: u32 = 50;
-/// Keeps the polls of a shard without a leader from filling `limits.in_flight`.
+/// Maximum concurrent polls that wait for one shard's leader. It keeps the polls of a shard without a leader
+/// from filling `limits.in_flight`.
 const LEADER_QUERIES_PER_SHARD: usize = 128;
-const MISS_LIMIT_NAME: &str = "poll_miss";
+const FAILED_POLL_LIMIT_NAME: &str = "poll_miss";
 
-/// Each kind of failure has its own allowance.
+/// Why a poll failed. Each kind of failure has its own rate limit.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum PollFailure {
     Credentials,
@@ -57,7 +60,7 @@ impl PollLimits {
                 .per_ip
                 .map(|rate| SuspicionTracker::new(rate.times(CREDENTIAL_FAILURES_FACTOR))),
             unknown: limits.per_ip.map(SuspicionTracker::new),
-            failures_refused: metrics.refused_by(MISS_LIMIT_NAME),
+            failures_refused: metrics.refused_by(FAILED_POLL_LIMIT_NAME),
             leader_queries: (0..shard_count.max(1))
                 .map(|_| Semaphore::new(LEADER_QUERIES_PER_SHARD))
                 .collect(),
@@ -88,7 +91,8 @@ impl PollLimits {
         }
     }
 
-    /// Returns the seconds until `client` is back within its allowance of failed polls, if it exceeds it.
+    /// If `client` has exceeded its rate of failed polls, returns the seconds until it is within that rate
+    /// again.
     pub(crate) fn wait_secs(&self, client: Option<IpAddr>, failure: PollFailure) -> Option<u64> {
         self.tracker(failure)?.wait_time(&client?).map(ceil_secs)
     }
@@ -99,7 +103,7 @@ impl PollLimits {
         let detail = "too many polls from this address had invalid credentials or found nothing; join before \
              polling, and stop after an error";
         Problem::new(Code::RateLimited, detail)
-            .with_extension(ProblemExtension::NamedLimit(MISS_LIMIT_NAME))
+            .with_extension(ProblemExtension::NamedLimit(FAILED_POLL_LIMIT_NAME))
             .retry_after(wait_secs)
     }
 }

@@ -53,7 +53,7 @@ fn name_variants(schemas: &mut Map<String, Value>, name: &str) -> Option<()> {
     });
     schemas.extend(objects);
     schemas.insert(name.to_owned(), union);
-    // No route uses the enum's own schema, but its name is released.
+    // No route uses the enum's own schema. It is kept because its name is part of a released API.
     schemas.get_mut(&enum_name)?["oneOf"] = references.into();
     Some(())
 }

@@ -10,7 +10,8 @@ use crate::identity::BuyerAuth;
 
 const INTRODUCTION: &str = include_str!("introduction.md");
 
-/// The scheme names the header, because the cookie's name differs between clusters.
+/// Description of the session's security scheme. The scheme declares the `Flashsale-Session` header instead
+/// of the cookie, because the cookie's name differs between clusters.
 const SESSION_DESCRIPTION: &str = "The operator console's session. `POST /v1/session` exchanges an API token for an \
      HttpOnly cookie with the token's role. A node accepts the cookie only on same-origin requests that have \
      the header `Flashsale-Session: 1` and no `Authorization` header.";

@@ -12,11 +12,12 @@ pub(super) const ORDER: &str = "01a2b246-ee72-7001-9893-dd1f1ec90792";
 pub(super) const REFUND: &str = "01a2b246-f65e-7001-85ba-8db68b4f09af";
 const CREATED_AT: &str = "2026-11-27T18:00:02.711Z";
 
-/// Adds the examples of the schemas and operations that the document has.
+/// Adds examples to the document's schemas and operations. Skips an example whose schema is not in the
+/// document.
 pub(super) fn add(document: &mut Value) {
     let mut examples: Map<String, Value> =
-        requests().into_iter().chain(objects()).map(|(name, example)| (name.to_owned(), example)).collect();
-    for (name, item) in objects() {
+        request_examples().into_iter().chain(response_examples()).map(|(name, example)| (name.to_owned(), example)).collect();
+    for (name, item) in response_examples() {
         let cursor = (name == "Event").then_some("AQgYQS02zSmIAwABAA");
         examples
             .insert(format!("{name}List"), json!({"data": [item], "has_more": false, "next_cursor": cursor}));
@@ -31,7 +32,7 @@ pub(super) fn add(document: &mut Value) {
         let bodies = members(&mut operation["responses"]);
         for body in bodies.filter_map(|response| response.get_mut("content")?.get_mut(JSON)) {
             if let Some(example) = referenced_name(&body["schema"]).and_then(|name| examples.get(name)) {
-                body["example"] = with(example.clone(), &changes);
+                body["example"] = with_changes(example.clone(), &changes);
             }
         }
     }
@@ -41,14 +42,14 @@ fn members(object: &mut Value) -> impl Iterator<Item = &mut Value> {
     object.as_object_mut().into_iter().flat_map(Map::values_mut)
 }
 
-fn with(mut object: Value, changes: &Value) -> Value {
+fn with_changes(mut object: Value, changes: &Value) -> Value {
     for (name, value) in changes.as_object().into_iter().flatten() {
         object[name] = value.clone();
     }
     object
 }
 
-fn requests() -> Vec<(&'static str, Value)> {
+fn request_examples() -> Vec<(&'static str, Value)> {
     let product = json!({
         "name": "Sneaker, size 42", "sku": "SNK-42", "price": {"amount": 12900, "currency": "usd"},
         "stock": 500, "max_per_buyer": 2, "hold_seconds": 600, "waitlist": true,
@@ -80,7 +81,7 @@ fn requests() -> Vec<(&'static str, Value)> {
     ]
 }
 
-fn objects() -> Vec<(&'static str, Value)> {
+fn response_examples() -> Vec<(&'static str, Value)> {
     let stock = json!({"total": 500, "available": 500, "held": 0, "sold": 0, "version": 1});
     let product = json!({
         "id": PRODUCT, "name": "Sneaker, size 42", "sku": "SNK-42", "description": null, "image_url": null,
@@ -138,11 +139,12 @@ fn objects() -> Vec<(&'static str, Value)> {
         ("Return", returned),
         ("Event", event),
     ];
-    objects.extend(access_objects());
+    objects.extend(access_examples());
     objects
 }
 
-fn access_objects() -> [(&'static str, Value); 5] {
+/// Returns the example responses about queues, waitlists and draws (lotteries).
+fn access_examples() -> [(&'static str, Value); 5] {
     let access =
         json!({"group": "sneaker", "mode": "queue", "draw": null, "waitlisted": 0, "queue": queue(200)});
     let place = json!({

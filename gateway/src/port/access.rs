@@ -1,11 +1,13 @@
-//! Local reads of queues, waitlists and draws, and the randomness beacon that decides draws.
+//! Local reads of queues, waitlists and draws (lotteries), and the beacon that decides draws. The beacon is a
+//! public service that publishes a verifiable random signature in numbered rounds.
 
 use bytes::Bytes;
 use engine::access::{BeaconRound, DrawView};
 use engine::{LogTime, Query, Refusal, ShardId, ShardResponse};
 use futures_util::future::BoxFuture;
 
-/// The parts of fair access that need no consensus. Reservations never call it, so its futures can be boxed.
+/// The operations on queues, waitlists and draws that need no consensus. Reservation requests never call this
+/// trait, so its futures can be boxed.
 pub trait FairAccess: Send + Sync + 'static {
     /// Answers [`Query::Access`] or [`Query::Entry`] from this node's replica, which may lag. Returns `None` if
     /// the replica cannot answer, in which case the caller asks the leader.
@@ -28,8 +30,10 @@ pub trait FairAccess: Send + Sync + 'static {
         signature: [u8; 48],
     ) -> BoxFuture<'_, Result<(), BeaconError>>;
 
-    /// Returns the proof document of a draw whose commitment is published. It has the signature and the winners
-    /// if and only if `draw` is done. Returns `None` if this node's replica does not have that state.
+    /// Returns the proof: the public document with which anyone can recompute a draw. The draw's commitment
+    /// (the hash of its entries and stock) must be published. The proof includes the signature and the
+    /// winners if and only if `draw` is done. Returns `None` if this node's replica does not have that state
+    /// of the draw.
     ///
     /// The document is built off the runtime's threads and cached. Dropping the future must not stop the build,
     /// which can take longer than a request may wait.
@@ -41,6 +45,6 @@ pub trait FairAccess: Send + Sync + 'static {
 pub enum BeaconError {
     /// The signature is not the beacon's signature of the round.
     WrongSignature,
-    /// The draw uses another beacon than the one in this node's configuration.
+    /// The draw's beacon differs from the beacon in this node's configuration.
     OtherChain,
 }

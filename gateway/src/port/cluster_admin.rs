@@ -48,14 +48,15 @@ pub trait ClusterAdmin: Send + Sync + 'static {
         deadline: Instant,
     ) -> impl Future<Output = Result<ShardSnapshot, SnapshotExportError>> + Send;
 
-    /// Captures the shards that have lanes while no units move between them. The captures include every write
-    /// acknowledged before the call.
+    /// Takes a consistent cut for a backup. A product's stock can be split over several shards (lanes). This
+    /// call snapshots all such shards while no units move between them. Each snapshot, called a capture,
+    /// includes every write acknowledged before the call.
     ///
     /// # Errors
     /// Fails if one of those shards has no leader, or its leader does not respond in time.
     fn cut(&self) -> impl Future<Output = Result<Cut, SnapshotExportError>> + Send;
 
-    /// Returns the snapshot of a shard that a cut captured under `name`.
+    /// Returns the shard's snapshot that [`ClusterAdmin::cut`] took and named `name`.
     ///
     /// # Errors
     /// Fails if the capture has expired, or if its node does not respond.
@@ -77,7 +78,8 @@ pub trait ClusterAdmin: Send + Sync + 'static {
         through: u64,
     ) -> impl Future<Output = Result<Bytes, SnapshotExportError>> + Send;
 
-    /// Returns the archive file `name`, which the shard's snapshot at `log_index` lists.
+    /// Returns the archive file `name`, which holds orders of a finished sale. `log_index` is the index of
+    /// the shard's snapshot that lists the file.
     ///
     /// # Errors
     /// Fails if the shard does not exist, the file is outdated, or this node cannot read it at the moment.
@@ -227,7 +229,7 @@ pub struct ShardSnapshot {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SnapshotExportError {
     ShardNotFound,
-    /// No cut has this capture, or it has expired.
+    /// No cut has a snapshot with this name, or the snapshot has expired.
     CaptureNotFound,
     /// The text is not the name of an archive file.
     InvalidFileName,

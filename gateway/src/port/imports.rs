@@ -24,7 +24,7 @@ pub trait ImportPlanner: Send + Sync + 'static {
     ) -> Result<ImportPreview, String>;
 }
 
-/// The query parameters of a preview. The planner parses those that are text.
+/// The query parameters of an import preview. The planner parses and validates the string values.
 #[derive(Debug)]
 pub struct ImportOptions {
     pub currency: Option<String>,

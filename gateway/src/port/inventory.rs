@@ -1,4 +1,7 @@
 //! Commands and queries against the replicated state.
+//!
+//! A product's stock can be split over several shards. Each shard's share is a lane, and lane 0 receives
+//! every edit of the product. A buyer always reserves from the same lane, the home lane.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -38,14 +41,15 @@ pub trait Inventory: Send + Sync + 'static {
     fn shard_count(&self) -> u16;
 
     /// Proposes a command and waits for its result. After an unknown outcome, retries with the same
-    /// idempotency key until the deadline. An attempt at the wrong lane is resent to the buyer's home lane.
+    /// idempotency key until the deadline. A reservation request that reaches the wrong lane is resent to the
+    /// buyer's home lane.
     fn submit(
         &self,
         submission: Submission,
     ) -> impl Future<Output = Result<CommandResult, SubmitError>> + Send;
 
-    /// Like [`Inventory::submit`], for a command that had to wait for other work. It is `Unavailable` if its
-    /// idempotency key was refused after [`Submission::arrived_at`].
+    /// Like [`Inventory::submit`], for a command that had to wait for other work. Fails with `Unavailable` if
+    /// the leader refused a request with the same idempotency key after [`Submission::arrived_at`].
     fn submit_delayed(
         &self,
         submission: Submission,
@@ -72,7 +76,8 @@ pub trait Inventory: Send + Sync + 'static {
         deadline: Instant,
     ) -> impl Future<Output = Result<Result<(), Refusal>, SubmitError>> + Send;
 
-    /// Runs a linearizable query, which sees every write acknowledged before it, and archived orders.
+    /// Runs a linearizable query, which sees every write acknowledged before it. It also finds archived
+    /// orders.
     fn query(
         &self,
         shard: ShardId,
@@ -88,14 +93,15 @@ pub trait Inventory: Send + Sync + 'static {
     /// node knows, or zero if there were none. Costs a few atomic loads.
     fn queue_delay(&self, shard: ShardId) -> Duration;
 
-    /// Returns a product from this node's cache, which can be about a second out of date. Its lanes are
-    /// merged. Costs one map lookup.
+    /// Returns a product from this node's cache, which can be about a second out of date. Its stock is the
+    /// sum over its lanes. Costs one map lookup.
     fn product(&self, product: &ProductId) -> Option<Arc<ProductView>>;
 
-    /// Returns the product's number of lanes, or 1 if it is not in this node's cache. Called for every attempt.
+    /// Returns the product's number of lanes, or 1 if it is not in this node's cache. Called for every
+    /// reservation request.
     fn lane_count(&self, product: &ProductId) -> u16;
 
-    /// Waits until every lane of the product exists and has the terms that lane 0 had before this call.
+    /// Waits until every lane of the product exists and has the sale terms that lane 0 had before this call.
     fn sync_lanes(
         &self,
         product: &ProductId,
@@ -126,8 +132,8 @@ pub trait Inventory: Send + Sync + 'static {
     /// because each call consumes the changes. Cancel safe.
     fn next_changes(&self) -> impl Future<Output = StateChanges> + Send;
 
-    /// Reads up to `limit` events after `position` from this node's journal. They include internal
-    /// events, which must not be published.
+    /// Reads up to `limit` events after `position` from this node's journal (the files that hold a shard's
+    /// events). The result includes internal events, which must not be published.
     ///
     /// # Errors
     /// Fails if some of the events are no longer retained, or if the replica is unavailable.

@@ -1,4 +1,5 @@
-//! The delivery status of webhooks and sinks, and replays of their events.
+//! The delivery status of webhooks and sinks (PostgreSQL databases and Kafka clusters that receive events),
+//! and replays of their events.
 
 use std::time::Instant;
 
@@ -7,7 +8,7 @@ use futures_util::future::BoxFuture;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-/// The configured webhooks and sinks. Only operators call it, so its futures can be boxed.
+/// The configured webhooks and sinks. Only operator routes call this trait, so its futures can be boxed.
 pub trait Sinks: Send + Sync + 'static {
     /// Returns the status of every webhook and sink, on all shards.
     fn status(&self) -> BoxFuture<'_, Vec<SinkStatus>>;
@@ -85,6 +86,6 @@ pub enum ReplayError {
     NotFound,
     /// A shard refused to move its cursor.
     Refused(Refusal),
-    /// A shard or its journal is unavailable.
+    /// A shard or its journal (its event files) is unavailable.
     Submit(SubmitError),
 }

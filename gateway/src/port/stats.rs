@@ -1,4 +1,4 @@
-//! The figures that show a sale while it runs.
+//! Live statistics of a running sale.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,7 +10,8 @@ use futures_util::future::BoxFuture;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-/// Live statistics. They need no quorum, and many callers must cost little more than one.
+/// The source of live statistics. An implementation must work without a quorum, and serving many callers must
+/// cost little more than serving a single caller.
 pub trait Statistics: Send + Sync + 'static {
     /// Returns the statistics, with the sale figures of `group` or of all products. Returns `None` if the group
     /// has no products.
@@ -22,15 +23,16 @@ pub struct Stats {
     pub answered_by: u64,
     pub attempts: Arc<ClusterAttempts>,
     pub sale: SaleTotals,
-    /// The most active groups, whichever group `sale` is about.
+    /// The most active product groups, regardless of which group `sale` covers.
     pub groups: Arc<[GroupTotals]>,
     pub alarms: Alarms,
 }
 
+/// The counts of attempts (reservation and purchase requests) on all nodes.
 #[derive(Clone, Debug)]
 pub struct ClusterAttempts {
     pub read_at: LogTime,
-    /// The counters of every member by id, or `None` for one that did not respond.
+    /// Each node's counters by node id, or `None` if the node did not respond.
     pub nodes: BTreeMap<u64, Option<AttemptCounts>>,
 }
 
@@ -38,7 +40,7 @@ pub struct ClusterAttempts {
 #[derive(Clone, Debug)]
 pub struct AttemptCounts {
     pub started_at: LogTime,
-    /// Has only the outcomes that have occurred.
+    /// Requests per outcome. Outcomes that have not occurred are omitted.
     pub outcomes: BTreeMap<String, u64>,
     /// Requests per latency bucket, not cumulative.
     pub latency_buckets: Vec<u64>,
@@ -54,7 +56,7 @@ pub struct SaleTotals {
     /// `None` unless a group has a queue.
     pub queue: Option<QueueTotals>,
     pub waitlisted: u64,
-    /// `None` unless a group has a draw.
+    /// `None` unless a group has a draw (lottery).
     pub draw: Option<DrawTotals>,
 }
 

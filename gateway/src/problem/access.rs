@@ -1,4 +1,4 @@
-//! Error responses for the refusals of queues, waitlists and draws.
+//! Error responses for the refusals of queues, waitlists and draws (lotteries).
 
 use engine::access::{AccessConflict, AccessField, DrawPhase, ModeKind};
 use engine::limits::{ADMIT_BUYERS_MAX, LIST_ENTRIES_MAX};

@@ -18,7 +18,8 @@ use crate::port::{ListsUnavailable, SubmitError};
 use crate::price_limits::describe_amounts;
 use crate::time;
 
-/// A fixed delay, because the gateway cannot tell when the next stored idempotency key will expire.
+/// `Retry-After` for a caller with too many stored idempotency keys. It is fixed, because the gateway cannot
+/// tell when the next key will expire.
 const TOO_MANY_KEYS_RETRY_AFTER_SECS: u64 = 60;
 
 impl From<Refusal> for Problem {
@@ -72,7 +73,8 @@ impl From<Refusal> for Problem {
             }
             Refusal::NotAdmitted(mode) => access::not_admitted(mode),
             Refusal::ListFull { limit } => access::list_full(limit),
-            // The backend resends such an attempt to the right lane, so clients should never see it.
+            // The backend resends such a request to the buyer's lane (the shard with that buyer's share of
+            // the stock), so clients should never see this refusal.
             Refusal::WrongLane { .. } => SubmitError::Unavailable.into(),
         }
     }
@@ -148,34 +150,34 @@ fn conflict(state: ConflictState) -> Problem {
         ConflictState::ChargesRequired => {
             let detail = "this product requires `charges` before payment; create a reservation, set them \
                  with PATCH /v1/reservations/{id} and a service token, then pay";
-            return conflict_at(ReservationStatus::Held, detail);
+            return conflict_with_status(ReservationStatus::Held, detail);
         }
         ConflictState::BuyerEditsExhausted => {
             let detail = format!(
                 "a buyer can change a reservation {} times; the shop must make the change",
                 limits::BUYER_EDITS_MAX
             );
-            return conflict_at(ReservationStatus::Held, detail);
+            return conflict_with_status(ReservationStatus::Held, detail);
         }
         ConflictState::ChargesSet => {
             let detail = "a buyer cannot change a reservation whose `charges` are set; the shop must make \
                  the change, or set `charges` to null";
-            return conflict_at(ReservationStatus::Held, detail);
+            return conflict_with_status(ReservationStatus::Held, detail);
         }
         ConflictState::NoPendingAction(status) => {
             let detail = "only a payment whose status is `requires_action` can be abandoned; retrieve the \
                  reservation and check `payment`";
-            return conflict_at(status, detail);
+            return conflict_with_status(status, detail);
         }
         ConflictState::CapturePending(status) => {
             let detail = "units cannot be returned while the order's `capture` is `pending`; retry when it \
                  is `captured`";
-            return conflict_at(status, detail);
+            return conflict_with_status(status, detail);
         }
         ConflictState::NoProviderPayment(status) => {
             let detail = "the order has no payment at the payment provider; only an order whose `capture` is \
                  `pending` or `captured` can be synced";
-            return conflict_at(status, detail);
+            return conflict_with_status(status, detail);
         }
         ConflictState::BuyerHasOpenHold => {
             return Problem::new(
@@ -246,14 +248,14 @@ fn conflict(state: ConflictState) -> Problem {
     .with_extension(ProblemExtension::CurrentStatus(status_name))
 }
 
-fn conflict_at(status: impl ApiEnum, detail: impl Into<Cow<'static, str>>) -> Problem {
+fn conflict_with_status(status: impl ApiEnum, detail: impl Into<Cow<'static, str>>) -> Problem {
     Problem::new(Code::Conflict, detail).with_extension(ProblemExtension::CurrentStatus(status.api_name()))
 }
 
 fn wrong_payment_mode(status: ProductStatus, payment: PaymentMode) -> Problem {
     let detail =
         format!("this endpoint does not support products whose `payment` is `{}`", payment.api_name());
-    conflict_at(status, detail)
+    conflict_with_status(status, detail)
 }
 
 fn too_many_payment_attempts() -> Problem {
@@ -263,7 +265,7 @@ fn too_many_payment_attempts() -> Problem {
         limits::PAYMENT_ATTEMPTS_MAX,
         limits::PAYMENT_ATTEMPTS_HARD_MAX
     );
-    conflict_at(ReservationStatus::Held, detail)
+    conflict_with_status(ReservationStatus::Held, detail)
 }
 
 fn stock_committed(held: u64, sold: u64) -> Problem {

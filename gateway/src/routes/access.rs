@@ -1,4 +1,5 @@
-//! The operator routes that set a group's access mode and manage its queue.
+//! The operator routes that manage a product group's queue and set its access mode, which is how buyers get
+//! units: `open`, `queue` or `draw` (lottery).
 
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -22,7 +23,8 @@ use crate::responses::{self, json};
 use crate::view::AccessJson;
 
 const PATH: &str = "/v1/groups/{group}/access";
-/// Fits 1,000 of the longest buyer ids, even if every character is escaped with a backslash.
+/// Body size limit for admitting buyers. It fits 1,000 of the longest buyer ids, even if every character is
+/// escaped with a backslash.
 const ADMISSIONS_BODY_BYTES_MAX: usize = 512 * 1024;
 
 pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {

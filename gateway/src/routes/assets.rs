@@ -56,7 +56,7 @@ async fn asset<P: Ports>(
     let is_current = form_urlencoded::parse(query.unwrap_or_default().as_bytes())
         .any(|(name, value)| name == "v" && value == asset.version);
     let cache_control = if is_current { "public, max-age=31536000, immutable" } else { "no-cache" };
-    // Weak, because both encodings share it.
+    // The ETag is weak, because the gzipped and the uncompressed response share it.
     let etag = format!("W/\"{}\"", asset.version);
     let is_cached =
         list_items(&headers, header::IF_NONE_MATCH).any(|tag| tag == "*" || tag == etag || tag == &etag[2..]);

@@ -1,5 +1,6 @@
-//! Many reservation attempts in one request. Each attempt takes the same steps as on the single route, and only
-//! the HTTP exchange, the authentication and the call to each shard are shared.
+//! Many attempts (reservation requests) in one HTTP request. Each attempt takes the same steps as on the
+//! non-batch endpoint. The attempts share only the HTTP exchange, the authentication and the call to each
+//! shard.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -37,8 +38,8 @@ use crate::{responses, schemas};
 pub(super) const PATH: &str = "/v1/reservations/batch";
 
 const BODY_BYTES_MAX: usize = 8 << 20;
-/// Number of challenges after which a batch yields its thread. Verifying a proof of work takes hundreds of
-/// hashes, so a thousand in a row would delay other requests.
+/// Number of anti-bot challenges after which a batch yields its thread. Verifying a proof of work takes
+/// hundreds of hashes, so a thousand in a row would delay other requests.
 const CHALLENGES_PER_TURN: usize = 32;
 
 pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
@@ -63,7 +64,7 @@ pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
 }
 
 async fn create<P: Ports>(State(context): State<Context<P>>, mut call: Call) -> Result<Response, Problem> {
-    // Unlike the single route, this one authorizes before reading the body, because the body is large.
+    // Unlike the non-batch endpoint, authorize before reading the body, because the body is large.
     let role = context.authenticator.authorize_batch(&call.headers)?;
     let problem_style = match call.query(&["problems"])?.get("problems") {
         None | Some("compact") => ProblemStyle::Compact,
@@ -72,7 +73,8 @@ async fn create<P: Ports>(State(context): State<Context<P>>, mut call: Call) -> 
     };
     body::expect_json(&call.headers)?;
 
-    // Keep half of the time for the attempts. A batch that started later could end with unknown outcomes.
+    // Keep half of the request timeout for running the attempts. A batch that started later could end with
+    // unknown outcomes.
     let (deadline, start_by) = (call.deadline, call.deadline - context.request_timeout / 2);
     call.deadline = start_by;
     let declared_bytes = call.body_length().map_or(BODY_BYTES_MAX, |bytes| bytes.min(BODY_BYTES_MAX));
@@ -105,7 +107,7 @@ struct Batch<'c, P> {
     deadline: Instant,
 }
 
-/// An attempt that passed admission and validation.
+/// An attempt that passed the rate limits, the load checks and validation.
 struct ValidAttempt<'a> {
     attempt: Attempt,
     key: IdempotencyKey,
@@ -130,7 +132,8 @@ impl<P: Ports> Batch<'_, P> {
     async fn run(&self, attempts: &[&RawValue], results: &mut [Option<Result<Granted, Problem>>]) {
         let (mut by_shard, mut challenged) = (BTreeMap::<ShardId, ShardAttempts<'_>>::new(), Vec::new());
         for (index, attempt) in attempts.iter().enumerate() {
-            // The request itself took the tokens of the first attempt. These limits count their own refusals.
+            // The HTTP request has already taken the rate limit tokens for the first attempt. The limiter
+            // counts its own refusals, so they do not go through `finish`.
             if index > 0
                 && let Err(problem) = self.context.limiter.take_rate_tokens(self.client, self.role)
             {
@@ -173,7 +176,8 @@ impl<P: Ports> Batch<'_, P> {
         }
     }
 
-    /// Admits and validates an attempt. Its errors have the same precedence as on the single route.
+    /// Applies the rate limits and load checks to an attempt, and validates it. Its errors have the same
+    /// precedence as on the non-batch endpoint.
     fn admit<'a>(&self, attempt: &'a RawValue) -> Result<ValidAttempt<'a>, Problem> {
         let BatchAttempt { product, buyer, key, fields, solution } =
             BatchAttempt::parse(attempt, self.context.body_bytes_max)?;
@@ -186,7 +190,7 @@ impl<P: Ports> Batch<'_, P> {
 
     async fn challenge_and_submit(&self, valid: ValidAttempt<'_>) -> Result<CommandOutput, Problem> {
         let ValidAttempt { attempt, key, solution, suspicion_level } = valid;
-        // The single route's scope, so that a solution is valid on both routes.
+        // Use the non-batch endpoint's scope, so that a solution is valid on both endpoints.
         let scope = ChallengeScope {
             route: CREATE_PATH,
             buyer: &attempt.buyer,

@@ -29,7 +29,8 @@ use crate::problem::{Code, Problem};
 use crate::responses::json;
 use crate::schemas;
 
-/// An audit recounts every reservation and order on every replica, so it may take longer than other requests.
+/// Timeout for an audit. It is longer than for other requests, because an audit recounts every reservation
+/// and order on every replica.
 const AUDIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout for creating the snapshot. The file is written completely before its first byte is sent.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(120);
@@ -207,12 +208,15 @@ async fn snapshot<P: Ports>(
     stream_snapshot(context.ports.cluster_admin().snapshot(shard, deadline), deadline).await
 }
 
+/// Takes a consistent cut for a backup: snapshots of all shards that share a product's stock, taken while no
+/// units move between them.
 async fn cut<P: Ports>(State(context): State<Context<P>>, call: Call) -> Result<Response, Problem> {
     context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
     let cut = with_deadline(Instant::now() + READ_TIMEOUT, context.ports.cluster_admin().cut()).await;
     Ok(json(StatusCode::OK, &cut.ok_or(SubmitError::Unavailable)?.map_err(export_problem)?))
 }
 
+/// Streams a capture: one shard's snapshot from a cut.
 async fn capture<P: Ports>(
     State(context): State<Context<P>>,
     PathId(shard): PathId<ShardNumber>,
@@ -240,6 +244,7 @@ async fn stream_snapshot(
     Ok(response)
 }
 
+/// Returns a page of a shard's events, for a backup.
 async fn journal_page<P: Ports>(
     State(context): State<Context<P>>,
     PathId(shard): PathId<ShardNumber>,

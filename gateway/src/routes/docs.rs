@@ -19,7 +19,7 @@ pub(super) struct Docs {
     home: Page,
 }
 
-/// A route in the list on the home page.
+/// A route, as listed on the home page.
 pub(super) struct HomeRow {
     pub(super) section: String,
     pub(super) method: &'static str,

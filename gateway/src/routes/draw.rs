@@ -1,4 +1,8 @@
-//! A group's draw, its proof, and the submission of the beacon's signature.
+//! The routes of a product group's draw (lottery).
+//!
+//! When entries close, the draw publishes its commitment: a hash of the entries and the stock. A later random
+//! signature from the beacon, a public randomness service, decides the winners. The proof is the public
+//! document with which anyone can recompute the result.
 
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
@@ -21,7 +25,8 @@ use crate::problem::{Code, Problem, ProblemExtension};
 use crate::responses::{CACHE_FOR_A_SECOND, expect_access, json, public_json};
 use crate::view::{AccessJson, DrawJson};
 
-/// A finished draw's proof never changes, but the group's next draw replaces it.
+/// `Cache-Control` for a finished draw's proof. The proof never changes, but the group's next draw replaces
+/// it.
 const CACHE_FOR_A_MINUTE: HeaderValue = HeaderValue::from_static("public, max-age=60");
 
 pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
@@ -81,7 +86,7 @@ async fn proof<P: Ports>(
     if access.draw.as_ref().is_none_or(|(draw, _)| draw.progress.phase < DrawPhase::Done) {
         // A client that saw `done` on another node expects a proof with the result.
         match context.confirm_with_leader(&group, call.deadline).await {
-            // Above the rate of confirmations, the cached state applies.
+            // The rate limit on queries to the leader was exceeded, so use the cached state.
             Err(problem) if problem.code() == Code::NotFound => {}
             confirmed => access = confirmed?,
         }
@@ -95,8 +100,8 @@ async fn proof<P: Ports>(
         DrawPhase::Done => ("done", CACHE_FOR_A_MINUTE),
         _ => ("committed", CACHE_FOR_A_SECOND),
     };
-    let etag = format!("\"{}-{version}\"", hex::encode(commitment(&draw)?));
-    let mut response = if has_version(&call.headers, &etag) {
+    let etag = format!("\"{}-{version}\"", hex::encode(require_commitment(&draw)?));
+    let mut response = if matches_etag(&call.headers, &etag) {
         (StatusCode::NOT_MODIFIED, [(header::CACHE_CONTROL, cache_control)]).into_response()
     } else {
         let document = context.ports.access().draw_proof(context.shard_of(&ProductId::from(&group)), draw);
@@ -111,7 +116,7 @@ async fn proof<P: Ports>(
 
 /// Returns whether `If-None-Match` matches `etag`. The comparison is weak, because a proxy that compresses a
 /// response weakens its ETag.
-fn has_version(headers: &HeaderMap, etag: &str) -> bool {
+fn matches_etag(headers: &HeaderMap, etag: &str) -> bool {
     let lists = headers.get_all(header::IF_NONE_MATCH).iter().filter_map(|value| value.to_str().ok());
     let mut tags = lists.flat_map(|list| list.split(',')).map(str::trim);
     tags.any(|tag| tag == "*" || tag.strip_prefix("W/").unwrap_or(tag) == etag)
@@ -126,7 +131,7 @@ async fn submit_beacon<P: Ports>(
     context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
     let mut access = context.access_from_leader(&group, call.deadline).await.map_err(explain_not_found)?;
     let draw = access.draw.as_ref().ok_or_else(no_draw)?;
-    commitment(draw)?;
+    require_commitment(draw)?;
     let beacon = draw.settings.beacon;
     if round.is_some_and(|round| round != beacon.round) {
         return Err(Problem::invalid_field("round", &format!("{}, the round of this draw", beacon.round)));
@@ -168,7 +173,7 @@ fn beacon_problem(error: BeaconError, draw: &DrawView) -> Problem {
 }
 
 /// Returns the draw's commitment, or a conflict if it has none yet.
-fn commitment(draw: &DrawView) -> Result<[u8; 32], Problem> {
+fn require_commitment(draw: &DrawView) -> Result<[u8; 32], Problem> {
     draw.progress.commitment.ok_or_else(|| {
         let detail = "the draw has no commitment yet; retry after `closes_at`, when GET \
                       /v1/groups/{group}/draw shows `committed`";

@@ -1,4 +1,4 @@
-//! A buyer's entry in a group's draw.
+//! A buyer's entry in a product group's draw (lottery).
 
 use axum::extract::State;
 use axum::response::Response;

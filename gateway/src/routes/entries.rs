@@ -1,5 +1,5 @@
-//! Steps that the buyer routes of queues, waitlists and draws share: joining and leaving. The commands have no
-//! idempotency key, because a buyer has at most one entry in each list.
+//! Joining and leaving a list: a queue, a waitlist or a draw (lottery). The buyer routes of all three share
+//! these steps. The commands have no idempotency key, because a buyer has at most one entry in each list.
 
 use std::time::Instant;
 
@@ -53,7 +53,7 @@ impl<'c, P: Ports> Join<'c, P> {
         Ok(Join { context, buyer, admission })
     }
 
-    /// Submits the validated `request`, and responds with the entry as `render` writes it.
+    /// Submits the validated `request`, and passes the resulting entry to `render` to build the response.
     pub(super) async fn finish(
         self,
         request: Result<JoinRequest, Problem>,
@@ -86,7 +86,8 @@ async fn submit_join<P: Ports>(
         JoinRequest::Draw { product, .. } => ("draw", product.clone()),
     };
     if context.challenger.is_required(&subject, admission.suspicion_level) {
-        // A buyer who reloads the page has already solved a challenge for the place.
+        // A buyer who already has a place in the queue, and reloads the page, need not solve another
+        // challenge.
         if let JoinRequest::Queue(group) = &request
             && !Challenger::has_solution(headers)
         {
@@ -100,7 +101,7 @@ async fn submit_join<P: Ports>(
         }
         let key = IdempotencyKey::derived("join", None);
         let scope = ChallengeScope { route, buyer: &buyer, product: &subject, key: &key };
-        // Boxed, so that it does not enlarge the future of other joins.
+        // Boxed, so that this future does not enlarge the future of joins that need no challenge.
         Box::pin(context.challenger.enforce_on_join(inventory, headers, scope, admission.suspicion_level))
             .await?;
     }

@@ -23,7 +23,8 @@ use crate::responses::json;
 use crate::schemas;
 use crate::view::{EventJson, EventType, UnknownEventType};
 
-/// Bounds the memory of a read. While a filter skips events, each read is twice as large, up to this size.
+/// Maximum events per read, which bounds its memory. While a filter skips events, each read is twice as large
+/// as the previous read, up to this size.
 const EVENTS_PER_READ_MAX: usize = 1_000;
 /// Maximum reads per shard and request, so that a filter that matches nothing has a bounded cost.
 const READS_MAX: usize = 100;
@@ -77,7 +78,7 @@ fn parse_types(text: Option<&str>) -> Result<Vec<EventType>, Problem> {
     Ok(EventType::ALL.into_iter().filter(|event_type| named.contains(event_type)).collect())
 }
 
-/// The matching events in a run of one shard's events.
+/// The progress of a search through one shard's events, and the matches found so far.
 struct Scan {
     shard: ShardId,
     position: EventPosition,
@@ -121,8 +122,8 @@ fn feed_order(shard: ShardId, event: &Event) -> (LogTime, ShardId, u64) {
     (event.occurred_at, shard, event.sequence)
 }
 
-/// Advances `scans` until the `limit` oldest matches are known, and whether there is another. Stops earlier
-/// after [`READS_MAX`] reads per shard or after [`SCAN_TIME_MAX`].
+/// Advances `scans` until it is known which `limit` matches are the oldest, and whether more matches follow.
+/// Stops earlier after [`READS_MAX`] reads per shard or after [`SCAN_TIME_MAX`].
 async fn scan<P: Ports>(
     context: &Context<P>,
     scans: &mut [Scan],
@@ -135,7 +136,8 @@ async fn scan<P: Ports>(
     let counts = successors(Some(limit + 1), |count| Some((count * 2).min(EVENTS_PER_READ_MAX)));
     let mut first_beyond_page = None;
     for count in counts.take(READS_MAX) {
-        // A shard that is past the page would be read needlessly, and again for every following page.
+        // Skip a shard whose scan has passed the end of this page. Further reads of it would be wasted, and
+        // would be repeated for every following page.
         let is_needed = |scan: &&mut Scan| {
             let examined = (scan.last_time, scan.shard, scan.last_sequence);
             !scan.has_reached_end && first_beyond_page.is_none_or(|first| examined < first)
@@ -167,7 +169,8 @@ fn merge(scans: Vec<Scan>, history: HistoryId, limit: usize) -> Response {
         .collect();
     merged.sort_by_key(|(shard, event)| feed_order(*shard, event));
     let (page, rest) = merged.split_at(limit.min(merged.len()));
-    // The cursor passes skipped events, but stops before each shard's first match that does not fit the page.
+    // The cursor advances past events that the filter skipped, but stops before each shard's first match that
+    // does not fit the page.
     for (shard, event) in rest.iter().rev() {
         sequences[usize::from(shard.0)] = event.sequence - 1;
     }

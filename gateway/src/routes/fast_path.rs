@@ -29,15 +29,15 @@ pub(crate) enum FastRoute {
     PollQueue(GroupId),
 }
 
-/// A handler for those routes. Its arguments are the route, the address that the request is rate limited by,
-/// and the request.
+/// A handler for every [`FastRoute`]. Its arguments are the route, the address that the request is rate
+/// limited by, and the request.
 pub(crate) type FastPath = Arc<dyn Fn(FastRoute, Option<IpAddr>, Request) -> BoxResponseFuture + Send + Sync>;
 
 /// The parts of each route's path before and after its parameter.
 const RESERVE_PARTS: (&str, &str) = split_at_parameter(reservations::CREATE_PATH);
 const QUEUE_PARTS: (&str, &str) = split_at_parameter(queue::PATH);
 
-/// Returns a handler equivalent to the routed ones, with the same latency metrics.
+/// Returns a handler that behaves like the router's handlers, and records the same latency metrics.
 pub(crate) fn fast_path<P: Ports>(context: Context<P>) -> FastPath {
     let reserve_metrics = context.metrics.route("POST", reservations::CREATE_PATH);
     let [join_metrics, poll_metrics] =

@@ -24,9 +24,11 @@ use crate::view::ProductJson;
 use crate::{responses, schemas};
 
 const FILE_BYTES_MAX: usize = 16 << 20;
-/// Replaces the request timeout for the body. The largest file arrives in time at about 1 Mbit/s.
+/// Timeout for receiving the file, instead of the usual request timeout. The largest file arrives in time at
+/// about 1 Mbit/s.
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(120);
-/// The product cache is locked while it is read, so it is read in pages.
+/// Number of products per read of the product cache. The cache is locked while it is read, so it is read in
+/// pages.
 const PAGE_SIZE: usize = 1_000;
 
 pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
@@ -85,7 +87,7 @@ fn parse_options(call: &Call) -> Result<ImportOptions, Problem> {
         "encoding",
         "sheet",
     ])?;
-    // A form sends the fields that were left blank.
+    // An HTML form also sends the fields that were left blank. Treat them as omitted.
     let text = |name| query.get(name).filter(|value| !value.trim().is_empty()).map(str::to_owned);
     let stock = text("stock").map(|stock| stock.trim().parse()).transpose();
     Ok(ImportOptions {

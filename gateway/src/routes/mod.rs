@@ -49,7 +49,7 @@ pub(crate) use webhooks::{CONCURRENT_WEBHOOKS_MAX, PROVIDER_WEBHOOK_PATH};
 use crate::backend::Ports;
 use crate::context::Context;
 
-/// The routes that accept attempts.
+/// The routes that accept attempts: requests to reserve or purchase.
 pub(crate) const ATTEMPT_PATHS: [&str; 3] = [reservations::CREATE_PATH, purchases::CREATE_PATH, batch::PATH];
 
 /// Builds the router for a set of routes. The sections are in the order of `docs/api.md`.

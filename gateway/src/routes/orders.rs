@@ -156,7 +156,8 @@ async fn create_return<P: Ports>(
     Ok(responses::replayed(json(StatusCode::CREATED, &ReturnJson::from(&*returned)), output.replayed))
 }
 
-/// Requests a read of the order's payment. Repeating a read is harmless, so it needs no idempotency key.
+/// Requests that the order's payment be read again from the provider. Repeating a read is harmless, so the
+/// request needs no idempotency key.
 async fn sync<P: Ports>(
     State(context): State<Context<P>>,
     PathId(id): PathId<OrderId>,

@@ -135,7 +135,8 @@ pub(super) fn payment_params<P: Ports>(
     buyer: &BuyerId,
     Card { method, return_url, options, account }: Card,
 ) -> Result<PaymentParams, Problem> {
-    // Only the shop knows which customer belongs to a buyer. A buyer could otherwise charge another's card.
+    // Only the shop knows which provider customer belongs to a buyer. Without this check, a buyer could
+    // charge another buyer's saved card.
     if (options.customer.is_some() || account.is_some()) && shop_role(context, headers).is_none() {
         let detail = "`customer` and `account` require a service token; send the payment from your backend";
         return Err(Problem::new(Code::Forbidden, detail));

@@ -1,6 +1,5 @@
-//! Polls: reads of a queue, waitlist or draw that clients repeat while they wait. They are answered from this
-//! node's replica, and have their own limits instead of the per-address and global
-//! rate limits.
+//! Polls: reads of a queue, waitlist or draw (lottery) that clients repeat while they wait. They are answered
+//! from this node's replica, and have their own limits instead of the per-address and global rate limits.
 
 use std::net::IpAddr;
 use std::time::Instant;
@@ -61,8 +60,8 @@ pub(super) async fn read_entry<P: Ports>(
     responses::expect_entry(response.map_err(entry_not_found)?)
 }
 
-/// An address with too many failures gets no more signature checks. Its buyers whose credentials need none are
-/// still served.
+/// Authenticates the polling buyer. If an address has sent too many invalid credentials, its requests that
+/// need a JWT signature check are refused. Its requests that need no such check are still served.
 fn authorize<P>(context: &Context<P>, call: &Call) -> Result<BuyerId, Problem> {
     let polls = &context.limiter.polls;
     let wait_secs = polls.wait_secs(call.client, PollFailure::Credentials);
@@ -70,7 +69,8 @@ fn authorize<P>(context: &Context<P>, call: &Call) -> Result<BuyerId, Problem> {
         return Err(polls.refuse(secs));
     }
     context.authenticator.authorize_buyer(&call.headers).map_err(|problem| match wait_secs {
-        // Tokens expire while their buyers wait, and repeating one costs no signature check.
+        // Do not count an already verified JWT as a failure. JWTs expire while their buyers wait, and
+        // resending such a JWT costs no signature check.
         _ if context.authenticator.has_verified_jwt(&call.headers) => problem,
         Some(secs) => polls.refuse(secs),
         None => {
@@ -80,8 +80,8 @@ fn authorize<P>(context: &Context<P>, call: &Call) -> Result<BuyerId, Problem> {
     })
 }
 
-/// Answers `query` from this node's replica. The leader confirms a refusal, because the replica may not have
-/// applied the buyer's join or the operator's change yet.
+/// Answers `query` from this node's replica. If the replica refuses the query, asks the leader, because the
+/// replica may not have applied the buyer's join or the operator's change yet.
 async fn read<P: Ports>(
     context: &Context<P>,
     shard: ShardId,
@@ -109,7 +109,8 @@ async fn ask_leader<P: Ports>(
 ) -> Result<ShardResponse, Problem> {
     let polls = &context.limiter.polls;
     if let Some(secs) = polls.wait_secs(client, PollFailure::Unknown) {
-        // After a change of mode, every buyer behind the address must still learn of it.
+        // If the group's mode has changed, return that conflict instead of the rate limit error, so that
+        // every buyer behind the address learns of the change.
         let conflict = local_refusal.filter(|refusal| matches!(refusal, Refusal::Conflict(_)));
         return Err(conflict.map_or_else(|| polls.refuse(secs), Problem::from));
     }

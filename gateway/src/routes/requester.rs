@@ -31,7 +31,7 @@ impl Requester {
         Audience::for_buyer(self.buyer.as_ref())
     }
 
-    /// Scopes an optional idempotency key to the buyer or, without one, to the shop's role.
+    /// Scopes an optional idempotency key to the buyer or, if there is no buyer, to the shop's role.
     pub(super) fn scope(&self, key: Option<IdempotencyKey>, route: String) -> Option<IdempotencyScope> {
         let principal = self.buyer.as_deref().or(self.shop_role.map(Role::principal))?;
         Some(key?.scope(principal, route))

@@ -1,4 +1,5 @@
-//! Changing the quantity, metadata, deadline or charges of a held reservation.
+//! Changing the quantity, metadata, deadline or charges (amounts added to the price, such as shipping) of a
+//! held reservation.
 
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -50,8 +51,8 @@ async fn update<P: Ports>(
     let key = IdempotencyKey::optional(&call.headers)?;
     let requester = Requester::authorize(&context, &call.headers)?;
     let shard = context.check_shard(reservation.shard())?;
-    // A new quantity can take units, so it is limited like a new reservation, also if the shop sends it for a
-    // buyer. A buyer's other changes are limited too, because each is written to the log.
+    // A change of quantity can take units, so it is rate limited like a new reservation, even if the shop
+    // sends it for a buyer. A buyer's other changes are rate limited too, because each is written to the log.
     let limited_buyer =
         if changes.quantity.is_some() { requester.buyer.as_ref() } else { requester.direct_buyer() };
     let admission =
@@ -63,7 +64,8 @@ async fn update<P: Ports>(
         let hold = responses::expect_reservation(context.query(shard, query, deadline).await?)?;
         if let (Some(buyer), Some(quantity), Some(admission)) = (limited_buyer, changes.quantity, &admission)
         {
-            // The key is optional, so it alone would not bind a solution to one change.
+            // The idempotency key is optional, so the key alone would not bind a challenge's solution to one
+            // change.
             let key = &IdempotencyKey::derived(&format!("{reservation} {quantity}"), key.as_ref());
             let scope = ChallengeScope { route: PATH, buyer, product: &hold.product, key };
             let inventory = context.ports.inventory();

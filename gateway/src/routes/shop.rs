@@ -66,7 +66,8 @@ pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
 impl ResponseObject for SaleJson<'_> {}
 impl ResponseObject for SaleStockJson<'_> {}
 
-/// Always returns the page, whose script explains an error to the buyer and retries if that can help.
+/// Returns the sale page, even after an error. The page's script explains the error to the buyer, and retries
+/// if that can help.
 async fn page<P: Ports>(
     State(context): State<Context<P>>,
     group: Result<PathId<GroupId>, Problem>,
@@ -116,7 +117,9 @@ async fn put_contact<P: Ports>(
     Ok(admission.finish(hold.map(respond)))
 }
 
-/// Reads the reservation first, to learn its group and to let a retry succeed after the shop has set charges.
+/// Stores contact details in a reservation's metadata. It reads the reservation first, to learn its group and
+/// to detect a retry that changes nothing. Such a retry must succeed even after the shop has set `charges`
+/// (such as shipping), which blocks further edits by the buyer.
 async fn store_contact<P: Ports>(
     context: &Context<P>,
     reservation: ReservationId,

@@ -1,4 +1,5 @@
-//! The delivery status of webhooks and sinks, and replays.
+//! The delivery status of webhooks and sinks (PostgreSQL databases and Kafka clusters that receive events),
+//! and replays of their events.
 
 use axum::extract::State;
 use axum::http::StatusCode;

@@ -1,4 +1,5 @@
-//! Closes open connections to free their slots for new clients. [`super::slots`] decides when.
+//! Closes open connections so that new clients fit under the connection limit. Each open connection uses one
+//! slot of that limit. [`super::slots`] decides when to evict.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -14,8 +15,8 @@ use tokio::time::Instant;
 
 use crate::streams::is_stream;
 
-/// Number of connections that are compared to find the longest idle one. Sampling approximates an LRU list, which
-/// every request would have to lock.
+/// Number of connections that are compared to find the one that has been idle longest. Sampling approximates
+/// an LRU list without the lock that every request would have to take to update such a list.
 const SAMPLE_SIZE: usize = 32;
 
 /// Values of [`Activity::state`] that are not times.
@@ -25,9 +26,9 @@ const EVICTED: u64 = u64::MAX - 1;
 /// The number of busy connections that should close after their next response. Each response reads it, and only
 /// a listener at its limit writes it.
 #[derive(Default)]
-struct Demand {
-    closes: AtomicUsize,
-    /// Whether a successful response may close its connection too.
+struct CloseRequests {
+    pending_closes: AtomicUsize,
+    /// Whether a connection may close after a successful response, and not only after an error response.
     is_urgent: AtomicBool,
 }
 
@@ -36,12 +37,12 @@ pub(super) struct Activity {
     opened_at: Instant,
     /// [`BUSY`], [`EVICTED`], or the milliseconds from `opened_at` until the connection became idle.
     state: AtomicU64,
-    /// Whether the connection closes after a response that it has sent.
+    /// Whether the connection has claimed one of the [`CloseRequests`], and is therefore closing.
     has_claimed_close: AtomicBool,
     /// Whether the client got a reservation on this connection.
-    is_holder: AtomicBool,
+    has_reservation: AtomicBool,
     task: OnceLock<Waker>,
-    demand: Arc<Demand>,
+    close_requests: Arc<CloseRequests>,
 }
 
 impl Activity {
@@ -69,13 +70,14 @@ impl Activity {
         self.state.load(Relaxed) == EVICTED
     }
 
-    /// Returns whether the connection, which has closed, did so for a waiting client.
+    /// Returns whether the connection was closed to free its slot for a waiting client. Call it after the
+    /// connection has closed.
     pub(super) fn was_evicted(&self) -> bool {
         self.is_evicted() || self.has_claimed_close.load(Relaxed)
     }
 
-    /// Records whether `response` shows that the client holds a unit. Joining a list also returns 201, but there are
-    /// too many such clients to prefer them.
+    /// Records whether `response` shows that the client got a reservation. Joining a queue, waitlist or
+    /// lottery does not count, because too many clients do so to give them all priority.
     pub(super) fn record_response(&self, response: &Response) {
         let is_reservation = || {
             response
@@ -84,45 +86,46 @@ impl Activity {
                 .is_some_and(|path| path.as_bytes().starts_with(b"/v1/reservations/"))
         };
         if matches!(response.status().as_u16(), 201 | 202)
-            && !self.is_holder.load(Relaxed)
+            && !self.has_reservation.load(Relaxed)
             && is_reservation()
         {
-            self.is_holder.store(true, Relaxed);
+            self.has_reservation.store(true, Relaxed);
         }
     }
 
-    /// Returns whether the connection must close after `response`, to free its slot for a waiting client. Refused
-    /// clients go first, so that a buyer who got a unit usually keeps the connection to pay on.
+    /// Returns whether the connection must close after `response`, to free its slot for a waiting client.
+    /// Connections that get an error response close first, so that a buyer who got a reservation usually
+    /// keeps the connection for the payment.
     pub(super) fn claim_close(&self, response: &Response) -> bool {
-        let Demand { closes, is_urgent } = &*self.demand;
-        let is_claimed = closes.load(Relaxed) > 0
+        let CloseRequests { pending_closes, is_urgent } = &*self.close_requests;
+        let is_claimed = pending_closes.load(Relaxed) > 0
             // An HTTP/2 connection sends further responses while it closes.
             && !self.has_claimed_close.load(Relaxed)
             && (response.status().as_u16() >= 400 || (is_urgent.load(Relaxed) && !is_stream(response)))
-            && closes.fetch_update(Relaxed, Relaxed, |count| count.checked_sub(1)).is_ok();
+            && pending_closes.fetch_update(Relaxed, Relaxed, |count| count.checked_sub(1)).is_ok();
         if is_claimed {
             self.has_claimed_close.store(true, Relaxed);
         }
         is_claimed
     }
 
-    /// Returns the time at which the connection became idle and the state that says so.
+    /// If the connection is idle, returns the time at which it became idle, and the raw value of `state`.
     fn idle_since(&self) -> Option<(Instant, u64)> {
         let state = self.state.load(Relaxed);
         (state < EVICTED).then(|| (self.opened_at + Duration::from_millis(state), state))
     }
 }
 
-/// Chooses the connections of one listener that close.
+/// Chooses which of a listener's connections to close.
 #[derive(Default)]
 pub(super) struct Evictor {
     /// Includes closed connections until they are sampled or pruned.
     connections: VecDeque<Weak<Activity>>,
-    demand: Arc<Demand>,
+    close_requests: Arc<CloseRequests>,
 }
 
 impl Evictor {
-    /// Tracks a new connection. `open_count` is the number of others that are still open.
+    /// Tracks a new connection. `open_count` is the number of other open connections.
     pub(super) fn track(&mut self, open_count: usize) -> Arc<Activity> {
         if self.connections.len() > 2 * open_count + SAMPLE_SIZE {
             self.connections.retain(|connection| connection.strong_count() > 0);
@@ -131,24 +134,25 @@ impl Evictor {
             opened_at: Instant::now(),
             state: AtomicU64::new(BUSY),
             has_claimed_close: AtomicBool::new(false),
-            is_holder: AtomicBool::new(false),
+            has_reservation: AtomicBool::new(false),
             task: OnceLock::new(),
-            demand: Arc::clone(&self.demand),
+            close_requests: Arc::clone(&self.close_requests),
         });
         self.connections.push_back(Arc::downgrade(&activity));
         activity
     }
 
-    /// Evicts the longest idle connection of the next sample, if it has been idle for at least `idle_min`. The
-    /// connection of a buyer who holds a unit goes after the others, and needs `holder_idle_min`.
+    /// Samples the next connections, and evicts the one that has been idle longest, if it has been idle for
+    /// at least `idle_min`. A connection whose client got a reservation is chosen last, and must have been
+    /// idle for `holder_idle_min`.
     pub(super) fn evict_idle(&mut self, idle_min: Duration, holder_idle_min: Duration) {
         let now = Instant::now();
         let sample = (0..self.connections.len().min(SAMPLE_SIZE)).filter_map(|_| {
             let activity = self.connections.pop_front()?.upgrade()?;
             self.connections.push_back(Arc::downgrade(&activity));
-            let ((idle_since, state), is_holder) = (activity.idle_since()?, activity.is_holder.load(Relaxed));
-            let idle_min = if is_holder { holder_idle_min } else { idle_min };
-            (idle_since + idle_min <= now).then_some(((is_holder, idle_since), state, activity))
+            let ((idle_since, state), has_reservation) = (activity.idle_since()?, activity.has_reservation.load(Relaxed));
+            let idle_min = if has_reservation { holder_idle_min } else { idle_min };
+            (idle_since + idle_min <= now).then_some(((has_reservation, idle_since), state, activity))
         });
         if let Some((_, state, activity)) = sample.min_by_key(|(rank, ..)| *rank)
             && activity.state.compare_exchange(state, EVICTED, Relaxed, Relaxed).is_ok()
@@ -160,13 +164,13 @@ impl Evictor {
 
     /// Asks for one more busy connection to close after its next response.
     pub(super) fn evict_busy(&self) {
-        self.demand.closes.fetch_add(1, Relaxed);
+        self.close_requests.pending_closes.fetch_add(1, Relaxed);
     }
 
-    /// Withdraws the requests of [`Evictor::evict_busy`] beyond `closes_max`, and sets whether the rest may close a
-    /// connection after a successful response.
+    /// Lowers the number of pending [`Evictor::evict_busy`] requests to at most `closes_max`. `is_urgent`
+    /// sets whether the remaining requests may also close a connection after a successful response.
     pub(super) fn limit_demand(&self, closes_max: usize, is_urgent: bool) {
-        self.demand.closes.fetch_min(closes_max, Relaxed);
-        self.demand.is_urgent.store(is_urgent, Relaxed);
+        self.close_requests.pending_closes.fetch_min(closes_max, Relaxed);
+        self.close_requests.is_urgent.store(is_urgent, Relaxed);
     }
 }

@@ -48,7 +48,7 @@ pub(super) fn builder(
 /// The state that a connection shares with its requests. Each request and each server-sent event stream holds a
 /// reference while it is in progress.
 pub(super) struct SharedState {
-    /// Counts as idle since the start of the last request.
+    /// The connection's eviction state. The connection counts as idle from the start of its last request.
     activity: Arc<Activity>,
     close: Notify,
     /// Each open server-sent event stream holds a reference.
@@ -74,7 +74,8 @@ impl SharedState {
 
     pub(super) fn finish_request(self: Arc<Self>, response: Response) -> Response {
         self.activity.record_response(&response);
-        // A stream would keep the connection open after `GOAWAY`, so closing it would free no slot.
+        // An open event stream would keep the connection open after `GOAWAY`, so closing the connection would
+        // not make room for a waiting client.
         if Arc::strong_count(&self.streams) == 1 && self.activity.claim_close(&response) {
             self.close();
         }

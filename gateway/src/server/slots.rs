@@ -1,4 +1,4 @@
-//! The connection limit of a listener.
+//! The connection limit of a listener. Each open connection uses one slot of the limit.
 //!
 //! Below the limit, no connection is closed early. At the limit, a new client waits in a short queue and gets the
 //! slot of a connection that is evicted for it. While that queue is full, the listener accepts nothing, and further
@@ -8,9 +8,9 @@
 //! therefore bounds the rate of reconnects, to about 1,000 per second, even if every client that is closed or
 //! refused reconnects at once.
 //!
-//! If nothing can be evicted, each client would take a second to leave the queue, and the backlog many seconds to
-//! drain. While more clients expire than get a slot, the newer half of the queue is therefore refused at every
-//! [`ADVANCE_INTERVAL`], which is up to about 5,000 clients per second.
+//! If nothing can be evicted, each client would take a second to leave the queue, and the backlog would take
+//! many seconds to drain. Therefore, while more clients time out than get a slot, the newer half of the queue
+//! is refused at every [`ADVANCE_INTERVAL`]. That refuses up to about 5,000 clients per second.
 
 use std::collections::VecDeque;
 use std::net::IpAddr;
@@ -23,16 +23,18 @@ use tokio::time::Instant;
 use super::eviction::{Activity, Evictor};
 use crate::limits::ClientPermit;
 
-/// Maximum number of waiting clients. Their file descriptors come from those that the node reserves.
+/// Maximum number of waiting clients. Their sockets count against the file descriptors that the node
+/// reserves.
 const WAITING_MAX: usize = 256;
 /// Time after which an idle connection is evicted for a new client without delay. Its client is unlikely to
 /// reconnect at once, so these evictions need no rate limit.
 const LONG_IDLE: Duration = Duration::from_secs(2);
-/// The same for a buyer who holds a unit, and may be typing card details.
+/// Like [`LONG_IDLE`], for the connection of a buyer who has a reservation and may be typing card details.
 const HOLDER_LONG_IDLE: Duration = Duration::from_secs(60);
-/// Time in [`Stage::New`], and again in [`Stage::Displacing`].
+/// Time that a waiting client spends in [`Stage::New`], and again in [`Stage::Displacing`].
 const DISPLACE_AFTER: Duration = Duration::from_millis(250);
-/// Time in [`Stage::Urgent`]. It allows for the round trip that closing an HTTP/2 connection takes.
+/// Time that a waiting client spends in [`Stage::Urgent`] before it is refused. It allows for the round trip
+/// that closing an HTTP/2 connection takes.
 const REFUSE_AFTER: Duration = Duration::from_millis(500);
 /// Interval at which to call [`Slots::advance`] while clients wait.
 pub(super) const ADVANCE_INTERVAL: Duration = Duration::from_millis(25);
@@ -44,18 +46,19 @@ pub(super) struct Client {
     pub(super) permit: ClientPermit,
 }
 
-/// The connections that may be evicted for a waiting client.
+/// The stage of a client's wait, which determines the connections that may be evicted for it.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Stage {
-    /// One that has been idle for [`LONG_IDLE`].
+    /// May evict a connection that has been idle for [`LONG_IDLE`].
     New,
-    /// The next one that gets an error response.
+    /// May evict the next connection that gets an error response.
     Displacing,
-    /// The next one that gets any response, or one that has been idle for [`DISPLACE_AFTER`].
+    /// May evict the next connection that gets any response, or a connection that has been idle for
+    /// [`DISPLACE_AFTER`].
     Urgent,
 }
 
-struct Waiting {
+struct WaitingClient {
     client: Client,
     stage: Stage,
     stage_ends_at: Instant,
@@ -64,8 +67,8 @@ struct Waiting {
 /// Assigns a listener's connection slots to clients, in order of arrival.
 pub(super) struct Slots {
     connections_max: usize,
-    waiting: VecDeque<Waiting>,
-    /// How many more clients have recently expired than got a slot.
+    waiting: VecDeque<WaitingClient>,
+    /// The number of clients that recently timed out in the queue, minus the number that got a slot.
     expired_surplus: usize,
     evictor: Evictor,
 }
@@ -84,7 +87,8 @@ impl Slots {
         self.waiting.len() < self.waiting_max()
     }
 
-    /// A low connection limit may be due to a low open file limit, so it shortens the queue.
+    /// Returns the capacity of the queue. A low connection limit shortens the queue, because that limit may
+    /// be due to a low open file limit.
     fn waiting_max(&self) -> usize {
         (self.connections_max / 4).clamp(1, WAITING_MAX)
     }
@@ -95,12 +99,12 @@ impl Slots {
             self.evictor.evict_idle(LONG_IDLE, HOLDER_LONG_IDLE);
         }
         let stage_ends_at = Instant::now() + DISPLACE_AFTER;
-        self.waiting.push_back(Waiting { client, stage: Stage::New, stage_ends_at });
+        self.waiting.push_back(WaitingClient { client, stage: Stage::New, stage_ends_at });
     }
 
     /// Returns the client that has waited longest, if a slot is free.
     pub(super) fn next(&mut self, open_count: usize) -> Option<(Client, Arc<Activity>)> {
-        let Waiting { client, stage, .. } =
+        let WaitingClient { client, stage, .. } =
             self.waiting.pop_front_if(|_| open_count < self.connections_max)?;
         self.expired_surplus = if self.has_waiting() { self.expired_surplus.saturating_sub(1) } else { 0 };
         if stage != Stage::New {
@@ -113,7 +117,7 @@ impl Slots {
     pub(super) fn advance(&mut self) -> Vec<Client> {
         let now = Instant::now();
         let is_expired =
-            |waiting: &mut Waiting| waiting.stage == Stage::Urgent && waiting.stage_ends_at <= now;
+            |waiting: &mut WaitingClient| waiting.stage == Stage::Urgent && waiting.stage_ends_at <= now;
         let expired = std::iter::from_fn(|| self.waiting.pop_front_if(is_expired));
         let mut refused: Vec<_> = expired.map(|waiting| waiting.client).collect();
         self.expired_surplus = (self.expired_surplus + refused.len()).min(self.waiting_max());
@@ -122,7 +126,7 @@ impl Slots {
             let kept_count = self.waiting_max().div_ceil(2).min(self.waiting.len());
             refused.extend(self.waiting.drain(kept_count..).map(|waiting| waiting.client));
         }
-        // Each stage is timed from its own start, so that a stall of this thread skips none.
+        // Each stage is timed from its own start, so that no stage is skipped if this thread stalls.
         for waiting in self.waiting.iter_mut().filter(|waiting| waiting.stage_ends_at <= now) {
             (waiting.stage, waiting.stage_ends_at) = if waiting.stage == Stage::New {
                 self.evictor.evict_busy();

@@ -9,16 +9,18 @@ use std::time::Duration;
 use socket2::SockRef;
 use tokio::net::{TcpListener, TcpStream};
 
-/// Number of connections that the kernel queues until they are accepted, if `net.core.somaxconn` allows it. With
-/// tokio's 128, a burst of clients would wait a second or more to retransmit, and lose their order of arrival.
+/// Number of connections that the kernel queues until they are accepted, if `net.core.somaxconn` allows it.
+/// With tokio's default of 128, a burst of clients would wait a second or more to retransmit, and lose their
+/// order of arrival.
 const BACKLOG: u16 = 4_096;
 
-/// A listener whose connections have the options of [`configure`]. They inherit them from the listening socket,
-/// which saves three system calls for each.
+/// A listener whose connections have the socket options that [`configure`] sets. Connections inherit the
+/// options from the listening socket, which saves three system calls per connection.
 pub(super) struct Listener<'l> {
     listener: &'l TcpListener,
     send_timeout: Duration,
-    /// Number of further connections that may have been queued before the listening socket had the options.
+    /// Number of connections still to be configured one by one, because the kernel may have queued them
+    /// before the listening socket had the options.
     unconfigured_count: u64,
 }
 
@@ -59,7 +61,8 @@ fn configure(socket: &impl AsFd, send_timeout: Duration) -> io::Result<()> {
     SockRef::from(socket).set_tcp_nodelay(true)
 }
 
-/// Returns whether the kernel has received data on `socket`. Under load, tokio learns of it much later.
+/// Returns whether the kernel has received data on `socket`. Under load, tokio reports the socket as readable
+/// much later.
 pub(super) fn has_unread_data(socket: &impl AsFd) -> bool {
     SockRef::from(socket).peek(&mut [MaybeUninit::uninit()]).is_ok_and(|length| length > 0)
 }

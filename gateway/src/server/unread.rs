@@ -14,7 +14,8 @@ use hyper::body::{Body as HttpBody, Frame, SizeHint};
 
 use super::split_body::SplitBody;
 
-/// A larger response, such as a draw's proof, may take any time, as long as the client keeps reading it.
+/// Maximum size of a response that the client must read completely within the timeout. A larger response may
+/// take any time, as long as the client keeps reading it.
 const SMALL_RESPONSE_BYTES_MAX: u64 = 1 << 20;
 
 /// Tracker of the unsent responses on one connection. Responses created in the same timeout period share an

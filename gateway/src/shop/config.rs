@@ -82,7 +82,8 @@ pub enum CaptchaService {
 /// Directives and the sources that a service requires in them.
 type Sources = &'static [(&'static str, &'static [&'static str])];
 
-/// For Stripe.js, 3-D Secure and Link. The page does not use the Address Element, which needs Google Maps.
+/// The sources that Stripe.js, 3-D Secure and Link require. The page does not use the Address Element, which
+/// needs Google Maps.
 const STRIPE_SOURCES: Sources = &[
     ("script-src", &["https://js.stripe.com", "https://*.js.stripe.com"]),
     ("frame-src", &["https://js.stripe.com", "https://*.js.stripe.com", "https://hooks.stripe.com"]),

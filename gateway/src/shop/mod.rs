@@ -1,5 +1,6 @@
-//! The state behind the hosted sale page: its HTML, and a short-lived cache of each group's public data. The
-//! page's polls have no rate limit, so any number of buyers must cost a few reads per second and group.
+//! The state behind the hosted sale page: its HTML, and a short-lived cache of each product group's public
+//! data. The page's polls have no rate limit, so the cache must limit each group to a few reads per second,
+//! however many buyers poll it.
 
 mod config;
 
@@ -22,20 +23,21 @@ use crate::port::{Inventory, SubmitError};
 use crate::problem::{Code, Problem};
 use crate::view::{SaleJson, SaleStockJson};
 
-/// The age at which the next request reads a group again. It is also the greatest error of the page's clock.
+/// The age at which a cached group is stale, so that the next request refreshes it. The page sets its clock
+/// from the cached response, so this is also the maximum error of that clock.
 const FRESH_FOR: Duration = Duration::from_millis(100);
 const GROUPS_MAX: usize = 1_024;
-/// The number of products on a page.
+/// Maximum number of products on a page.
 const PRODUCTS_MAX: usize = 500;
-/// The number of products that are read to find those that are not archived.
+/// Maximum number of products to read when looking for a page's products, which exclude archived products.
 const PRODUCTS_READ_MAX: usize = 10 * PRODUCTS_MAX;
 
 pub(crate) struct Shop {
     /// `None` if the sale page is off.
     config: Option<ShopConfig>,
-    /// The same for every group, because the script reads the group from the address.
+    /// The HTML page. It is the same for every group, because its script reads the group from the URL.
     pub(crate) page: Page,
-    /// Has only groups that exist.
+    /// Contains only groups that exist.
     sales: RwLock<HashMap<GroupId, Arc<Sale>>>,
 }
 
@@ -43,7 +45,7 @@ pub(crate) struct Shop {
 pub(crate) struct Sale {
     pub(crate) catalog: Bytes,
     pub(crate) stock: Bytes,
-    /// The products in `catalog`.
+    /// The id and revision of each product in `catalog`.
     revisions: Vec<(ProductId, u64)>,
     read_at: tokio::time::Instant,
 }
@@ -84,7 +86,8 @@ impl Shop {
     }
 }
 
-/// The same for every cause, so that it does not reveal the groups that are not listed.
+/// Returns the error for a group without a sale page. The error is the same for every cause, so that it does
+/// not reveal whether an unlisted group exists.
 fn no_sale() -> Problem {
     Problem::not_found().detail(
         "this group has no sale page; it needs a product that is not archived, and an entry in `shop.groups` \
@@ -126,7 +129,8 @@ impl<P: Ports> Context<P> {
         let products = self.products_on_page(group)?;
         let revisions: Vec<_> =
             products.iter().map(|product| (product.id.clone(), product.revision)).collect();
-        // Descriptions can be long, and they rarely change.
+        // Reuse the serialized catalog if no product has changed. Descriptions can be long, and they rarely
+        // change.
         let catalog = match old.filter(|old| old.revisions == revisions) {
             Some(old) => Ok(old.catalog.clone()),
             None => {

@@ -13,7 +13,8 @@ use crate::backend::Ports;
 use crate::context::Context;
 use crate::problem::Problem;
 
-/// The status is polled, because joins and the passing of time change it without an event.
+/// Interval between reads of a queue's status. The status is polled, because joins and the passing of time
+/// change it without an event.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const CONCURRENT_READS_MAX: usize = 64;
 
@@ -58,7 +59,8 @@ pub(super) async fn publish_changes<P: Ports>(context: &Context<P>) {
     }
 }
 
-/// Leaves a failed or slow read to the next poll, so that one shard does not delay the groups of the others.
+/// Publishes a group's status if it has changed. A failed or slow read is left to the next poll, so that one
+/// shard does not delay the groups on other shards.
 async fn publish<P: Ports>(context: &Context<P>, group: GroupId) {
     let reading = context.public_access(&group, Instant::now() + context.request_timeout);
     if let Ok(Ok(access)) = tokio::time::timeout(POLL_INTERVAL, reading).await {
