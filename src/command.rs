@@ -41,7 +41,8 @@ enum Command {
     Rehearse(rehearse::Args),
     #[command(flatten)]
     Client(Box<client::Command>),
-    /// Shows a draw, downloads and verifies its proof, and submits its beacon signature.
+    /// Shows a draw (lottery), verifies the proof of its result, or submits the randomness beacon's signature
+    /// that decides it.
     #[command(subcommand)]
     Draw(DrawCommand),
     Completions(manual::CompletionsArgs),
@@ -126,7 +127,8 @@ impl CommandLine {
     pub(crate) fn run(self) -> Result<(), CliError> {
         logging::init(self.log_format);
         platform::check_selection()?;
-        // Nodes, the demo and rehearsals all need more than the default, which is 256 on macOS.
+        // Nodes, the demo and load tests all need more open files than the default limit, which is 256 on
+        // macOS.
         if let Err(error) = platform::current().raise_open_file_limit() {
             tracing::warn!(%error, "cannot raise the open file limit");
         }

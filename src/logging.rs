@@ -83,7 +83,8 @@ impl Tracer for GlobalTracer {
 
 /// An event formatter that appends the current request id and trace id.
 ///
-/// A span per request would do the same, but would slow down every request, even one that logs nothing.
+/// A span per request would do the same, but would slow down every request, including requests that log
+/// nothing.
 struct WithRequestIds<L> {
     inner: L,
     format: Format,

@@ -42,8 +42,8 @@ pub(crate) fn base_builder(tls: ClientConfig) -> ClientBuilder {
         .retry(reqwest::retry::never())
 }
 
-/// Returns a builder for calls to a service outside the cluster. The system's root certificates are loaded only
-/// if the service `uses_tls`, so that a host without any can still use plain HTTP.
+/// Returns a builder for calls to a service outside the cluster. The system's root certificates are loaded
+/// only if the service `uses_tls`, so that a host without root certificates can still use plain HTTP.
 fn external_builder(uses_tls: bool, proxy: Option<&Proxy>) -> Result<ClientBuilder, Error> {
     let roots = match (uses_tls, proxy) {
         (true, _) => system_roots().ok_or(Error::NoRoots)?,
@@ -62,7 +62,8 @@ pub(crate) fn client<'a>(
     Ok(external_builder(urls.into_iter().any(|url| url.scheme_str() == Some("https")), proxy)?.build()?)
 }
 
-/// Builds a client for `url` and for the URLs that its responses name, which may use TLS even if `url` does not.
+/// Builds a client for `url` and for any URLs found in its responses. Those URLs may use TLS even if `url`
+/// does not.
 pub(crate) fn discovery_client(url: &Uri, proxy: Option<&Proxy>) -> Result<reqwest::Client, Error> {
     Ok(external_builder(url.scheme_str() == Some("https") || system_roots().is_some(), proxy)?.build()?)
 }

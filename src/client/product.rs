@@ -120,8 +120,9 @@ pub(crate) struct Selection {
     target: Target,
 }
 
+/// The response to a change of all products in a group.
 #[derive(Deserialize)]
-struct GroupResult {
+struct GroupChangeCounts {
     products: u64,
     changed: u64,
     skipped: u64,
@@ -135,7 +136,7 @@ impl Selection {
         let id = self.id.unwrap_or_default();
         match (self.group, body) {
             (Some(group), body) => {
-                let render = |GroupResult { products, changed, skipped }| {
+                let render = |GroupChangeCounts { products, changed, skipped }| {
                     format!(
                         "{group}: {changed} of {products} products changed, {skipped} skipped (archived or frozen)"
                     )

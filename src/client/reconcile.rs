@@ -18,7 +18,8 @@ use super::{Error, Target};
 use crate::config::Config;
 use crate::outbound;
 
-/// How much older than its order a payment can be: the longest reservation (one day) plus a margin.
+/// Maximum time from the creation of a payment to the creation of its order: the longest reservation that can
+/// be paid through the provider (one day), plus a margin.
 const LOOKBACK_SECS: u64 = 2 * 86_400;
 
 /// Compares orders with the payment provider's ledger; exits with status 1 if they differ.

@@ -25,7 +25,7 @@ pub(crate) struct Order {
     pub(crate) status: String,
     /// The capture status.
     pub(crate) capture: String,
-    /// Less than `amount` after a partial capture. Older servers omit it.
+    /// The amount captured, which is less than `amount` after a partial capture. Older servers omit it.
     pub(crate) captured_amount: Option<u64>,
     pub(crate) refunded_amount: u64,
     pub(crate) created_at: String,
@@ -62,10 +62,11 @@ pub(crate) struct Node {
     pub(crate) id: u64,
     pub(crate) http: String,
     pub(crate) peer: String,
-    /// The peer address in the membership, if the responding node's configuration has another.
+    /// The peer address recorded in the Raft membership, if it differs from the address in the responding
+    /// node's configuration.
     pub(crate) recorded_peer: Option<String>,
     pub(crate) reachable: bool,
-    /// Older servers omit it.
+    /// `storage` or `gateway`. Older servers omit it.
     pub(crate) role: Option<String>,
     pub(crate) zone: Option<String>,
 }
@@ -86,7 +87,7 @@ pub(crate) struct Member {
     pub(crate) role: String,
 }
 
-/// A change of the cluster's nodes or placement, and its progress.
+/// A change of the cluster's nodes or of the assignment of replicas to nodes, and its progress.
 #[derive(Debug, Deserialize)]
 pub(crate) struct ClusterChange {
     /// The nodes being added.
@@ -179,10 +180,12 @@ pub(crate) struct PaymentCounts {
     pub(crate) orders: ChargedOrders,
     pub(crate) paying: u64,
     pub(crate) refunds: OpenRefunds,
+    /// Captured and refunded amounts for each currency.
     pub(crate) takings: Vec<CurrencyTotals>,
     pub(crate) alarms: Alarms,
 }
 
+/// Counts of the orders paid through the provider, by capture status.
 #[derive(Debug, Default, Deserialize)]
 pub(crate) struct ChargedOrders {
     pub(crate) pending: u64,
@@ -215,6 +218,7 @@ pub(crate) struct Alarms {
     /// Payments that were captured without an order and are being refunded.
     pub(crate) compensating: u64,
     pub(crate) capture_failed: u64,
+    /// Orders whose units were put back on sale by a refund that the bank later returned.
     pub(crate) refund_returned: u64,
     /// Orders with an open dispute. Older servers omit it.
     #[serde(default)]
@@ -237,7 +241,7 @@ pub(crate) struct SinkList {
     pub(crate) sinks: Vec<Sink>,
 }
 
-/// The delivery status of a webhook or sink.
+/// The status of event delivery to a webhook or a sink (a PostgreSQL database or Kafka cluster).
 #[derive(Debug, Deserialize)]
 pub(crate) struct Sink {
     pub(crate) name: String,

@@ -20,6 +20,7 @@ pub(crate) struct AuthConfig {
     pub(crate) admin: Vec<Secret>,
 }
 
+/// How a request identifies and authenticates its buyer.
 #[derive(Clone, Debug, Default)]
 pub(crate) enum BuyerAuthConfig {
     /// The `Buyer-Id` header, unauthenticated.

@@ -45,6 +45,7 @@ struct SettingRow {
     from: String,
     /// `node` if nodes may differ in this setting, `cluster` if they must agree.
     scope: &'static str,
+    /// Description of the accepted values.
     takes: &'static str,
 }
 
@@ -92,7 +93,8 @@ fn row(setting: &Setting, item: &str, config: &Config, settings: &Settings) -> S
     SettingRow { key, value, shown, from, scope, takes: setting.expected }
 }
 
-/// Returns the value of a derived setting. In a repeated section, `item` is the name or id.
+/// Returns the default of a setting whose default depends on other settings. In a repeated section, `item` is
+/// the name or id.
 fn derived_value(setting: &Setting, item: &str, config: &Config) -> Option<Json> {
     let node = || config.node(item.parse().ok()?).ok();
     Some(match setting.key {

@@ -54,7 +54,8 @@ struct KeySettings {
     secrets: Vec<Secret>,
 }
 
-/// Reads the section and loads its key file. Errors in the keys are reported before those in the policy.
+/// Reads the section and loads its key file. Errors in the keys are reported before errors in the claims
+/// policy.
 pub(super) fn read(settings: &Settings) -> Result<JwtConfig, Error> {
     let section: KeySettings = settings.section("auth.jwt")?;
     let mut secrets = KeySet::default();
@@ -124,7 +125,7 @@ fn read_rules(settings: &Settings) -> Result<Vec<ClaimRule>, Error> {
     settings.value(KEY, non_empty_items)?.iter().map(parse).collect()
 }
 
-/// Returns the issuers that publish their discovery document at `url`: with and without a final slash.
+/// Returns the issuer whose discovery document is at `url`, spelled both without and with a trailing slash.
 fn issuers_of(url: &Uri) -> Vec<String> {
     let url = url.to_string();
     let issuer = url.split_once(DISCOVERY_PATH).map_or(&*url, |(issuer, _)| issuer);
@@ -135,7 +136,7 @@ fn keys_url<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Uri>, D::Error
     convert(input, |text: Option<String>| text.map_or(Some(None), |text| parse_key_url(&text).map(Some)))
 }
 
-/// Accepts the URL of an issuer or of its discovery document, and returns the latter.
+/// Accepts the URL of an issuer or of its discovery document, and returns the document's URL.
 fn discovery_url<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Uri>, D::Error> {
     let parse = |text: String| match text.contains(DISCOVERY_PATH) {
         true => parse_key_url(&text),
@@ -148,7 +149,7 @@ fn discovery_url<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Uri>, D::
 /// Parses a URL from which keys may be fetched. Anyone who can alter the response can sign tokens, so plain HTTP
 /// is allowed only on loopback.
 pub(crate) fn parse_key_url(text: &str) -> Option<Uri> {
-    // The HTTP client's parser is stricter, for example about ports.
+    // Use the HTTP client's parser first, because it is stricter than `Uri`'s, for example about ports.
     let url: Uri = reqwest::Url::parse(text).ok()?.as_str().parse().ok()?;
     let is_secure = match url.scheme_str()? {
         "https" => true,

@@ -67,7 +67,7 @@ pub(crate) struct CaptchaConfig {
     /// The action that a token must have been issued for, if any.
     #[serde(deserialize_with = "action")]
     pub(crate) action: Option<String>,
-    /// The sites on which a token may have been issued. Empty accepts any.
+    /// The sites on which a token may have been issued. An empty list accepts any site.
     #[serde(deserialize_with = "host_names")]
     pub(crate) hostnames: Vec<String>,
 }
@@ -138,7 +138,8 @@ fn threads<'de, D: Deserializer<'de>>(input: D) -> Result<usize, D::Error> {
     })
 }
 
-/// The lower bound catches a number that was meant as MiB or GiB, with which the node would refuse every hold.
+/// Deserializes the memory limit. The lower bound catches a number that was meant as MiB or GiB. With so low
+/// a limit, the node would refuse every reservation.
 fn memory_bytes<'de, D: Deserializer<'de>>(input: D) -> Result<u64, D::Error> {
     convert(input, |bytes: u64| (bytes == 0 || (1 << 20..=1 << 50).contains(&bytes)).then_some(bytes))
 }

@@ -23,7 +23,8 @@ pub(crate) struct Config {
     pub(crate) cluster: ClusterSection,
     /// Sorted by id.
     pub(crate) nodes: Vec<NodeSection>,
-    /// Why a single node does not open the peer port that it has configured.
+    /// In a single-node cluster, the validation error that keeps the node from opening its configured peer
+    /// port.
     pub(super) closed_peer_port: Option<String>,
     pub(crate) tls: Option<TlsConfig>,
     pub(crate) storage: StorageConfig,
@@ -36,14 +37,18 @@ pub(crate) struct Config {
     /// Trace export, if enabled.
     pub(crate) traces: Option<TracesConfig>,
     pub(crate) outbound: OutboundConfig,
+    /// Settings of the randomness beacon that decides draws (lotteries).
     pub(crate) draw: DrawConfig,
     /// Payment provider, if configured.
     pub(crate) payment: Option<payment::config::Config>,
     /// Outbound webhook endpoints.
     pub(crate) webhooks: Vec<WebhookConfig>,
+    /// PostgreSQL databases and Kafka clusters that receive events.
     pub(crate) sinks: Vec<SinkConfig>,
+    /// Retention of the journal, the files that hold each shard's events.
     pub(crate) journal: node::journal::Retention,
-    /// Time after which a finished sale's orders leave memory, or `None` if they never do.
+    /// Time after which a finished sale's orders move from memory to archive files, or `None` if they never
+    /// do.
     pub(crate) archive_after: Option<Duration>,
 }
 
@@ -75,8 +80,8 @@ pub(crate) struct ClusterSection {
     pub(crate) election_timeout_min: Duration,
     #[serde(deserialize_with = "duration::<_, 20, 60_000>")]
     pub(crate) election_timeout_max: Duration,
-    /// Allows what is otherwise limited to loopback: unauthenticated buyers, unencrypted peer traffic and
-    /// plain HTTP to the payment provider.
+    /// Allows unauthenticated buyers, unencrypted peer traffic and plain HTTP to the payment provider on
+    /// non-loopback addresses.
     pub(crate) insecure: bool,
     /// Retains recent events for `GET /v1/events`.
     pub(crate) keep_events: bool,
@@ -118,7 +123,8 @@ fn segment_bytes<'de, D: Deserializer<'de>>(input: D) -> Result<u64, D::Error> {
 }
 
 impl Config {
-    /// Returns the peer address of every node. It is empty for a single node without a peer port.
+    /// Returns the peer address of every node. The address is empty in a single-node cluster without a peer
+    /// port.
     pub(crate) fn members(&self) -> BTreeMap<u64, String> {
         let address =
             |node: &NodeSection| node.peer.as_ref().map(|peer| peer.advertise.clone()).unwrap_or_default();

@@ -19,7 +19,8 @@ pub(crate) struct NodeSection {
     pub(crate) id: u64,
     pub(crate) attributes: NodeAttributes,
     pub(crate) http: ListenerConfig,
-    /// Only a single node may have none. It needs one to add nodes while it runs.
+    /// Listener for traffic between nodes. It is optional only in a single-node cluster, which needs it to
+    /// add nodes without a restart.
     pub(crate) peer: Option<ListenerConfig>,
     /// Separate listener for operator routes and metrics. If `None`, they are served on `http`.
     pub(crate) admin: Option<ListenerConfig>,
@@ -88,7 +89,8 @@ fn read_node(settings: &Settings, id: u64, has_peers: bool) -> Result<NodeSectio
 
 fn zone<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error> {
     convert(input, |text: Option<String>| {
-        // An empty variable, as a deployment template produces on a host without a zone, means none.
+        // An empty value means no zone. Deployment templates produce an empty variable on a host without a
+        // zone.
         let name = text.as_deref().map(str::trim).filter(|name| !name.is_empty());
         let is_valid = |name: &str| name.len() <= ZONE_BYTES_MAX && !name.contains(char::is_control);
         name.is_none_or(is_valid).then(|| name.map(str::to_owned))

@@ -13,8 +13,8 @@ use super::values::{is_host_name, number, parse_network};
 /// Hosts that always bypass the proxy, because secrets may be sent to them over plain HTTP.
 const LOOPBACK: &str = "localhost,127.0.0.0/8,::1";
 
-/// Settings for calls to the payment provider, webhook endpoints, the identity provider, the CAPTCHA verifier and
-/// beacon relays.
+/// Settings for calls to the payment provider, webhook endpoints, the identity provider, the CAPTCHA verifier
+/// and the relays of the randomness beacon (drand).
 #[derive(Clone)]
 pub(crate) struct OutboundConfig {
     /// Do not log it: its `Debug` output includes the password.
@@ -35,7 +35,7 @@ struct OutboundSection {
 
 pub(super) fn read(settings: &Settings) -> Result<OutboundConfig, Error> {
     let OutboundSection { proxy, no_proxy } = settings.section("outbound")?;
-    // reqwest accepts any entry, but one with a port or a `*.` prefix never matches.
+    // reqwest accepts any entry, but an entry with a port or a `*.` prefix never matches.
     let is_domain = |entry: &str| is_host_name(entry) && entry.contains(char::is_alphabetic);
     if !no_proxy.iter().all(|entry| is_domain(entry) || parse_network(entry).is_some()) {
         return Err(settings.invalid("outbound.no_proxy"));

@@ -97,8 +97,8 @@ fn account_name<'de, D: Deserializer<'de>>(input: D) -> Result<engine::AccountNa
     convert(input, |name: String| engine::AccountName::new(&name).ok())
 }
 
-/// Rejects API keys pasted here by mistake: they verify no real event, and with a publishable key anyone could
-/// forge events.
+/// Deserializes webhook signing secrets. Rejects API keys pasted here by mistake: they verify no real event,
+/// and with a publishable key anyone could forge events.
 fn signing_secrets<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<Secret>, D::Error> {
     let is_api_key =
         |secret: &Secret| ["pk_", "sk_", "rk_"].iter().any(|prefix| secret.expose().starts_with(prefix));

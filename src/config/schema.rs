@@ -1,4 +1,5 @@
-//! The table of all settings, with their keys, defaults and accepted values. Serde cannot enumerate these.
+//! The table of all settings, with their keys, defaults and accepted values. The table is needed because
+//! serde cannot list this information.
 
 use serde_json::Value as Json;
 
@@ -18,7 +19,7 @@ pub(super) struct Setting {
 }
 
 impl Setting {
-    /// Returns the default, or null if there is no fixed one.
+    /// Returns the default, or null if the setting has no fixed default.
     pub(super) fn default_value(&self) -> Json {
         let Value(text) = self.default else { return Json::Null };
         self.kind.parse(text).expect("a default has its setting's type")
@@ -329,7 +330,7 @@ pub(super) fn nearest(key: &str) -> String {
         (strsim::damerau_levenshtein(known, &wanted), usize::from(!same_depth))
     };
     let is_item = |known: &str| LISTS.iter().any(|list| list.item("*") == known);
-    // An item of one list cannot have a setting of another.
+    // For a key in a list such as `[[node]]`, suggest only settings of the same list.
     let list = LISTS.iter().find(|list| list.split(key).is_some());
     let is_in_list = |known: &str| list.is_none_or(|list| known.starts_with(list.path));
     let closest = candidates
@@ -381,7 +382,7 @@ mod tests {
         assert!(find("node.7.http").is_none());
     }
 
-    /// The values in `cluster.toml`, including commented-out ones, must match the defaults.
+    /// The values in `cluster.toml`, including commented-out values, must match the defaults.
     #[test]
     fn example_config_matches_defaults() {
         let (mut section, mut checked) = (String::new(), 0);

@@ -6,7 +6,9 @@ use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
 
+/// Maximum length of a secret that is sent in an HTTP header.
 const LENGTH_MAX: usize = 256;
+/// Maximum size of a free-text secret, such as a password or a connection string.
 const TEXT_BYTES_MAX: usize = 4_096;
 
 /// A secret string, redacted in `Debug` output. Deserialize it only from the result of [`Secret::resolve`].
@@ -101,7 +103,7 @@ pub(crate) fn env_var(name: &str) -> Option<String> {
 }
 
 /// Converts a variable's value to a string, dropping any byte order mark and line ending from a Windows file.
-/// This also handles ASCII text in UTF-16, because shells drop its NUL bytes.
+/// This also works for a UTF-16 file that has only ASCII characters, because shells drop the NUL bytes.
 pub(super) fn decode_env_value(value: &OsStr) -> String {
     const BYTE_ORDER_MARKS: [&[u8]; 3] = [b"\xef\xbb\xbf", b"\xff\xfe", b"\xfe\xff"];
     let bytes = value.as_encoded_bytes();

@@ -11,8 +11,8 @@ use super::secret::{self, Secret};
 use super::settings::Settings;
 use super::values::{consumer_name, convert, has_credentials, number};
 
-/// Maximum number of webhooks and sinks. A shard tracks a limited number of event consumers: each of these is
-/// one, and `GET /v1/events` is another.
+/// Maximum total number of webhooks and sinks (PostgreSQL or Kafka destinations). A shard tracks a limited
+/// number of event consumers. Each webhook or sink is a consumer, and so is `GET /v1/events`.
 pub(super) const COUNT_MAX: usize = engine::limits::CONSUMERS_MAX - 1;
 
 /// An outbound webhook.
@@ -60,13 +60,14 @@ fn read_webhook(settings: &Settings, section: &str) -> Result<WebhookConfig, Err
     Ok(WebhookConfig { endpoint: Endpoint { name, url, keys }, events, batch_size })
 }
 
-/// Rejects credentials in the URL, because they would not be sent.
+/// Deserializes an HTTP or HTTPS URL. Rejects credentials in the URL, because they would not be sent.
 fn url<'de, D: Deserializer<'de>>(input: D) -> Result<Uri, D::Error> {
     let is_http = |url: &Uri| matches!(url.scheme_str(), Some("http" | "https")) && url.host().is_some();
     convert(input, |text: String| text.parse().ok().filter(|url| is_http(url) && !has_credentials(url)))
 }
 
-/// An empty list selects the default types, so that an existing receiver gets no type that it does not know.
+/// Deserializes the event types to deliver. An empty list selects the default types rather than all types, so
+/// that an existing receiver is not sent types that were added later.
 fn events<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<EventType>, D::Error> {
     convert(input, |names: Vec<String>| match names.is_empty() {
         true => Some(EventType::DEFAULT.to_vec()),

@@ -11,12 +11,14 @@ pub(crate) enum Error {
          {min}"
     )]
     TooFewBuyers { buyers: u32, stock: u32, min: u32 },
+    /// The sale is too large for `--access`, which sells through a queue (waiting room) or a draw (lottery).
     #[error("--access allows at most --stock {stock} and --buyers {buyers}, so that the demo ends in time")]
     TooLargeForAccess { stock: u32, buyers: u32 },
     #[error(
         "--rate {rate}: {buyers} buyers would take over an hour to arrive; use a higher rate or fewer buyers"
     )]
     RateTooLow { rate: u32, buyers: u32 },
+    /// The data needed to verify the draw (lottery) cannot be read.
     #[error("cannot read the draw's proof or the beacon's chain: {source}")]
     Proof { source: std::io::Error },
     #[error("invalid provider fault script: {source}")]

@@ -15,11 +15,11 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Totals and violations from the provider's ledger.
 pub(super) struct LedgerSummary {
-    /// Captured charges.
+    /// Number of captured payments.
     pub(super) captured: u64,
-    /// Successful refunds.
+    /// Number of successful refunds.
     pub(super) refunded: u64,
-    /// Injected provider faults.
+    /// Number of injected provider faults.
     pub(super) faults: u64,
     pub(super) violations: Vec<String>,
 }

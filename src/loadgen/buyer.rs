@@ -103,10 +103,10 @@ pub(super) enum Card {
     AuthFails,
 }
 
-/// Cards in the order in which a buyer tries them, as many as a reservation allows.
+/// The cards that a buyer tries, in order: one for each payment attempt that a reservation allows.
 pub(super) type Wallet = [Card; 3];
 
-/// The last card always succeeds.
+/// Returns a random sequence of cards, of which the last always succeeds.
 fn random_wallet(random: &mut Random) -> Wallet {
     use Card::{AuthFails, AuthSucceeds, Declined, Good};
     match random.below(100) {

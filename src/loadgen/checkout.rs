@@ -17,7 +17,7 @@ use super::workload::{BuyerBehavior, Workload};
 const EXPIRY_MARGIN: Duration = Duration::from_millis(200);
 /// Interval between polls of the payment's status.
 const POLL_INTERVAL: Duration = Duration::from_millis(60);
-/// How long a buyer polls, which is longer than the cluster takes to resolve a payment.
+/// How long a buyer polls a payment. It exceeds the time that the cluster takes to resolve a payment.
 const POLL_TIMEOUT: Duration = Duration::from_secs(100);
 
 /// Performs the buyer's action on a hold and records the outcome.

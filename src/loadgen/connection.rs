@@ -15,7 +15,8 @@ use crate::client::{Endpoint, Stream};
 /// Timeout for connecting and for each request, slightly above the node's own request timeout.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(6);
 const HEADERS_MAX: usize = 32;
-/// Larger than any expected response except that to a batch, for which the buffer grows.
+/// Buffer space reserved for each read. It fits any expected response except a batch response, for which the
+/// buffer grows.
 const READ_BUFFER_BYTES: usize = 4_096;
 
 /// A connection to a node. It must not be reused after an error.
@@ -33,7 +34,7 @@ pub(crate) struct RawResponse {
     pub(super) body: Bytes,
 }
 
-/// No valid response arrived, so the request may or may not have taken effect.
+/// Error for a request that got no valid response, so the request may or may not have taken effect.
 #[derive(Debug)]
 pub(super) struct NoResponse;
 

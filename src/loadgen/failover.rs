@@ -30,6 +30,7 @@ struct TargetNode {
 pub(super) struct FailoverClient {
     nodes: Rc<TargetNodes>,
     connections: Vec<Option<Connection>>,
+    /// Index of the node that each request is sent to first.
     home_node: usize,
 }
 
@@ -39,7 +40,7 @@ pub(super) struct RetryOutcome {
     pub(super) response: Result<RawResponse, RetryTimeout>,
     pub(super) first_sent_at: Instant,
     pub(super) last_sent_at: Instant,
-    /// Whether a send without a definite response may have taken effect.
+    /// Whether any send got no response or a 504, and so may have taken effect.
     pub(super) had_unknown_send: bool,
 }
 
@@ -71,8 +72,8 @@ impl FailoverClient {
         FailoverClient { nodes, connections, home_node }
     }
 
-    /// Sends a request to the home node, then to the others in turn with the same idempotency key, until its
-    /// outcome is known. With `retry_rejected`, also retries on 429 and 503.
+    /// Sends a request to `home_node`, then to the other nodes in turn with the same idempotency key, until
+    /// its outcome is known. With `retry_rejected`, also retries on 429 and 503.
     pub(super) async fn send(&mut self, request: &RawRequest, retry_rejected: bool) -> RetryOutcome {
         let first_sent_at = Instant::now();
         let (mut last_sent_at, mut node, mut failure) =
@@ -92,7 +93,7 @@ impl FailoverClient {
                     Ok(_) | Err(NoResponse) => failure = RetryTimeout::Unknown,
                 }
             }
-            // Close the connection on failover, so that a client does not hold one to every node.
+            // Close the connection on failover, so that a client does not keep a connection to every node.
             self.connections[node] = None;
             if first_sent_at.elapsed() > RETRY_TIMEOUT {
                 break Err(failure);

@@ -1,4 +1,5 @@
-//! The load generator's thread and the state shared by its tasks. A hold is an unpaid reservation.
+//! The load generator's thread and the state shared by its tasks. An attempt is one reservation request,
+//! including its retries. A hold is an unpaid reservation.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -26,7 +27,7 @@ use crate::client::Endpoint;
 const CHECKOUT_CONCURRENCY: usize = 48;
 /// Checkout queue length above which new arrivals are paused.
 const CHECKOUT_QUEUE_MAX: usize = 200;
-/// Maximum reservation requests waiting for a connection. That many use about 100 MB of memory.
+/// Maximum reservation requests waiting for a connection. At this limit, they use about 100 MB of memory.
 const WAITING_MAX: usize = 100_000;
 
 /// State shared by all simulated buyers.
@@ -34,7 +35,7 @@ pub(crate) struct LoadGenerator {
     pub(crate) workload: Workload,
     pub(super) requests: RequestFactory,
     pub(crate) reservation_pool: ClientPool,
-    /// Attempts go here instead of to `reservation_pool` if the workload uses batches.
+    /// Queue of attempts to send in batches. It replaces `reservation_pool` if the workload uses batches.
     pub(super) batch_queue: Option<Rc<BatchQueue>>,
     /// Clients for paying, polling and cancelling holds.
     pub(super) checkout_pool: ClientPool,
@@ -139,7 +140,7 @@ impl LoadGenerator {
         self.batch_queue.as_ref().map_or(self.waiting_count() >= WAITING_MAX, |queue| queue.is_full())
     }
 
-    /// Returns whether the checkout queue is so long that holds could expire in it.
+    /// Returns whether the checkout queue is so long that holds could expire while their requests wait.
     pub(crate) fn is_backlogged(&self) -> bool {
         self.checkout_pool.waiter_count() > CHECKOUT_QUEUE_MAX
     }

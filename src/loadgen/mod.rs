@@ -4,9 +4,10 @@
 //!
 //! The [`generator`] runs on its own thread, and the caller supplies the arrival schedule. [`attempt`]
 //! requests a reservation, and [`checkout`] follows a granted hold to its end. Afterwards, [`verification`]
-//! compares the acknowledged results with the cluster's state, and [`report`] formats the outcome. In a
-//! sale through a queue or a draw, [`access`] runs each buyer up to their hold. [`schedule`] is the open-loop
-//! arrival schedule, and [`batch`] sends many attempts per request.
+//! compares the acknowledged results with the cluster's state, and [`report`] formats the outcome. If buyers
+//! must first pass a queue (waiting room) or win a draw (lottery), [`access`] simulates each buyer until they
+//! have a hold. [`schedule`] is the open-loop arrival schedule, and [`batch`] sends many attempts per
+//! request.
 
 mod access;
 mod attempt;

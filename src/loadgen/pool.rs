@@ -16,7 +16,7 @@ pub(crate) struct ClientPool {
     waiters: Cell<usize>,
     /// Idle clients, reused in LIFO order to keep the number of open connections low.
     idle: RefCell<Vec<FailoverClient>>,
-    /// The number of clients created, used to choose round-robin which node each one tries first.
+    /// The number of clients created. It assigns each new client its first node, round-robin.
     client_count: Cell<usize>,
 }
 

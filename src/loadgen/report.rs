@@ -52,15 +52,15 @@ pub(crate) struct LoadReport {
     latency_ms: Latency,
     /// Reservation requests included in the latencies.
     measured: u64,
-    /// Reservation requests excluded from the latencies: those between the kill and one second after the new
-    /// leader's first response.
+    /// Reservation requests excluded from the latencies because they overlapped the time between the kill and
+    /// one second after the new leader's first response.
     excluded: u64,
     audit: VerificationReport,
 }
 
 #[derive(Debug, Serialize)]
 struct BatchReport {
-    /// The most attempts in a batch.
+    /// Maximum number of attempts in a batch.
     size: usize,
     requests: u64,
 }
@@ -190,7 +190,7 @@ impl fmt::Display for LoadReport {
         writeln!(f, "attempts   {} by {} buyers in {:.1} s", self.attempts, self.buyers, self.seconds)?;
         let (mean, peak) = (self.attempts_per_second, self.attempts_in_best_second);
         write!(f, "           {mean} per second in the {:.2} s of arrivals", self.arrival_seconds)?;
-        // The peak is counted over whole seconds, which short arrivals do not fill.
+        // The peak is counted per whole second, so it is too low if the arrival phase is short.
         if self.arrival_seconds >= 1.0 && peak >= mean {
             write!(f, " (peak {peak})")?;
         }

@@ -28,15 +28,17 @@ pub(crate) struct ClientStats {
     pub(super) unknown_outcomes: u64,
     /// Attempts that were not sent, or that ended with no response, a 429 or a 5xx.
     pub(super) unserved: u64,
-    /// Batches sent, including those with retried attempts.
+    /// Number of batch requests sent, including batches that retry attempts.
     pub(super) batches: u64,
-    /// Set when an open-loop schedule ends.
+    /// The offered and achieved request rates, set when an open-loop schedule ends.
     pub(super) rate: Option<RateReport>,
     /// Latencies of reservation requests in microseconds.
     pub(super) latency: Histogram<u64>,
+    /// Number of attempts left out of `latency` because they overlapped the outage.
     pub(super) excluded_latencies: u64,
     pub(super) holds: Vec<HoldRecord>,
     pub(super) declined_cards: u64,
+    /// Results of the buyers who go through a queue, a waitlist or a draw (lottery).
     pub(crate) access: AccessStats,
     pub(crate) started_at: Instant,
     /// The number of reservation requests and the time at the end of the arrival phase.

@@ -48,8 +48,8 @@ impl VerificationReport {
     }
 }
 
-/// Verifies every reachable node, giving lagging ones time to catch up. With `expect_sold_out`, also requires
-/// one order per unit.
+/// Verifies every reachable node, giving lagging nodes time to catch up. With `expect_sold_out`, also
+/// requires one order per unit.
 pub(crate) async fn verify(
     workload: &Workload,
     nodes: &[NodeToVerify],

@@ -20,13 +20,14 @@ pub(crate) struct Workload {
     pub(crate) behavior: BuyerBehavior,
     /// The prefix that identifies this run's buyer ids.
     pub(crate) buyer_prefix: String,
-    /// The service token, for clusters that require one to act for buyers.
+    /// The service token, if the cluster requires it for requests on behalf of buyers.
     pub(crate) token: Option<Secret>,
     /// The seed for the buyers' random choices.
     pub(crate) seed: u64,
     /// Maximum reservation requests in flight across all nodes, without batches.
     pub(crate) concurrency: usize,
-    /// The most attempts in a batch. `None` sends each attempt in its own request.
+    /// Maximum number of reservation attempts in a batch request. `None` sends each attempt in its own
+    /// request.
     pub(crate) batch_size: Option<usize>,
 }
 

@@ -8,10 +8,11 @@ use super::Error;
 use crate::client::{self, Api, Call};
 use crate::output;
 
-/// The copy's sale closes this long after the test's planned end, in case it is never archived.
+/// Time from the test's planned end until the copy's sale closes. Closing protects against a copy that is
+/// never archived.
 const CLOSE_MARGIN: Duration = Duration::from_secs(600);
 
-/// A product that is on sale immediately, with the price, stock and limits of another.
+/// A product that is on sale immediately, with the price, stock and limits of the original product.
 pub(super) struct ProductCopy {
     /// The copy's id. A product's group is the part of its id before the first dot, so the copy is in its own
     /// group and shares no per-buyer limit with the original.

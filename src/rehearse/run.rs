@@ -16,7 +16,8 @@ use crate::loadgen::{
 use crate::output;
 use crate::signals::Signals;
 
-/// Maximum reservation requests in flight. Each needs a connection, and the open file limit is often 1,024.
+/// Maximum reservation requests in flight. Each request needs a connection, and the open file limit is often
+/// 1,024.
 const CONCURRENCY: usize = 500;
 /// How long pending captures may take to finish after the test.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -117,8 +118,9 @@ pub(crate) async fn run(args: &Args) -> Result<(), Error> {
     Err(Error::NotArchived { id: copy.id, reason: reason.to_string() })
 }
 
-/// Says how a queue or draw affects the test, whose buyers only reserve. A release without access modes, or a
-/// cluster that is being upgraded, gives no mode and so no note.
+/// Prints a note if the product is sold through a queue (waiting room) or a draw (lottery), because the
+/// test's buyers join neither. Prints nothing if the cluster reports no mode, as an older release or a
+/// cluster that is being upgraded does.
 async fn note_access_mode(api: &Api, args: &Args) {
     let id = &args.product;
     let Ok(product) = id.parse::<engine::ProductId>() else { return };
@@ -138,7 +140,8 @@ async fn note_access_mode(api: &Api, args: &Args) {
     }
 }
 
-/// Refuses to put test holds and orders into the shop's database or topics, where they would stay.
+/// Fails if the cluster has sinks (PostgreSQL databases or Kafka clusters that receive its events), because
+/// the test's holds and orders would stay there permanently.
 async fn check_no_sinks(api: &Api) -> Result<(), Error> {
     let SinkList { sinks } = match api.call(Call::get("/v1/sinks")).await {
         // A release without this route has no sinks.
@@ -249,8 +252,8 @@ fn build_workload(args: &Args, product: &Product) -> Result<Workload, Error> {
     })
 }
 
-/// Runs the load generator on its own thread and the progress bar on this one. The first signal stops
-/// arrivals; the second aborts.
+/// Runs the load generator on its own thread and the progress bar on the current thread. The first signal
+/// stops arrivals; the second aborts.
 async fn run_load(
     workload: &Workload,
     buyer_api: &Api,

@@ -1,4 +1,7 @@
 //! The cluster audit: checks each replica's counts and payments, and that the replicas agree.
+//!
+//! A product's stock can be split into lanes, one per shard. The report merges a product's lanes into one
+//! row.
 
 mod collect;
 mod lanes;
@@ -152,8 +155,8 @@ fn audit_product(
     }
 }
 
-/// Describes one replica's mismatches between orders and charges: those that it listed, then a count of the
-/// rest.
+/// Describes the mismatches between orders and charges that one replica found. The replica's list is capped,
+/// so a final line counts the mismatches that it omitted.
 fn payment_violations(node: u64, audit: &AuditResult) -> impl Iterator<Item = String> {
     let CappedList { count, items: listed } = &audit.payments.mismatches;
     let location = format!("on node {node} at log index {}", audit.index);

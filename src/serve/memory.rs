@@ -20,7 +20,8 @@ const NEVER: &str = "-1";
 /// regions and fills the current one first. If only one size were prefaulted, a sale's first reservations
 /// would still allocate from untouched regions.
 const BLOCK_BYTES: [usize; 4] = [4 << 10, 32 << 10, 256 << 10, 2 << 20];
-/// Subtracted from rlimits, which count reserved address space. The allocator reserves this much at a time.
+/// Margin subtracted from the rlimits. They count reserved address space, and the allocator reserves this
+/// much at a time.
 const ADDRESS_HEADROOM: u64 = 1 << 30;
 
 /// If the configuration file at `path` enables prefaulting, re-executes the process so that mimalloc never
@@ -87,8 +88,8 @@ fn cap_to_limit(requested: u64, limit: u64) -> u64 {
     requested.min(allowed)
 }
 
-/// Returns the `configured` limit on resident memory. If that is 0, returns how much the process can use before
-/// it is killed or throttled, or `None` if that is unknown.
+/// Returns the `configured` limit on resident memory. If `configured` is 0, returns how much memory the
+/// process can use before it is killed or throttled, or `None` if the platform does not say.
 pub(super) fn limit(configured: u64) -> Option<u64> {
     let limit = if configured > 0 { Some(configured) } else { platform::current().memory_limit() };
     if limit.is_none() {
@@ -107,9 +108,9 @@ fn address_space_limit() -> u64 {
 
 /// Disables transparent huge pages for future page faults. Prefaulted huge pages are kept.
 ///
-/// Faulting in a huge page costs as much as 512 small ones. It can stall a batch of commands for 4.5 ms if
-/// the VM's host must allocate the memory first. A shard gains little from huge pages, because it waits on
-/// cache misses more than on TLB misses; see `docs/performance.md`.
+/// Faulting in a huge page costs as much as faulting in 512 small pages. It can stall a batch of commands for
+/// 4.5 ms if the VM's host must allocate the memory first. A shard gains little from huge pages, because it
+/// waits on cache misses more than on TLB misses; see `docs/performance.md`.
 pub(super) fn disable_huge_pages() {
     if let Err(error) = platform::current().disable_huge_pages() {
         warn!(%error, "cannot disable transparent huge pages; some batches may be slower");

@@ -58,7 +58,8 @@ use crate::config::{self, Config, NodeSection as NodeSettings};
 use crate::tls::NodeCertificates;
 use crate::{outbound, signals};
 
-/// Interval between checks that the list query thread has dropped its reference to the node.
+/// Interval between checks, at shutdown, that the worker for list queries has dropped its reference to the
+/// node.
 const RELEASE_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Runs node `id` until SIGTERM or SIGINT, then shuts it down gracefully.
@@ -97,7 +98,7 @@ async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Err
     let listeners = Listeners::bind(settings, config.nodes.len() == 1).await?;
     let memory_limit = memory::limit(config.limits.memory_bytes);
     // Prefault (touch memory in advance) after binding, so that a duplicate process fails before it takes
-    // memory from the running one. Do it before loading the state, which uses that memory.
+    // memory from the running node. Do it before loading the state, which uses that memory.
     tokio::select! {
         () = memory::prefault(config.storage.prefault_bytes, memory_limit) => {}
         () = &mut stop => return Ok(()),
@@ -123,7 +124,7 @@ async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Err
     let node = Node::start_with_env(env, node_config::build(config, settings), listeners.peer, admission)
         .await
         .map_err(|cause| Error::Node { node: id, cause })?;
-    // Only now, because huge pages save most of the page faults of loading the state.
+    // Disable huge pages only after the state is loaded, because they avoid most page faults during loading.
     memory::disable_huge_pages();
     let node = Arc::new(node);
     let (lists, list_worker) = NodeLists::start(&node);

@@ -2,7 +2,8 @@
 
 use rustix::process::{Resource, getrlimit};
 
-/// File descriptors reserved for the log and snapshots (two per file), peers and the payment provider.
+/// File descriptors reserved for log and snapshot files (two per file), and for connections to peers and the
+/// payment provider.
 const RESERVED_FDS: u64 = 1_024;
 
 /// Caps `requested` client connections so that the node can still open its own files.

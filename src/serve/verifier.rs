@@ -17,11 +17,12 @@ use crate::outbound;
 /// Timeout for a verification, kept short because a buyer's request is waiting.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 const RESPONSE_BYTES_MAX: usize = 16 << 10;
-/// Minimum interval between log lines of one kind. A fault affects every challenged request.
+/// Minimum interval between log lines of one kind. Without it, a fault would be logged for every request that
+/// needs a CAPTCHA.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The error codes of Turnstile, hCaptcha and reCAPTCHA that blame the token. Any other code, such as
-/// `invalid-input-secret` or `internal-error`, is a fault that the buyer cannot fix.
+/// The error codes of Turnstile, hCaptcha and reCAPTCHA that mean the buyer's token is invalid. Any other
+/// code, such as `invalid-input-secret` or `internal-error`, is a fault that the buyer cannot fix.
 const TOKEN_ERRORS: [&str; 7] = [
     "invalid-input-response",
     "timeout-or-duplicate",
@@ -93,7 +94,7 @@ impl SiteVerify {
             .body(form.finish())
     }
 
-    /// Returns whether the token is valid, or the fault that prevented a verdict.
+    /// Returns whether the token is valid, or an error if the service could not decide.
     async fn send(&self, token: &str, idempotency_key: Uuid) -> Result<bool, String> {
         let request = self.build_request(token, idempotency_key).timeout(REQUEST_TIMEOUT);
         let (status, body) = outbound::send_bounded(request, RESPONSE_BYTES_MAX).await?;

@@ -128,6 +128,7 @@ pub(super) fn load_https_certificate(pair: &CertKeyPaths) -> Result<(CertifiedKe
 }
 
 impl ExpiryMetric {
+    /// Records the expiry of the certificate that is presented to `to`: "nodes" or "clients".
     fn record(&self, to: &'static str, certificate: &CertificateInfo) {
         let expires_at = i64::try_from(certificate.not_after.as_secs()).unwrap_or(i64::MAX);
         self.0.get_or_create(&ExpiryLabel { to }).set(expires_at);

@@ -13,7 +13,7 @@ use crate::config::{Config, NodeSection};
 #[derive(Debug, Serialize)]
 pub(crate) struct CertificateSummary {
     pub(crate) node: u64,
-    /// `nodes`, `clients` or `nodes and clients`.
+    /// Who the certificate is presented to: `nodes`, `clients` or `nodes and clients`.
     pub(crate) shown_to: &'static str,
     pub(crate) file: String,
     /// Subject alternative names.

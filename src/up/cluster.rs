@@ -37,7 +37,8 @@ pub(crate) struct LocalCluster {
 }
 
 impl LocalCluster {
-    /// Writes the configuration and secrets, then starts the beacon, the provider simulator and the nodes.
+    /// Writes the configuration and secrets, then starts the randomness beacon (which decides lotteries), the
+    /// provider simulator and the nodes.
     pub(crate) async fn start(
         directory: ClusterDir,
         ports: Ports,
@@ -61,7 +62,8 @@ impl LocalCluster {
         let viewer_token = directory.ensure_token("viewer.token", None)?;
         // Report invalid environment overrides once here, instead of in every node's log.
         let config = Config::load(&directory.config_path()).or_else(|shop_error| {
-            // An override can rule out the sale page, as `auth.buyers = "service"` does.
+            // Retry without the sale page, because an override such as `auth.buyers = "service"` can conflict
+            // with it.
             write_config(false)?;
             let config = Config::load(&directory.config_path()).map_err(Box::new)?;
             output::note(format_args!("warning: the sale page is off: {shop_error}"));
@@ -139,8 +141,8 @@ impl LocalCluster {
         exit
     }
 
-    /// Stops the nodes with SIGTERM, then the provider. Kills nodes that exceed `STOP_TIMEOUT`, and returns
-    /// their ids.
+    /// Stops the nodes with SIGTERM, then the provider. Kills nodes that do not stop within `STOP_TIMEOUT`,
+    /// and returns their ids.
     pub(crate) async fn stop(mut self) -> Vec<u64> {
         self.nodes.iter().for_each(|node| node.signal(Signal::TERM));
         let mut killed = Vec::new();

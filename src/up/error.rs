@@ -44,6 +44,7 @@ pub(crate) enum Error {
     NoPorts,
     #[error("cannot start the payment provider simulator: {source}")]
     Provider { source: simulator::Error },
+    /// The local randomness beacon, which decides draws (lotteries), failed to start.
     #[error("cannot start the local beacon: {source}")]
     Beacon { source: std::io::Error },
     #[error("{path}: expected 64 hex digits; delete the file to generate a new beacon key")]

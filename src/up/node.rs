@@ -18,7 +18,7 @@ pub(crate) struct NodeProcess {
     pub(crate) log_path: PathBuf,
     uses_tls: bool,
     child: Child,
-    /// The node's stdin. The node stops when it is closed.
+    /// The node's stdin. The `--leashed` flag makes the node stop when its stdin is closed.
     _stdin: Option<ChildStdin>,
 }
 

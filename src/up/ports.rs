@@ -18,7 +18,7 @@ pub(crate) struct Ports {
 }
 
 impl Ports {
-    /// The highest first HTTP port that leaves space for the offsets.
+    /// The highest first HTTP port for which the peer and provider ports are still valid.
     pub(crate) const HTTP_MAX: u16 = u16::MAX - PROVIDER_OFFSET;
 
     /// Returns the ports starting at `first_http`, after checking that all are free. Picks free ports if

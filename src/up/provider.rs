@@ -58,7 +58,8 @@ pub(super) async fn start(
 /// Returns the `[payment]` section of the nodes' configuration.
 pub(super) fn config_section(ports: Ports, provider_options: &SimulatorOptions) -> String {
     let SimulatorOptions { account_rate, endpoint_rate, .. } = provider_options;
-    // The simulator has no monthly limit on reads, so a lost webhook need not take minutes to repair.
+    // Poll for events often, so that a lost webhook is noticed in seconds. Unlike the real provider, the
+    // simulator has no monthly limit on reads.
     let mut text = format!("\n[payment]\nbase_url = \"http://{}\"\nevent_poll = \"5s\"\n", ports.provider());
     for number in 1..=ACCOUNT_COUNT {
         let account = Account::numbered(number);

@@ -14,10 +14,10 @@ use super::{ClusterDir, Error, Ports, SimulatorOptions, beacon, provider};
 use crate::certs::{self, IssueMode, IssueRequest};
 use crate::config::Topology;
 
-/// Validity of a node certificate. Each start issues new ones.
+/// Validity of a node certificate. Each start of the cluster issues new certificates.
 const CERTIFICATE_LIFETIME: Duration = Duration::from_secs(365 * 86_400);
 
-/// `[limits]` settings that lift the defaults, because all local clients share one IP address and load
+/// `[limits]` settings that relax the default limits, because all local clients share one IP address and load
 /// generators retry immediately.
 const RELAXED_LIMITS: &str = "connections = 1000000
 streams = 1000000
@@ -32,7 +32,7 @@ pub(crate) struct LocalClusterOptions {
     /// Whether the default limits apply to local clients.
     pub(crate) applies_limits: bool,
     pub(crate) uses_tls: bool,
-    /// `cluster.replicas`, unless it has its default.
+    /// The value of `cluster.replicas`, or `None` for the default.
     pub(crate) replicas: Option<u16>,
     /// The URL that receives webhook events.
     pub(crate) webhook: Option<Uri>,

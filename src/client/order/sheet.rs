@@ -36,6 +36,7 @@ const COLUMNS: [&str; 22] = [
     "metadata",
 ];
 const METADATA_COLUMNS_MAX: usize = 100;
+/// Maximum number of distinct metadata keys that `KeyCounts` tracks at a time.
 const COUNTED_KEYS_MAX: usize = 5_000;
 
 #[derive(Debug, Default, PartialEq, clap::Args)]
@@ -79,8 +80,8 @@ impl KeyCounts {
         }
     }
 
-    /// Returns the keys by descending count, then by name, so that rare keys come after the shop's regular
-    /// ones.
+    /// Returns the keys by descending count, then by name, so that rare keys come after the keys that the
+    /// shop regularly uses.
     pub(super) fn most_frequent(self) -> Vec<String> {
         let mut counts: Vec<_> = self.0.into_iter().collect();
         counts.sort_by_key(|&(_, count)| Reverse(count));
@@ -88,6 +89,7 @@ impl KeyCounts {
     }
 }
 
+/// A CSV writer with one row per order.
 pub(super) struct Sheet<W: Write> {
     writer: csv::Writer<W>,
     is_terminal: bool,
@@ -123,7 +125,8 @@ impl<W: Write> Sheet<W> {
     pub(super) fn write_order(&mut self, details: &OrderDetails, created_at: Timestamp) -> io::Result<()> {
         let OrderDetails { order, product_id, sku, reference, metadata, charges, returned_quantity, dispute } =
             details;
-        // A discount has no sign, because `escape_cell` would turn a negative number into text.
+        // A discount is written without its minus sign, because `escape_cell` would turn a negative number
+        // into text.
         let charge_total = |kind: &str| {
             let charges = charges.iter().flatten().filter(|charge| charge.kind == kind);
             major_units(charges.map(|charge| charge.amount.unsigned_abs()).sum(), &order.currency)

@@ -69,7 +69,8 @@ pub(crate) struct Precondition {
 impl Precondition {
     pub(super) fn apply(&self, call: Call) -> Call {
         match &self.if_match {
-            // Any other value is either an ETag already, or a mistake that the server reports.
+            // Quote a revision number to make it an ETag. Any other value is either an ETag already, or a
+            // mistake that the server reports.
             Some(revision) if revision.parse::<u64>().is_ok() => {
                 call.header("If-Match", format!("\"{revision}\""))
             }

@@ -77,8 +77,9 @@ async fn get_optional<T: serde::de::DeserializeOwned>(api: &Api, path: String) -
 /// Lists the orders paid through the provider and created at or after `read_from`, newest first. Times are in
 /// Unix seconds.
 ///
-/// The provider's payments are also read from `read_from`. A payment precedes its order, so it may fall
-/// before that time. Only orders created at or after `check_from` can therefore be reported as unpaid.
+/// The provider's payments are also read from `read_from`. A payment precedes its order, so the payment of an
+/// early order may not be read. Only orders created at or after the later time `check_from` can therefore be
+/// reported as unpaid.
 pub(super) async fn list_sales(api: &Api, read_from: u64, check_from: u64) -> Result<Vec<SaleRecord>, Error> {
     let (mut sales, mut after) = (Vec::new(), None);
     loop {
@@ -97,8 +98,8 @@ pub(super) async fn list_sales(api: &Api, read_from: u64, check_from: u64) -> Re
     }
 }
 
-/// Converts an order to a sale, which is in the checked period if it was created at or after `check_from`.
-/// Returns `None` if the order was not paid through the provider.
+/// Converts an order to a sale. The sale is in the checked period if the order was created at or after
+/// `check_from`. Returns `None` if the order was not paid through the provider.
 fn to_sale(order: &Order, check_from: u64) -> Option<SaleRecord> {
     let capture = match order.capture.as_str() {
         "pending" => CaptureState::Pending,

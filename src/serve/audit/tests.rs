@@ -39,6 +39,7 @@ fn report(node: u64, hash: u64) -> ReplicaReport {
     }
 }
 
+/// Audits shards that are each given as the `(node, state hash)` pairs of their reachable replicas.
 fn audit_hashes(shards: &[&[(u64, u64)]]) -> AuditReport {
     let reports = |hashes: &&[(u64, u64)]| hashes.iter().map(|&(node, hash)| report(node, hash)).collect();
     audit_reports(shards.iter().map(reports).collect())
@@ -81,7 +82,8 @@ fn hash_mismatch_is_violation() {
     assert!(!diverged.ok && diverged.violations[0].contains("states differ"), "{:?}", diverged.violations);
 }
 
-/// Returns the reports of a shard with one of two lanes, which has sold all its `units`.
+/// Returns the reports of one shard, for a product whose stock is split over two shards (lanes). This lane
+/// has sold all of its `units`, and has sent a net `exported` units to the other lane.
 fn lane_reports(lane: u16, units: u64, exported: i64) -> Vec<ReplicaReport> {
     let stock = Stock { total: units, sold: units, ..Stock::default() };
     let second = Neighbour { last_sent: u64::from(exported > 0), ..Neighbour::default() };
@@ -112,7 +114,8 @@ fn alarm(number: u64) -> OpenAlarm {
     }
 }
 
-/// Returns the report of a replica at `index` with the given unsettled payments.
+/// Returns the report of a replica at `index` with one unsettled-payment alarm for each of the reservation
+/// `numbers`.
 fn unsettled(node: u64, index: u64, numbers: impl Iterator<Item = u64>) -> ReplicaReport {
     let mut report = report(node, 5);
     let audit = report.audit.as_mut().expect("the report has audit data");

@@ -46,7 +46,7 @@ fn write(writer: &mut MetricWriter<'_, '_>, worker: &PaymentWorker) -> WriteResu
     let help = "Pending payment tasks of the shards that this node leads";
     writer.gauge("flashsale_payment_tasks", help, saga_stats.tasks as u64)?;
     let age = |phase| worker.saga.oldest_task_age(phase).as_secs_f64();
-    // `leg` is the released name of the label for the payment phase.
+    // The label for the payment phase is named `leg` for compatibility with earlier releases.
     let ages = PaymentPhase::ALL.into_iter().map(|phase| ([("leg", phase.name())], age(phase)));
     let help = "Age of the oldest pending payment task, or 0 if there is none";
     writer.gauges("flashsale_payment_oldest_task_age_seconds", help, ages)?;
@@ -63,6 +63,6 @@ fn write(writer: &mut MetricWriter<'_, '_>, worker: &PaymentWorker) -> WriteResu
     let help = "Polls of one provider account's refund and dispute events, by result";
     writer.counters("flashsale_payment_event_polls", help, polls)?;
     let help = "Times that a payment needed an operator's attention";
-    // `troubles` is the released name for alarms raised.
+    // This metric counts raised alarms. It is named `troubles` for compatibility with earlier releases.
     writer.counter("flashsale_payment_troubles", help, saga_stats.alarms)
 }

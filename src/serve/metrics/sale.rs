@@ -11,7 +11,8 @@ use node::product_cache::ProductCache;
 
 use super::writer::{MetricWriter, WriteResult};
 
-/// Maximum number of products, or of groups, per node that get their own label. The rest share one row.
+/// Maximum number of products, or of product groups, that get their own label on a node. The rest are summed
+/// under one shared label.
 pub(super) const LABELED_MAX: usize = 100;
 /// Products read from the cache at a time. Each read holds a lock that blocks writers.
 const PAGE_SIZE: usize = 1_000;
@@ -73,7 +74,8 @@ pub(super) fn write(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResu
     writer.gauges("flashsale_refunds_minor_units", help, revenue_series(|revenue| revenue.refunded))
 }
 
-/// Returns the label of the shared row. It is not a valid id and is unique per node, so sums stay correct.
+/// Returns the shared label of the products beyond `LABELED_MAX`. It cannot collide with a product id or with
+/// another node's shared label, so sums across nodes stay correct.
 pub(super) fn other_label(node: &Node) -> String {
     format!("other (node {})", node.config().node)
 }
@@ -117,7 +119,7 @@ fn led_products(
     }
 }
 
-/// Splits products into the labeled ones, sorted by id, and the rest.
+/// Splits products into those that get their own label, sorted by id, and the rest.
 ///
 /// Products on sale rank first, then those with the most stock changes, so that a product keeps its label
 /// while its sale is active.

@@ -41,10 +41,10 @@ pub(super) fn write_requests(writer: &mut MetricWriter<'_, '_>, node: &Node) -> 
     writer.gauges("flashsale_clock_spread_seconds", help, spreads)?;
     let frozen = node.product_cache().frozen_counts();
     let frozen =
-        held_shards(node).map(|(shard, _)| (shard_label(shard), frozen.get(&shard).copied().unwrap_or(0)));
+        local_shards(node).map(|(shard, _)| (shard_label(shard), frozen.get(&shard).copied().unwrap_or(0)));
     let help = "Products frozen after an invariant violation";
     writer.gauges("flashsale_frozen_products", help, frozen)?;
-    let alarms = held_shards(node).flat_map(|(shard, stats)| {
+    let alarms = local_shards(node).flat_map(|(shard, stats)| {
         let Alarms { unsettled, compensating, capture_failed, refund_returned, disputed: _ } = stats.alarms();
         let kinds = [
             ("unsettled", unsettled),
@@ -56,19 +56,20 @@ pub(super) fn write_requests(writer: &mut MetricWriter<'_, '_>, node: &Node) -> 
     });
     let help = "Open payment alarms, by kind";
     writer.gauges("flashsale_payment_alarms", help, alarms)?;
-    // Not a kind of the metric above, whose alert rules page an operator. A dispute stays open for weeks.
+    // Disputes have their own metric, because they stay open for weeks and the alert rules for
+    // `flashsale_payment_alarms` page an operator.
     let disputes = by_shard(node, |stats| *stats.alarms().disputed);
     writer.gauges("flashsale_disputes_open", "Orders with an open dispute", disputes)
 }
 
-/// Returns the shards that this node holds. Its statistics of the others describe no current state.
-fn held_shards(node: &Node) -> impl Iterator<Item = (ShardId, &ShardStats)> {
+/// Returns the shards of which this node has a replica. Its statistics for other shards are not current.
+fn local_shards(node: &Node) -> impl Iterator<Item = (ShardId, &ShardStats)> {
     node.shard_stats().filter(|(shard, _)| node.holds(*shard))
 }
 
-/// Returns one series per shard that this node holds.
+/// Returns one series per shard of which this node has a replica.
 fn by_shard<V>(node: &Node, value: fn(&ShardStats) -> V) -> impl Iterator<Item = (ShardLabel, V)> {
-    held_shards(node).map(move |(shard, stats)| (shard_label(shard), value(stats)))
+    local_shards(node).map(move |(shard, stats)| (shard_label(shard), value(stats)))
 }
 
 pub(super) fn shard_label(shard: ShardId) -> ShardLabel {

@@ -1,5 +1,5 @@
-//! Sends the requests of an import plan. Each is conditional or has an idempotency key, so a retry cannot
-//! apply twice.
+//! Sends the requests of an import plan. Each request is conditional or has an idempotency key, so a retry
+//! cannot apply twice.
 
 use std::cell::Cell;
 use std::time::{Duration, Instant};
@@ -56,8 +56,8 @@ pub(super) async fn run(api: &Api, steps: &[Step], outcome: &mut Outcome) -> Res
             outcome.record(step);
             continue;
         };
-        // These statuses concern one row. Any other error, such as a lost quorum or a wrong token, would
-        // repeat for every remaining row.
+        // Continue only after a status that concerns a single row. Any other error, such as a lost quorum or
+        // a wrong token, would repeat for every remaining row.
         if !matches!(error, Error::Refused { status: 400 | 409 | 412 | 413 | 422, .. }) {
             is_stopped.set(true);
         }

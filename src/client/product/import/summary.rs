@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::execute::Outcome;
 use crate::output::{self, escape};
 
-/// The result of an import. In a dry run, the counts are the planned ones.
+/// The result of an import. In a dry run, the counts say what the import would do.
 #[derive(Serialize)]
 pub(super) struct Summary {
     pub(super) dry_run: bool,
@@ -65,8 +65,8 @@ pub(super) fn print_report(report: &Report) {
     print_grouped("invalid", issues);
 }
 
-/// Prints each distinct message once, with its rows. One mistake, such as no `--currency`, can affect every
-/// row.
+/// Prints each distinct message once, with its rows. One mistake, such as omitting `--currency`, can affect
+/// every row.
 fn print_grouped(label: &str, messages: impl Iterator<Item = (usize, String)>) {
     let mut groups: BTreeMap<String, Vec<usize>> = BTreeMap::new();
     messages.for_each(|(row, message)| groups.entry(message).or_default().push(row));
