@@ -1,5 +1,5 @@
-//! Lock-free histograms for metrics. Those of `prometheus-client` use a lock, which all requests to an HTTP
-//! route would contend on.
+//! Lock-free histograms for metrics. The histograms of `prometheus-client` use a lock, which all requests to
+//! an HTTP route would contend on.
 
 use std::fmt;
 use std::sync::Arc;
@@ -35,7 +35,8 @@ impl Scale {
         Scale { bounds, export_divisor: 1.0 }
     }
 
-    /// Returns the upper bounds as recorded, without the overflow bucket.
+    /// Returns the upper bounds in the recorded unit (microseconds for durations), without the overflow
+    /// bucket.
     pub fn recorded_bounds(&self) -> &'static [u64] {
         self.bounds
     }

@@ -38,7 +38,8 @@ fn sample_next_request() -> bool {
     interval != 0 && count.is_multiple_of(interval)
 }
 
-/// Returns whether an id with these `random_bits` is sampled. Nodes with the same interval agree.
+/// Returns whether an id with these `random_bits` is sampled. Nodes with the same sample interval sample the
+/// same ids.
 fn is_id_sampled(random_bits: u64) -> bool {
     let interval = SAMPLE_INTERVAL.load(Ordering::Relaxed);
     interval != 0 && random_bits.is_multiple_of(interval)
@@ -69,8 +70,8 @@ impl Span {
     }
 
     /// Starts a span for background work on the entity `id`, such as a reservation, if that id is sampled.
-    /// The id is also the trace id, so the work of all nodes joins one trace. Its last eight bytes must be
-    /// random.
+    /// The id is also the trace id, so the work of all nodes joins one trace. The id's last eight bytes must
+    /// be random.
     pub fn for_entity(id: [u8; 16], name: &'static str) -> Option<Span> {
         let [.., a, b, c, d, e, f, g, h] = id;
         let random_bits = [a, b, c, d, e, f, g, h];

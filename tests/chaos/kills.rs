@@ -15,8 +15,8 @@ use cluster::{
 const STOCK: u64 = 60;
 /// Number of kills between invariant checks.
 const KILLS_PER_ROUND: u64 = 5;
-/// Default for `FLASHSALE_KILLS`. A short run stops after `SHORT_RUN_KILLS` if a kill has interrupted a
-/// request.
+/// Default number of kills, which `FLASHSALE_KILLS` overrides. A short run stops after `SHORT_RUN_KILLS` if a
+/// kill has interrupted a request.
 const KILLS: u64 = 10;
 const SHORT_RUN_KILLS: u64 = 3;
 

@@ -2,7 +2,8 @@
 //! payment provider faults.
 //!
 //! The tests share one binary so that several clusters are always running. `tests/cluster/src/slot.rs` limits
-//! their number. Repeated and timed campaigns are short unless `FLASHSALE_FULL=1` is set.
+//! the number of clusters. Tests that repeat a fault or run for a set time are shortened unless
+//! `FLASHSALE_FULL=1` is set.
 
 mod access;
 mod faults;

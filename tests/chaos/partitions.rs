@@ -15,9 +15,10 @@ const STOCK: u64 = 500;
 const PRODUCT: &str = "shoe";
 /// Duration of a follower's isolation. Spans several election timeouts.
 const ISOLATION_TIME: Duration = Duration::from_millis(1_500);
-/// Time allowed for a lossy link to inject its faults. Heartbeats alone produce thousands of chunks in this time.
+/// Time allowed for a lossy link to inject its faults. Heartbeats alone produce thousands of data chunks in
+/// this time, and the proxy can inject a fault on each chunk.
 const FAULT_TIMEOUT: Duration = Duration::from_secs(60);
-/// Number of buyers that stay with an isolated leader.
+/// Number of buyers that keep sending to an isolated leader instead of failing over.
 const PINNED_BUYERS: u64 = 8;
 
 /// Two nodes cannot reach each other, but both can reach the third.
@@ -27,7 +28,8 @@ async fn cluster_stays_available_in_bridge_partition() {
     for link_state in [LinkState::Blackhole, LinkState::Disconnected] {
         let leader = sale.leader().await;
         let [one, other] = sale.cluster.others(leader);
-        // The leader is first the bridge, then one of the separated nodes.
+        // First separate the two followers, so that the leader is the bridge. Then separate the leader from a
+        // follower.
         for (left, right) in [(one, other), (leader, other)] {
             sale.cluster.set_links_between(left, right, link_state);
             sale.assert_recovers().await;
@@ -91,7 +93,7 @@ async fn invariants_hold_under_delay_loss_and_resets() {
         sale.cluster.set_all_links(link_state);
         sale.wait_for_progress().await;
         sale.wait_for_progress().await;
-        // Faults are random, and forty units may sell without any.
+        // Faults are random, so the 40 grants above may have passed without a fault.
         let has_enough_faults = || async {
             let (delayed, resets) = sale.cluster.link_fault_counts();
             delayed >= delayed_min && resets >= resets_min

@@ -13,7 +13,7 @@ const STOCK: u64 = 150;
 /// Minimum election timeout for the test of fast failover. It is far longer than that test takes.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Keeps many requests in flight at the time of a kill.
+/// Returns a load profile that keeps many requests in flight at the time of a kill.
 fn high_concurrency() -> LoadProfile {
     LoadProfile { buyers: 64, pause: Duration::from_millis(1), ..LoadProfile::default() }
 }

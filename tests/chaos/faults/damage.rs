@@ -15,8 +15,8 @@ use openraft::storage::{RaftLogReader, RaftLogStorage};
 use raft::disk::RealDisk;
 use raft::log::{Log, Options};
 
-/// An offset in the log's third or fourth frame, or in an earlier frame if that is long. It is never in the
-/// last frame, where damage would count as a torn write.
+/// Offset of the log byte to corrupt. It is in the third or fourth frame (unit of writing), or earlier if the
+/// first frames are long. It is never in the last frame, where damage would count as a torn write.
 const LOG_OFFSET: u64 = 3 * 4_096 + 1_000;
 /// The shard to which the torn frame belongs.
 const SHARD: u16 = 0;

@@ -1,4 +1,4 @@
-//! A node's disk fills up.
+//! A node's disk fills up. The load consists of holds (unpaid reservations).
 
 use std::time::Duration;
 
@@ -21,8 +21,8 @@ const HOLDS_MAX: u64 = 1_100;
 
 #[tokio::test]
 async fn full_disk_transfers_leadership_then_exits_without_data_loss() {
-    // No snapshot frees a segment here, but the log can free one by rewriting its live entries. Only small
-    // segments fill with live entries quickly.
+    // This test takes no snapshot, but the log can still free a segment by rewriting the segment's live
+    // entries. Use small segments, so that they quickly fill with live entries and cannot be freed.
     let profile = LoadProfile { buyers: 48, pause: Duration::from_millis(150), ..LoadProfile::default() };
     let (mut cluster, disk, product) = start_with_small_disk(1 << 20).await;
     let load = BuyerLoad::start(&cluster, product, profile).await;

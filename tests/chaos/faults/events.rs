@@ -14,7 +14,7 @@ use engine::{EventId, ShardId};
 use serde_json::Value;
 
 const KILLS: usize = 3;
-/// The endpoint fails every nth delivery.
+/// The endpoint fails one in this many deliveries.
 const FAIL_EVERY: usize = 7;
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 

@@ -1,4 +1,5 @@
-//! Holds that are due to expire while their shard has no leader expire neither early nor late.
+//! Tests holds (unpaid reservations) whose expiry time passes while their shard has no leader. They must
+//! expire neither early nor late.
 
 use std::time::{Duration, Instant};
 
@@ -8,7 +9,7 @@ use cluster::{AvailabilityProbe, Cluster, LinkState, NODES, Product, Settings, l
 use super::holds::{assert_expire_on_time, poll_until_expired, reserve_all};
 
 const HOLDS: u64 = 40;
-/// Time between the kill and the first expiry. Too short for an election.
+/// Time between the kill and the first expiry. It is too short for an election to finish.
 const KILL_LEAD_TIME: Duration = Duration::from_millis(150);
 /// Duration of the full outage.
 const DOWNTIME: Duration = Duration::from_millis(2_500);

@@ -1,4 +1,4 @@
-//! Creates holds and polls them until they expire.
+//! Creates holds (unpaid reservations) and polls them until they expire.
 
 use std::ops::Range;
 use std::time::{Duration, Instant};
@@ -51,8 +51,8 @@ pub(crate) fn poll_until_expired(api: &Api, holds: Vec<GrantedHold>) -> ExpiryPo
     ExpiryPollers(holds.into_iter().map(spawn).collect())
 }
 
-/// Asserts that no hold expires early or late. `recovered_at` returns when a product's shard became available
-/// again, if it had an outage.
+/// Asserts that no hold expires early or late. `recovered_at` gives the time at which a product's shard
+/// became available again, if it had an outage.
 pub(crate) async fn assert_expire_on_time(
     pollers: ExpiryPollers,
     recovered_at: impl Fn(&str) -> Option<Instant>,

@@ -34,8 +34,8 @@ async fn paused_leader_sells_nothing_twice() {
     assert_no_violations(&grant_order::violations(&records));
 }
 
-/// Pauses the leader until a new one grants reservations, then resumes it. The cluster must recover in time
-/// after the pause and after the resume.
+/// Pauses the leader until a new leader grants reservations, then resumes it. The cluster must recover in
+/// time after the pause and after the resume.
 async fn pause_leader(cluster: &mut Cluster, probe: &mut AvailabilityProbe) {
     let leader = cluster.leader_of("shoe").await;
     let others = cluster.others(leader);

@@ -6,7 +6,8 @@ use std::time::Duration;
 use cluster::{Cluster, Settings, let_time_pass, until};
 
 const MEASUREMENT_WINDOW: Duration = Duration::from_secs(3);
-/// Allows a few lines for an election and leader changes.
+/// Maximum log output of a node during `MEASUREMENT_WINDOW`. It allows a few lines for an election and leader
+/// changes.
 const BYTES_MAX: u64 = 4_000;
 const LOG_TIMEOUT: Duration = Duration::from_secs(10);
 

@@ -12,15 +12,16 @@ use rustix::process::Signal;
 const WAIT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Message logged when leadership is returned to a shard's preferred leader.
 const TRANSFER_MESSAGE: &str = "transferring leadership to the preferred leader";
-/// Shorter than the leadership transfer timeout.
+/// Time allowed for a node without a quorum to stop. It is shorter than the leadership transfer timeout, so
+/// the test fails if the node waits for a transfer.
 const SHUTDOWN_TIME_MAX: Duration = Duration::from_millis(1_500);
-/// Shorter than the five-second request deadline, so the test fails if a request keeps waiting for the former
-/// leader.
+/// Time allowed for a leader to stop and for the cluster to recover. It is shorter than the five-second
+/// request deadline, so the test fails if a request keeps waiting for the former leader.
 const HANDOVER_TIME_MAX: Duration = Duration::from_secs(4);
 
 #[tokio::test]
 async fn node_fails_readiness_before_closing_and_logs_stop_last() {
-    // Longer than the delay before leadership is returned to a healthy preferred leader.
+    // The drain notice is longer than the delay before leadership is returned to a healthy preferred leader.
     let limits = "drain_notice = \"4s\"\n";
     let mut cluster = Cluster::start(Settings { limits, ..Settings::exclusive() }).await;
     let client = cluster.api.client.clone();

@@ -1,5 +1,5 @@
 //! One node's wall clock is off by an hour or a day, or keeps jumping, while that node or another leader is
-//! killed. Holds must expire on time and never early.
+//! killed. Holds (unpaid reservations) must expire on time and never early.
 
 use std::time::{Duration, Instant, SystemTime};
 
@@ -46,7 +46,8 @@ enum Victim {
     Other,
 }
 
-/// Scenarios, run in order. Those that kill the skewed node first wait for it to lead its preferred shard.
+/// Scenarios, run in order. A scenario that kills the skewed node waits until that node leads its preferred
+/// shard.
 const SCENARIOS: [(Skew, Victim); 5] = [
     (Skew(&[HOUR_MS]), Victim::Skewed),
     (Skew(&[-HOUR_MS]), Victim::Other),
@@ -93,7 +94,8 @@ async fn run_scenario(
         .timeline
         .record(format!("node {SKEWED_NODE} clock offsets: {skew:?} ms; next victim: {victim:?}"));
     if victim == Victim::Skewed {
-        // Any other shard could move to its own preferred leader before the kill.
+        // Wait for this shard in particular. Any other shard that the skewed node leads could move to its own
+        // preferred leader before the kill.
         until("the skewed node leads its preferred shard", LEADER_TIMEOUT, || async {
             cluster.api.leaders(SKEWED_NODE).await.get(SKEWED_SHARD) == Some(&Some(SKEWED_NODE))
         })

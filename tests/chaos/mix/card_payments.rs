@@ -1,4 +1,4 @@
-//! Card payments that run during the random mix, against a provider with its own faults.
+//! Card payments that run during the random mix of faults. The provider simulator injects its own faults.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ const CONCURRENCY: usize = 4;
 /// Time allowed for payment tasks to finish. Retry backoff doubles up to one minute.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Card sequences to choose from. Each ends with a card that passes authentication if challenged.
+/// Card sequences to choose from. Each sequence ends with a card that passes authentication if challenged.
 const WALLETS: [&[Card]; 5] = [
     &[Card::GOOD.passing_auth()],
     &[Card::GOOD.passing_auth()],

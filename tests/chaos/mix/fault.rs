@@ -16,7 +16,9 @@ pub(crate) enum Fault {
     KillAll,
     Pause,
     Isolate,
+    /// Breaks the link between two nodes in one direction.
     OneWay,
+    /// Separates two nodes from each other, while both can still reach the third.
     Bridge,
     SlowNetwork,
     LossyNetwork,
@@ -105,8 +107,8 @@ impl Nemesis<'_> {
 
     /// Sets or clears the clock skew, always on the same node.
     ///
-    /// The cluster cannot tolerate two wrong clocks. Even if the first were reset, its old readings could
-    /// still be in flight when a second is skewed.
+    /// The cluster cannot tolerate two wrong clocks. Even if one node's clock were reset, its old readings
+    /// could still be in flight when another node's clock is skewed.
     fn skew_clock(&mut self) {
         let node = NODES[usize::try_from(self.cluster.seed % 3).expect("below three")];
         let magnitude = self.rng.pick(&SKEWS_MS);

@@ -22,8 +22,8 @@ use fault::{FAULTS, Fault, Nemesis};
 const STOCK: u64 = 60;
 /// Number of faults between invariant checks.
 const FAULTS_PER_ROUND: usize = 5;
-/// Default for `FLASHSALE_MINUTES`. A short run stops earlier, once a request has been interrupted, a payment
-/// has succeeded and a provider fault has fired.
+/// Default duration of the run, which `FLASHSALE_MINUTES` overrides. A short run stops earlier, once a
+/// request has been interrupted, a payment has succeeded and a provider fault has fired.
 const MINUTES: f64 = 0.5;
 /// Upper bound of the random delay before a fault.
 const DELAY_MS_MAX: u64 = 500;

@@ -15,8 +15,8 @@ const WALLETS: [(u64, &[Card]); 8] = [
     (6, &[Card::REFUND_PENDS.passing_auth()]),
 ];
 const GOOD: Card = Card::GOOD.passing_auth();
-/// Card sequences for the short-hold product. Each triggers a challenge, to which the cardholder responds
-/// after the hold's expiry time.
+/// Card sequences for the product with short holds (unpaid reservations). Each sequence triggers a 3-D Secure
+/// challenge, which the cardholder answers after the hold's expiry time.
 const LATE_WALLETS: [&[Card]; 3] = [
     &[Card::AUTH_SUCCEEDS.responding_late()],
     &[Card::AUTH_FAILS.responding_late()],
@@ -52,7 +52,8 @@ pub(crate) fn generate_customer(
     };
     let customer =
         Customer::new(if has_short_hold { &products.short_hold } else { &products.long_hold }, number, cards);
-    // Only a single request guarantees that the payment starts before a short hold expires.
+    // Reserving and paying in a single request is the only way to guarantee that the payment starts before a
+    // short hold expires.
     if has_short_hold || rng.below(2) == 0 { customer.single_request() } else { customer }
 }
 

@@ -28,24 +28,24 @@ use super::provider_faults::ProviderFaults;
 use super::session::{BuyerSession, SessionRunner};
 use super::settlement::{FinalState, SettlementReader};
 
-/// Default for `FLASHSALE_PAYMENTS`.
+/// Default number of payments, which `FLASHSALE_PAYMENTS` overrides.
 pub(super) const PAYMENTS: usize = 150;
-/// Number of payments from which a run counts as long.
+/// Minimum number of payments in a long run.
 const LONG_RUN_MIN: usize = 500;
 const CONCURRENCY: usize = 32;
 /// Minimum number of payments in flight before a kill cycle starts.
 const IN_FLIGHT_MIN: u64 = 8;
 /// Hold duration of the product whose holds reach their expiry time during payment.
 const SHORT_HOLD_SECONDS: u64 = 5;
-/// Time allowed to reach the progress that the next kill waits for.
+/// Time allowed for enough checkouts to complete before the next kill.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(120);
 /// Time allowed for a payment: the two-minute payment window, plus a cancellation whose responses are lost.
 const PAYMENT_TIMEOUT: Duration = Duration::from_secs(300);
-/// Interval for rechecking succeeded refunds. Short, so that a later failure is found during the test even if
-/// its webhook is dropped.
+/// Interval for rechecking succeeded refunds. It is short, so that a later failure is found during the test
+/// even if its webhook is dropped.
 const REFUND_RECHECK: &str = "5s";
 /// Time allowed for everything to settle after the last buyer. Stalled calls time out after 80 seconds, and
-/// retry backoff grows to 60.
+/// retry backoff grows to 60 seconds.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(300);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -228,8 +228,8 @@ async fn check_reservation_replays(cluster: &Cluster, customers: &[Customer], fi
     assert_no_violations(&violations);
 }
 
-/// Checks that retries created no extra intents. There may be one per payment attempt, plus one for each
-/// create call that took effect but returned an error.
+/// Checks that retries created no extra intents. There may be one intent per payment attempt, plus one intent
+/// for each create call that took effect but returned an error.
 fn intent_count_violations(
     provider: &ProviderSimulator,
     provider_faults: &ProviderFaults,

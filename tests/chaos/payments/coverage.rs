@@ -24,7 +24,9 @@ pub(crate) struct ScenarioCoverage {
     still_held: usize,
     expired: usize,
     abandoned: usize,
+    /// Webhook events with an invalid or stale signature that were rejected.
     forged_events_rejected: usize,
+    /// Correctly signed webhook events with made-up content that were accepted.
     false_events_accepted: usize,
     kill_cycles: usize,
     leader_kills: usize,

@@ -30,6 +30,7 @@ const STALE_AGE: Duration = Duration::from_secs(600);
 pub(crate) struct ForgeryResults {
     /// Number of invalid events that were correctly rejected.
     pub(crate) rejected: usize,
+    /// Number of correctly signed events with made-up content that were accepted.
     pub(crate) accepted: usize,
     pub(crate) violations: Vec<String>,
 }

@@ -1,5 +1,6 @@
-//! Payments under node failures: between each provider call and its commit, and at random times combined with
-//! provider faults, or with changes to holds and orders.
+//! Payments under node failures. Nodes fail either between a provider call and the commit of its result, or
+//! at random times. The random failures are combined with provider faults, or with changes to reservations
+//! and orders.
 
 mod buyers;
 mod combined_faults;

@@ -1,7 +1,7 @@
 //! Fault script for the provider simulator.
 //!
-//! Each request fault fires once for every write step, on a request chosen by the seed. It also fires at
-//! random.
+//! Each request fault fires once for every write step (a kind of provider call that changes state), on a
+//! request chosen by the seed. It also fires at random.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +26,7 @@ const REQUEST_FAULTS: [(&str, &str, f64); 11] = [
     ("stall_before", "milliseconds = 1500", 0.01),
     ("stall_after", "milliseconds = 1500", 0.01),
 ];
-/// A step and a stall in milliseconds that exceeds the client's timeout for it. Used in short runs.
+/// The stall of a short run, as (step, milliseconds). It exceeds the client's timeout for that step.
 const SHORT_RUN_STALL: (&str, u64) = ("create", 21_000);
 const LONG_RUN_STALLS: [(&str, u64); 5] =
     [("create", 21_000), ("confirm", 61_000), ("capture", 81_000), ("cancel", 81_000), ("refund", 81_000)];
@@ -49,10 +49,10 @@ const WEBHOOK_FAULTS: [(&str, &str, f64); 5] = [
     ("webhook_delay", "seconds = 4", 0.2),
 ];
 
-/// A guaranteed fault hits one of its step's first `FIRST_REQUESTS` requests. Even the smallest run has more
-/// refunds than this.
+/// Number of a step's first requests among which each guaranteed fault is placed. Even the smallest run has
+/// more refunds than this number.
 const FIRST_REQUESTS: u64 = 10;
-/// Every nth order has its authorization expire before the capture.
+/// For one in this many orders, the authorization expires before the capture.
 const EXPIRE_AUTH_EVERY: u64 = 11;
 
 /// One rule of the fault script.
@@ -97,7 +97,7 @@ impl ProviderFaults {
         faults
     }
 
-    /// Makes some authorizations expire after one second and delays their captures by three.
+    /// Makes some authorizations expire after one second and delays their captures by three seconds.
     fn add_expired_authorizations(&mut self) {
         let every = format!("every_order = {EXPIRE_AUTH_EVERY}\ntimes_per_order = 1\n");
         self.add("hold_ends", "confirm", format!("{every}seconds = 1"));
@@ -106,7 +106,8 @@ impl ProviderFaults {
 
     fn add_stalls(&mut self, is_long_run: bool) {
         let stalls: &[(&str, u64)] = if is_long_run { &LONG_RUN_STALLS } else { &[SHORT_RUN_STALL] };
-        // A short run stalls its first calls, so that it does not end by waiting for a stall that began late.
+        // A short run stalls its first calls, because a stall that began late would delay the end of the
+        // test.
         let probability = if is_long_run || is_full_size() { 0.02 } else { 1.0 };
         for &(step, ms) in stalls {
             for kind in ["stall_before", "stall_after"] {

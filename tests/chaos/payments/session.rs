@@ -43,9 +43,9 @@ impl BuyerSession {
 /// Observations of an abandoned payment.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct AbandonedPayment {
-    /// Start of the last poll at which the payment could still be authorized. `last_paying_at` is the start
-    /// of the last poll that returned `paying`.
+    /// Start of the last poll at which the payment could still be authorized.
     pub(crate) last_payable_at: SystemTime,
+    /// Start of the last poll that returned `paying`.
     pub(crate) last_paying_at: SystemTime,
 }
 

@@ -64,7 +64,8 @@ const SCENARIOS: [StepScenario; 6] = [
         is_done: |intent| intent.refunded > 0,
     },
 ];
-/// Refund of a payment that was captured manually while the node's cancel call was in flight.
+/// Name of the step that refunds a payment that was captured manually while the node's cancel call was in
+/// flight.
 const COMPENSATE: &str = "compensate";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -10,8 +10,8 @@ use serde_json::Value;
 
 use crate::runner::{CliOutput, flashsale};
 
-/// Imports a file with seven valid products and a negative stock in row 10. The path is relative to the
-/// package's directory, where tests run.
+/// Command line that imports a file with seven valid products and a negative stock in row 10. The path is
+/// relative to the package's directory, where tests run.
 const IMPORT: &str = "product import examples/shopify-products.csv --currency EUR";
 
 /// A cluster without a payment provider, and the CLI pointed at it.
