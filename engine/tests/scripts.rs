@@ -49,8 +49,9 @@ fn snapshot_reloads_do_not_change_script_output() {
     }
 }
 
-/// Prefixes of the refusals that the scripts must cover. The limits on products and provider cursors, and invariant violations,
-/// are impractical to script, so `engine/bounds.rs` and the unit tests of `shard` cover them.
+/// Prefixes of the refusals that the scripts must cover. Invariant violations and the limits on products and
+/// provider cursors are impractical to script, so `engine/bounds.rs` and the unit tests of `shard` cover
+/// them.
 const REFUSALS: [&str; 101] = [
     "not ready",
     "too late",

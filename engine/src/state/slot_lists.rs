@@ -53,6 +53,7 @@ impl SlotLists {
         }
     }
 
+    /// Loads the slot's link into the CPU cache.
     pub(crate) fn prefetch(&self, slot: Slot) {
         std::hint::black_box(self.link(slot).next);
     }
@@ -74,6 +75,7 @@ impl SlotLists {
         std::iter::successors(last, move |&slot| (slot != first).then(|| self.link(slot).previous))
     }
 
+    /// Frees the chunks of the link array in which no slot is in a list.
     pub(crate) fn release_unused(&mut self) {
         self.links.release_unused(|link| link.next == NO_SLOT);
     }

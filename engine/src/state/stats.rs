@@ -1,5 +1,5 @@
-//! Sales statistics per product, indexed by the product's [`Slot`]. They are derived from reservations and
-//! orders as those change, and are not part of snapshots or the state hash.
+//! Sales statistics per product, indexed by the product's [`Slot`] (record index). The statistics are updated
+//! whenever a reservation or order changes, and are not part of snapshots or the state hash.
 
 use super::Slot;
 use super::order::Order;
@@ -32,14 +32,14 @@ impl StatsByProduct {
         if from == to {
             return;
         }
-        let stats = self.change(product);
+        let stats = self.stats_to_update(product);
         from.into_iter().for_each(|status| subtract(stats.reservations_mut(status), 1));
         to.into_iter().for_each(|status| *stats.reservations_mut(status) += 1);
     }
 
     /// Adds the order's status and amounts to its product's statistics.
     pub(crate) fn add_order(&mut self, order: &Order) {
-        let stats = self.change(order.product);
+        let stats = self.stats_to_update(order.product);
         *stats.orders_mut(order.status) += 1;
         if order.status != OrderStatus::Cancelled {
             let revenue = stats.revenue_mut(order.currency);
@@ -51,7 +51,7 @@ impl StatsByProduct {
     /// Adds the orders of an archive file of `product`.
     pub(crate) fn add_archived(&mut self, product: Slot, ArchiveFile { totals, currency, .. }: &ArchiveFile) {
         use OrderStatus::{Cancelled, Confirmed, PartiallyRefunded, Refunded};
-        let stats = self.change(product);
+        let stats = self.stats_to_update(product);
         for status in [Confirmed, PartiallyRefunded, Refunded, Cancelled] {
             *stats.orders_mut(status) = stats.orders(status).saturating_add(totals.order_count(Some(status)));
         }
@@ -63,7 +63,7 @@ impl StatsByProduct {
     }
 
     pub(crate) fn remove_order(&mut self, order: &Order) {
-        let stats = self.change(order.product);
+        let stats = self.stats_to_update(order.product);
         subtract(stats.orders_mut(order.status), 1);
         if order.status != OrderStatus::Cancelled {
             let revenue = stats.revenue_mut(order.currency);
@@ -83,7 +83,7 @@ impl StatsByProduct {
         changed.into_iter().map(take_stats).collect()
     }
 
-    fn change(&mut self, product: Slot) -> &mut SalesStats {
+    fn stats_to_update(&mut self, product: Slot) -> &mut SalesStats {
         // Products are never removed, so their slots have no gaps.
         while self.pages.len() <= product as usize {
             self.pages.insert(TrackedStats::default());
@@ -96,7 +96,7 @@ impl StatsByProduct {
     }
 }
 
-/// Saturates, because statistics are informational and must never stop the shard.
+/// Subtracts without going below 0, because statistics are informational and must never stop the shard.
 fn subtract(count: &mut u64, amount: u64) {
     *count = count.saturating_sub(amount);
 }

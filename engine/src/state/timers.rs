@@ -1,8 +1,9 @@
-//! Reservation timers, keyed by the reservation's [`Slot`]. A reservation has at most one.
+//! Reservation timers, keyed by the reservation's [`Slot`] (record index). A reservation has at most one
+//! timer.
 //!
-//! While a reservation is held or being paid, its timer is the hold or payment deadline. Once it has ended,
-//! it is retained for a fixed period and then purged. The clock is monotonic, so retained reservations are
-//! purged in insertion order and a list is enough.
+//! While a reservation is held or being paid, its timer is the hold or payment deadline. Once the reservation
+//! has ended, its record is retained for a fixed period and then purged. The clock is monotonic, so retained
+//! reservations are purged in insertion order and a list is enough.
 
 use std::collections::BTreeMap;
 
@@ -54,8 +55,8 @@ impl Timers {
         }
     }
 
-    /// Checks that the reservation has a timer and that some timer is set for `deadline`. Checking that they
-    /// are the same timer would need a scan.
+    /// Checks that the reservation has a timer and that some timer is set for `deadline`. It does not check
+    /// that the reservation's own timer has that deadline, which would need a scan.
     pub(crate) fn check(&self, deadline: LogTime, slot: Slot) -> Result<(), InvariantViolation> {
         let is_armed = self.lists.contains(slot) && self.deadlines.contains_key(&deadline);
         if is_armed { Ok(()) } else { Err(InvariantViolation) }

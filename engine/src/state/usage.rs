@@ -21,7 +21,8 @@ pub(crate) struct ProductUsage {
     pub(crate) live_head: Slot,
 }
 
-/// Maximum number of entries searched linearly. Beyond it, a tree is used.
+/// Maximum number of entries that are kept in a vector and searched linearly. More entries are kept in a
+/// tree.
 const LINEAR_SEARCH_MAX: usize = 8;
 
 /// A buyer's usage of all products. Most buyers have one or two entries, but a buyer with very many must not
@@ -83,7 +84,8 @@ impl BuyerUsage {
         few.iter().filter(move |entry| entry.key.group == group).chain(many)
     }
 
-    /// Returns an entry for changing its live list. Use `add` and `subtract` to change its units.
+    /// Returns an entry so that the caller can change its list of live reservations. Use `add` and `subtract`
+    /// to change its units.
     pub(crate) fn get_mut(&mut self, key: UsageKey) -> Option<&mut ProductUsage> {
         match self {
             BuyerUsage::None => None,

@@ -9,9 +9,9 @@ use super::command::Command;
 use super::idempotency::Fingerprint;
 use super::time::LogTime;
 
-/// The newest rules version that this build supports. A rules version fixes which commands exist and how they
-/// are applied. Each batch is applied under the version in [`Batch::rules_version`], so the behaviour of a released
-/// version must never change.
+/// The newest rules version that this build supports. A rules version is a version of the state machine: it
+/// fixes which commands exist and how they are applied. Each batch is applied under the version in
+/// [`Batch::rules_version`], so the behaviour of a released version must never change.
 pub const MAX_RULES_VERSION: u16 = 2;
 
 /// The rules version of a new shard, until [`Command::ActivateRules`] raises it.
@@ -29,11 +29,12 @@ pub struct Batch {
     pub proposals: Vec<Proposal>,
 }
 
-/// The smallest encoded proposal: the command's tag, one byte of content, no key, and a deadline.
+/// The size of the smallest encoded proposal: the command's tag, one byte of content, no key, and a deadline.
 const PROPOSAL_BYTES_MIN: usize = 4;
 
-/// Not derived: a batch of many tiny commands would exceed the codec's allocation limit, which is relative to
-/// the input size. The count is checked against the remaining input instead.
+/// Implemented by hand, because with a derived decoder a batch of many tiny commands would exceed the codec's
+/// allocation limit, which is relative to the input size. This decoder checks the number of proposals against
+/// the remaining input instead.
 impl<C> Decode<C> for Batch {
     fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Batch, DecodeError> {
         let (now, rules_version, count) = <(LogTime, u16, usize)>::decode(decoder)?;

@@ -1,8 +1,8 @@
 //! Commands that can be proposed to a shard. The caller supplies all new ids.
 //!
 //! A hold is an unpaid reservation. A payment is either external (the shop collects it) or made through the
-//! payment provider. A lane is one shard's share of a product's stock. The rules version fixes which commands
-//! exist and how they are applied.
+//! payment provider. A lane is one shard's share of a product's stock. The rules version is the version of
+//! the state machine: it fixes which commands exist and how they are applied.
 
 use bincode::{Decode, Encode};
 
@@ -25,8 +25,8 @@ use crate::codec::Extension;
 /// A command proposed to a shard. Variant order is persisted: add new variants at the end.
 ///
 /// A new command, a newly allowed field value or an [`Extension`] field needs a new rules version
-/// ([`MAX_RULES_VERSION`](crate::MAX_RULES_VERSION)), declared in [`Command::required_rules`]. Otherwise an older replica
-/// would fail to decode it during a rolling upgrade.
+/// ([`MAX_RULES_VERSION`](crate::MAX_RULES_VERSION)), declared in [`Command::required_rules`]. Otherwise an
+/// older replica would fail to decode the command during a rolling upgrade.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Command {
     InitShard(InitShard),
@@ -50,6 +50,7 @@ pub enum Command {
     /// Records the result of a call to the payment provider.
     Report(TaskReport),
     ProviderEvent(ProviderEvent),
+    /// Creates or updates a lane with a copy of the product's terms and status from lane 0.
     SyncLane(Box<SyncLane>),
     /// Moves the units of a transfer from the source lane's stock into transit.
     SendUnits(Transfer),
@@ -71,23 +72,27 @@ pub enum Command {
     ReturnUnits(ReturnUnits),
     /// Requests that an order's refunds, disputes and captured amount be read from the provider.
     SyncOrder(OrderId),
-    /// Like `SyncOrder`, in response to an event from the provider.
+    /// Like `SyncOrder`, but sent in response to an event from the provider.
     PaymentChanged(Box<PaymentChanged>),
-    /// Records that an account's events at the provider have been handled up to this time.
+    /// Records that the provider's events for this account have been handled up to this time.
     AdvanceProviderCursor(AccountName, LogTime),
     /// Moves a consumer's cursor, usually back, so that the events after it are delivered again.
     Replay(Replay),
     ArchiveOrders(Box<ArchiveOrders>),
     RestoreOrder(Box<RestoreOrder>),
-    /// Replaces an archive file with this version, which omits the restored orders. Its version must be the
-    /// archive's current generation. Propose it only after a quorum has synced it.
+    /// Replaces an archive file (the orders of a finished sale) with this version of the file, which omits
+    /// the orders that were restored to the shard's state. The file's version must be the archive's current
+    /// generation. Propose the command only after a quorum has synced the new file to disk.
     RewriteArchiveFile(ArchiveFileId),
     /// Removes a buyer's id and metadata from the shard's records.
     EraseBuyer(BuyerId),
+    /// A command for a queue (waiting room), a waitlist or a draw (lottery).
     Access(Box<AccessCommand>),
-    /// Replaces the shard's register. The version must be the current one plus 1.
+    /// Replaces the shard's [`Register`], an opaque compare-and-set value. The new version must be the
+    /// current version plus 1.
     SetRegister(Box<Register>),
-    /// Records the other lanes' counts in lane 0, whose events and results then show the whole product.
+    /// Records the other lanes' stock counts in lane 0, so that lane 0's events and results show the stock of
+    /// the whole product.
     ReportLanes(ProductId, Vec<LaneUsage>),
 }
 
@@ -330,7 +335,8 @@ pub struct Purchase {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Acknowledge {
     pub consumer: ConsumerName,
-    /// The consumer's replay count when it read the events. After a later replay, the command has no effect.
+    /// The consumer's replay count when it read the events. If a [`Replay`] has raised the count since then,
+    /// this command has no effect.
     pub replay_count: Extension<u32>,
     /// The sequence number of the last processed event.
     pub sequence: u64,
@@ -344,7 +350,7 @@ pub struct ProviderEvent {
     pub reservation: ReservationId,
     /// The payment intent, if the event names one.
     pub intent: Option<IntentId>,
-    /// The refund, if the event concerns one that this server requested.
+    /// The refund, if the event concerns a refund that this server requested.
     pub refund: Option<RefundId>,
 }
 
@@ -369,7 +375,7 @@ pub struct ReturnUnits {
 pub struct PaymentChanged {
     /// The provider's event id, used to detect duplicate deliveries.
     pub event: ProviderEventId,
-    /// The order's reservation, which need not be retained any more.
+    /// The order's reservation. Its record may already have been purged.
     pub reservation: ReservationId,
     pub intent: IntentId,
 }

@@ -1,4 +1,5 @@
-//! Changes to a held reservation, and the charges that a shop can add to its price.
+//! Changes to a held reservation, and the charges (extra amounts, such as shipping or tax) that a shop can
+//! add to its price.
 
 use std::collections::BTreeMap;
 

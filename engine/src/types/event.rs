@@ -42,11 +42,13 @@ pub enum EventPayload {
     /// A dispute was opened or changed. This is not an order event, so that a consumer that ships every
     /// confirmed order does not ship it again.
     Dispute(Box<DisputeView>),
-    /// Units of an order were returned. This is not an order event either.
+    /// Units of an order were returned. Like a dispute, this is not an order event, so that the order is not
+    /// shipped again.
     Return(Box<ReturnView>),
-    /// A buyer was erased. Only a sink that stores the buyer's rows may use this event: it names the buyer, so
-    /// it is never published.
+    /// A buyer's personal data was erased. The event contains the buyer's id, so it is never published. Only
+    /// a sink (an export target, such as a database) that stores the buyer's rows may use it.
     Erasure(BuyerId),
-    /// A buyer was admitted, got a waitlist offer, or won or lost a draw.
+    /// A buyer was admitted from a queue (waiting room), got a waitlist offer, or won or lost a draw
+    /// (lottery).
     Access(Box<AccessEvent>),
 }

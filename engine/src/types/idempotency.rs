@@ -1,4 +1,5 @@
-//! Idempotency keys, stored as keyed hashes of the scope and of the request.
+//! Idempotency keys, stored as two keyed hashes: a hash of the key with its namespace, and a hash of the
+//! request.
 
 use std::hash::Hasher;
 
@@ -25,7 +26,7 @@ pub struct IdempotencyScope {
 /// by the shard's secret, so clients cannot cause collisions or flood a hash bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Encode)]
 pub struct Fingerprint {
-    /// Hash of the scope.
+    /// Hash of the key and its namespace (the [`IdempotencyScope`]).
     pub scope: [u8; 16],
     /// Hash of the parsed request, without the ids and the payment account that the server assigns.
     pub request: [u8; 16],
@@ -115,7 +116,8 @@ mod tests {
         assert_ne!(pay(1, "eu", "pm_1"), pay(1, "eu", "pm_2"));
     }
 
-    /// Keys are retained for a day, which may span an upgrade.
+    /// A request must have the same fingerprint in every release, because keys are retained for a day and the
+    /// server may be upgraded during that day.
     #[test]
     fn fingerprint_is_stable_across_versions() {
         let Fingerprint { scope, request } = Fingerprint::new(&[7; 16], &scope("k"), &reserve(1, 1));

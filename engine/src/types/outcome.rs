@@ -61,18 +61,20 @@ pub enum Done {
     RefundStarted(RefundId),
     /// A product group was paused, resumed or scheduled.
     Group(GroupSummary),
-    /// A reservation after the command, for results that cannot be rebuilt from its later state.
+    /// A copy of the reservation after the command. It is used if the response cannot be rebuilt from the
+    /// reservation's later state.
     Reservation(Box<ReservationView>),
     Returned(Box<ReturnView>),
     /// A read of this order's payment from the provider was requested.
     SyncRequested(Box<OrderView>),
-    /// A group's mode and lists after the command.
+    /// A product group's sale mode (open, queue or draw) and waiting lists after the command. A draw is a
+    /// lottery.
     Access(Box<AccessView>),
     /// A buyer joined a queue, waitlist or draw, by this command or an earlier one.
     Entry(Box<EntryView>),
 }
 
-/// The definite result of a command or query.
+/// The result of a command or query that is known to have succeeded or to have been refused.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CommandResult {
     Done {
@@ -84,7 +86,7 @@ pub enum CommandResult {
     Refused(Refusal),
 }
 
-/// The reason why a request has no definite result.
+/// The reason why a request has no [`CommandResult`]: it was not executed, or its outcome is unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SubmitError {
     #[error("overloaded; the request was not executed")]

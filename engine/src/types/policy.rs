@@ -1,7 +1,8 @@
-//! Per-command policy: the required [rules version](crate::MAX_RULES_VERSION), admission, retries and idempotency
-//! fingerprints.
+//! Per-command policy: the required [rules version](crate::MAX_RULES_VERSION), the leader's checks before
+//! proposing, retries and idempotency fingerprints.
 //!
-//! The matches are exhaustive, so the compiler lists each decision that a new command needs.
+//! The `match` expressions have no wildcard arms, so the compiler lists each decision that a new command
+//! needs.
 #![deny(clippy::wildcard_enum_match_arm)]
 
 use super::access::{AccessCommand, JoinRequest, Ticket};
@@ -17,8 +18,8 @@ pub struct Policy<'a> {
     /// The reservation request in the command, if any. The leader checks stock and limits before it proposes
     /// the command.
     pub attempt: Option<Attempt<'a>>,
-    /// The object that must exist. If it does not, the leader refuses the command without a log entry, so that
-    /// made-up ids cannot fill the log.
+    /// The object that must exist. If it does not, the leader refuses the command without a log entry, so
+    /// that made-up ids cannot fill the log.
     pub target: Option<Target>,
     /// The payment that the command starts, if any. It needs capacity within the provider's rate limits.
     pub payment: Option<PaymentStart<'a>>,
@@ -182,7 +183,7 @@ impl Command {
     /// retries of one request: generated ids, and the payment account, which can change when an account is
     /// added.
     pub(super) fn normalized(&self) -> Command {
-        // Part of stored fingerprints, so the name must never change.
+        // This name is hashed into stored fingerprints, so it must never change.
         let placeholder_account = || AccountName::new("main").expect("valid account name");
         let mut command = self.clone();
         match &mut command {
@@ -248,7 +249,9 @@ impl Command {
 }
 
 impl AccessCommand {
-    /// A delayed retry of any other command could undo a later one, such as a buyer's next join.
+    /// Returns whether this queue, waitlist or draw (lottery) command is safe to retry without an idempotency
+    /// key. A command is unsafe if a delayed retry could undo a later command: a retried `Leave`, for
+    /// example, could undo the buyer's next `Join`.
     fn is_idempotent(&self) -> bool {
         match self {
             AccessCommand::Join(..)
@@ -265,8 +268,9 @@ impl AccessCommand {
     }
 }
 
-/// Returns the rules version that a product's terms need. Version 1 has no lanes and limits holds to a day. A
-/// value that no version allows is refused as invalid by all of them.
+/// Returns the rules version that a product's terms need. Version 1 has no lanes (stock split over several
+/// shards) and limits holds to a day. For a value that no version allows, this returns 1, because every
+/// version refuses that value as invalid.
 fn rules_for_terms(terms: &SaleTerms) -> u16 {
     let is_long_hold = terms.hold > HOLD_MAX && terms.hold <= terms.payment.hold_max();
     if is_long_hold || (2..=LANES_MAX).contains(&terms.lanes) { 2 } else { 1 }

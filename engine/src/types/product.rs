@@ -38,6 +38,7 @@ pub struct SaleTerms {
     pub max_per_buyer: u32,
     /// An optional per-buyer limit across all products of the group.
     pub max_per_buyer_in_group: Option<u32>,
+    /// How long an unpaid reservation keeps its units.
     pub hold: LogDuration,
     pub opens_at: LogTime,
     /// The end of the sale. Existing holds stay valid.
@@ -47,7 +48,8 @@ pub struct SaleTerms {
     pub lanes: u16,
 }
 
-/// A product's optional catalog data and checkout settings. A command that omits them keeps them.
+/// A product's optional catalog data and checkout settings. A command without `Details` keeps the stored
+/// values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Details {
     /// The merchant's stock keeping unit, copied to each order.
@@ -64,7 +66,8 @@ pub struct Details {
     pub require_charges: bool,
     /// Whether buyers can join the product's waitlist. Existing entries are served regardless.
     pub waitlist: bool,
-    /// The duration of a hold that the waitlist offers. `None` means that of an ordinary hold.
+    /// How long units are held for a buyer who gets an offer from the waitlist. `None` means the product's
+    /// normal hold duration.
     pub offer: Option<LogDuration>,
 }
 

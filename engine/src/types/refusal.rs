@@ -1,4 +1,6 @@
 //! Refusals: the reasons why a command is not executed. They are ordinary results, not errors.
+//!
+//! A hold is an unpaid reservation. A lane is one shard's share of a product's stock. A draw is a lottery.
 
 use bincode::{Decode, Encode};
 
@@ -10,15 +12,16 @@ use super::time::LogTime;
 use super::view::{OrderStatus, ReservationStatus};
 
 /// The reason why a command was refused without effect. Variants are declared in order of precedence: if
-/// several apply, the first is returned. The exception is an edit: its total, deadline, metadata and added units
-/// are checked last, in that order, once the hold is known to be editable.
+/// several apply, the first is returned. The exception is an edit of a hold. There, the total, deadline,
+/// metadata and added units are checked last, in that order, once the hold is known to be editable.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Refusal {
-    /// The shard is not initialized, or its [rules version](crate::MAX_RULES_VERSION) is too old for the command.
+    /// The shard is not initialized, or its [rules version](crate::MAX_RULES_VERSION) is too old for the
+    /// command.
     NotReady,
     /// The command's deadline passed before it was applied.
     TooLate,
-    /// The buyer, or the operators together, reached the limit on idempotency keys.
+    /// The limit on idempotency keys was reached. Each buyer has a limit, and all operators share one limit.
     TooManyKeys,
     /// A field has an invalid value.
     Invalid(Field),
@@ -75,12 +78,14 @@ pub enum Refusal {
     },
     /// A buyer tried to make a change that only the shop can make. In precedence it follows `NotFound`.
     EditForbidden,
-    /// The group's queue or draw has not given the buyer a turn. In precedence it comes before `SaleNotStarted`.
+    /// The group's queue or draw has not given the buyer a turn. In precedence it comes before
+    /// `SaleNotStarted`.
     NotAdmitted(ModeKind),
-    /// A queue, waitlist or draw, or all those of the shard together, already have `limit` entries.
+    /// A queue, waitlist or draw already has `limit` entries, or all of the shard's lists together have that
+    /// many.
     ListFull { limit: u32 },
-    /// The buyer's [home lane](crate::lanes::home_lane) is on another shard. In precedence it directly follows
-    /// `NotFound`.
+    /// The buyer's [home lane](crate::lanes::home_lane), the only lane that the buyer reserves from, is on
+    /// another shard. In precedence it directly follows `NotFound`.
     WrongLane {
         /// The product's number of lanes.
         lanes: u16,
@@ -116,7 +121,8 @@ pub enum ConflictState {
     NoProviderPayment(OrderStatus),
     /// The buyer has changed the hold [`BUYER_EDITS_MAX`](super::limits::BUYER_EDITS_MAX) times.
     BuyerEditsExhausted,
-    /// The archive or one of the orders is not as the command describes it.
+    /// The command is stale: the order archive, or one of the orders, does not match what the command
+    /// expects.
     ArchiveChanged,
     /// The buyer to erase has a reservation that is held or being paid.
     BuyerHasOpenHold,
@@ -126,10 +132,13 @@ pub enum ConflictState {
     BuyerCountsAgainstLimit,
     /// The buyer to erase is in a queue, on a waitlist or in an undecided draw.
     BuyerIsWaiting,
+    /// The state of a queue, waitlist or draw does not allow the command.
     Access(AccessConflict),
-    /// The group would have both a product with lanes and a group limit, which counts only one shard's units.
+    /// The group would have both a product with lanes and a per-buyer group limit. They cannot be combined,
+    /// because that limit counts only the units on one shard.
     LanesWithGroupLimit,
-    /// The product would have both lanes and a waitlist, which offers only one shard's units.
+    /// The product would have both lanes and a waitlist. They cannot be combined, because a waitlist offers
+    /// only the units on one shard.
     LanesWithWaitlist,
 }
 
@@ -146,7 +155,7 @@ pub enum Field {
     MaxPerBuyer,
     /// The limit per buyer and group: at least 1.
     MaxPerBuyerInGroup,
-    /// The hold: 1 second up to [`PaymentMode::hold_max`].
+    /// The hold duration: 1 second up to [`PaymentMode::hold_max`].
     HoldSeconds,
     /// The end of the sale: must be after its start.
     ClosesAt,
@@ -189,17 +198,19 @@ pub enum Field {
     },
     /// A hold's metadata after a change: within the limits on keys and size.
     Metadata,
-    /// The units to return: at least 1, and at most those that the buyer still has.
+    /// The units to return: at least 1, and at most the number that the buyer still has.
     ReturnQuantity {
         returnable: u32,
     },
-    /// The limit on provider cursors per shard.
+    /// The shard already has the maximum number of provider cursors (positions in the provider's event list,
+    /// one per account).
     ProviderCursors,
     /// The buyer to erase: not the placeholder for erased buyers.
     Buyer,
-    /// The limit on erased buyers per shard.
+    /// The shard already has the maximum number of erased buyers.
     Erasures,
+    /// A field of a queue, waitlist or draw.
     Access(AccessField),
-    /// The limit on the size of the register.
+    /// The value for the shard's [`Register`](super::command::Register) is too large.
     Register,
 }

@@ -70,15 +70,16 @@ pub struct Task {
     /// The earliest time at which the provider may have seen this step's idempotency key. The provider
     /// expires keys, so a key is not reused more than 23 hours after this time.
     pub step_started_at: LogTime,
-    /// The deadline. The task with the earliest one runs first, and [`LogTime::NEVER`] means retry
+    /// The deadline. The task with the earliest deadline runs first, and [`LogTime::NEVER`] means retry
     /// indefinitely.
     pub due: LogTime,
-    /// Webhook events are numbered per payment attempt or refund. This is the latest number, if no poll has
-    /// followed that event. If set, poll immediately and return the number in
+    /// The number of the latest webhook event, if the provider has not been polled since that event. Events
+    /// are numbered per payment attempt or refund. If set, poll immediately and return the number in
     /// [`TaskReport::last_seen_event`].
     pub pending_event: Option<u64>,
-    /// Present until the intent is confirmed, for payments that started under rules version 2 or later. Other
-    /// payments must keep the request bodies of version 1, to which their idempotency keys are bound.
+    /// Present until the intent is confirmed, for payments that started under rules (state machine) version 2
+    /// or later. Older payments must keep sending the request bodies of version 1, because the provider binds
+    /// each idempotency key to its request body.
     pub intent_options: Option<Box<IntentOptions>>,
     pub step: TaskStep,
 }
@@ -107,11 +108,11 @@ pub enum TaskStep {
     /// Cancel the intent, retrying until its status is `canceled`.
     Cancel { intent: IntentId },
     /// Refund an intent that was captured although it should have been cancelled. Before creating a refund,
-    /// check whether the provider already has one that did not fail. After a failed refund, the next task has
-    /// a later `step_started_at`.
+    /// check whether the provider already has a refund that did not fail. After a failed refund, the next
+    /// task has a later `step_started_at`.
     Compensate {
         intent: IntentId,
-        /// The provider's refund, once it exists. If set, poll it instead of creating another.
+        /// The provider's refund, once it exists. If set, poll it instead of creating a second refund.
         provider_refund: Option<ProviderRefundId>,
     },
     /// Run a refund that an operator requested.
@@ -121,8 +122,8 @@ pub enum TaskStep {
         intent: IntentId,
         /// The amount in minor units.
         amount: u64,
-        /// The captured amount, if the operator asked to refund whatever remains of it. If the provider refuses
-        /// `amount` because less remains, report [`ProviderResult::RefundReduced`].
+        /// The captured amount, if the operator asked to refund whatever remains of it. If the provider
+        /// refuses `amount` because less remains, report [`ProviderResult::RefundReduced`].
         remainder_of: Option<u64>,
         /// The provider's refund, once it exists.
         provider_refund: Option<ProviderRefundId>,
@@ -131,11 +132,11 @@ pub enum TaskStep {
     /// is lost. No report is needed while it is unchanged.
     Recheck {
         provider_refund: ProviderRefundId,
-        /// The refund that an operator requested, or `None` for one made by [`TaskStep::Compensate`].
+        /// The refund that an operator requested, or `None` for a refund made by [`TaskStep::Compensate`].
         refund: Option<RefundId>,
     },
-    /// Read the captured amount, refunds and disputes of an order's intent, which can change in the provider's
-    /// dashboard or at the buyer's bank. Report them as [`ProviderResult::Synced`].
+    /// Read the captured amount, refunds and disputes of an order's intent, which can change in the
+    /// provider's dashboard or at the buyer's bank. Report them as [`ProviderResult::Synced`].
     Sync { intent: IntentId, order: OrderId },
 }
 
@@ -159,7 +160,7 @@ pub struct TaskReport {
     pub result: ProviderResult,
 }
 
-/// The observed state of an intent or refund at the provider. Every variant is definite: if the outcome of a
+/// The observed state of an intent or refund at the provider. No variant means "unknown": if the outcome of a
 /// call is unknown, the task is retried instead of reported.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum ProviderResult {
@@ -167,7 +168,7 @@ pub enum ProviderResult {
     Started,
     /// The intent was created with this id.
     Created(IntentId),
-    /// The provider rejected the payment attempt. No intent exists, or only an unconfirmed one.
+    /// The provider rejected the payment attempt. Either no intent exists, or the intent is unconfirmed.
     Rejected(DeclineCode),
     /// The buyer must complete an action first.
     ActionRequired(NextAction),
@@ -188,7 +189,7 @@ pub enum ProviderResult {
     CompensationCreated(ProviderRefundId),
     /// The compensating refund succeeded.
     Compensated,
-    /// The compensating refund failed, so another one is needed.
+    /// The compensating refund failed, so a new refund is needed.
     CompensationFailed(DeclineCode),
     /// A refund was created with this provider id.
     RefundCreated(RefundId, ProviderRefundId),
@@ -205,7 +206,7 @@ pub enum ProviderResult {
     RequestFailed(DeclineCode),
     /// The intent was read after the authorization deadline and is still not authorized.
     TimedOut,
-    /// Like `Captured`, but only this amount was captured, in the provider's dashboard.
+    /// Like `Captured`, but someone captured only this amount, using the provider's dashboard.
     PartiallyCaptured(u64),
     /// A refund of the remaining amount was refused, because only this amount remains at the provider.
     RefundReduced(RefundId, u64),
@@ -222,7 +223,7 @@ impl ProviderResult {
             ProviderResult::RequestFailed(code) => ProviderResult::Rejected(code),
             ProviderResult::TimedOut => ProviderResult::Unchanged,
             ProviderResult::PartiallyCaptured(_) => ProviderResult::Captured,
-            // The tasks that produce the other new results do not exist under version 1.
+            // The tasks that produce the other results of version 2 do not exist under version 1.
             result => result,
         }
     }
@@ -255,7 +256,8 @@ pub struct ObservedPayment {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ObservedRefund {
     pub id: ProviderRefundId,
-    /// This server's id from the refund's metadata. A refund made elsewhere has none.
+    /// The id that this server gave the refund, read from the refund's metadata. `None` for a refund made
+    /// elsewhere.
     pub requested_as: Option<RefundId>,
     /// The amount, in minor units.
     pub amount: u64,

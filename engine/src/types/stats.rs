@@ -5,7 +5,8 @@ use bincode::{Decode, Encode};
 use super::money::Currency;
 use super::view::{OrderStatus, ReservationStatus};
 
-/// A product's sales statistics. Derived from the records, so equal across replicas and restarts.
+/// A product's sales statistics. They are derived from its reservations and orders, so they are equal across
+/// replicas and restarts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct SalesStats {
     reservations: [u64; 5],
@@ -60,7 +61,8 @@ impl SalesStats {
         &mut self.orders[status as usize]
     }
 
-    /// Returns or creates the entry for `currency`. A product has several only if its currency changed.
+    /// Returns or creates the entry for `currency`. A product has several entries only if its currency
+    /// changed.
     pub(crate) fn revenue_mut(&mut self, currency: Currency) -> &mut Revenue {
         // Sorted, because a replica that loads a snapshot does not count the orders in creation order.
         let index = self.revenues.binary_search_by_key(&currency, |revenue| revenue.currency);

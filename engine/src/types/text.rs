@@ -143,7 +143,7 @@ text!(
 );
 
 text!(
-    /// The merchant's stock keeping unit. Several products may share one.
+    /// The merchant's stock keeping unit. Several products may have the same SKU.
     Sku,
     1..=255,
     |c| !c.is_control(),
@@ -361,13 +361,13 @@ impl From<&GroupId> for ProductId {
     }
 }
 
-/// Returns the [rules version](crate::MAX_RULES_VERSION) needed to decode a [`BuyerId`] or a [`Reference`]. Version 1
-/// limits both to 64 characters.
+/// Returns the [rules version](crate::MAX_RULES_VERSION) needed to decode a [`BuyerId`] or a [`Reference`].
+/// Version 1 limits both to 64 characters.
 pub(super) fn rules_for_id(id: Option<&str>) -> u16 {
     if id.is_some_and(|id| id.len() > 64 && id.chars().count() > 64) { 2 } else { 1 }
 }
 
-/// Needs no validation because both types have the same limits.
+/// This conversion needs no validation because both types have the same limits.
 impl From<&IntentId> for PaymentReference {
     fn from(intent: &IntentId) -> PaymentReference {
         PaymentReference(intent.0.clone())

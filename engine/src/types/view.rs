@@ -23,7 +23,8 @@ pub struct ProductView {
     pub details: Extension<Details>,
     /// The revision of the sale terms and details, starting at 1.
     pub revision: u64,
-    /// Set if `status` and `stock` are those of one lane. [`merge`](crate::lanes::merge) gives the product's.
+    /// Set if `status` and `stock` describe only one lane (one shard's share of the product's stock).
+    /// [`merge`](crate::lanes::merge) combines the lanes' views into a view of the whole product.
     pub lane: Extension<Option<LaneShare>>,
     pub status: ProductStatus,
     pub stock: Stock,
@@ -42,7 +43,8 @@ impl ProductView {
 pub struct GroupSummary {
     /// Products in the group.
     pub products: u32,
-    /// Whether any of them has lanes, to which the change must still be copied.
+    /// Whether any product of the group has lanes on other shards. If so, the change must still be copied to
+    /// those lanes.
     pub has_lanes: Extension<bool>,
     /// Products that changed.
     pub changed: u32,
@@ -193,7 +195,7 @@ pub struct OrderView {
     /// The part of the total that a partial capture left uncollected, in minor units.
     pub uncaptured: Extension<u64>,
     pub capture: CaptureStatus,
-    /// The newest open dispute or, if none is open, the newest one.
+    /// The newest open dispute or, if none is open, the newest closed dispute.
     pub dispute: Extension<Option<Box<Dispute>>>,
     /// The refunded amount, in minor units.
     pub refunded: u64,
@@ -205,7 +207,8 @@ pub struct RefundView {
     pub id: RefundId,
     pub order: OrderId,
     pub price: Money,
-    /// Whether the refund was made directly at the provider, for example in its dashboard.
+    /// Whether the refund was made outside this server, directly at the provider (for example, in its
+    /// dashboard).
     pub is_outside: Extension<bool>,
     /// Whether the units go back on sale once the order is fully refunded.
     pub restock: bool,

@@ -1,5 +1,5 @@
-//! Limits that take many commands to reach: idempotency keys per buyer and for operators, and products and
-//! provider cursors per shard.
+//! Limits that take many commands to reach: idempotency keys per buyer, idempotency keys of operators,
+//! products per shard, and cursors into the payment provider's events per shard.
 
 use engine::command::{AdjustStock, Confirm, PutProduct, Reserve, SaveProduct};
 use engine::{
@@ -198,7 +198,7 @@ fn provider_cursor_limit_refuses_only_new_accounts() {
 }
 
 #[test]
-fn buyer_edit_limit_survives_a_reload_and_spares_the_shop() {
+fn buyer_edit_limit_survives_a_reload_and_does_not_apply_to_the_shop() {
     let mut shop = Shop::new();
     shop.execute(None, ACTIVATE_RULES_2);
     let terms = SaleTerms { opens_at: START, ..sale_terms(1_000, 2) };

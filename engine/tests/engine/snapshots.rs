@@ -155,14 +155,16 @@ fn duplicate_records_are_detected_after_their_last_chunk() {
         repeated.insert(index, chunks[index].clone());
         assert_eq!(load(&repeated).err(), Some(Error::Duplicate), "section {tag}");
     }
-    // Keys of the same age, because older ones would be refused as out of order.
+    // Use a shard whose idempotency keys all have the same age. Otherwise the repeated chunk would be refused
+    // as out of order, not as a duplicate.
     let mut chunks = crate::sample::chunks(&shard_with_orders(2));
     let index = chunks.iter().position(|chunk| chunk[1] == 7).expect("the shard has idempotency records");
     chunks.insert(index, chunks[index].clone());
     assert_eq!(load(&chunks).err(), Some(Error::Duplicate));
 }
 
-/// A free order with its own ids and key. A buyer's second order exceeds the limit.
+/// Returns a proposal that orders a free unit, with ids and an idempotency key derived from `number`. A
+/// buyer's second order exceeds the limit.
 fn order(number: u32, buyer: u32) -> Proposal {
     let reserve = one_unit(number.into(), "free", &format!("buyer-{buyer}"));
     proposal(Some(number), Command::Reserve(Reserve { order_immediately: true, ..reserve }))
@@ -179,7 +181,9 @@ fn shard_with_orders(count: u32) -> Shard {
     shard
 }
 
-/// Enough orders that each kind of record spans several chunks, and each index partition has several entries.
+/// A shard that is loaded from a snapshot builds its indexes in bulk, and must behave like the original. The
+/// test uses enough orders that each kind of record spans several chunks, and each index partition has
+/// several entries.
 #[test]
 fn indexes_built_in_bulk_answer_like_those_built_by_commands() {
     const ORDERS: u32 = 7_000;

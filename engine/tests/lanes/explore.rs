@@ -7,10 +7,11 @@ use super::world::{Move, Scenario, World};
 #[derive(Debug, Default)]
 pub(crate) struct Stats {
     pub(crate) states: usize,
-    /// The largest number of transfers in any final state.
+    /// The largest number of stock transfers between shards in any final state.
     pub(crate) max_transfers: u64,
-    /// The largest numbers of granted and of refused buyers, each over all final states.
+    /// The largest number of buyers who got their units in any final state.
     pub(crate) max_granted: usize,
+    /// The largest number of refused buyers in any final state.
     pub(crate) max_refused: usize,
 }
 

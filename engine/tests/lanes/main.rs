@@ -1,8 +1,9 @@
-//! Exhaustive model checking of stock split across lanes.
+//! Exhaustive model checking of stock that is split into lanes, one per shard. Each buyer reserves from one
+//! fixed lane, the home lane. A coordinator moves units between the lanes.
 //!
-//! Explores every interleaving of a small configuration, including lost responses and a change of coordinator.
-//! In every state, units are conserved and not oversold, and a final state is reachable. A buyer is refused as
-//! sold out only if too few units were available at some instant during the request.
+//! Explores every interleaving of a small configuration, including lost responses and a change of
+//! coordinator. In every state, units are conserved and not oversold, and a final state is reachable. A buyer
+//! is refused as sold out only if too few units were available at some instant during the request.
 
 mod explore;
 #[allow(dead_code, reason = "this test uses only some of the fixtures")]
@@ -22,8 +23,9 @@ fn reserves_and_cancels(home: u16, quantity: u32) -> BuyerPlan {
     BuyerPlan { home_lane: home, quantity, cancels: true }
 }
 
-/// A unit is released on one lane just before one is reserved on another. A round of reads can then see no
-/// units, although one was available at all times.
+/// A unit is released on one lane just before another unit is reserved on a different lane. Reading the lanes
+/// one after another can then find no units, although a unit was available at all times. The product must not
+/// be reported as sold out.
 #[test]
 fn units_moving_during_scan_are_not_sold_out() {
     let buyers = vec![reserves_and_cancels(1, 1), reserves(0, 1), reserves(1, 1)];

@@ -3,8 +3,8 @@
 use engine::{LogDuration, LogTime};
 
 /// Friday, 27 November 2026, midnight.
-const DAY_ZERO: u64 = 1_795_737_600_000;
-const DAY: u64 = 86_400_000;
+const DAY_ZERO_MS: u64 = 1_795_737_600_000;
+const DAY_MS: u64 = 86_400_000;
 
 /// Parses a time of day.
 pub(crate) fn parse_time(text: &str) -> Option<LogTime> {
@@ -18,7 +18,7 @@ pub(crate) fn parse_time(text: &str) -> Option<LogTime> {
         Some(seconds) => seconds_and_millis(seconds)?,
         None => (0, 0),
     };
-    Some(LogTime(DAY_ZERO + days * DAY + ((hours * 60 + minutes) * 60 + seconds) * 1_000 + millis))
+    Some(LogTime(DAY_ZERO_MS + days * DAY_MS + ((hours * 60 + minutes) * 60 + seconds) * 1_000 + millis))
 }
 
 fn seconds_and_millis(text: &str) -> Option<(u64, u64)> {
@@ -30,7 +30,7 @@ fn seconds_and_millis(text: &str) -> Option<(u64, u64)> {
 
 /// Formats a time of day.
 pub(crate) fn format_time(LogTime(at): LogTime) -> String {
-    let (days, millis) = (at.saturating_sub(DAY_ZERO) / DAY, at.saturating_sub(DAY_ZERO) % DAY);
+    let (days, millis) = (at.saturating_sub(DAY_ZERO_MS) / DAY_MS, at.saturating_sub(DAY_ZERO_MS) % DAY_MS);
     let (seconds, rest) = (millis / 1_000, millis % 1_000);
     let mut text = format!("{:02}:{:02}:{:02}", seconds / 3_600, seconds / 60 % 60, seconds % 60);
     if rest > 0 {
@@ -51,7 +51,7 @@ pub(crate) fn parse_duration(text: &str) -> Option<LogDuration> {
         "s" => 1_000,
         "m" => 60_000,
         "h" => 3_600_000,
-        "d" => DAY,
+        "d" => DAY_MS,
         _ => return None,
     };
     Some(LogDuration(number * unit_ms))

@@ -22,12 +22,12 @@ pub(crate) struct Request {
     pub(crate) proposal: Proposal,
     /// The idempotency scope, if any. The fingerprint is computed when the command is sent.
     pub(crate) scope: Option<IdempotencyScope>,
-    /// The batch's rules version.
+    /// The batch's rules (state machine) version.
     pub(crate) rules: u16,
 }
 
 /// Parses a command with its idempotency key, deadline and rules version. A `put` lists only the changed
-/// fields, so it starts from the product in `shard`, or from a new one that opens at `now`.
+/// fields, so it starts from the product in `shard`, or from a new product that opens at `now`.
 pub(crate) fn request(line: &str, shard: &Shard, now: LogTime, archiver: &mut Archiver) -> Request {
     let mut words = Words::new(line);
     let verb = words.next().unwrap_or_default();
@@ -221,7 +221,7 @@ pub(crate) fn reserve(words: &mut Words<'_>) -> (Reserve, Option<PaymentParams>)
     (reserve, params)
 }
 
-/// The order of `r7` defaults to `o7`.
+/// Returns the default order id for a reservation: `o7` for `r7`.
 fn default_order(reservation: ReservationId) -> OrderId {
     names::order(&names::reservation_name(reservation).replace('r', "o")).expect("a name")
 }
@@ -333,7 +333,8 @@ pub(crate) fn query(words: &mut Words<'_>) -> Query {
     }
 }
 
-/// Parses a `send`, `receive` or `settle` step.
+/// Parses a `send`, `receive` or `settle` step of a stock transfer between lanes (the shares of a product's
+/// stock on different shards).
 fn transfer(verb: &str, words: &mut Words<'_>) -> Command {
     let product = words.parse("a product");
     let mut transfer = Transfer { product, from: 0, to: 0, number: 1, units: 1 };

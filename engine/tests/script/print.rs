@@ -276,7 +276,7 @@ fn catalog_data(sku: Option<&str>, metadata: &engine::Metadata) -> String {
 
 pub(crate) fn refund(view: &RefundView) -> String {
     let restock = if view.restock { ", units back on sale" } else { "" };
-    // The id of an outside refund is a hash.
+    // A refund made directly at the provider has a hash as its id, so it has no script name.
     let id = if *view.is_outside { "outside refund".into() } else { names::refund_name(view.id) };
     let order = names::order_name(view.order);
     let error = optional(", ", view.error.as_ref());

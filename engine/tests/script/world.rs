@@ -21,10 +21,12 @@ pub(crate) struct World {
     now: LogTime,
     printed_stock: BTreeMap<ProductId, Stock>,
     printed_tasks: BTreeMap<ReservationId, Vec<String>>,
-    /// What a node keeps beside the shard: its journal by sequence number, its archive and its statistics.
+    /// The shard's events by sequence number. A real node keeps them outside the shard, as it does the order
+    /// archive and the statistics.
     journal: BTreeMap<u64, Event>,
     archiver: Archiver,
     stats: BTreeMap<ProductId, SalesStats>,
+    /// Whether the shard is reloaded from its snapshot before every step.
     reloads: bool,
 }
 
@@ -199,7 +201,8 @@ impl World {
         lines
     }
 
-    /// Returns what the leader would answer to a lone access command without proposing it.
+    /// If the batch is a single queue, waitlist or draw (lottery) command that the leader can answer without
+    /// proposing it, returns that answer.
     fn leader_answer(&self, batch: &Batch) -> Option<Result<ShardResponse, Refusal>> {
         let [Proposal { command: Command::Access(command), key: None, .. }] = &batch.proposals[..] else {
             return None;
@@ -223,7 +226,7 @@ impl World {
         lines
     }
 
-    /// Formats all tasks, reading one saga per page.
+    /// Formats all tasks, reading one reservation's tasks per page.
     fn tasks(&self) -> Vec<String> {
         let mut lines = Vec::new();
         let mut after = None;

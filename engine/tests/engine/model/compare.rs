@@ -19,6 +19,7 @@ const LISTED_HOLDS_MAX: usize = 20;
 /// The views after the previous step.
 #[derive(Default)]
 pub(crate) struct PreviousViews {
+    /// Whether version 2 of the state machine's rules was active.
     is_upgraded: bool,
     products: BTreeMap<ProductId, ProductView>,
     reservations: BTreeMap<ReservationId, ReservationView>,
@@ -41,7 +42,8 @@ impl PreviousViews {
         compare_provider_state(shop, shard)
     }
 
-    /// Takes the model's views as the previous ones, after a command that changes views without events.
+    /// Stores the model's current views as the previous views. Call it after a command that changes views
+    /// without emitting events.
     pub(crate) fn accept(&mut self, shop: &Shop) {
         self.reservations.extend(shop.reservations.keys().map(|&id| (id, shop.reservation_view(id))));
         self.orders.extend(shop.orders.keys().map(|&id| (id, shop.order_view(id))));
@@ -95,8 +97,9 @@ impl PreviousViews {
             let view = shop.order_view(id);
             let response = shard.query(&Query::Order(id, Some(view.buyer.clone())));
             check_eq("order", &Ok(ShardResponse::Order(Box::new(view.clone()))), &response)?;
-            // An order without a SKU shows its product's SKU. A change to that produces no order event.
-            // Neither does a corrected captured amount, or the activation that reveals the returned units.
+            // Ignore the changes that produce no order event: a new product SKU (shown by an order without
+            // its own SKU), a corrected captured amount, and the `returned` count that appears when rules
+            // version 2 is activated.
             let before = self.orders.get(&id).map(|before| OrderView {
                 sku: view.sku.clone(),
                 uncaptured: view.uncaptured,
@@ -135,7 +138,8 @@ impl PreviousViews {
     }
 }
 
-/// Compares the pending reads of payments, the amounts of payment tasks, the orders' alarms and the cursors.
+/// Compares the pending syncs (reads of an order's payment from the provider), the amounts of payment tasks,
+/// the orders' alarms, the shard's compare-and-set register and the cursors into the provider's events.
 fn compare_provider_state(shop: &Shop, shard: &Shard) -> CheckResult {
     let mut syncs = Vec::new();
     for task in shard.tasks(None).flat_map(|saga| saga.tasks) {

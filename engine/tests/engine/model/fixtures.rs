@@ -6,10 +6,10 @@ use crate::fixtures::text;
 
 pub(crate) const SHARD: ShardId = ShardId(0);
 
-/// Three products of one group (one with provider payment), a free product, a provider-paid product, and one
-/// that exists only if a random move creates it.
+/// The product ids: three products of one group (the third is paid through the provider), a free product, a
+/// provider-paid product, and a product that exists only if a random move creates it.
 const PRODUCTS: [&str; 6] = ["shoe.42", "shoe.43", "shoe.44", "slot", "card", "shoe.45"];
-/// Only sequences with lists use the last two.
+/// The buyer ids. Only sequences with queues, waitlists or draws (lotteries) use the last two buyers.
 const BUYERS: [&str; BUYER_COUNT as usize] = ["alice", "bob", "carol", "dora", "erin", "frank"];
 pub(crate) const BUYER_COUNT: u8 = 6;
 
@@ -42,7 +42,8 @@ pub(crate) fn metadata(key_count: u8) -> Metadata {
         .expect("valid metadata")
 }
 
-/// Details from 3 have a waitlist. The offer of 5 is too long for most products, and that of 6 too short.
+/// Returns the product details fixture with this number. Fixtures 3 and higher enable the waitlist. The
+/// waitlist's offer duration is too long for most products in fixture 5, and too short in fixture 6.
 pub(crate) fn details(number: u8) -> Details {
     Details {
         sku: (number > 0).then(|| text(&format!("SKU {number}"))),

@@ -1,5 +1,5 @@
-//! The moves of a sequence. A move selects its targets by position instead of by id, so a sequence stays
-//! meaningful when shrinking removes parts of it.
+//! The moves (steps) of a random test sequence. A move selects its targets by position instead of by id, so a
+//! sequence stays meaningful when shrinking removes parts of it.
 
 use engine::command::{StatusChange, StockChange};
 use engine::{OrderId, ReservationId};
@@ -19,7 +19,7 @@ pub(crate) struct Move {
     pub(crate) key: Option<Key>,
     /// The command's deadline in milliseconds, relative to the batch time.
     pub(crate) deadline_ms: Option<i64>,
-    /// The batch's rules version, if not the active one.
+    /// The batch's rules (state machine) version, if it differs from the active version.
     pub(crate) rules: Option<u16>,
     /// Whether the second replica's batch ends after this move.
     pub(crate) ends_batch: bool,
@@ -49,7 +49,7 @@ pub(crate) enum DeadlineKind {
     KeyExpiry,
     /// A final reservation is purged.
     Purge,
-    /// A queue or draw changes, or a beacon round is due.
+    /// A queue or draw (lottery) changes, or the public random value that decides a draw is due.
     List,
 }
 
@@ -88,7 +88,8 @@ pub(crate) enum Caller {
 pub(crate) enum Action {
     InitShard,
     Activate(u16),
-    /// Changes a product. If the flag is set, the put requires the current revision (true) or a wrong one.
+    /// Changes a product. With `Some(true)` the command requires the current revision, and with `Some(false)`
+    /// a wrong revision.
     Put(u8, TermsChange, Option<bool>),
     Pause(u8),
     Resume(u8),
@@ -96,11 +97,13 @@ pub(crate) enum Action {
     Adjust(u8, i64),
     /// Like `Put`, plus the number of the details fixture (0 is none) and a pause flag.
     Save(u8, TermsChange, Option<bool>, u8, Option<bool>),
-    /// The flag says whether the command requires the current revision or a wrong one.
+    /// Pauses, resumes or archives a product. The command requires the current revision if the flag is true,
+    /// and a wrong revision otherwise.
     Status(u8, StatusChange, bool),
     /// Changes a product's group: the pause flag, and the opening and closing times in milliseconds from now.
     Group(u8, Option<bool>, Option<i64>, Option<Option<i64>>),
-    /// The flags, if set, say whether the sold-count and revision preconditions match.
+    /// Changes a product's stock. The flags, if set, say whether the sold-count and revision preconditions
+    /// match.
     Stock(u8, StockChange, Option<bool>, Option<bool>),
     Reserve(ReserveSpec),
     /// Like `Reserve`, but prefers a buyer whom the queue has admitted.
@@ -111,12 +114,16 @@ pub(crate) enum Action {
     Confirm(Pick, Caller, IdChoice, u8, PaidAmount),
     Pay(Pick, Caller, IdChoice, u8),
     Refund(Pick, IdChoice, Amount, bool),
-    /// Reports on a payment attempt, by default the last. An index wraps around, except that 7 selects a
-    /// nonexistent attempt. The `u64` is the last provider event seen.
+    /// Reports a provider result for a payment attempt, by default the last attempt. An index wraps around,
+    /// except that 7 selects a nonexistent attempt. The `u64` is the last provider event seen.
     Report(Pick, Option<u8>, u64, ResultChoice),
     /// Reports on a refund. The flag says whether the report names the right payment attempt.
     ReportRefund(Pick, u8, bool),
+    /// Delivers the webhook event with this number. The flag, if set, says whether the event names the first
+    /// payment attempt's intent or an unknown intent.
     ProviderEvent(Pick, u8, Option<bool>),
+    /// Delivers the refund webhook event with this number. The flag says whether it names the right
+    /// reservation.
     RefundEvent(Pick, u8, bool),
     Edit(Pick, Caller, EditSpec),
     Abandon(Pick, Caller),
@@ -124,11 +131,14 @@ pub(crate) enum Action {
     SyncOrder(Pick),
     PaymentChanged(Pick, u8),
     ReportSync(Pick, SyncSpec),
-    /// Moves an account's cursor to this many milliseconds before now.
+    /// Moves the cursor into a provider account's events to this many milliseconds before now.
     AdvanceCursor(&'static str, u64),
-    /// Writes this byte to the register, with a version that is this far ahead of the current one.
+    /// Writes this byte to the shard's compare-and-set register. The `u64` is added to the current version to
+    /// give the version of the write.
     SetRegister(u8, u64),
+    /// An action on the order archive, or the erasure of a buyer.
     History(HistoryAction),
+    /// An action on a queue, waitlist or draw.
     Access(AccessAction),
     /// Resends an earlier command. The flag says whether it keeps its generated ids.
     Resend(PastRequest, bool),
@@ -179,7 +189,8 @@ pub(crate) enum Amount {
     Some(u64),
 }
 
-/// A provider result, chosen among those that advance the payment attempt or among all.
+/// The index of a provider result, either among the results that advance the payment attempt or among all
+/// results.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum ResultChoice {
     Advancing(u8),
@@ -194,7 +205,7 @@ pub(crate) enum PastRequest {
     Recorded(u8),
 }
 
-/// The profile of a sequence.
+/// How quickly time passes in a sequence, and which actions are frequent.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Pace {
     /// Frequent time jumps and a balanced mix of actions.
@@ -203,8 +214,8 @@ pub(crate) enum Pace {
     Slow,
 }
 
-/// Picks a preferred reservation if `pick` is `Live` and there is one, otherwise an eligible one. Falls back
-/// to an unknown id.
+/// Picks a reservation that satisfies `is_preferred`, if `pick` is `Live` and such a reservation exists.
+/// Otherwise picks a reservation that satisfies `is_eligible`. Falls back to an unknown id.
 pub(crate) fn pick_reservation(
     pick: Pick,
     shop: &Shop,
@@ -220,7 +231,8 @@ pub(crate) fn pick_reservation(
     pick_from(&ids, pick).unwrap_or(reservation_id(0))
 }
 
-/// Picks a preferred order if `pick` is `Live` and there is one, otherwise any. Falls back to an unknown id.
+/// Picks an order that satisfies `is_preferred`, if `pick` is `Live` and such an order exists. Otherwise
+/// picks any order. Falls back to an unknown id.
 pub(crate) fn pick_order(pick: Pick, shop: &Shop, is_preferred: impl Fn(&Order) -> bool) -> OrderId {
     let prefers = matches!(pick, Pick::Live(_)) && shop.orders.values().any(&is_preferred);
     let orders = shop.orders.iter().filter(|(_, order)| !prefers || is_preferred(order));

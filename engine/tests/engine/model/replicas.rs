@@ -13,7 +13,8 @@ pub(crate) type CheckResult = Result<(), String>;
 pub(crate) struct Replicas {
     pub(crate) first: Shard,
     second: Shard,
-    /// The commands that only the first replica has applied. They share one time and one rules version.
+    /// The commands that only the first replica has applied. They share one time and one rules (state
+    /// machine) version.
     pending: Option<Batch>,
     /// The first replica's results for `pending`.
     pending_results: Applied,

@@ -261,7 +261,8 @@ impl Resolver {
         order
     }
 
-    /// Returns the order id for a payment, which is sometimes the one that another active payment uses.
+    /// Returns the order id for a payment, which is sometimes the id that another active payment already
+    /// uses.
     fn payment_order_id(&mut self, id: IdChoice, shop: &Shop) -> OrderId {
         let attempts = shop.reservations.values().flat_map(|record| &record.attempts);
         let orders = attempts
@@ -338,7 +339,7 @@ fn put(product: u8, change: TermsChange, revision: Option<bool>, shop: &Shop) ->
     PutProduct { product, terms, if_revision }
 }
 
-/// Returns the product's revision if `is_current`, otherwise a wrong one.
+/// Returns the product's revision if `is_current`, otherwise a wrong revision.
 fn revision_of(product: &str, is_current: bool, shop: &Shop) -> u64 {
     shop.products.get(product).map_or(0, |existing| existing.revision) + u64::from(!is_current)
 }
@@ -357,7 +358,7 @@ pub(crate) fn initial_terms(product: &str) -> SaleTerms {
 }
 
 /// Returns the scope of `key` for `command`, or `None` for a `Key::Own` on a command that has no route here.
-/// Access commands never have a key.
+/// Commands for queues, waitlists and draws (`Command::Access`) never have a key.
 pub(crate) fn scope(command: &Command, key: Key) -> Option<IdempotencyScope> {
     let (principal, route, key) = match key {
         _ if matches!(command, Command::Access(_)) => return None,
@@ -407,8 +408,8 @@ fn route(command: &Command) -> Option<String> {
         }
         Command::ReturnUnits(units) => format!("POST /v1/orders/{}/returns", units.order),
         Command::SyncOrder(order) => format!("POST /v1/orders/{order}/sync"),
-        // Internal commands have no route, and lane commands are not modelled. Catalog edits use shared keys
-        // only.
+        // Internal commands have no route, and the commands for stock that is split over shards are not
+        // modelled. Catalog edits use shared keys only.
         _ => return None,
     };
     Some(route)

@@ -1,4 +1,4 @@
-//! Runs one sequence on the model and the engine in lockstep, and shrinks a failing one.
+//! Runs one sequence on the model and the engine in lockstep, and shrinks a failing sequence.
 
 use std::cell::RefCell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -33,7 +33,8 @@ pub(crate) enum Setup {
     NearKeyLimit,
     /// Like `Sale`, and one buyer holds a unit of most products in a large group.
     LargeGroup,
-    /// Like `Sale`, with rules version 2 active and two products whose buyers can edit their holds.
+    /// Like `Sale`, with version 2 of the state machine's rules active and two products whose buyers can edit
+    /// their holds.
     Upgraded,
     /// Like `Upgraded`, with two units of each product, and waitlists.
     Scarce,
@@ -47,7 +48,8 @@ pub(crate) struct Runner<'a> {
     replicas: Replicas,
     resolver: Resolver,
     previous_views: PreviousViews,
-    /// Set only for sequences that archive or erase, because its checks recount the whole state.
+    /// The checker for archived orders and erased buyers. It is set only for sequences that archive or erase,
+    /// because its checks recount the whole state.
     history: Option<History>,
     /// The engine's first result for each idempotency key.
     first_results: Vec<(IdempotencyScope, Done)>,
@@ -108,12 +110,12 @@ impl<'a> Runner<'a> {
                     self.send(setup_request(command, 2), false)
                 })
             }
-            Setup::Scarce => self.make_scarce(),
+            Setup::Scarce => self.set_up_scarce_stock(),
             Setup::Uninitialized | Setup::Sale => Ok(()),
         }
     }
 
-    fn make_scarce(&mut self) -> CheckResult {
+    fn set_up_scarce_stock(&mut self) -> CheckResult {
         self.send(setup_request(ACTIVATE_RULES_2, 1), false)?;
         for product in fixtures::ON_SALE {
             let save = Action::Save(product, TermsChange::Nothing, None, 3 + product % 2, None);
@@ -162,8 +164,9 @@ impl<'a> Runner<'a> {
         if step.ends_batch { self.replicas.catch_up() } else { Ok(()) }
     }
 
-    /// Time alone can cause offers, whose ids the model takes from the engine. So once there are lists, the first
-    /// replica gets an empty batch here. The second still gets the new time together with the next command.
+    /// Advances the model's time. The passing of time can create waitlist offers, and the model copies their
+    /// ids from the engine's events. So once a queue, waitlist or draw (lottery) exists, the first replica
+    /// gets an empty batch here. The second replica still gets the new time together with the next command.
     fn advance_time(&mut self, now: LogTime) -> CheckResult {
         if self.shop.lists.created == 0 || now <= self.shop.now {
             self.shop.advance_time(now);
@@ -278,7 +281,8 @@ impl<'a> Runner<'a> {
                 self.previous_views.accept(&self.shop);
             }
             (Command::EraseBuyer(_), Outcome::Done(_)) => {
-                // The model has the redacted results that replays must return from now on.
+                // After an erasure, replays return redacted results. The model has those, so forget the
+                // originals.
                 self.first_results.clear();
                 self.previous_views.accept(&self.shop);
             }

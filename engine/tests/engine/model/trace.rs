@@ -74,7 +74,8 @@ fn done_summary(done: &Done) -> String {
     }
 }
 
-/// Formats sale terms, omitting the opening time, closing time and lane count if they are the defaults.
+/// Formats sale terms, omitting the opening time, closing time and number of lanes (shards that share the
+/// stock) if they are the defaults.
 fn format_terms(terms: &SaleTerms) -> String {
     let mut text = format!("{} for {}, by {:?}", terms.stock, terms.price, terms.payment);
     text.push_str(&format!(

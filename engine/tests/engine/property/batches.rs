@@ -285,7 +285,7 @@ fn reservation() -> impl Strategy<Value = ReservationId> {
     prop_oneof![0..12_u64, 0..60_u64].prop_map(reservation_id)
 }
 
-/// Picks from few enough reservations that some payments run to completion.
+/// Picks a reservation from a small range of ids, so that some payments run to completion.
 fn few_reservations() -> impl Strategy<Value = ReservationId> {
     (0..12_u64).prop_map(reservation_id)
 }

@@ -105,9 +105,9 @@ proptest! {
         }
     }
 
-    /// Payments fail at random, reports are lost, delayed or duplicated, and a stale executor runs old tasks.
-    /// Units are still never oversold. Once the provider recovers, every saga finishes and no buyer is
-    /// charged without an order.
+    /// Payments fail at random, reports are lost, delayed or duplicated, and a former leader still runs
+    /// outdated payment tasks. Units are still never oversold. Once the provider recovers, every saga
+    /// finishes and no buyer is charged without an order.
     #[test]
     fn sagas_finish_and_match_provider_balances(actions in actions(250)) {
         let mut shop = Shop::new();
@@ -121,8 +121,8 @@ proptest! {
     }
 
     /// A payment is partially captured, refunded and disputed at the provider, while the shop refunds it too.
-    /// Events and reports are lost, repeated, stale and reordered. The audit stays clean and no refund is counted
-    /// twice. Once everything is delivered, the order equals the provider's ledger.
+    /// Events and reports are lost, repeated, stale and reordered. The audit stays clean and no refund is
+    /// counted twice. Once everything is delivered, the order's amounts match the provider's ledger.
     #[test]
     fn order_converges_to_the_provider_ledger(steps in dashboard::steps(120)) {
         let mut dashboard = Dashboard::new();

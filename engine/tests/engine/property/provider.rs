@@ -26,7 +26,8 @@ pub(crate) struct FakeProvider {
 }
 
 impl FakeProvider {
-    /// Executes a task and returns the executor's report. The random `roll` selects the result; 0 is success.
+    /// Executes a task and returns the report that the server would propose. The random `roll` selects the
+    /// result; 0 is success.
     pub(crate) fn execute(&mut self, task: &Task, roll: u8) -> TaskReport {
         let result = match &task.step {
             TaskStep::Start if task.intent_options.is_some() => {

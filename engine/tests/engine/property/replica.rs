@@ -37,7 +37,8 @@ impl Replica {
 
     pub(crate) fn apply_one_by_one(&mut self, batch: &TestBatch) -> Applied {
         let mut applied = self.send(batch.now, &[]);
-        // An activation takes effect from the next batch.
+        // Read the rules (state machine) version once: a command that activates a new version affects only
+        // later batches.
         let rules_version = self.shard.rules_version();
         for request in &batch.requests {
             let single = Batch { now: batch.now, rules_version, proposals: vec![proposal(request)] };
@@ -53,7 +54,7 @@ impl Replica {
     }
 
     /// Returns the result of the leader's check before proposing. Returns `None` if the command is not a
-    /// reservation request, has a known idempotency key, is past its deadline or needs newer rules.
+    /// reservation request, has a known idempotency key, is past its deadline or needs a newer rules version.
     pub(crate) fn predict(&self, request: &Request) -> Option<Result<(), Refusal>> {
         let attempt = request.command.attempt()?;
         let key = proposal(request).key;
@@ -70,7 +71,7 @@ impl Replica {
         )
     }
 
-    /// Replaces the shard with one loaded from its snapshot.
+    /// Replaces the shard with a copy loaded from its snapshot.
     pub(crate) fn reload(&mut self) {
         self.shard = reloaded(&self.shard);
         self.stats = StatsOracle::default();

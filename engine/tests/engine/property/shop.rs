@@ -1,4 +1,5 @@
-//! Saga simulation: a shard, a fake provider, and two task executors, one of which runs stale tasks.
+//! Simulation of the payment saga: a shard, a fake provider, and two task executors, one of which runs stale
+//! tasks.
 
 use std::collections::BTreeSet;
 
@@ -25,6 +26,7 @@ pub(crate) enum Action {
     Cancel(u64),
     Refund(u64, u64, Option<u64>, bool),
     ProviderEvent(u64, u8),
+    /// Activates version 2 of the state machine's rules.
     Activate,
     /// Sets the quantity and a shipping charge.
     Edit(u64, u32, i64),

@@ -22,7 +22,7 @@ const ORDER_STATUSES: [OrderStatus; 4] =
 pub(crate) struct StatsOracle(BTreeMap<ProductId, SalesStats>);
 
 impl StatsOracle {
-    /// Collects the changed statistics, then compares those of every product with a recount.
+    /// Collects the changed statistics, then compares every product's statistics with a recount.
     pub(crate) fn check(&mut self, shard: &mut Shard) -> Result<(), TestCaseError> {
         self.0.extend(shard.take_changed_stats());
         prop_assert!(shard.take_changed_stats().is_empty());

@@ -1,4 +1,4 @@
-//! Commands on a hold: cancellation, payment and order creation.
+//! Commands on a hold (an unpaid reservation): cancellation, payment and order creation.
 
 use engine::command::{AbandonPayment, Cancel, Checkout, Confirm, Pay, Release};
 use engine::saga::PaymentParams;
@@ -9,8 +9,10 @@ use super::records::{DAY, Order, OrderPayment, PaymentAttempt, Reservation, Stag
 use super::refusals::Refusals;
 use super::shop::Shop;
 
-/// The maximum number of payment attempts per reservation, without and with those whose request failed.
+/// The maximum number of payment attempts per reservation, not counting attempts that ended with
+/// `RequestFailed`.
 const PAYMENT_ATTEMPTS_MAX: usize = 3;
+/// The maximum number of payment attempts per reservation, counting every attempt.
 const PAYMENT_ATTEMPTS_HARD_MAX: usize = 10;
 
 impl Shop {
@@ -222,7 +224,8 @@ pub(crate) fn check_expected_amount(params: &PaymentParams, amount: u64, refusal
     refusals.add_if(differs, Refusal::AmountMismatch { amount });
 }
 
-/// Refuses a reservation whose status is not in `allowed`. An expired one always gets `ReservationExpired`.
+/// Refuses a reservation whose status is not in `allowed`. An expired reservation always gets
+/// `ReservationExpired`.
 pub(crate) fn check_status(
     reservation: &Reservation,
     allowed: &[ReservationStatus],

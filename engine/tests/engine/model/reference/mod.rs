@@ -1,9 +1,9 @@
 //! The reference model: the documented behaviour, implemented with plain maps and lists.
 //!
 //! It follows `docs/api.md` and the documentation of the engine's public types, and shares only those types
-//! with the engine. It caches nothing: stock, allowances and refunded amounts are recounted on every use,
-//! deadlines are found by a full scan, and a refusal is chosen from all that apply. It trades speed for
-//! obvious correctness.
+//! with the engine. It caches nothing: stock, per-buyer limits and refunded amounts are recounted on every
+//! use, deadlines are found by a full scan, and every refusal that applies is collected before one is chosen.
+//! The model trades speed for obvious correctness.
 
 mod access;
 mod archive;

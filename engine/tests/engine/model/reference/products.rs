@@ -60,7 +60,8 @@ impl Shop {
         );
     }
 
-    /// Returns one put per product of the group, or `None` for an archived product.
+    /// Returns, for each product of the group, the `PutProduct` that applies the change, or `None` if the
+    /// product is archived.
     fn group_puts(&self, command: &ChangeGroup) -> Vec<Option<PutProduct>> {
         let members = self.products.iter().filter(|(id, _)| id.group() == &*command.group);
         let put = |(id, product): (&ProductId, &Product)| {

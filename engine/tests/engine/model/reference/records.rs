@@ -73,7 +73,8 @@ pub(crate) struct Order {
     /// The quantities of the order's returns.
     pub(crate) returns: Vec<u32>,
     pub(crate) disputes: Vec<Dispute>,
-    /// The number of requests to read the payment, and how many of them a reported read has covered.
+    /// The number of requests to read the payment, and how many of those requests had been made before the
+    /// last reported read.
     pub(crate) syncs_requested: u64,
     pub(crate) syncs_covered: u64,
     pub(crate) seen_events: Vec<ProviderEventId>,
@@ -114,10 +115,12 @@ impl Order {
 pub(crate) struct Refund {
     pub(crate) order: OrderId,
     pub(crate) is_outside: bool,
-    /// The original amount of a refund that may be reduced.
+    /// For a refund of an order's whole remaining amount, the amount first requested. The provider may report
+    /// that less remains, which reduces `amount`.
     pub(crate) remainder: Option<u64>,
     pub(crate) seen_events: Vec<ProviderEventId>,
-    /// The number of provider events received, and how many of them a reported poll has covered.
+    /// The number of provider events received, and how many of them had arrived before the last reported
+    /// poll.
     pub(crate) events_received: u64,
     pub(crate) events_polled: u64,
     pub(crate) amount: u64,
@@ -199,9 +202,9 @@ impl Stage {
 pub(crate) struct PaymentAttempt {
     pub(crate) stage: Stage,
     pub(crate) order: OrderId,
-    /// The total to charge. Rules version 1 does not store it.
+    /// The total to charge. Version 1 of the state machine's rules does not store it.
     pub(crate) amount: Option<u64>,
-    /// The payment window, if the report of the start stated one.
+    /// The time that the buyer has to authorize the payment, if `StartedWithWindow` reported it.
     pub(crate) window: Option<u64>,
     pub(crate) started_at: Option<LogTime>,
     pub(crate) intent: Option<IntentId>,

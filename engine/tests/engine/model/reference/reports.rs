@@ -211,7 +211,9 @@ impl Shop {
         reservation.attempts[matching_index.unwrap_or(last)].events_received += 1;
     }
 
-    /// A new event requests a sync if the refund was refused, or the payment may have changed at the provider.
+    /// Records a webhook event about a refund. A new event triggers a sync (a read of the order's payment
+    /// from the provider) if the provider refused the refund, or if the payment may have changed at the
+    /// provider.
     fn refund_event(&mut self, id: RefundId, event: &ProviderEventId) {
         let refund = self.refunds.get_mut(&id).expect("existence was checked earlier");
         let (order_id, order) = (refund.order, &self.orders[&refund.order]);

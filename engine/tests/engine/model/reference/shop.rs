@@ -14,7 +14,7 @@ use super::records::{IdempotencyRecord, Order, Product, Refund, Reservation};
 #[derive(Default)]
 pub(crate) struct Shop {
     pub(crate) is_initialized: bool,
-    /// Whether rules version 2 is active.
+    /// Whether version 2 of the state machine's rules is active.
     pub(crate) is_upgraded: bool,
     pub(crate) now: LogTime,
     pub(crate) products: BTreeMap<ProductId, Product>,
@@ -24,10 +24,13 @@ pub(crate) struct Shop {
     pub(crate) archive: Archive,
     pub(crate) idempotency_records: Vec<IdempotencyRecord>,
     pub(crate) provider_cursors: BTreeMap<AccountName, LogTime>,
+    /// The opaque compare-and-set value that the shard stores for the node.
     pub(crate) register: Register,
+    /// The queues, waitlists and draws (lotteries).
     pub(crate) lists: Lists,
-    /// The engine's events for the current batch. The model takes only ids from them, which are not specified:
-    /// those of new outside refunds, and of the reservations and orders for offers and wins.
+    /// The engine's events for the current batch. The model copies from them only the ids that it cannot
+    /// predict: the ids of refunds made directly at the provider, and of the reservations and orders created
+    /// for waitlist offers and lottery wins.
     pub(crate) published: Vec<EventPayload>,
     /// Labels of the edge cases reached since the coverage counter last drained this list.
     pub(crate) edge_cases: Vec<String>,
@@ -58,8 +61,8 @@ impl Shop {
             .expect("held and sold units never exceed the total")
     }
 
-    /// Returns the units that a buyer holds or has bought, excluding restocked ones, over the matching
-    /// products.
+    /// Returns the units of the matching products that a buyer holds or has bought, excluding restocked
+    /// units.
     pub(crate) fn buyer_units(&self, buyer: &BuyerId, includes: impl Fn(&ProductId) -> bool) -> u64 {
         let live = self.reservations.values().filter(|reservation| reservation.status.is_live());
         let held = live

@@ -94,8 +94,8 @@ fn may_change(payment: &PaymentAttempt, now: LogTime) -> bool {
     }
 }
 
-/// Times out the last payment attempt. Without an intent it becomes `Closed`. With one it becomes
-/// `Cancelling`, or `Unsettled` at the final deadline.
+/// Times out the last payment attempt. Without a payment intent, the attempt becomes `Closed`. With an
+/// intent, it becomes `Cancelling`, or `Unsettled` at the final deadline.
 fn time_out_attempt(last: &mut PaymentAttempt, is_final: bool) {
     let next_stage = if is_final { Stage::Unsettled } else { Stage::Cancelling };
     if last.stage.is_active() {

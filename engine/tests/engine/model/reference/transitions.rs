@@ -29,14 +29,15 @@ pub(crate) enum Transition {
     /// The compensating refund is recorded.
     CompensationCreated(ProviderRefundId),
     Compensated,
-    /// The compensating refund failed, so another one is needed.
+    /// The compensating refund failed, so a new refund is needed.
     CompensationFailed,
 }
 
 impl Transition {
     /// Looks up the transition for `result` in the attempt's current stage.
     pub(crate) fn lookup(payment: &PaymentAttempt, result: &ProviderResult) -> Transition {
-        // The results of rules version 2 refine those of version 1.
+        // These results were added in version 2 of the state machine. Each is a more detailed form of a
+        // version 1 result, and follows that result's transitions.
         match result {
             ProviderResult::StartedWithWindow(_) => {
                 return Transition::lookup(payment, &ProviderResult::Started);
@@ -150,7 +151,8 @@ fn compensating(payment: &PaymentAttempt, result: &ProviderResult) -> Transition
     }
 }
 
-/// Without a recorded intent nothing was ever confirmed, so every result is refused.
+/// Handles a closed attempt. If it has no recorded intent, nothing was ever confirmed, so every result is
+/// refused.
 fn closed(payment: &PaymentAttempt, result: &ProviderResult) -> Transition {
     match result {
         _ if payment.intent.is_none() => Transition::Refused,

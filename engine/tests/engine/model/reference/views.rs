@@ -82,7 +82,7 @@ impl Shop {
             buyer: order.buyer.clone(),
             charges: Extension(order.charges.clone()),
             quantity: order.quantity,
-            // Rules version 1 has no such field.
+            // Version 1 of the state machine does not report returned units.
             returned: Extension(if self.is_upgraded { order.quantity - order.kept_units() } else { 0 }),
             uncaptured: Extension(order.price.amount - order.paid),
             dispute: Extension(order.newest_open_dispute().or(order.disputes.last()).cloned().map(Box::new)),
