@@ -37,7 +37,7 @@ const CHANGES: u64 = 20;
 const IDLE_PERIOD: Duration = Duration::from_secs(15);
 
 fn main() {
-    // The server does the same: with huge pages, untouched memory counts as resident.
+    // Disable huge pages, as the server does. With huge pages, untouched memory counts as resident.
     rustix::thread::disable_transparent_huge_pages(true).unwrap();
     let files_max = raise_open_file_limit();
     let arguments: Vec<String> = std::env::args().collect();

@@ -50,19 +50,20 @@ pub(crate) struct AppState {
     pub(crate) backoff: AdaptiveBackoff,
     pub(crate) drain_flag: DrainFlag,
     pub(crate) cors: Cors,
-    /// Set on the public listener if there is an admin listener. Browsers send a host's cookies to all of its
-    /// ports, so a script on the sale page could otherwise use an operator's session.
+    /// Whether the `Cookie` header is removed from requests. Set on the public listener if there is an admin
+    /// listener. Browsers send a host's cookies to all of its ports, so a script on the sale page could
+    /// otherwise use an operator's session.
     pub(crate) ignores_cookies: bool,
     pub(crate) connection_config: ConnectionConfig,
     pub(crate) stream_publisher: Arc<dyn StreamPublisher>,
 }
 
-/// Number of requests that may be in flight beyond `in_flight_max` for payments, so that buyers who hold a unit can
-/// pay while attempts are shed.
+/// Number of payment requests that may be in flight beyond `in_flight_max`, so that buyers who hold a unit
+/// can pay while new reservation requests are shed.
 const PAYMENT_HEADROOM: i64 = 2_000;
 
-/// The same for operators, so that they can pause a sale under overload. It is large because requests that are
-/// about to be shed also count briefly.
+/// Number of operator requests that may be in flight beyond `in_flight_max`, so that operators can pause a
+/// sale under overload. It is large because requests that are about to be shed also count briefly.
 const OPERATOR_HEADROOM: i64 = PAYMENT_HEADROOM + 1_000;
 
 impl App {
@@ -86,8 +87,8 @@ impl App {
         &*self.0.stream_publisher
     }
 
-    /// Admits a connection, unless `peer` has too many open or recently opened too many without sending a
-    /// request.
+    /// Admits a connection, unless `peer` has too many open connections, or recently opened too many
+    /// connections without sending a request.
     pub(crate) fn admit_connection(&self, peer: IpAddr) -> Result<ClientPermit, Problem> {
         self.0
             .limiter
@@ -167,7 +168,8 @@ impl App {
                     Ok(limiter.admit_webhook(peer, request.headers()))
                 }
                 Some(limiter) if routes::is_poll(&request) => Ok(limiter.admit_poll(peer, request.headers())),
-                // A shared cache stores these responses, so they must not have one client's quota.
+                // A shared cache stores these responses, so they must not carry one client's rate limit
+                // headers.
                 Some(limiter) if routes::is_public_download(&request) => limiter
                     .admit(peer, request.headers())
                     .map(|admitted| Admitted { quota: None, ..admitted }),
@@ -286,8 +288,8 @@ fn trim_trailing_slash(uri: &mut http::Uri) {
     }
 }
 
-/// Hides the buyer id in a path, because it would outlive the buyer's erasure in the log. This includes
-/// mistyped paths that match no route.
+/// Hides the buyer id in a path, because the log would keep the id after the buyer's data is erased. It also
+/// hides the id in mistyped paths that match no route.
 fn loggable_path(path: &str) -> &str {
     match path.trim_start_matches('/').trim_start_matches("v1/").split_once('/') {
         Some(("buyer" | "buyers", rest)) if rest != "erase" => "/v1/buyers/{id}/erase",

@@ -32,8 +32,8 @@ impl IdempotencyKey {
         key.map(Some).ok_or_else(|| Problem::invalid_field("Idempotency-Key", Self::EXPECTED))
     }
 
-    /// Parses the `idempotency_key` of an attempt in a batch. It is trimmed as HTTP trims a header value, so
-    /// that the same text is the same key on both routes.
+    /// Parses the `idempotency_key` field of one request in a batch. It is trimmed as HTTP trims a header
+    /// value, so that the same text gives the same key in a batch and in the `Idempotency-Key` header.
     pub(crate) fn from_field(text: Option<&str>) -> Result<IdempotencyKey, Problem> {
         let text = text.ok_or_else(|| {
             let detail = format!("an attempt requires an `idempotency_key` of {}", Self::EXPECTED);
@@ -47,8 +47,8 @@ impl IdempotencyKey {
         unquote(text).filter(|key| (1..=LENGTH_MAX).contains(&key.len())).map(IdempotencyKey)
     }
 
-    /// Returns a key that identifies the request described by `request` together with the client's `key`, if
-    /// it sent one. `request` must be a single line.
+    /// Builds a key from `request`, a description of the request, and from the client's `key`, if the client
+    /// sent a key. `request` must be a single line.
     pub(crate) fn derived(request: &str, key: Option<&IdempotencyKey>) -> IdempotencyKey {
         IdempotencyKey(format!("{request} {}", key.map_or("", IdempotencyKey::as_str)))
     }

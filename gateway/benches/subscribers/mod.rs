@@ -13,8 +13,8 @@ const CONNECT_CONCURRENCY: usize = 256;
 /// Connections per source address. One address has only about 28,000 ephemeral ports per destination.
 const CONNECTIONS_PER_ADDRESS: u64 = 10_000;
 
-/// Opens `count` streams to `address`. Prints a line when all are open. Then, for each new hold, prints the
-/// time at which the last stream received it.
+/// Opens `count` streams to `address`. Prints a line when all are open. Then, for each new reservation,
+/// prints the time at which the last stream received it.
 pub(super) fn run(address: &str, count: u64) {
     let address: SocketAddr = address.parse().unwrap();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();

@@ -13,7 +13,7 @@ use hyper::body::Body as _;
 
 use crate::problem::Problem;
 
-/// The name of a whole body in errors.
+/// How error messages refer to the whole request body.
 pub(super) const BODY: &str = "the request body";
 
 /// Size limit and deadline for reading a body.

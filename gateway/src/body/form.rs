@@ -29,7 +29,7 @@ pub(crate) trait Form {
     /// Returns the description of a field's valid values.
     fn expected(name: &str) -> &'static str {
         let name = if name.starts_with("metadata.") { "metadata" } else { name };
-        // The items of a list share a description: `charges[2].type` has that of `charges.type`.
+        // The items of a list share a description: `charges[2].type` uses the description of `charges.type`.
         let name: String = name.split(['[', ']']).step_by(2).collect();
         Self::FIELDS
             .iter()
@@ -37,7 +37,7 @@ pub(crate) trait Form {
             .map_or("a valid value", |(_, expected)| expected)
     }
 
-    /// Returns the problem for an invalid value in field `name`.
+    /// Returns the problem (error response) for an invalid value in field `name`.
     fn invalid_field(name: &str) -> Problem {
         Problem::invalid_field(name, Self::expected(name))
     }

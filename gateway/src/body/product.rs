@@ -195,8 +195,8 @@ impl Form for ProductForm {
 }
 
 impl ProductForm {
-    /// Rejects a body whose `id` names another product, because it would overwrite this product's name, price
-    /// and SKU.
+    /// Rejects a body whose `id` differs from the id in the path. Such a body describes another product, and
+    /// would overwrite this product's name, price and SKU.
     pub(crate) fn check_id(self, id: &str) -> Result<ProductForm, Problem> {
         if self.id.as_ref().is_some_and(|body_id| body_id != id) {
             return Err(Problem::invalid(

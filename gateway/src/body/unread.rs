@@ -16,8 +16,9 @@ use hyper::body::{Body as HttpBody, Frame, SizeHint};
 use super::bytes::{BodyLimits, read};
 use crate::wake_filter;
 
-/// Size and time limits for draining.
+/// Maximum number of bytes to drain.
 const BYTES_MAX: usize = 16 * 1024;
+/// Maximum time to wait for the rest of the body.
 const WAIT_MAX: Duration = Duration::from_millis(100);
 
 /// A request body from hyper or from a test.
@@ -53,8 +54,8 @@ impl<B: RequestBody> UnreadBody<B> {
     pub(crate) async fn drain(self) {
         if let Some(body) = self.0.filter(|body| !body.is_end_stream()) {
             let limits = BodyLimits { bytes_max: BYTES_MAX, deadline: Instant::now() + WAIT_MAX };
-            // Boxed because few requests get here, and it would enlarge the future of all the others. The
-            // response is the same whether or not draining succeeds.
+            // Boxed because few requests get here, and an unboxed future would enlarge the future of every
+            // request. The response is the same whether or not draining succeeds.
             let _discarded = Box::pin(read(Body::new(body), limits)).await;
         }
     }

@@ -2,8 +2,8 @@
 //!
 //! A challenge is an ALTCHA v2 proof of work, signed with a secret that all nodes share. Challenges are
 //! stateless: the signature covers the request (route, buyer, product and idempotency key) and the expiry
-//! time. Any node can therefore verify another node's challenge, and replaying a solution yields only the one
-//! reservation or purchase it was issued for.
+//! time. Any node can therefore verify another node's challenge, and replaying a solution can only repeat the
+//! reservation or purchase that the challenge was issued for.
 //!
 //! An external CAPTCHA service ([`crate::port::CaptchaVerifier`]) can replace the proof of work.
 

@@ -14,13 +14,14 @@ use crate::time;
 
 /// Challenge lifetime: long enough for a slow phone to solve it and then retry for a while.
 const TTL_SECS: i64 = 600;
-/// The solver hashes candidates until a hash starts with `PREFIX`. Solving takes 256 candidates on average;
-/// verifying takes one.
+/// The hash algorithm. The solver hashes candidates until a hash starts with `PREFIX`. Solving takes 256
+/// candidates on average; verifying takes one.
 const ALGORITHM: &str = "SHA-256";
 const PREFIX: &str = "00";
 /// Hash iterations per candidate at difficulty 0, which makes 51,200 hashes per solution on average.
 const BASE_COST: u32 = 200;
-/// A challenge with its solution is about 700 bytes in base64.
+/// Maximum size of a `Challenge-Solution` header value. A challenge with its solution is about 700 bytes in
+/// base64.
 const SOLUTION_BYTES_MAX: usize = 2_048;
 
 /// Creates challenges and verifies solutions with the hex-encoded secret that all nodes share. Not `Debug`,

@@ -1,4 +1,5 @@
-//! The reservation request or join that an anti-bot challenge is bound to.
+//! The request that an anti-bot challenge is bound to: a request to reserve units, to change a reservation's
+//! quantity, or to join a queue, waitlist or lottery.
 
 use engine::{BuyerId, ProductId};
 use sha2::{Digest, Sha256};
@@ -9,10 +10,10 @@ use crate::idempotency::IdempotencyKey;
 /// Identifies a reservation request and its retries. A solution is valid only within its scope.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ChallengeScope<'a> {
-    /// Included because idempotency keys are scoped by route.
+    /// The request's route. It is included because idempotency keys are scoped by route.
     pub(crate) route: &'static str,
     pub(crate) buyer: &'a BuyerId,
-    /// The product, or the group of a queue.
+    /// The product's id or, for a request to join a queue, the id of the queue's product group.
     pub(crate) product: &'a ProductId,
     pub(crate) key: &'a IdempotencyKey,
 }

@@ -1,5 +1,5 @@
-//! Cache of verified CAPTCHA tokens. The service accepts a token only once, but the client may retry the
-//! request.
+//! Cache of verified CAPTCHA tokens. The CAPTCHA service accepts a token only once, but the client may retry
+//! the request.
 
 use std::time::{Duration, Instant};
 
@@ -8,7 +8,7 @@ use uuid::Uuid;
 
 use crate::limits::{KeyHasher, RateTable};
 
-/// Same lifetime as a proof-of-work solution.
+/// How long a verified token is remembered. It equals the lifetime of a proof-of-work challenge.
 const TTL: Duration = Duration::from_mins(10);
 
 /// Node-local set of the requests whose CAPTCHA token was verified recently.

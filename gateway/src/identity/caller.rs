@@ -76,7 +76,8 @@ impl Authenticator {
         }
     }
 
-    /// Authorizes a caller that may name any buyer, and returns its role, if it has one.
+    /// Authorizes a batch request, in which the caller may act for any buyer. Returns the caller's role, if
+    /// any.
     pub(crate) fn authorize_batch(&self, headers: &HeaderMap) -> Result<Option<Role>, Problem> {
         match self.buyer_auth {
             BuyerAuth::Open => Ok(self.caller(headers)?.role),
@@ -90,7 +91,9 @@ impl Authenticator {
     pub(crate) fn authorize_reader(&self, headers: &HeaderMap) -> Result<Reader, Problem> {
         let Caller { role, buyer } = self.credentials(headers)?;
         if buyer.as_ref().is_some_and(BuyerId::is_erased) {
-            // Operators may filter by the placeholder. A service token relays the ids of the shop's users.
+            // Operators may filter by the placeholder id for erased buyers. A service token may not, because
+            // it relays ids from the shop's users, and a user with this id would see every erased buyer's
+            // records.
             let is_operator = matches!(role, Some(Role::Viewer | Role::Admin));
             return is_operator
                 .then_some(Reader { buyer, audience: Audience::Observer })
@@ -167,7 +170,8 @@ impl Authenticator {
         matches!(self.buyer_auth, BuyerAuth::Open) || role >= Role::Service
     }
 
-    /// Refuses the placeholder for erased buyers, which owns all of their records.
+    /// Authenticates the caller. Refuses the placeholder id for erased buyers, because that id owns the
+    /// records of all erased buyers.
     fn caller(&self, headers: &HeaderMap) -> Result<Caller, Problem> {
         let caller = self.credentials(headers)?;
         if caller.buyer.as_ref().is_some_and(BuyerId::is_erased) { Err(erased_buyer()) } else { Ok(caller) }
@@ -193,7 +197,8 @@ impl Authenticator {
         }
     }
 
-    /// Returns the problem for a request without credentials, naming those that this cluster accepts.
+    /// Returns the error response for a request without credentials. It names the credentials that this
+    /// cluster accepts.
     fn missing_credentials(&self) -> Problem {
         unauthenticated(match self.buyer_auth {
             BuyerAuth::Open => "a Buyer-Id header or a token is required",
@@ -236,7 +241,7 @@ fn buyer_id(headers: &HeaderMap) -> Result<Option<BuyerId>, Problem> {
     buyer.map(Some).ok_or_else(|| Problem::invalid_field("Buyer-Id", BuyerId::EXPECTED))
 }
 
-/// Validates the `buyer_id` of an attempt in a batch. It is trimmed as HTTP trims a header value.
+/// Validates the `buyer_id` of one request in a batch. It is trimmed as HTTP trims a header value.
 pub(crate) fn named_buyer(text: Option<&str>) -> Result<BuyerId, Problem> {
     let buyer = text.and_then(|buyer| BuyerId::new(buyer.trim_matches([' ', '\t'])).ok());
     let buyer = buyer.ok_or_else(|| Problem::invalid_field("buyer_id", BuyerId::EXPECTED))?;

@@ -11,7 +11,7 @@ use super::session::{Session, Sessions, SetCookie};
 
 const TOKEN_BYTES_MAX: usize = 256;
 
-/// Permission level of an API token. Each role includes the permissions of the previous one.
+/// Permission level of an API token. Each role includes the permissions of the role before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Role {
     /// Read access, including metrics.

@@ -112,10 +112,11 @@ impl PeriodicTimer {
 mod tests {
     use super::*;
 
-    /// The simulated server's throughput, its concurrency limit, and the number of requests that it can
-    /// reject for the cost of serving one.
+    /// The simulated server's throughput.
     const SERVED_PER_MS: usize = 25;
+    /// The simulated server's concurrency limit.
     const IN_FLIGHT_MAX: usize = 3_000;
+    /// The number of requests that the simulated server can reject for the cost of serving one request.
     const SERVE_TO_REJECT_COST_RATIO: usize = 3;
 
     #[derive(Debug)]

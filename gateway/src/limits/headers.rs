@@ -7,8 +7,8 @@ use super::rate::Rate;
 const RATELIMIT_POLICY: HeaderName = HeaderName::from_static("ratelimit-policy");
 const RATELIMIT: HeaderName = HeaderName::from_static("ratelimit");
 
-/// Maximum number of steps in which the remaining quota is reported, because each step has a precomputed
-/// header. If the burst is larger, the reported quota is rounded down to a step.
+/// Maximum number of steps between an empty and a full quota. Each step has a precomputed `RateLimit` header.
+/// If the burst exceeds this number, the remaining quota is rounded down to the nearest step.
 const STEPS_MAX: u32 = 256;
 
 /// A rate limit as advertised to clients.

@@ -16,8 +16,9 @@ pub struct ClaimRule {
 enum Condition {
     /// The claim exists and is neither null nor false.
     IsSet,
+    /// The claim equals this value, or is a list that contains it.
     Has(String),
-    /// Also met by a token without the claim.
+    /// The opposite of `Has`. A token without the claim also meets this condition.
     Lacks(String),
 }
 
@@ -48,12 +49,13 @@ fn parse_value(text: &str) -> Result<String, InvalidClaimRule> {
         return if value.contains(['"', '\'']) { Err(InvalidClaimRule) } else { Ok(value.to_owned()) };
     }
     let word = parse_word(text)?;
-    // Otherwise `is_anonymous != True` would accept every token.
+    // Convert booleans to lower case. Otherwise `is_anonymous != True` would accept every token.
     let boolean = ["true", "false"].into_iter().find(|boolean| boolean.eq_ignore_ascii_case(word));
     Ok(boolean.unwrap_or(word).to_owned())
 }
 
-/// Rejects the symbols of other expression languages, because a misread `!=` rule would accept every token.
+/// Parses a claim name or an unquoted value. Rejects the symbols of other expression languages, because a
+/// misread `!=` rule would accept every token.
 fn parse_word(text: &str) -> Result<&str, InvalidClaimRule> {
     let is_allowed = |character: char| character.is_alphanumeric() || "_-.:/@+#|".contains(character);
     Some(text.trim()).filter(|word| !word.is_empty() && word.chars().all(is_allowed)).ok_or(InvalidClaimRule)

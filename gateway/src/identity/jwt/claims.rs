@@ -25,7 +25,7 @@ pub struct ClaimsPolicy {
 
 impl ClaimsPolicy {
     /// Builds the `jsonwebtoken` validation for `algorithm`. It omits the `exp` and `nbf` checks:
-    /// `validate_at` runs those on every request, including those with a cached token.
+    /// `validate_at` runs those checks on every request, including requests with a cached token.
     pub(super) fn validation(&self, algorithm: Algorithm) -> Validation {
         let mut validation = Validation::new(algorithm);
         (validation.validate_exp, validation.validate_nbf) = (false, false);

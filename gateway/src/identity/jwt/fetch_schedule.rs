@@ -5,12 +5,13 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-/// Pause after a fetch that failed or that a token caused. Any client can send an unknown `kid`, so this bounds
-/// the load on the identity provider.
+/// Pause before the next fetch, after a fetch that failed or that was triggered by a token with an unknown
+/// key. Any client can send an unknown `kid`, so the pause bounds the load on the identity provider.
 const PAUSE: Duration = Duration::from_secs(5);
 /// Maximum time that a request waits for a fetch.
 const WAIT_MAX: Duration = Duration::from_secs(3);
-/// Maximum number of waiting requests. They have not passed the rate limits yet.
+/// Maximum number of requests that wait for a fetch. They need their own limit because they have not passed
+/// the rate limits yet.
 const WAITERS_MAX: usize = 4_096;
 
 pub(super) struct FetchSchedule(watch::Sender<State>);
@@ -18,9 +19,9 @@ pub(super) struct FetchSchedule(watch::Sender<State>);
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum State {
     Fetching,
-    /// The last fetch succeeded, and a token may start the next.
+    /// The last fetch succeeded, and a token with an unknown key may trigger the next fetch.
     Ready,
-    /// The last fetch succeeded, and the next must wait.
+    /// The last fetch succeeded, and the next fetch must wait until the pause ends.
     Paused,
     /// The last fetch failed, and will be retried after the pause.
     Failed,
@@ -31,13 +32,14 @@ impl FetchSchedule {
         FetchSchedule(watch::Sender::new(State::Fetching))
     }
 
-    /// Returns whether the last fetch is complete and succeeded, so that a missing key is the token's fault.
+    /// Returns whether the last fetch is complete and succeeded, in which case an unknown key means that the
+    /// token is invalid, not that the keys are outdated.
     pub(super) fn has_current_keys(&self) -> bool {
         matches!(*self.0.borrow(), State::Ready | State::Paused)
     }
 
-    /// Starts a fetch or joins the running one, and returns a future that waits for it. Returns `None` during a
-    /// pause, or if too many requests are waiting.
+    /// Starts a fetch or joins the running fetch, and returns a future that waits for it. Returns `None`
+    /// during a pause, or if too many requests are waiting.
     pub(super) fn request_fetch(&self) -> Option<impl Future<Output = ()> + Send + use<>> {
         self.0.send_if_modified(|state| {
             let is_ready = *state == State::Ready;
@@ -48,7 +50,7 @@ impl FetchSchedule {
         });
         let is_fetching = *self.0.borrow() == State::Fetching;
         let mut state = (is_fetching && self.0.receiver_count() < WAITERS_MAX).then(|| self.0.subscribe())?;
-        // After a timeout, the request is verified with the keys at hand.
+        // After a timeout, the request is verified with the keys that are already loaded.
         Some(async move { drop(timeout(WAIT_MAX, state.wait_for(|state| *state != State::Fetching)).await) })
     }
 

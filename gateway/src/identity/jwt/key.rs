@@ -103,7 +103,8 @@ impl VerificationKey {
     }
 }
 
-/// Returns the algorithms that the key type implies and that `alg`, `use` and `key_ops` allow, if there are any.
+/// Returns the algorithms that the key type implies and that `alg`, `use` and `key_ops` allow, if there are
+/// any.
 fn algorithms_of(jwk: &Jwk) -> Option<&'static [Algorithm]> {
     let implied: &[Algorithm] = match &jwk.algorithm {
         AlgorithmParameters::OctetKey(_) => &[Algorithm::HS256],
@@ -127,8 +128,8 @@ fn algorithms_of(jwk: &Jwk) -> Option<&'static [Algorithm]> {
     is_for_signatures.then_some(allowed)
 }
 
-/// Strips leading zero bytes, which ring rejects. DER adds one if the high bit is set, and some JWK producers
-/// do too.
+/// Strips leading zero bytes, which ring rejects. DER adds a zero byte if the high bit is set, and some JWK
+/// producers do too.
 fn strip_leading_zeros(number: &[u8]) -> &[u8] {
     let zeros = number.iter().take_while(|&&byte| byte == 0).count();
     &number[zeros..]

@@ -38,8 +38,9 @@ impl KeySet {
         KeySet::new(parse_keys(text)?.into_iter().collect::<Result<_, _>>()?)
     }
 
-    /// Like [`KeySet::parse`], for keys that an identity provider publishes. Also ignores malformed keys, which
-    /// the operator cannot remove, and HS256 secrets, with which any reader could sign tokens.
+    /// Like [`KeySet::parse`], for keys that an identity provider publishes. It also ignores malformed keys,
+    /// because the operator cannot remove them, and HS256 secrets, because anyone who reads a published
+    /// secret could sign tokens.
     ///
     /// # Errors
     /// Returns [`KeyError`] if the format is unknown or no key is usable.
@@ -105,7 +106,7 @@ impl KeySet {
     }
 }
 
-/// The keys of a document. A malformed key is an error of its own, so that the caller can skip it.
+/// The keys of a document. Each key has its own `Result`, so that the caller can skip a malformed key.
 type ParsedKeys = Vec<Result<VerificationKey, KeyError>>;
 
 fn parse_keys(text: &[u8]) -> Result<ParsedKeys, KeyError> {
@@ -131,14 +132,15 @@ fn parse_jwks(keys: &[Value]) -> Result<ParsedKeys, KeyError> {
     Ok((1..).zip(keys).filter_map(parse).collect())
 }
 
-/// Parses one member of a `{kid: certificate}` object. Any further certificates belong to the first's issuers.
+/// Parses one member of a `{kid: certificate}` object. Only the first certificate is used, because any others
+/// are its chain of issuers.
 fn parse_named_pem(id: &str, pem: &Value) -> Result<Result<VerificationKey, KeyError>, KeyError> {
     let key = parse_pem(pem.as_str().ok_or(KeyError::UnknownFormat)?.as_bytes())?.swap_remove(0);
     let key = key.map_err(|_| KeyError::Malformed(id.to_owned()));
     Ok(key.map(|key| VerificationKey { id: Some(id.to_owned()), ..key }))
 }
 
-/// Returns at least one key.
+/// Parses PEM public keys and certificates. On success, the list is not empty.
 fn parse_pem(text: &[u8]) -> Result<ParsedKeys, KeyError> {
     let sections = <(SectionKind, Vec<u8>)>::pem_slice_iter(text);
     let keys = (1..).zip(sections).map(|(position, section)| match section {

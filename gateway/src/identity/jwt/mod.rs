@@ -1,8 +1,8 @@
 //! Buyer authentication with JSON Web Tokens from the shop's identity provider.
 //!
 //! [`keys`] holds the verification keys, loaded from the configuration and a [`key_file`]. [`verifier`]
-//! checks a token against the keys and its [`claims`] against a policy, and stores verified tokens
-//! in a [`cache`]. For keys from an identity provider, [`fetch_schedule`] decides when to fetch them; the caller
+//! checks a token against the keys and its [`claims`] against a policy, and stores verified tokens in a
+//! [`cache`]. For keys from an identity provider, [`fetch_schedule`] decides when to fetch them; the caller
 //! does the I/O.
 
 mod cache;

@@ -1,5 +1,5 @@
-//! Parser for the `SubjectPublicKeyInfo` (RFC 5280, section 4.1.2.7) of RSA, P-256 and Ed25519 keys, alone or in
-//! a certificate.
+//! Parser for the `SubjectPublicKeyInfo` (RFC 5280, section 4.1.2.7) of RSA, P-256 and Ed25519 keys, alone or
+//! in a certificate.
 
 use jsonwebtoken::{Algorithm, DecodingKey};
 
@@ -34,7 +34,7 @@ pub(super) fn find_in_certificate(der: &[u8]) -> Option<&[u8]> {
     let (certificate, _) = split_element(der, SEQUENCE)?;
     let (fields, _) = split_element(certificate, SEQUENCE)?;
     let mut fields = split_element(fields, CERTIFICATE_VERSION).map_or(fields, |(_, rest)| rest);
-    // The serial number, signature algorithm, issuer, validity and subject.
+    // Skip the serial number, signature algorithm, issuer, validity and subject.
     for tag in [INTEGER, SEQUENCE, SEQUENCE, SEQUENCE, SEQUENCE] {
         (_, fields) = split_element(fields, tag)?;
     }

@@ -14,7 +14,8 @@ use super::error::JwtError;
 use super::fetch_schedule::FetchSchedule;
 use super::keys::{KeySet, PUBLIC_KEY_ALGORITHMS};
 
-/// Number of distinct token headers that are remembered. A provider typically uses one per key and token type.
+/// Number of distinct token headers that are remembered. A provider typically uses one header per key and
+/// token type.
 const KNOWN_HEADERS_MAX: usize = 8;
 
 /// Verifier of buyer JWTs. Clones are cheap and share their keys and cache.
@@ -32,7 +33,8 @@ struct Shared {
 struct KeyState {
     keys: KeySet,
     cache: TokenCache,
-    /// Encoded headers of verified tokens, with the final dot. A token that starts with one has a known key.
+    /// Encoded headers of verified tokens, with the final dot. A token that starts with one of these headers
+    /// has a known key.
     known_headers: [OnceLock<Box<[u8]>>; KNOWN_HEADERS_MAX],
 }
 
@@ -57,16 +59,16 @@ impl JwtVerifier {
     }
 
     /// Calls `fetch` at once, every `interval`, after a failure and when a token has an unknown key. `fetch`
-    /// passes new keys to [`JwtVerifier::replace_keys`] and returns whether it succeeded. Runs until dropped,
-    /// unless this verifier does not fetch keys.
+    /// passes new keys to [`JwtVerifier::replace_keys`] and returns whether it succeeded. Runs until dropped.
+    /// Returns immediately if this verifier does not fetch keys.
     pub async fn run_fetches(&self, interval: Duration, fetch: impl AsyncFnMut() -> bool) {
         if let Some(schedule) = &self.0.schedule {
             schedule.run(interval, fetch).await;
         }
     }
 
-    /// Requests a fetch if the identity provider may have a new key for `token`, and returns a future that waits
-    /// for it. A token with a known header costs a few comparisons.
+    /// Requests a fetch if the identity provider may have a new key for `token`, and returns a future that
+    /// waits for the fetch. For a token with a known header, this costs only a few comparisons.
     pub(crate) fn fetch_missing_key(&self, token: &[u8]) -> Option<impl Future<Output = ()> + Send + use<>> {
         let schedule = self.0.schedule.as_ref()?;
         let state = self.0.state.read().unwrap_or_else(PoisonError::into_inner);

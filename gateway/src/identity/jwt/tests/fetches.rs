@@ -1,4 +1,5 @@
-//! Keys that are fetched from an identity provider: when fetches happen, and who is blamed for a missing key.
+//! Keys that are fetched from an identity provider: when fetches happen, and which error a missing key
+//! causes.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -70,7 +71,7 @@ async fn unknown_keys_cause_one_fetch_in_five_seconds() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn other_tokens_leave_only_periodic_fetches() {
+async fn tokens_without_an_unknown_public_key_trigger_no_fetch() {
     Setup::run(async |setup| {
         assert_eq!(setup.verify(&token("ES256", &alice())).await, Ok(()));
         let unsupported = signed(&json!({ "alg": "RS512", "kid": "other" }), &alice(), |_| Vec::new());
