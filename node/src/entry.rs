@@ -7,7 +7,8 @@ use engine::{Batch, Command, codec};
 use raft::types::Payload;
 
 const NONCE_BYTES: usize = 8;
-/// Bytes per unit of [`weight`]. A command with its key and deadline encodes to at most this much per unit.
+/// Bytes per unit of [`weight`]. A command's encoding, including its idempotency key and deadline, takes at
+/// most its weight times this size.
 pub(crate) const COMMAND_BYTES_MAX: usize = 512;
 
 /// Upper bound on the bytes that the idempotency key, the deadline and the entry header add to a command.
@@ -34,8 +35,8 @@ pub struct NumberedBatch {
     pub batch: Batch,
 }
 
-/// Error decoding an entry. The log and the transport verify checksums, so this means that another version
-/// wrote the entry.
+/// Error decoding an entry. The log and the transport verify checksums, so this error means that a different
+/// release wrote the entry.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The entry is shorter than the nonce.

@@ -24,7 +24,7 @@ pub enum Error {
     /// A snapshot does not contain a valid shard state.
     #[error("{0}")]
     State(#[source] io::Error),
-    /// The event journal's directory cannot be read or changed.
+    /// The directory of the journal (the files that hold a shard's events) cannot be read or changed.
     #[error("{0}")]
     Journal(#[source] io::Error),
     /// The log has purged entries that no snapshot covers.
@@ -40,7 +40,8 @@ pub enum Error {
         purged_index: u64,
         path: PathBuf,
     },
-    /// A tombstone cannot be read or written, or the data of a deleted replica cannot be removed.
+    /// A tombstone (the marker of a deleted replica) cannot be read or written, or the replica's data cannot
+    /// be removed.
     #[error("cannot complete the deletion of a replica: {0}")]
     Deletion(#[source] io::Error),
     #[error("invalid election timing: {0}")]

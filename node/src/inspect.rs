@@ -30,7 +30,8 @@ impl Node {
         self.inspect(shard, engine::Shard::snapshot).await
     }
 
-    /// Returns whether `shard` still runs the initial rules version, as it does during a rolling upgrade.
+    /// Returns whether `shard` still runs the initial rules version (version of the state machine's logic),
+    /// as it does during a rolling upgrade.
     pub(crate) fn has_initial_rules(&self, shard: ShardId) -> bool {
         self.replicas
             .slot(shard)

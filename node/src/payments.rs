@@ -26,7 +26,8 @@ use crate::shard::request::ShardOp;
 /// Timeout for committing a task's result to the log. The saga then retries if the task is still pending.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The provider client and its settings. It is created before the node starts. Clones share the client.
+/// The provider client and its settings. The handle is created before the node starts. Clones share the
+/// client.
 #[derive(Clone)]
 pub struct ProviderHandle {
     /// The rate-limited client.

@@ -77,7 +77,7 @@ pub(crate) fn on_membership(shard: ShardId, stored: &StoredMembership) {
     }
 }
 
-/// `applied` is the end of the snapshot that the replica starts from, if it has one.
+/// Reports that a replica has opened. If it starts from a snapshot, `applied` is the snapshot's last entry.
 pub(crate) fn on_opened(shard: ShardId, applied: Option<LogId>, state: &Shard) {
     let Some(host) = host() else { return };
     host.on_opened(shard);

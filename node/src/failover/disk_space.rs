@@ -1,6 +1,6 @@
 //! Transfers leadership away while the log cannot allocate its next segment, because the node will exit when
-//! the current segment is full. It also does so while the journal cannot be written, because the shard then stops
-//! applying its log.
+//! the current segment is full. Leadership is also transferred while a journal (the files that hold a shard's
+//! events) cannot be written, because the shard then stops applying its log.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,7 +19,8 @@ use crate::replicas::Replicas;
 
 /// Interval between leadership transfer retries while disk space is short.
 const TRANSFER_INTERVAL: Duration = Duration::from_millis(500);
-/// Shortages shorter than this are ignored, because a segment is often freed and recycled a moment later.
+/// Minimum duration of a shortage that the node reacts to. Shorter shortages are ignored, because a segment
+/// is often freed and recycled a moment later.
 const SHORTAGE_DEBOUNCE: Duration = Duration::from_millis(250);
 /// How long disk space must be available before this node accepts leadership again.
 const RECOVERY_DELAY: Duration = Duration::from_secs(10);
@@ -112,7 +113,7 @@ pub(crate) fn is_journal_failing(replicas: &Replicas) -> bool {
     replicas.all().iter().any(|replica| replica.journal.is_write_failing())
 }
 
-/// Starts transfers to the peers that can accept them.
+/// Starts leadership transfers to the connected peers that report that they can lead.
 async fn transfer_leadership(replicas: &Replicas, peers: &Peers) {
     let connected = peers.connected_nodes().into_iter();
     let requests =

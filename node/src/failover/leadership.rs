@@ -35,7 +35,7 @@ const CAN_LEAD_TIMEOUT: Duration = Duration::from_millis(400);
 /// Timeout for transferring all shards at shutdown.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Publishes each group's leader and membership until `stop` is cancelled.
+/// Publishes each Raft group's leader and membership until `stop` is cancelled.
 pub(crate) async fn watch_groups(replicas: Replicas, stop: CancellationToken) {
     stop.run_until_cancelled(replicas.for_each(|replica| watch_group(replica, &replicas))).await;
 }
@@ -129,7 +129,8 @@ pub(crate) fn group_status(raft: &Raft, ack_age_max: Duration) -> GroupStatus {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
     let acked = metrics.last_quorum_acked.as_ref().is_some_and(|acked| acked.elapsed() <= ack_age_max);
-    // openraft records a quorum acknowledgement only when a follower responds, and a sole voter has none.
+    // openraft records a quorum acknowledgement only when a follower responds, and a sole voter has no
+    // followers.
     let is_sole_voter = metrics.membership_config.membership().voter_ids().eq([metrics.id]);
     let is_leader = metrics.state == ServerState::Leader && (acked || is_sole_voter);
     GroupStatus { term: metrics.current_term, is_leader }

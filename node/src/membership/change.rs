@@ -1,8 +1,8 @@
 //! Replaces one member of a shard's Raft group, one step at a time, on the shard's leader.
 //!
-//! The new node is added as a learner, catches up, copies the journal and the archive, and replaces the old
-//! voter through joint consensus. Each step depends only on the logged membership and the request, so any
-//! leader can resume at any time.
+//! The new node is added as a learner, catches up, copies the journal (the shard's events) and the archive
+//! (the orders of finished sales), and replaces the old voter through joint consensus. Each step depends only
+//! on the logged membership and the request, so any leader can resume at any time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,10 +18,10 @@ use crate::membership::status;
 use crate::membership::step::{ChangeStep, LeaderView, PROMOTION_LAG_MAX, check_files_copied};
 use crate::replica::Replica;
 
-/// The new node's state of a shard before it is added to the group.
+/// The state that the new node already has for a shard before it joins the shard's Raft group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct PriorState {
-    /// Whether its own log lists it as a voter.
+    /// Whether the new node's own log lists it as a voter.
     pub(crate) is_voter: bool,
     /// The shard's secret, which is unique to the cluster that created the shard. `None` if not initialized.
     pub(crate) secret: Option<[u8; 16]>,
@@ -35,21 +35,21 @@ pub(crate) struct MembershipChangeRequest {
     pub(crate) new: NodeId,
     /// Peer address of the new node.
     pub(crate) address: String,
-    /// Nodes that report a connection to the new node. The new node stays a learner until these include a
-    /// quorum of the remaining voters.
+    /// Nodes that report a connection to the new node. The new node stays a learner until these nodes include
+    /// a quorum of the remaining voters.
     pub(crate) connected_to_new: BTreeSet<NodeId>,
     /// The new node's existing state, if it was queried. Required to add it to the group.
     pub(crate) prior_state: Option<PriorState>,
 }
 
-/// Progress of a replacement or a move in one shard.
+/// Progress, in one shard, of replacing a node or of moving a replica to another node.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum ReplaceStage {
     /// The new node has replaced the old one.
     Done,
     /// The new node is being added as a learner.
     Adding,
-    /// The new node lags by this many entries; `None` until it has acknowledged one.
+    /// The new node lags by this many entries; `None` until it has acknowledged an entry.
     CatchingUp(Option<u64>),
     /// The old node is the leader and is transferring leadership.
     TransferringLeadership,
@@ -173,7 +173,8 @@ fn next_step(
     }
     let mut target_voters = voters;
     target_voters.remove(&old);
-    // Require only a quorum of the remaining voters: a shard with five or seven may have lost several.
+    // Require only a quorum of the remaining voters: a shard with five or seven voters may have lost several
+    // of them.
     if !members.is_quorum(&(&(&target_voters & connected_to_new) & connected)) {
         if let Some(missing) = target_voters.difference(connected_to_new).next() {
             return wait(format!("node {missing} cannot reach node {new} yet"));

@@ -89,8 +89,8 @@ impl ReplacementPreflight {
     /// Returns the nodes to remove when `new` replaces `old`.
     ///
     /// # Errors
-    /// Fails if another replacement must finish first. Unless this one has already started, it also fails if
-    /// `old` is not a member or `new` is one.
+    /// Fails if another replacement must finish first. Unless this replacement has already started, it also
+    /// fails if `old` is not a member or `new` is already a member.
     pub(crate) fn outgoing(&self, old: NodeId, new: NodeId) -> Result<BTreeSet<NodeId>, String> {
         let outgoing =
             self.replacements.nodes_to_remove(old, new).map_err(|conflict| conflict.to_string())?;
@@ -111,7 +111,8 @@ impl ReplacementPreflight {
         Ok(outgoing)
     }
 
-    /// Refuses a replacement that conflicts with the `layout` or that no shard could complete.
+    /// Refuses a replacement that conflicts with the `layout` (the cluster's nodes and the change in
+    /// progress), or that no shard could complete.
     pub(crate) fn check_layout(
         &self,
         layout: Option<&Layout>,
@@ -203,12 +204,14 @@ impl ReplacementPreflight {
     }
 }
 
-/// Returns whether a replacement concerns a group. A group whose logged membership is unknown may be concerned.
+/// Returns whether a Raft group includes `new` or an `outgoing` node. Also returns `true` if the group's
+/// logged membership is unknown.
 pub(crate) fn is_involved(members: &Members, outgoing: &BTreeSet<NodeId>, new: NodeId) -> bool {
     members.log_index.is_none() || members.nodes().any(|node| node == new || outgoing.contains(&node))
 }
 
-/// Returns whether a group is not involved, or has `new` as a voter, no `outgoing` node and no joint configuration.
+/// Returns whether the replacement has nothing left to do in a Raft group. Either the group is not involved,
+/// or `new` is a voter, all `outgoing` nodes are removed and joint consensus has ended.
 fn is_complete(members: &Members, outgoing: &BTreeSet<NodeId>, new: NodeId) -> bool {
     !is_involved(members, outgoing, new)
         || !members.is_joint()

@@ -54,7 +54,7 @@ async fn try_upgrade(replica: &Replica, peers: &Peers, max_rules: u16) {
     let peer_ids = members.nodes().filter(|&node| node != own_id);
     let requests =
         peer_ids.map(|node| async move { Some((node, fetch_version(peers, node, deadline).await?)) });
-    // Every member must respond, because an unreachable one may come back with an older release.
+    // Every member must respond, because an unreachable member may come back with an older release.
     let Some(versions) = join_all(requests).await.into_iter().collect::<Option<BTreeMap<_, _>>>() else {
         return;
     };

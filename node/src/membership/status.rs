@@ -42,8 +42,8 @@ pub(crate) struct PeerStatus {
 /// A node's view of one shard.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct PeerShardStatus {
-    /// Group membership, or `None` if the node neither has the group nor knows of it. Empty if it knows only
-    /// that the group exists.
+    /// Membership of the shard's Raft group, or `None` if the node has no initialized replica and has not
+    /// heard of the group. Empty if the node knows only that the group exists.
     pub(crate) members: Option<Members>,
     /// The shard's secret, which is unique to the cluster that created the shard. `None` if it was not
     /// requested or the shard is not initialized.
@@ -91,6 +91,7 @@ impl Node {
     }
 }
 
+/// Returns this node's own status.
 pub(crate) async fn local(
     node: NodeId,
     http: &str,
@@ -109,7 +110,8 @@ pub(crate) async fn local(
 }
 
 async fn shard_status(slot: &Slot, directory: &Directory, request: StatusRequest) -> PeerShardStatus {
-    // Never the founding voters, which may include a node that is only about to join.
+    // Report only a membership from the Raft log. The initial voters from the configuration may include a
+    // node that has not joined yet.
     let is_logged = |members: &Members| members.log_index.is_some();
     let known = Some(directory.members(slot.shard)).filter(is_logged);
     let is_known = slot.has_tombstone() || directory.knows(slot.shard);
@@ -117,7 +119,7 @@ async fn shard_status(slot: &Slot, directory: &Directory, request: StatusRequest
         return PeerShardStatus { members: is_known.then(|| known.unwrap_or_default()), secret: None };
     };
     // The membership is published after Raft has logged it, so ask Raft too. Wrongly reporting no group would
-    // let other nodes bootstrap a second one. A group that has stopped counts as initialized.
+    // let other nodes bootstrap a second group for the shard. A group that has stopped counts as initialized.
     let has_group = is_known || replica.raft.is_initialized().await.unwrap_or(true);
     let members =
         has_group.then(|| Some(slot.membership.get()).filter(is_logged).or(known).unwrap_or_default());

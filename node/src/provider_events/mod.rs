@@ -1,5 +1,5 @@
-//! Records the payment provider's events in the log of the shard that they concern. They arrive by webhook, and
-//! [`EventPoller`] lists those about refunds and disputes in case a webhook is lost.
+//! Records the payment provider's events in the log of the shard that they concern. Events arrive by webhook.
+//! In case a webhook is lost, [`EventPoller`] also polls for refund and dispute events.
 //!
 //! An event only makes the shard's leader read the object from the provider, so duplicates are harmless.
 
@@ -21,7 +21,7 @@ use crate::shard::request::ShardOp;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EventOutcome {
     Recorded,
-    /// A refund or dispute was recorded for a payment that has no order, or none yet.
+    /// A refund or dispute was recorded for a payment that has no order. The order may still be created.
     RecordedWithoutOrder,
     /// The event is not about a payment of this cluster.
     UnknownPayment,
@@ -29,7 +29,7 @@ pub enum EventOutcome {
     Ignored,
 }
 
-/// The event may not be recorded, so it must be delivered again.
+/// Error recording an event. The event might not be in the log, so it must be delivered again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
     #[error("the payment intent could not be read from the provider")]
@@ -41,7 +41,7 @@ pub enum RecordError {
 /// Commits `event` to the log of its payment's shard.
 ///
 /// # Errors
-/// Returns a [`RecordError`] if that is not done by `deadline`.
+/// Returns a [`RecordError`] if the event is not known to be committed by `deadline`.
 pub async fn record(
     node: &Node,
     provider: &Provider,
@@ -53,7 +53,8 @@ pub async fn record(
     }
     let is_about_intent = event.kind == ProviderEventKind::Intent;
     let reservation = match (event.reservation, &event.intent) {
-        // Disputes and refunds from the dashboard have no metadata of their own.
+        // Disputes, and refunds made in the provider's dashboard, have no metadata that names the
+        // reservation. Read it from their intent.
         (None, Some(intent)) if !is_about_intent => {
             let lookup = find_reservation(provider, event.account.as_ref(), intent);
             timeout_at(deadline, lookup).await.unwrap_or(Err(RecordError::Provider))?
@@ -71,7 +72,7 @@ pub async fn record(
         Ok(result) => Ok(matches!(result, CommandResult::Done { .. })),
         Err(_) => Err(RecordError::Shard),
     };
-    let for_saga = |refund| {
+    let saga_command = |refund| {
         Command::ProviderEvent(ProviderEvent {
             event: event.id.clone(),
             reservation,
@@ -79,7 +80,7 @@ pub async fn record(
             refund,
         })
     };
-    if event.operator_refund.is_some() && is_accepted(for_saga(event.operator_refund)).await? {
+    if event.operator_refund.is_some() && is_accepted(saga_command(event.operator_refund)).await? {
         return Ok(EventOutcome::Recorded);
     }
     // During a rolling upgrade the order cannot record the change yet. The poller finds it afterwards.
@@ -94,7 +95,7 @@ pub async fn record(
     if event.kind == ProviderEventKind::Dispute {
         warn!(%reservation, intent = ?event.intent, "a dispute could not be recorded on an order; review it at the provider");
     }
-    Ok(match is_accepted(for_saga(None)).await? {
+    Ok(match is_accepted(saga_command(None)).await? {
         true if is_about_intent => EventOutcome::Recorded,
         true => EventOutcome::RecordedWithoutOrder,
         false if event.kind == ProviderEventKind::Refund => {

@@ -1,8 +1,10 @@
-//! Lists each account's refund and dispute events at the provider, so that orders converge without webhooks.
+//! Lists each account's refund and dispute events at the provider, so that orders are updated even if no
+//! webhook arrives.
 //!
 //! The leader of shard 0 polls for the whole cluster. A poll lists 100 events per call, and reads the intent
 //! for each new event that does not name its reservation. The cost does not depend on the number of orders.
-//! Each account's cursor is replicated, and a new leader resumes [`OVERLAP`] before it.
+//! Each account's cursor (the time up to which its events are recorded) is replicated. A new leader starts
+//! listing at the cursor minus [`OVERLAP`].
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -34,7 +36,8 @@ const RETENTION: LogDuration = LogDuration::from_secs(30 * 24 * 3_600);
 /// differ from the cluster's.
 const OVERLAP: LogDuration = LogDuration::from_secs(600);
 
-/// Maximum remembered events per account. Further ones are recorded again by each poll that lists them.
+/// Maximum number of events per account that are remembered as already recorded. Events beyond this limit are
+/// recorded again by each poll that lists them.
 const HANDLED_MAX: usize = 100_000;
 
 /// Timeout for recording one event or cursor.
@@ -45,9 +48,9 @@ const UPGRADE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy, Debug, Default)]
 pub struct PollerStats {
-    /// Number of polls of one account that recorded all of its events.
+    /// Number of polls that recorded all listed events. Each poll covers one account.
     pub completed_polls: u64,
-    /// Number of polls that did not. The next poll repeats their work.
+    /// Number of polls that failed to list or record some events. The next poll repeats their work.
     pub failed_polls: u64,
 }
 
@@ -96,7 +99,8 @@ async fn run(
         drop(leader_info.wait_for(Option::is_some).await.ok()?);
         let node = node.upgrade()?;
         let is_upgrading = node.shard_stats().any(|(shard, _)| node.has_initial_rules(shard));
-        // Accounts have separate rate limits, so one with many events must not delay the others.
+        // Accounts have separate rate limits, so poll them concurrently: an account with many events must not
+        // delay the other accounts.
         let polls = feeds.iter_mut().filter(|_| !is_upgrading).map(async |feed| {
             match feed.poll(&node, &provider).await {
                 Ok(()) => stats.send_modify(|stats| stats.completed_polls += 1),
@@ -115,8 +119,8 @@ async fn run(
 /// This node's progress in one account's event list.
 struct AccountFeed {
     account: AccountName,
-    /// The start of this node's last complete poll. It is replicated only if the poll found events, so that an
-    /// idle cluster writes nothing.
+    /// The start of this node's last complete poll. It is replicated only if the poll found events, so that
+    /// an idle cluster writes nothing.
     cursor: Option<LogTime>,
     /// The recorded events that the next poll will list again, with their creation time in Unix seconds.
     handled: BTreeMap<ProviderEventId, u64>,
@@ -127,7 +131,7 @@ impl AccountFeed {
         AccountFeed { account, cursor: None, handled: BTreeMap::new() }
     }
 
-    /// Records all events since the cursor, then advances it. Returns the cause of a failure.
+    /// Records all events since the cursor, then advances the cursor. Returns the cause of a failure.
     async fn poll(&mut self, node: &Node, provider: &Provider) -> Result<(), String> {
         let (started_at, account) = (node.log_time(SHARD), self.account.clone());
         let replicated = node.inspect(SHARD, move |shard| shard.provider_cursor(&account)).await.flatten();

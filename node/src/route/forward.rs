@@ -21,21 +21,22 @@ use crate::shard::request::{LeaderTerm, Reply, Request, ShardOp};
 use crate::shard::stats::ShardStats;
 use crate::{call, entry};
 
-/// Capacity of each shard's forwarding queue. By default a node admits 20,000 single and 20,000 batched attempts,
-/// and the rest is room for payments.
+/// Capacity of each shard's forwarding queue. By default a node admits 20,000 attempts (reservation or
+/// purchase requests) sent individually, and 20,000 sent in batches. The remaining capacity is for payments.
 const QUEUE_CAPACITY: usize = 65_536;
-/// Large enough for all attempts of one request to the batch route.
+/// Maximum number of requests in one RPC. All attempts of one HTTP batch request fit in one RPC.
 const REQUESTS_PER_CALL_MAX: usize = 1_024;
 /// Size limit of a call and of its reply, below the peer transport's 8 MiB frames.
 const CALL_BYTES_MAX: usize = 7 << 20;
 /// Upper bound on the largest reply: a product whose text fields and metadata are all at their limits.
 const REPLY_BYTES_MAX: usize = 128 << 10;
-/// Upper bound for a join, whose reply has the queue's message of up to 4,000 bytes.
+/// Upper bound on the size of a request to join a waiting room or other waiting list, or of its reply. The
+/// reply can include the waiting room's message to buyers, of up to 4,000 bytes.
 const JOIN_BYTES_MAX: usize = 5 << 10;
 /// Typical encoded size of a reservation request or its reply, used to preallocate buffers.
 const TYPICAL_REQUEST_BYTES: usize = 128;
-/// Maximum number of concurrent calls. With only one, a request that the leader can refuse at once would wait
-/// for an unrelated request's fsync.
+/// Maximum number of concurrent calls. With only one call at a time, a request that the leader can refuse at
+/// once would wait for an unrelated request's fsync.
 const CALLS_MAX: usize = 8;
 /// Time allowed for the leader's response after the latest deadline in a call.
 const RESPONSE_GRACE: Duration = Duration::from_millis(200);
@@ -149,7 +150,7 @@ impl ForwarderTask {
     }
 }
 
-/// Groups requests by leader term, since a call is addressed to only one.
+/// Groups requests by leader term, since a call is addressed to only one term.
 fn group_by_leader_term(received: Vec<QueuedRequest>) -> Vec<Vec<QueuedRequest>> {
     if received.windows(2).all(|pair| pair[0].request.leader_term == pair[1].request.leader_term) {
         return vec![received];

@@ -22,7 +22,7 @@ const FETCH_TIMEOUT: Duration = Duration::from_millis(250);
 const FETCH_BACKOFF: Duration = Duration::from_millis(10);
 
 /// Lifetime of a cached entry. By this age, [`CachedLeader::now`] lags by 100 ms. With more lag, a retry
-/// could appear older than the refusal that preceded it, and the leader would reject it as a delayed
+/// could appear older than the refusal that preceded the retry, and the leader would reject it as a delayed
 /// duplicate (see [`crate::shard::key_fence`]).
 const TTL_MS: u64 = 50_000;
 

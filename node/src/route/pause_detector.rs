@@ -3,7 +3,8 @@
 //! Once a leader has refused an idempotency key, it rejects older requests with that key (see
 //! [`crate::shard::key_fence`]), so a request must never appear newer than it is. While the process or its
 //! machine is paused, requests sit in kernel buffers with unknown arrival times, and the client may retry
-//! elsewhere and be refused. Requests read shortly after a pause are therefore dated to its start.
+//! elsewhere and be refused. Requests read shortly after a pause are therefore treated as having arrived at
+//! the start of the pause.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,7 +18,8 @@ use crate::shard::clock::ClockReading;
 
 const TICK_INTERVAL: Duration = Duration::from_millis(TICK_INTERVAL_MS);
 const TICK_INTERVAL_MS: u64 = 25;
-/// Shortest gap between ticks that counts as a pause. Clients are assumed not to give up sooner.
+/// Shortest gap between ticks that counts as a pause. Clients are assumed to wait at least this long before
+/// they retry.
 const PAUSE_MIN_MS: u64 = 100;
 /// Time that the process must run after a pause until all buffered requests are assumed to have been read.
 const DRAIN_MS: u64 = 1_000;

@@ -223,7 +223,7 @@ fn payments() -> PaymentStats {
     }
 }
 
-/// Returns an audit with every kind of alarm and mismatch that rules version 1 has.
+/// Returns an audit with every kind of alarm and mismatch that exists in version 1 of the state machine.
 fn payment_audit() -> PaymentAudit {
     let alarm = |attempt, intent: Option<&str>| CappedList {
         count: 300,

@@ -1,10 +1,12 @@
-//! Admission of requests on the leader, in arrival order. Each is answered, refused, queued for the next
-//! batch or parked.
+//! Admission of requests on the leader, in arrival order. Each request is answered, refused, queued for the
+//! next batch or parked (held back until it can be decided).
 //!
 //! A queued reservation request claims (sets aside) its units until it commits ([`super::claims`]). A request
-//! that needs claimed units is parked until the claim commits or fails ([`super::parked`]), and so is one
-//! whose lane is short of units ([`super::shortage`]). The key fence rejects delayed duplicates of refused
-//! requests ([`super::key_fence`]). A payment slot is capacity reserved at the payment provider for one payment.
+//! that needs claimed units is parked until the claim commits or fails ([`super::parked`]). A request is also
+//! parked if its lane (this shard's share of the product's stock) has too few units ([`super::shortage`]).
+//!
+//! The key fence rejects delayed duplicates of refused requests ([`super::key_fence`]). A payment slot is
+//! capacity reserved at the payment provider for one payment.
 
 use engine::access::AccessCommand;
 use engine::{Command, Fingerprint, LogTime, PREFETCH_WINDOW, Proposal, Refusal, Shard, ShardResponse};
@@ -80,7 +82,8 @@ impl<R> LeaderState<R> {
                 self.refuse(ctx, key.as_ref(), smallvec![waiter], &Refusal::NotReady);
             }
             ShardOp::Command(command, key) => {
-                // A repeated or refused join changes nothing, so it is answered like a query.
+                // A buyer's command on a waiting list may change nothing, as a repeated or refused join does.
+                // In that case, it is answered like a query.
                 if let (Command::Access(access), None) = (&command, &key)
                     && let Some(result) = engine.answer_access(access)
                 {
@@ -118,11 +121,12 @@ impl<R> LeaderState<R> {
             }
             None => waiter,
         };
-        // A request that the state refuses takes no memory, so it still gets its refusal.
-        let adds_hold = |attempt| engine.check_attempt(attempt, key.is_some()).is_ok();
+        // During a memory shortage, shed only the reservation requests that would succeed. A refused request
+        // uses no memory, so it gets its usual refusal.
+        let would_hold = |attempt| engine.check_attempt(attempt, key.is_some()).is_ok();
         let is_full = self.queued.len() >= QUEUED_MAX
             || (self.parked.is_full() && command.attempt().is_some())
-            || (self.is_short_of_memory && (command.attempt().is_some_and(adds_hold) || is_join(command)));
+            || (self.is_short_of_memory && (command.attempt().is_some_and(would_hold) || is_join(command)));
         let payment_window = engine.payment_time_left(command, key.is_some(), now);
         if is_full
             || payment_window
@@ -137,7 +141,8 @@ impl<R> LeaderState<R> {
     /// Queues a new command. A reservation request is parked instead if uncommitted requests have claimed the
     /// units that it needs, if its lane is short of units, or if others are already parked for its product.
     ///
-    /// Refusing here cannot leak a payment slot: only commands that the state allows are given one.
+    /// Refusing here cannot leak a payment slot: a command gets a slot only if the applied state allows the
+    /// command.
     fn enqueue_or_park(
         &mut self,
         engine: &Shard,
@@ -156,7 +161,8 @@ impl<R> LeaderState<R> {
         };
         let product = &attempt.reserve.product;
         match engine.check_attempt(attempt, proposal.key.is_some()) {
-            // The home lane decides, so the key is not fenced here.
+            // The request is decided by the buyer's home lane (the one lane that serves this buyer), so do
+            // not fence its key here.
             Err(refusal @ Refusal::WrongLane { .. }) => self.refuse(ctx, None, smallvec![waiter], &refusal),
             Err(refusal) if !is_lane_short(engine, product, &refusal) => {
                 self.refuse(ctx, proposal.key.as_ref(), smallvec![waiter], &refusal);
@@ -217,8 +223,8 @@ impl<R> LeaderState<R> {
     /// `Superseded` promises that no request with the key has taken effect so far. Like a refusal, it
     /// therefore fences the key and waits for a leadership check.
     ///
-    /// `WrongLane` would send the request on to its home lane, which does not know that this shard refused the key
-    /// before the product existed.
+    /// `WrongLane` is never returned, because it would redirect the request to the buyer's home lane. This
+    /// shard may have refused the key before the product existed, and the home lane would not know that.
     fn reject_superseded(
         &mut self,
         engine: &Shard,
@@ -270,6 +276,7 @@ fn read_reply(result: Result<ShardResponse, Refusal>) -> Reply {
     result.map_or_else(Reply::Refused, |response| Reply::Done { response, replayed: false })
 }
 
+/// Returns whether `command` adds a buyer to a waiting room, waitlist or draw (lottery).
 fn is_join(command: &Command) -> bool {
     matches!(command, Command::Access(access) if matches!(**access, AccessCommand::Join(..)))
 }

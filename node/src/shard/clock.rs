@@ -14,7 +14,7 @@ pub struct ClockReading {
     pub boot_ms: u64,
     /// Wall clock in milliseconds since the Unix epoch. May jump.
     pub wall_ms: u64,
-    /// The same clock in microseconds, for latency measurements.
+    /// The monotonic clock of `boot_ms` in microseconds, for latency measurements.
     pub boot_us: u64,
 }
 
@@ -99,7 +99,7 @@ impl LogClock {
     /// The clock starts at the best [`LogTimeEstimate`], and never before `last_entry_time`. It starts at the
     /// lower median of the wall clocks instead if there is no estimate, or if that median is ahead of the
     /// estimate by at most [`LAG_MAX`]. One fast wall clock cannot cause this, because the lower median of
-    /// two clocks is the earlier one.
+    /// two clocks is the earlier clock.
     ///
     /// `last_entry_time` must be the timestamp of the newest log entry, not merely of the last applied one,
     /// because wall clocks are also validated against it.
@@ -124,8 +124,8 @@ impl LogClock {
         self.anchor.after(LogDuration(u64::try_from(slewed_ms).unwrap_or(0)))
     }
 
-    /// Returns the earliest [`ClockReading::boot_ms`] that [`LogClock::now`] can convert. An earlier reading gives
-    /// the same time as this one.
+    /// Returns the earliest [`ClockReading::boot_ms`] that [`LogClock::now`] can convert. All earlier
+    /// readings map to the clock's anchor time.
     pub(crate) fn anchored_at_ms(&self) -> u64 {
         self.anchored_at_ms
     }
@@ -170,7 +170,7 @@ fn lower_median(times: impl Iterator<Item = LogTime>) -> Option<LogTime> {
 mod tests {
     use super::*;
 
-    const DAY: u64 = 86_400_000;
+    const DAY_MS: u64 = 86_400_000;
 
     fn at(boot_ms: u64) -> ClockReading {
         ClockReading { boot_ms, ..ClockReading::default() }
@@ -189,21 +189,21 @@ mod tests {
 
     #[test]
     fn lagging_estimates_cause_no_drift() {
-        let start = 1_000 * DAY;
+        let start = 1_000 * DAY_MS;
         let mut clock = LogClock::anchored(at(0), LogTime(start), &[]);
-        for boot_ms in (0..DAY).step_by(5_000) {
+        for boot_ms in (0..DAY_MS).step_by(5_000) {
             let now = clock.now(at(boot_ms));
             let lagging = estimated(1, now.0 - 10, start + boot_ms);
             clock.steer(at(boot_ms), &[wall(LogTime(start + boot_ms)), lagging, lagging]);
         }
-        let error = clock.now(at(DAY)).0.abs_diff(start + DAY);
+        let error = clock.now(at(DAY_MS)).0.abs_diff(start + DAY_MS);
         assert!(error < 20, "{error} ms off after a day");
     }
 
     #[test]
     fn single_wrong_wall_clock_is_ignored() {
-        let correct = LogTime(1_000 * DAY);
-        for wrong in [correct.0 - DAY, correct.0 + DAY] {
+        let correct = LogTime(1_000 * DAY_MS);
+        for wrong in [correct.0 - DAY_MS, correct.0 + DAY_MS] {
             let times = [correct, LogTime(wrong), correct].map(wall);
             let clock = LogClock::anchored(at(5), LogTime(0), &times);
             assert_eq!(clock.now(at(5)), correct);
@@ -220,7 +220,7 @@ mod tests {
     #[test]
     fn steering_is_continuous_and_bounded() {
         let mut clock = LogClock::anchored(at(0), LogTime(1_000_000), &[]);
-        clock.steer(at(0), &[wall(LogTime(1_000_000 + DAY))]);
+        clock.steer(at(0), &[wall(LogTime(1_000_000 + DAY_MS))]);
         assert_eq!(clock.now(at(0)), LogTime(1_000_000));
         assert_eq!(clock.now(at(100_000)), LogTime(1_100_100));
         let before = clock.now(at(100_000));
@@ -231,12 +231,12 @@ mod tests {
 
     #[test]
     fn anchor_uses_best_estimate_of_latest_term() {
-        let day_ahead = 5_000 + DAY;
+        let day_ahead = 5_000 + DAY_MS;
         let times = [
             estimated(3, 9_000, 0),
             estimated(4, 5_000, day_ahead),
             estimated(4, 4_000, 4_500),
-            wall(LogTime(DAY)),
+            wall(LogTime(DAY_MS)),
         ];
         assert_eq!(LogClock::anchored(at(0), LogTime(0), &times).now(at(0)), LogTime(5_000));
         assert_eq!(LogClock::anchored(at(0), LogTime(5_001), &times).now(at(0)), LogTime(5_001));
@@ -252,7 +252,7 @@ mod tests {
             "the earlier of two clocks counts"
         );
         assert_eq!(
-            start_time(&[estimated(4, 5_000, DAY), wall(LogTime(DAY))]),
+            start_time(&[estimated(4, 5_000, DAY_MS), wall(LogTime(DAY_MS))]),
             5_000,
             "an offset this large is not lag"
         );
@@ -268,11 +268,11 @@ mod tests {
 
     #[test]
     fn anchor_ignores_wall_clock_far_behind() {
-        let (newest, now) = (LogTime(2 * DAY), LogTime(2 * DAY + 7_000));
+        let (newest, now) = (LogTime(2 * DAY_MS), LogTime(2 * DAY_MS + 7_000));
         let start_time = |times: &[NodeTime]| LogClock::anchored(at(0), newest, times).now(at(0));
-        assert_eq!(start_time(&[wall(LogTime(DAY)), wall(now)]), now, "the shard was only idle");
+        assert_eq!(start_time(&[wall(LogTime(DAY_MS)), wall(now)]), now, "the shard was only idle");
         let stale_estimate =
-            NodeTime { estimate: Some(LogTimeEstimate { term: 4, log_time: newest }), wall: LogTime(DAY) };
+            NodeTime { estimate: Some(LogTimeEstimate { term: 4, log_time: newest }), wall: LogTime(DAY_MS) };
         assert_eq!(
             start_time(&[stale_estimate, wall(LogTime(now.0 - 3_000))]),
             LogTime(now.0 - 3_000),
@@ -284,14 +284,14 @@ mod tests {
             newest,
             "the earlier plausible clock counts"
         );
-        let three = [LogTime(DAY), now, LogTime(3 * DAY)].map(wall);
+        let three = [LogTime(DAY_MS), now, LogTime(3 * DAY_MS)].map(wall);
         assert_eq!(start_time(&three), now);
     }
 
     #[test]
     fn log_time_ahead_of_most_wall_clocks_keeps_advancing() {
-        let newest = LogTime(2 * DAY);
-        for times in [&[DAY, DAY][..], &[DAY, DAY, 3 * DAY], &[DAY]] {
+        let newest = LogTime(2 * DAY_MS);
+        for times in [&[DAY_MS, DAY_MS][..], &[DAY_MS, DAY_MS, 3 * DAY_MS], &[DAY_MS]] {
             let times: Vec<NodeTime> = times.iter().map(|&time| wall(LogTime(time))).collect();
             let mut clock = LogClock::anchored(at(0), newest, &times);
             assert_eq!(clock.now(at(0)), newest);
@@ -306,8 +306,8 @@ mod tests {
 
     #[test]
     fn steering_ignores_wall_clock_far_behind() {
-        let mut clock = LogClock::anchored(at(0), LogTime(2 * DAY), &[]);
-        clock.steer(at(0), &[wall(LogTime(DAY)), wall(LogTime(2 * DAY))]);
-        assert_eq!(clock.now(at(100_000)), LogTime(2 * DAY + 100_000));
+        let mut clock = LogClock::anchored(at(0), LogTime(2 * DAY_MS), &[]);
+        clock.steer(at(0), &[wall(LogTime(DAY_MS)), wall(LogTime(2 * DAY_MS))]);
+        assert_eq!(clock.now(at(100_000)), LogTime(2 * DAY_MS + 100_000));
     }
 }

@@ -97,9 +97,10 @@ impl ClockPoller {
 /// Adjusts a response for its round-trip time `rtt`, or discards it if it is too old.
 ///
 /// The peer read its clocks at an unknown point during the round trip, so its wall clock has since advanced
-/// by up to `rtt`. If `local_wall` is in that range, the clocks may agree, so it replaces the peer's reading.
-/// The leader steers the timestamps of log entries toward these readings, and without the replacement they would
-/// lag by the network delay. Readings that are kept as received may lag, but never run ahead.
+/// by up to `rtt`. If `local_wall` is in that range, the clocks may agree, so `local_wall` replaces the
+/// peer's reading. The leader steers the timestamps of log entries toward these readings, and without the
+/// replacement they would lag by the network delay. Readings that are kept as received may lag, but never run
+/// ahead.
 ///
 /// The call's timeout cannot replace the check of `rtt`: after this process is paused, the response and the
 /// timeout become ready together.

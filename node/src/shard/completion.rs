@@ -50,8 +50,8 @@ impl<R> LeaderState<R> {
             let (done, replayed) = match outcome {
                 Outcome::Done(done) => (done, false),
                 Outcome::Replayed(done) => (done, true),
-                // The command expired or needs a newer version of the state machine. Let the senders retry: a
-                // duplicate request that shares this result may have a later deadline.
+                // The command expired or needs a newer version of the state machine. Let the senders retry,
+                // because a duplicate request that waits for the same result may have a later deadline.
                 Outcome::Refused(Refusal::TooLate | Refusal::NotReady) => {
                     let reply = Reply::NotExecuted(NotExecutedReason::Expired);
                     waiters.into_iter().for_each(|waiter| ctx.reply(waiter.reply_to, reply.clone()));

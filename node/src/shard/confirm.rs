@@ -1,11 +1,11 @@
 //! Holds back refusals and reads until a quorum confirms that this node is still the leader.
 //!
-//! They are decided from the applied state, which is stale on a leader that was deposed without knowing it.
-//! Each reply therefore waits for a round (one poll of a quorum, see [`super::leadership_check`]) that starts
-//! after the decision. One round covers all replies waiting at its start.
+//! Refusals and reads are decided from the applied state, which is stale on a leader that was deposed without
+//! knowing it. Each reply therefore waits for a round (one poll of a quorum, see [`super::leadership_check`])
+//! that starts after the decision. One round covers all replies waiting at its start.
 //!
 //! A forwarded request skips this queue if the forwarding node still voted for this leader after receiving
-//! it, and the two nodes form a quorum.
+//! the request, and the two nodes form a quorum.
 
 use engine::LogTime;
 

@@ -55,7 +55,8 @@ pub struct Core<R> {
     /// Whether applying entries collects their events for live update streams.
     should_collect_events: bool,
     is_short_of_memory: bool,
-    /// Continues across leader states, so that a late answer to a request for units matches no newer request.
+    /// Next sequence number for parked requests and for this shard's requests for more stock. It continues
+    /// across terms, so that a late answer from an earlier term cannot match a newer request.
     parked_sequence: u64,
 }
 
@@ -278,7 +279,8 @@ impl<R> Core<R> {
         if ctx.reading.boot_ms >= self.timeouts_checked_at_ms + TIMEOUT_CHECK_INTERVAL_MS {
             self.timeouts_checked_at_ms = ctx.reading.boot_ms;
             leader.time_out_requests(ctx);
-            // An expired request may have held up others, and a lane that is short of units commits nothing.
+            // Retry the parked requests, which an expired request may have blocked. Commits also retry them,
+            // but a lane (this shard's share of a product's stock) with too few units produces no commits.
             leader.unpark(&self.engine, ctx);
         }
     }

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 /// Number of most recent indexes whose hashes are all kept.
 const RECENT_MAX: usize = 1_024;
-/// Of the older hashes, only those at multiples of this index are kept, to compare with a lagging replica.
+/// Distance between the log indexes whose hashes are kept for longer, for comparison with a lagging replica.
 const CHECKPOINT_INTERVAL: u64 = 64;
 const CHECKPOINTS_MAX: usize = 1_024;
 

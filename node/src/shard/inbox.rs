@@ -58,7 +58,7 @@ pub struct Inbox {
     work: Mutex<VecDeque<Work>>,
     requests: Mutex<RequestQueue>,
     is_woken: AtomicBool,
-    /// Set while no actor drains the queues. Changed only with both of them locked.
+    /// Set while no actor drains the queues. Changed only while both queues are locked.
     is_closed: AtomicBool,
     waker: Mutex<Option<Box<dyn Fn() + Send + Sync>>>,
 }
@@ -128,7 +128,8 @@ impl Inbox {
         self.is_closed.store(false, Ordering::Relaxed);
     }
 
-    /// Drops all work and replies `NotLeader` to all requests, queued or later, until [`Inbox::open`].
+    /// Drops all queued work and replies `NotLeader` to all queued requests. New work and requests are
+    /// treated the same way until [`Inbox::open`] is called.
     pub(crate) fn close(&self) {
         let (_work, queue) = {
             let (mut work, mut requests) = (locked(&self.work), locked(&self.requests));

@@ -22,7 +22,7 @@ pub(super) struct Waiter<R> {
 pub(super) type Waiters<R> = SmallVec<[Waiter<R>; 1]>;
 
 pub(super) enum JoinResult<R> {
-    /// The key was not in flight, and the waiter is now its first.
+    /// The key was not in flight, and this is its first waiter.
     First,
     /// The waiter will share the result of an earlier request.
     Joined,

@@ -3,8 +3,8 @@
 //! A client that gets no response retries, possibly through another node, and may be refused. If its first
 //! request were admitted afterwards, it would reserve units that the client does not know about. The leader
 //! therefore records when it refused each idempotency key, and rejects requests with that key that were sent
-//! earlier. It does not know what previous leaders refused, so it also rejects every request with a key that
-//! was sent before its term.
+//! earlier. It does not know what previous leaders refused, so it also rejects every request that has an
+//! idempotency key and was sent before the leader's term began.
 
 use engine::{LogDuration, LogTime};
 

@@ -1,8 +1,8 @@
 //! A follower's estimate of log time (the leader's clock for timestamping batches), from polled samples.
 //!
 //! Network delay only makes a sample too early, so the sample that extrapolates to the latest time is the
-//! most accurate. Using the others would move log time back on one failover and forward on the next, which
-//! would expire reservations early.
+//! most accurate. Using any other sample would move log time back on one failover and forward on the next,
+//! which would expire reservations early.
 //!
 //! Batch timestamps are not used as samples: a batch may have waited in a log for an unknown time while there
 //! was no quorum or this node was down.

@@ -50,7 +50,8 @@ pub(super) struct LeaderState<R> {
     pub(super) is_confirmed: bool,
     /// Whether the next flush proposes a batch even if it has no commands.
     pub(super) should_advance_time: bool,
-    /// Whether a node is short of memory, so that new holds and joins are refused.
+    /// Whether a node is short of memory, so that new reservations and requests to join a waiting list are
+    /// rejected.
     pub(super) is_short_of_memory: bool,
     /// Set when Raft fails to commit a batch, which suggests that this node is no longer the leader. Suspends
     /// proposing until the next timer tick, to avoid a tight loop of failures.
@@ -223,7 +224,8 @@ impl<R> LeaderState<R> {
         }
     }
 
-    /// Requests units and a leadership check if requests are waiting for them, and proposes the queued commands.
+    /// Proposes the queued commands. First asks for stock from other shards if parked requests need it, and
+    /// starts a leadership check if replies are waiting for confirmation.
     pub(super) fn flush(&mut self, engine: &Shard, ctx: &mut Context<'_, R>) {
         self.request_units(engine, ctx);
         if let Some(round) = self.unconfirmed.start_round() {
@@ -272,7 +274,8 @@ impl<R> LeaderState<R> {
         let arrival_times: Vec<u64> = metas.iter().map(|meta| meta.arrived_at).collect();
         ctx.record_dequeued(&arrival_times);
         let command_count = proposals.len();
-        // Use the shard's active version of the state machine's logic. Other nodes may lack a newer one.
+        // Use the shard's active version of the state machine's logic. Other nodes may not support a newer
+        // version.
         let batch = Arc::new(NumberedBatch {
             nonce,
             batch: Batch { now, rules_version: engine.rules_version(), proposals },

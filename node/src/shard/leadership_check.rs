@@ -25,7 +25,7 @@ use super::request::LeaderTerm;
 use super::state_machine::Raft;
 
 const ROUND_TIMEOUT: Duration = Duration::from_millis(500);
-/// Time to wait for the `fastest` nodes before querying all others too.
+/// Time to wait for the `fastest` nodes before querying all other voters too.
 const HEDGE_DELAY: Duration = Duration::from_millis(5);
 /// Number of rounds after which all voters are queried at once, to find the fastest again.
 const QUERY_ALL_INTERVAL: u64 = 100;

@@ -53,13 +53,15 @@ pub enum Message<R> {
     },
     /// Requests a batch, even an empty one, so that due timers fire. Ignored while a batch is in flight.
     AdvanceTime,
-    /// Whether a node is short of memory. While one is, the leader refuses new holds and joins.
+    /// Whether a node is short of memory. During a shortage, the leader rejects new reservations and requests
+    /// to join a waiting list.
     MemoryShortage(bool),
-    /// An [`Action::RequestUnits`] ended.
+    /// The result of the [`Action::RequestUnits`] with this `number`.
     UnitsAnswered {
         product: ProductId,
         number: u64,
-        /// Set if the product has too few units. Otherwise units have arrived, or the request failed.
+        /// An upper bound on the product's available units in all shards, if there are too few. `None` if
+        /// units have arrived or the request failed.
         bound: Option<StockBound>,
     },
     Tick,
@@ -94,7 +96,8 @@ pub enum Action<R> {
     PollNodeTimes,
     /// Polls the remote leader for its log time.
     PollLeaderTime(LeaderTerm),
-    /// Asks the product's coordinator for units for this shard's lane. The caller must always respond with
+    /// Requests more units for this shard's lane (its share of a product's stock). The request goes to the
+    /// product's coordinator, which moves stock between lanes. The caller must always respond with
     /// [`Message::UnitsAnswered`].
     RequestUnits {
         product: ProductId,

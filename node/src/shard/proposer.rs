@@ -21,7 +21,7 @@ pub(crate) struct ProposeRequest {
     pub(crate) payload: Payload,
 }
 
-/// Handle for submitting batches. The leader has at most [`INFLIGHT_MAX`] in flight per term.
+/// Handle for submitting batches. The leader has at most [`INFLIGHT_MAX`] batches in flight per term.
 pub(crate) struct Proposer {
     queue: mpsc::Sender<ProposeRequest>,
     inbox: Arc<Inbox>,

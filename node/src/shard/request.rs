@@ -101,9 +101,9 @@ pub enum NotExecutedReason {
     Expired,
     /// A queue or the payment provider is at capacity.
     Overloaded,
-    /// A later request with the same idempotency key was, or may have been, refused, or the leader stopped
-    /// waiting for units from other lanes. No request sent so far with that key has taken effect in this
-    /// shard, or will.
+    /// Either a later request with the same idempotency key was (or may have been) refused, or the leader
+    /// stopped waiting for stock from other shards. No request sent so far with that key has taken effect in
+    /// this shard, or will.
     Superseded,
 }
 

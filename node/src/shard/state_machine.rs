@@ -35,7 +35,8 @@ const APPLY_BYTES_MAX: u64 = 256 << 10;
 /// Initial and maximum backoff for retrying a snapshot on a full disk.
 const DISK_FULL_BACKOFF_MIN: Duration = Duration::from_secs(1);
 const DISK_FULL_BACKOFF_MAX: Duration = Duration::from_secs(60);
-/// Read size when loading a snapshot. It is small, so that the bytes are still in the CPU cache when they are decoded.
+/// Read size when loading a snapshot. It is small, so that the bytes are still in the CPU cache when they are
+/// decoded.
 const READ_BYTES: usize = 64 << 10;
 
 /// The state machine of one shard on one node.
@@ -81,7 +82,8 @@ impl ShardStateMachine {
         self
     }
 
-    /// Returns a token that is cancelled when openraft drops the state machine, which can be after its shutdown.
+    /// Returns a token that is cancelled when openraft drops the state machine, which can happen after Raft's
+    /// shutdown has returned.
     pub(crate) fn dropped(&self) -> CancellationToken {
         self.shutdown.clone()
     }
@@ -218,8 +220,8 @@ impl RaftStateMachine<Types> for ShardStateMachine {
     }
 }
 
-/// Writer of one snapshot from a captured state. A full disk or a failing journal is not fatal, because
-/// the log retains the entries that the snapshot would cover.
+/// Writer of one snapshot from a captured state. A full disk or a failing journal (the files that hold the
+/// shard's events) is not fatal, because the log retains the entries that the snapshot would cover.
 pub struct ShardSnapshotBuilder {
     shard: ShardId,
     inbox: Arc<Inbox>,
@@ -253,8 +255,9 @@ struct Postponed {
 }
 
 impl ShardSnapshotBuilder {
-    /// Builds a snapshot to replace `current`. If postponed, returns `current` instead. It then reports a
-    /// size of zero, which lowers the actor's threshold for the next snapshot to the minimum.
+    /// Builds a snapshot to replace `current`. If the write is postponed, returns `current` instead and
+    /// reports a snapshot size of zero, which lowers the actor's threshold for the next snapshot to the
+    /// minimum.
     async fn build_next(&self, state: StateSnapshot, current: SnapshotFile) -> Result<Snapshot, io::Error> {
         match self.write(state).await? {
             Ok(snapshot) => Ok(snapshot),
@@ -285,7 +288,8 @@ impl ShardSnapshotBuilder {
         }
     }
 
-    /// Makes the snapshot's events durable. Once the snapshot exists, a restart no longer reproduces them.
+    /// Makes the events of the entries that the snapshot covers durable. Once the snapshot exists, a restart
+    /// no longer replays those entries, so it could not recreate their events.
     async fn sync_journal(&self) -> io::Result<()> {
         #[cfg(feature = "injected-bugs")]
         if engine::injected_bugs::is_active(engine::injected_bugs::Bug::PurgeBeforeJournal) {

@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use super::clock;
 use crate::windowed_min::WindowedMin;
 
-/// Buckets up to [`COMMANDS_PER_BATCH`](engine::limits::COMMANDS_PER_BATCH).
+/// Histogram buckets for batch sizes, up to [`COMMANDS_PER_BATCH`](engine::limits::COMMANDS_PER_BATCH).
 const BATCH_SIZE_SCALE: Scale =
     Scale::counts(&[1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000]);
 
@@ -139,7 +139,8 @@ impl ShardStats {
         self.differing_replicas.store(u64::try_from(differing_count).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
-    /// Keeps the highest version, because a replica that is catching up passes through earlier ones.
+    /// Records the shard's active rules version. The highest version is kept, because a replica that is
+    /// catching up passes through earlier versions.
     pub(crate) fn set_active_rules(&self, version: u16) {
         self.active_rules.fetch_max(version, Ordering::Relaxed);
     }

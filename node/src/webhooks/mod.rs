@@ -1,4 +1,5 @@
-//! Webhook requests, signed as Standard Webhooks specifies. [`crate::delivery`] decides what to send and when.
+//! Webhook requests, signed as Standard Webhooks specifies. [`crate::delivery`] decides what to send and
+//! when.
 
 mod endpoint;
 mod signing_key;

@@ -1,4 +1,4 @@
-//! Fast failover replaces a dead leader but never a live one.
+//! Tests that fast failover replaces a dead leader but never a live leader.
 
 use std::future::pending;
 use std::io;
@@ -17,13 +17,16 @@ fn leaders<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> Vec<Option<u64>> {
     nodes.into_iter().flat_map(|node| node.leaders().map(|(_, leader)| leader)).collect()
 }
 
+/// The leader stops while one follower is shutting down. That follower starts no election, but it must still
+/// vote for the other follower.
 #[tokio::test(flavor = "local")]
 async fn departing_follower_lets_the_other_replace_dead_leader() {
     // Election timeouts exceed the test's timeout, so only fast failover can elect a leader.
     let timing = Timing { election_min: 10 * TEST_TIMEOUT, election_max: 20 * TEST_TIMEOUT, ..TIMING };
     for leaving in [0, 1] {
         let cluster = Cluster::start_with(timing, |_, _| Env::real()).await;
-        // A follower with a longer log would deny its vote, so wait for the last entry that a new cluster writes.
+        // A follower with a longer log would deny its vote, so wait for the last entry that a new cluster
+        // writes.
         wait_until("the newest rules version is active on all nodes", async || {
             cluster.nodes().all(|node| stats(node).active_rules() == engine::MAX_RULES_VERSION)
         })

@@ -82,7 +82,7 @@ async fn forwarded_reads_skip_leadership_check() {
 
 #[tokio::test(flavor = "local")]
 async fn large_reports_are_complete() {
-    // More than fit in one response.
+    // More products than fit in one RPC response.
     const PRODUCTS: usize = 50_000;
     let cluster = Cluster::start().await;
     put_products(&cluster.leader, 0..PRODUCTS).await;

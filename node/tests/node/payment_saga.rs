@@ -1,4 +1,5 @@
-//! Tests of the saga actor over HTTP: tasks to reports, leader changes and shutdown.
+//! Tests of the payment saga actor against a mock HTTP provider: executing tasks and reporting their results,
+//! leader changes and shutdown.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

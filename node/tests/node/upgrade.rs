@@ -1,4 +1,5 @@
-//! Rolling upgrade from rules version 1 to 2, simulated by configuring each node's supported version.
+//! Rolling upgrade from rules version 1 to 2, simulated by configuring each node's supported version. A rules
+//! version is a version of the state machine's logic.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -100,7 +101,7 @@ impl UpgradeCluster {
         let scope = IdempotencyScope { principal: buyer, route: "POST".into(), key: "1".into() };
         let op = ShardOp::Command(Command::Reserve(reserve), Some(scope));
         let via = self.nodes.values().next_back().unwrap();
-        // Retry with the same key after an indefinite result, as clients do.
+        // Retry with the same key after an error that leaves the outcome open, as clients do.
         wait_until("a unit is reserved", async || {
             match via.request(SHARD, op.clone(), Instant::now() + TEST_TIMEOUT).await {
                 Ok(CommandResult::Done { .. }) => true,

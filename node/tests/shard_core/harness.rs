@@ -33,7 +33,7 @@ pub(crate) struct Harness {
     pub(crate) pending_checks: Vec<u64>,
     /// Leader terms for which the core has requested the leader's log time.
     pub(crate) time_polls: Vec<LeaderTerm>,
-    /// The lane's requests for units, with their numbers.
+    /// The core's requests for more stock from other shards, each with its request number.
     pub(crate) unit_requests: Vec<(u64, Demand)>,
     pub(crate) replies: BTreeMap<&'static str, Reply>,
     /// Number of events in each publish action, or `None` if they were not collected.
@@ -65,7 +65,7 @@ impl Harness {
         }
     }
 
-    /// Returns a follower with an empty log that supports rules versions up to `max_rules`.
+    /// Returns a follower with an empty log that supports state machine versions up to `max_rules`.
     pub(crate) fn with_max_rules(max_rules: u16) -> Harness {
         let randomness = Randomness { secret: SECRET, nonce: 100 };
         Harness {
@@ -124,7 +124,7 @@ impl Harness {
         }
     }
 
-    /// Elects this node, applies the term's first entry and anchors the clock.
+    /// Elects this node, applies the term's first entry and starts the leader's clock.
     pub(crate) fn elect(&mut self) {
         self.handle(Message::LeaderChanged(Some(self.leader_term)));
         self.handle(Message::LocalLeaderChanged(Some(self.leader_term)));
@@ -222,6 +222,7 @@ impl Harness {
         self.put_with_lanes(product, stock, payment, 1);
     }
 
+    /// Creates or updates a product whose stock is split into `lanes` shares, one per shard.
     pub(crate) fn put_with_lanes(&mut self, product: &str, stock: u64, payment: PaymentMode, lanes: u16) {
         let terms = SaleTerms {
             name: "Shoe".parse().expect("valid value"),

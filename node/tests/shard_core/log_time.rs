@@ -1,4 +1,5 @@
-//! Log time across ticks, failovers, restarts and mass expiry.
+//! Tests of log time (the leader's clock that timestamps log entries) across ticks, failovers, restarts and
+//! the expiry of many reservations at once.
 
 use engine::{LogDuration, LogTime, ShardResponse};
 use node::shard::clock::{LogTimeEstimate, NodeTime};

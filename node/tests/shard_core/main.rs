@@ -1,4 +1,8 @@
-//! Deterministic scenario tests of a shard's core.
+//! Deterministic scenario tests of a shard's core (its decision logic, without I/O).
+//!
+//! An attempt is a reservation or purchase request. The leader parks (holds back) an attempt that needs units
+//! claimed by uncommitted requests. After refusing an idempotency key, the leader fences it: it rejects
+//! requests with that key that were sent before the refusal.
 
 mod access;
 mod harness;
@@ -20,8 +24,8 @@ fn is_sold_out(reply: Option<&Reply>) -> bool {
     matches!(reply, Some(Reply::Refused(Refusal::SoldOut { .. })))
 }
 
-fn is_done(reply: Option<&Reply>, as_replay: bool) -> bool {
-    matches!(reply, Some(Reply::Done { replayed, .. }) if *replayed == as_replay)
+fn is_done(reply: Option<&Reply>, expect_replayed: bool) -> bool {
+    matches!(reply, Some(Reply::Done { replayed, .. }) if *replayed == expect_replayed)
 }
 
 fn is_not_executed(reply: Option<&Reply>, reason: NotExecutedReason) -> bool {

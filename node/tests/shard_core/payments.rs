@@ -1,4 +1,5 @@
-//! Admission of provider payments on the leader.
+//! Tests of the leader's admission control for payments. A slot is capacity reserved at the payment provider
+//! for one payment.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};

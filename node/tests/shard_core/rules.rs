@@ -1,4 +1,4 @@
-//! The rules version that a leader stamps on its batches.
+//! Tests of the rules version (version of the state machine's logic) that a leader writes into its batches.
 
 use engine::Command;
 use engine::command::ActivateRules;
