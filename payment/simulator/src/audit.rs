@@ -1,5 +1,5 @@
-//! A report of every payment intent, charge, refund, dispute and idempotency key that the simulator stores. Tests
-//! compare it with the client's own records.
+//! A report of every payment intent, charge, refund, dispute and idempotency key that the simulator stores.
+//! Tests compare it with the client's own records.
 
 use std::collections::HashMap;
 

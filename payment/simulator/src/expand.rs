@@ -31,7 +31,8 @@ impl ObjectKind {
             (ObjectKind::Charge | ObjectKind::Refund | ObjectKind::Dispute, "payment_intent") => {
                 Some(ObjectKind::Intent)
             }
-            // The following cannot be expanded further. All except `refunds` and `customer` are always null.
+            // The following properties cannot be expanded further. All except `refunds` and `customer` are
+            // always null.
             (ObjectKind::Charge, "refunds") => Some(ObjectKind::Leaf),
             (ObjectKind::Charge | ObjectKind::Refund, "balance_transaction") => Some(ObjectKind::Leaf),
             (ObjectKind::Intent, "customer" | "on_behalf_of" | "application") => Some(ObjectKind::Leaf),

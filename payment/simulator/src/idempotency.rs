@@ -27,6 +27,7 @@ pub(crate) struct StoredResponse {
     pub(crate) should_retry: Option<bool>,
     /// Id of the request that was executed.
     pub(crate) request: String,
+    /// Execution time in milliseconds on the simulator's clock.
     pub(crate) at: i64,
 }
 

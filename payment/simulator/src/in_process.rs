@@ -1,4 +1,4 @@
-//! An in-process simulator with no listener and no ledger file.
+//! An in-process simulator with no listener and no ledger file (write-ahead log).
 
 use std::sync::Arc;
 use std::time::Duration;

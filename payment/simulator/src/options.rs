@@ -42,7 +42,8 @@ pub struct WebhookOptions {
 }
 
 impl Default for WebhookOptions {
-    /// Retries after ten seconds at first and, like Stripe, for up to three days. The timeout is ten seconds.
+    /// The first retry is after ten seconds. Retries continue for up to three days, as at Stripe. The timeout
+    /// is ten seconds.
     fn default() -> WebhookOptions {
         WebhookOptions {
             first_retry_delay: Duration::from_secs(10),

@@ -152,7 +152,8 @@ impl Renderer<'_> {
             "receipt_email": charge.receipt_email,
             "receipt_number": null,
             "receipt_url": null,
-            // Since 2025-03-31.basil, releasing all or part of an authorization does not count as a refund.
+            // Since API version 2025-03-31.basil, releasing all or part of an authorization does not count as
+            // a refund.
             "refunded": charge.captured && charge.amount_refunded >= charge.amount_captured,
             "review": null,
             "shipping": null,

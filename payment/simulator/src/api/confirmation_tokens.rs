@@ -66,7 +66,8 @@ pub(super) fn usable_token<'t>(
         );
         return Err(ApiError::invalid(message).param("setup_future_usage"));
     }
-    // Every token stands for one from Elements without `paymentMethodTypes`, the default of Stripe.js.
+    // The simulator treats every token as created by Stripe Elements without `paymentMethodTypes`, which is
+    // the default in Stripe.js.
     if matches!(intent.accepts, AcceptedMethods::Named | AcceptedMethods::Allowed) {
         return Err(ApiError::invalid(
             "Payment details were collected through Stripe Elements using automatic payment methods and cannot be \

@@ -9,7 +9,7 @@ use crate::object::{ApiError, Charge, Dispute, DisputeStatus, EVIDENCE_FIELDS, E
 use crate::store::{Change, Transaction};
 
 const DAY_SECS: i64 = 24 * 60 * 60;
-/// Evidence is due at the end of the UTC day this many days after the dispute opens.
+/// Number of days that the merchant has to submit evidence. The deadline is the end of the last day in UTC.
 const RESPONSE_DAYS: i64 = 8;
 
 /// Opens a dispute over `amount` of a captured charge.
@@ -49,7 +49,7 @@ pub(crate) fn open_dispute(
     dispute
 }
 
-/// Opens the disputes, if any, that the test card of a newly captured charge calls for.
+/// Opens disputes on a newly captured charge if it was paid with a test card that triggers disputes.
 pub(super) fn open_test_card_disputes(txn: &mut Transaction<'_>, mut charge: Charge) {
     let behavior = txn.store.card(&charge.payment_method).map(|card| card.behavior);
     let Some(CardBehavior::Disputed(claims)) = behavior else { return };
@@ -86,19 +86,19 @@ pub(super) fn list(_: String, mut fields: Fields) -> Result<Operation, ApiError>
 /// Updates metadata or evidence. Evidence is submitted to the bank unless `submit` is false.
 pub(super) fn update(id: String, mut fields: Fields) -> Result<Operation, ApiError> {
     let evidence = read_evidence(&mut fields)?;
-    let submits = fields.boolean("submit")?.unwrap_or(!evidence.is_empty());
+    let should_submit = fields.boolean("submit")?.unwrap_or(!evidence.is_empty());
     let metadata = fields.metadata()?;
     let expand = Expand::read(&mut fields, ObjectKind::Dispute)?;
     fields.finish()?;
     Ok(Operation::new(TargetIntent::Dispute(id.clone()), move |txn| {
         let mut dispute = find_dispute(txn, &id)?;
-        if submits || !evidence.is_empty() {
+        if should_submit || !evidence.is_empty() {
             check_open(&dispute)?;
         }
         dispute.metadata = metadata.applied_to(&dispute.metadata)?;
         dispute.evidence.extend(evidence);
         dispute.evidence.retain(|_, text| !text.is_empty());
-        if submits {
+        if should_submit {
             dispute.submission_count = dispute.submission_count.saturating_add(1);
             dispute.status = if dispute.status.is_inquiry() {
                 DisputeStatus::WarningUnderReview
@@ -109,7 +109,7 @@ pub(super) fn update(id: String, mut fields: Fields) -> Result<Operation, ApiErr
         save(txn, &dispute, "charge.dispute.updated");
         // As at Stripe, the response shows the dispute before the bank's decision.
         let response = txn.renderer().dispute(&dispute, &expand);
-        if submits {
+        if should_submit {
             decide(txn, dispute);
         }
         Ok(response)
@@ -128,8 +128,8 @@ pub(super) fn close(id: String, mut fields: Fields) -> Result<Operation, ApiErro
     }))
 }
 
-/// Applies the decision that Stripe's test values in `uncategorized_text` select. With any other evidence,
-/// the dispute stays under review.
+/// Simulates the bank's decision if the `uncategorized_text` evidence is one of Stripe's test values. With
+/// any other evidence, the dispute stays under review.
 fn decide(txn: &mut Transaction<'_>, mut dispute: Dispute) {
     match dispute.evidence.get("uncategorized_text").map(String::as_str) {
         Some("winning_evidence") => close_as(txn, &mut dispute, DisputeStatus::Won),

@@ -84,7 +84,8 @@ pub(super) fn attach(id: String, mut fields: Fields) -> Result<Operation, ApiErr
     }))
 }
 
-/// Stripe verifies a card when it is attached. Only one of its declining test cards passes.
+/// Verifies a card before it is attached, as Stripe does. All declining test cards fail, except
+/// `pm_card_chargeCustomerFail`.
 fn check_attachable(card: &TestCard) -> Result<(), ApiError> {
     match card.behavior {
         CardBehavior::Declines(decline) if card.name != "pm_card_chargeCustomerFail" => {

@@ -10,7 +10,7 @@ use crate::form::Fields;
 use crate::object::{ApiError, Charge, EventObject, Metadata, Refund, RefundStatus, ScheduledTransition};
 use crate::store::Transaction;
 
-/// Delay before a refund changes status on the test cards for pending and failing refunds.
+/// Delay before a refund changes status, if its test card makes refunds start as pending or fail later.
 const TRANSITION_DELAY_MS: i64 = 5_000;
 
 pub(super) fn create(_: String, mut fields: Fields) -> Result<Operation, ApiError> {

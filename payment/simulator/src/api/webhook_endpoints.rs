@@ -72,8 +72,8 @@ fn new_endpoint(txn: &mut Transaction<'_>, url: String, enabled_events: Vec<Stri
     }
 }
 
-/// Replaces all endpoints of the account with one that sends every event to `url`. Returns its signing
-/// secret.
+/// Replaces all endpoints of the account with a single endpoint that receives every event at `url`. Returns
+/// its signing secret.
 pub(crate) fn subscribe(txn: &mut Transaction<'_>, url: String) -> String {
     let existing: Vec<WebhookEndpoint> =
         txn.store.endpoints.rows().iter().filter(|endpoint| !endpoint.deleted).cloned().collect();

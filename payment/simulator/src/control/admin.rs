@@ -12,7 +12,7 @@ use crate::render;
 
 /// Maximum clock advance per call: one year.
 const ADVANCE_SECONDS_MAX: i64 = 366 * 24 * 60 * 60;
-/// Maximum time that a rolled secret keeps signing: one day, as at Stripe.
+/// Maximum time for which the old secret still signs deliveries after a rotation: one day, as at Stripe.
 const OVERLAP_SECONDS_MAX: i64 = 24 * 60 * 60;
 
 /// Returns how often each rule of the fault script has fired.

@@ -26,8 +26,8 @@ pub(crate) enum RequestFault {
     TooManyRequests(Option<&'static str>),
     /// Returns 400, with an optional error code and parameter name, without executing the request.
     Refused { code: Option<String>, param: Option<String> },
-    /// Returns a 500 without executing the request, and stores it under the idempotency key. The value is the
-    /// `Stripe-Should-Retry` header.
+    /// Returns a 500 without executing the request, and stores it under the idempotency key. The field is the
+    /// value of the `Stripe-Should-Retry` header, or `None` to omit the header.
     ErrorBefore(Option<bool>),
     /// Like `ErrorBefore`, but executes the request first.
     ErrorAfter(Option<bool>),

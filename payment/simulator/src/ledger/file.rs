@@ -46,7 +46,7 @@ pub(crate) fn open(
     Ledger::start(file, next_frame, path.clone()).map_err(LedgerError::io("start the writer for", &path))
 }
 
-/// Writes the file header to a new ledger, or to one whose first write was torn.
+/// Writes the file header to a new ledger, or to a ledger whose first write was torn.
 fn initialize(file: &mut File, directory: &Path, path: &Path) -> Result<(), LedgerError> {
     file.set_len(0).map_err(LedgerError::io("truncate", path))?;
     file.seek(SeekFrom::Start(0)).map_err(LedgerError::io("write to", path))?;

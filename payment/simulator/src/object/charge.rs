@@ -41,7 +41,8 @@ pub(crate) struct Charge {
     pub(crate) transfer_group: Option<String>,
     pub(crate) metadata: Metadata,
     pub(crate) refunds: Vec<String>,
-    /// Absent from ledgers that were written before the simulator supported disputes.
+    /// Ids of the charge's disputes. The field is absent from ledgers (write-ahead logs) that were written
+    /// before the simulator supported disputes.
     #[serde(default)]
     pub(crate) disputes: Vec<String>,
 }

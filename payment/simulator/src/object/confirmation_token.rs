@@ -1,4 +1,5 @@
-//! Confirmation tokens, which carry the payment details that Stripe.js collected to the server.
+//! Confirmation tokens. A token passes payment details from Stripe.js in the browser to the merchant's
+//! server.
 
 use serde::{Deserialize, Serialize};
 

@@ -4,7 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use super::intent::Metadata;
 
-/// The statuses that start with `Warning` belong to inquiries, which withdraw no funds.
+/// The status of a dispute. The statuses that start with `Warning` belong to inquiries, which withdraw no
+/// funds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum DisputeStatus {

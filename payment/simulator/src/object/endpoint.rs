@@ -23,7 +23,7 @@ impl fmt::Debug for SigningSecret {
     }
 }
 
-/// A rolled secret that still signs deliveries alongside its replacement.
+/// The previous secret after a rotation. Until it expires, deliveries are signed with both secrets.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct RetiringSecret {
     pub(crate) secret: SigningSecret,

@@ -56,6 +56,7 @@ pub(crate) struct Event {
     /// The account's API version when the event was created. It applies in API responses, and to webhook
     /// endpoints that have no version of their own.
     pub(crate) api_version: String,
+    /// Id of the API request that caused the event.
     pub(crate) request: Option<String>,
     pub(crate) idempotency_key: Option<String>,
     pub(crate) object: EventObject,

@@ -88,6 +88,7 @@ pub(crate) struct Intent {
     pub(crate) serial: u64,
     /// Sequence number across all accounts, starting at 1. Fault scripts select it with `order`.
     pub(crate) order: u64,
+    /// Random part of the client secret.
     pub(crate) secret: String,
     pub(crate) created: i64,
     pub(crate) amount: i64,

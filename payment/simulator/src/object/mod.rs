@@ -1,4 +1,6 @@
 //! The stored form of API objects. [`crate::render`] converts them to API JSON.
+//!
+//! An object's `serial` is the number from which its id is derived. Its `created` time is in Unix seconds.
 
 mod charge;
 mod confirmation_token;

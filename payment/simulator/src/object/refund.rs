@@ -25,6 +25,7 @@ impl RefundStatus {
     }
 }
 
+/// A future change of a refund's status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ScheduledTransition {
     /// Due time in milliseconds on the simulator's clock.

@@ -33,8 +33,8 @@ pub(in crate::api) fn confirm(id: String, mut fields: Fields) -> Result<Operatio
     }))
 }
 
-/// Checks that the intent can be confirmed, completes `confirmation` from its token and returns the card to
-/// charge.
+/// Checks that the intent can be confirmed, fills in the missing fields of `confirmation` from its
+/// ConfirmationToken, and returns the card to charge.
 pub(super) fn check_confirmable(
     txn: &Transaction<'_>,
     intent: &Intent,

@@ -34,7 +34,8 @@ pub(in crate::api) fn create(_: String, mut fields: Fields) -> Result<Operation,
     let amount = fields.integer_min("amount", 1)?.ok_or_else(|| fields.missing_error("amount"))?;
     let currency = read_currency(&mut fields)?.ok_or_else(|| fields.missing_error("currency"))?;
     check_amount(amount, &currency)?;
-    // The simulator does not support `manual`, which requires a second confirmation after 3-D Secure.
+    // The simulator does not support `confirmation_method=manual`, which requires a second confirmation after
+    // 3-D Secure.
     fields.one_of("confirmation_method", &["automatic"])?;
     let confirm = fields.boolean("confirm")?.unwrap_or(false);
     let (mut confirmation, first_confirm_param) = ConfirmParams::read(&mut fields)?;

@@ -86,8 +86,8 @@ pub(super) struct ConfirmParams {
 }
 
 impl ConfirmParams {
-    /// Reads all confirmation parameters except the payment method. Also returns the name of the first one
-    /// that was present.
+    /// Reads all confirmation parameters except the payment method. Also returns the name of the first
+    /// parameter that was present.
     pub(super) fn read(fields: &mut Fields) -> Result<(ConfirmParams, Option<&'static str>), ApiError> {
         let token = fields.text("confirmation_token")?;
         let return_url = fields.url("return_url")?;
@@ -112,7 +112,7 @@ impl ConfirmParams {
         Ok((confirmation, present.into_iter().find(|(present, _)| *present).map(|(_, name)| name)))
     }
 
-    /// Takes from `token` the values that the request does not give itself.
+    /// Fills in the parameters that the request omitted with the values from `token`.
     pub(super) fn fill_from(&mut self, token: &ConfirmationToken) {
         self.payment_method.get_or_insert_with(|| token.payment_method.clone());
         self.return_url = self.return_url.take().or_else(|| token.return_url.clone());
@@ -194,7 +194,7 @@ pub(super) fn find_card(
         card.ok_or_else(|| ApiError::resource_missing(400, "PaymentMethod", method, "payment_method"))?;
     let owner = txn.store.payment_methods.get(method).and_then(|stored| stored.customer.as_deref());
     match (owner, customer) {
-        // Stripe names the parameter `source` here, although the request has none.
+        // Stripe names the parameter `source` here, although the request has no such parameter.
         (Some(owner), None) => Err(ApiError::invalid(format!(
             "The `payment_method` parameter supplied {method} belongs to the Customer {owner}. Please include the \
              Customer in the `customer` parameter on the PaymentIntent."
