@@ -25,7 +25,7 @@ const STATUS_CLASSES: [&str; 5] = ["1xx", "2xx", "3xx", "4xx", "5xx"];
 /// The gateway's metrics. All label values come from fixed sets, which bounds cardinality.
 #[derive(Clone, Debug)]
 pub(crate) struct Metrics {
-    /// When all counters were zero.
+    /// When the metrics were created, which is the time that all counters count from.
     pub(crate) started_at: LogTime,
     reservations: OutcomeCounters,
     webhooks: Family<OutcomeLabels, Counter>,
@@ -53,7 +53,7 @@ struct ReasonLabels {
     reason: &'static str,
 }
 
-/// The stage in which a slow client timed out.
+/// The stage (`with`) in which a slow client timed out: sending a request or reading a response.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct SlowClientLabels {
     with: &'static str,

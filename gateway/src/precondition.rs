@@ -16,7 +16,7 @@ pub(crate) enum Precondition {
     Absent,
     /// The product must exist.
     Present,
-    /// The revision must be one of these.
+    /// The product must have one of the listed revisions.
     OneOf(Vec<u64>),
     /// Never satisfied: both headers were sent, or no ETag can match a revision.
     Impossible,

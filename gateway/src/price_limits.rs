@@ -5,8 +5,9 @@ use engine::{AmountLimits, PaymentMode, SaleTerms, limits};
 use crate::port::Payments;
 use crate::problem::Problem;
 
-/// Checks that the provider can charge for every purchase that `terms` allows. Its minimum charge applies to
-/// the price of one unit, and its maximum to the price of the most units that a buyer can buy at once.
+/// Checks that the provider can charge for every purchase that `terms` allows. The price of one unit must
+/// reach the provider's minimum charge, and the total of the largest allowed purchase must not exceed its
+/// maximum charge.
 pub(crate) fn check(payments: &impl Payments, terms: &SaleTerms) -> Result<(), Problem> {
     if terms.payment != PaymentMode::Provider {
         return Ok(());

@@ -15,7 +15,7 @@ pub struct RequestId(Repr);
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Repr {
     FromClient(HeaderValue),
-    /// Hex digits. Not stored as a `HeaderValue`, because cloning one allocates.
+    /// Hex digits. Not stored as a `HeaderValue`, because cloning a `HeaderValue` allocates.
     Generated([u8; 32]),
 }
 

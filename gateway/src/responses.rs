@@ -96,6 +96,8 @@ pub(crate) fn expect_reservation(response: ShardResponse) -> Result<Box<Reservat
     }
 }
 
+/// Extracts the settings and state that determine how a product group is sold: openly, by queue or by
+/// lottery.
 pub(crate) fn expect_access(response: ShardResponse) -> Result<Box<AccessView>, Problem> {
     match response {
         ShardResponse::Access(access) => Ok(access),
@@ -103,6 +105,7 @@ pub(crate) fn expect_access(response: ShardResponse) -> Result<Box<AccessView>, 
     }
 }
 
+/// Extracts a buyer's entry in a queue, waitlist or lottery.
 pub(crate) fn expect_entry(response: ShardResponse) -> Result<Box<EntryView>, Problem> {
     match response {
         ShardResponse::Entry(entry) => Ok(entry),

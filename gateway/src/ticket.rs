@@ -24,7 +24,7 @@ const EXPIRY_STEP: LogDuration = LogDuration::from_secs(10);
 /// Lifetime of a ticket for reconnecting. It can be long because the ticket never appears in a URL and is
 /// only sent on an authorized stream.
 const RESUME_TICKET_TTL: LogDuration = LogDuration::from_secs(24 * 3_600);
-/// HMAC-SHA256 truncated to 128 bits.
+/// Length of a ticket's signature: HMAC-SHA256 truncated to 128 bits.
 const SIGNATURE_BYTES: usize = 16;
 /// Length of a ticket before its signature: one byte for the audience and eight for the expiry.
 const HEAD_BYTES: usize = 9;
@@ -157,7 +157,7 @@ impl UrlSigner<'_> {
         Some(format!("/v1/products/{}/stock/stream?ticket={}", product.id, URL_SAFE_NO_PAD.encode(ticket)))
     }
 
-    /// Returns the URL of a reservation stream with the view for `audience`.
+    /// Returns the URL of a reservation stream that shows the fields that `audience` may see.
     pub(crate) fn reservation_url(
         &self,
         reservation: &ReservationView,
@@ -165,7 +165,7 @@ impl UrlSigner<'_> {
     ) -> Option<String> {
         let expires_at = url_ticket_expiry(reservation.created_at, self.now);
         let ticket = self.keys?.sign(TicketSubject::Reservation(reservation.id), audience, expires_at)?;
-        // Every granted hold has this URL, so it is built in one allocation.
+        // This is a hot path: every successful reservation response has this URL. Build it in one allocation.
         let mut url = String::with_capacity(RESERVATION_URL_BYTES);
         write!(url, "/v1/reservations/{}/stream?ticket=", reservation.id).ok()?;
         URL_SAFE_NO_PAD.encode_string(ticket, &mut url);

@@ -1,8 +1,8 @@
 //! Suppresses redundant self-wakeups of HTTP/1.1 connection tasks.
 //!
-//! hyper wakes the connection task whenever a body frame is consumed, so that it reads more. Usually the
-//! whole body arrived with the headers and nothing is left to read, so every request with a body would cost
-//! one useless poll.
+//! hyper wakes the connection task whenever a body frame is consumed, so that the task reads more of the
+//! body. Usually the whole body arrived with the headers and nothing is left to read, so every request with a
+//! body would cost one useless poll.
 
 use std::cell::Cell;
 use std::future::poll_fn;

@@ -1,4 +1,5 @@
-//! All limits of a node, in the order in which they apply to a request.
+//! All limits of a node, in the order in which they apply to a request. An attempt is a request to reserve or
+//! purchase units.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -46,7 +47,8 @@ pub struct Limits {
     pub unlimited: Vec<IpNet>,
     /// Proxies trusted to report the client address.
     pub proxies: TrustedProxies,
-    /// Shard queue delay above which new reservation requests are shed.
+    /// Target for the time that requests wait in a shard's queue. Above it, new reservation requests are
+    /// shed.
     pub queue_delay_target: Duration,
 }
 
@@ -135,8 +137,8 @@ impl Limiter {
         }
     }
 
-    /// Admits a connection, unless the client is at its connection limit or recently opened too many without
-    /// sending a request. Trusted proxies are exempt because they carry many clients.
+    /// Admits a connection, unless the client is at its connection limit or recently opened too many
+    /// connections without sending a request. Trusted proxies are exempt because they carry many clients.
     pub(crate) fn admit_connection(&self, peer: IpAddr) -> Result<ClientPermit, Problem> {
         if self.is_exempt_peer(peer) {
             return Ok(ClientPermit::default());
@@ -206,7 +208,8 @@ impl Limiter {
         Ok(())
     }
 
-    /// Admits a step of a payment. The global rate limit applies only if it has no [priority](PaymentPriority).
+    /// Admits a request that is part of paying for a reservation. The global rate limit applies only if the
+    /// request gets no [priority](PaymentPriority).
     pub(crate) fn admit_payment(
         &self,
         step: PaymentStep,
@@ -221,7 +224,8 @@ impl Limiter {
         Ok(Admitted { quota, ..admitted })
     }
 
-    /// Admits a poll. Its handler applies [`PollLimits`] instead of the per-address and global rate limits.
+    /// Admits a poll: a read that a buyer repeats while waiting in a queue, waitlist or draw (lottery). Its
+    /// handler applies [`PollLimits`] instead of the per-address and global rate limits.
     pub(crate) fn admit_poll(&self, peer: Option<IpAddr>, headers: &HeaderMap) -> Admitted<'_> {
         let role = self.api_tokens.role_from_headers(headers);
         Admitted {

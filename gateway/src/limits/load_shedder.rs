@@ -16,9 +16,9 @@ const UNLIMITED: usize = usize::MAX;
 ///
 /// There is no limit while the queue delay is within the target. Above it, the limit is the number of
 /// requests that the shard serves in the target time, which by Little's law restores the target delay. The
-/// in-flight count is limited because it is known immediately, whereas a request's delay is known only
-/// afterwards. The limit is lifted once the delay is within the target and less than half of the limit is in
-/// use.
+/// shedder acts on the number of in-flight requests because that number is known immediately, whereas a
+/// request's delay is known only afterwards. The limit is lifted once the delay is within the target and less
+/// than half of the limit is in use.
 pub(crate) struct LoadShedder {
     delay_target: Duration,
     shards: Box<[ShardLimit]>,

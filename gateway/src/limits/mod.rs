@@ -8,9 +8,10 @@
 //! 4. Rate of reservation requests per buyer.
 //! 5. Queue delay at the target shard ([`load_shedder`]).
 //!
-//! Reads that waiting buyers repeat skip steps 2 to 4, and have their own limits ([`polls`]). Each attempt
-//! of a batch takes steps 2 to 5, once the batch has capacity ([`batches`]).
-//! Payments for existing reservations skip step 5, and have their own rate for step 3 ([`payments`]).
+//! Status polls by waiting buyers skip steps 2 to 4, and have their own limits ([`polls`]). A batch request
+//! is first checked against the node's capacity for batches ([`batches`]), and then each reservation or
+//! purchase in it goes through steps 2 to 5. Payments for existing reservations skip step 5, and have their
+//! own rate for step 3 ([`payments`]).
 
 mod backoff;
 mod batches;

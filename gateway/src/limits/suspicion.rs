@@ -15,10 +15,13 @@ const BURSTS_MAX: u64 = 16;
 /// One leaky bucket per buyer or client address, which drains at the normal rate. Unlike a token bucket, it
 /// also counts rejected requests, so the suspicion level keeps rising while the caller persists.
 pub(super) struct SuspicionTracker {
+    /// Time at which each key's bucket will be empty, in nanoseconds since `started_at`.
     drained_at_by_key: RateTable,
     hasher: KeyHasher,
     started_at: Instant,
+    /// Time that one request takes to drain from a bucket.
     request_drain_nanos: u64,
+    /// Time that one full burst of requests takes to drain from a bucket.
     burst_drain_nanos: u64,
     /// Cap on a bucket's content, as a multiple of the burst size.
     bursts_max: u64,

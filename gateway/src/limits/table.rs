@@ -7,10 +7,11 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 use governor::nanos::Nanos;
 use governor::state::StateStore;
 
-/// Ten slots (a key tag and a time each) and the row's lock fill two cache lines, which the CPU fetches
-/// together.
+/// Number of entries in a row. Ten slots (a key tag and a time each) and the row's lock fill two cache lines,
+/// which the CPU fetches together.
 const SLOTS_PER_ROW: usize = 10;
-/// A chunk is 64 KiB and is allocated on first use, which takes a few microseconds.
+/// Number of rows that are allocated together. Such a chunk is 64 KiB and is allocated on first use, which
+/// takes a few microseconds.
 const ROWS_PER_CHUNK: usize = 512;
 const CHUNKS: usize = 256;
 

@@ -9,7 +9,7 @@ use crate::problem::Code;
 
 /// Name of the bearer token security scheme.
 pub(super) const TOKEN_SCHEME: &str = "token";
-/// Name of the security scheme of the console's session.
+/// Name of the security scheme of the web console's session cookie.
 pub(super) const SESSION_SCHEME: &str = "session";
 
 /// The callers that may use a route, as documented in `docs/api.md`.
@@ -17,14 +17,15 @@ pub(super) const SESSION_SCHEME: &str = "session";
 pub(crate) enum Access {
     /// Any client that can reach the listener.
     Public,
-    /// Any authenticated caller, or any client if buyer authentication is open.
+    /// Any authenticated caller, or any client if buyers need no credentials ([`BuyerAuth::Open`]).
     Visitor,
     Buyer,
-    /// A buyer, who sees only their own objects, or an API token, which sees those of all buyers.
+    /// A buyer or an API token. A buyer sees only their own objects, and an API token sees those of all
+    /// buyers.
     Reader,
     /// A buyer, or a service token acting for any buyer.
     BuyerOrService,
-    /// A caller that may name any buyer: a service token, or any client if buyer authentication is open.
+    /// A caller that may name any buyer: a service token, or any client if buyers need no credentials.
     Backend,
     /// A token with at least this role.
     Role(Role),

@@ -109,7 +109,7 @@ impl Operation {
         self
     }
 
-    /// Allows the ticket from a `stream_url` as a credential.
+    /// Allows the ticket (a short-lived signed token) in a `stream_url` as a credential.
     pub(crate) fn accepts_ticket(self) -> Operation {
         let description = "The ticket from a `stream_url`. Use it instead of other credentials.";
         Operation { accepts_ticket: true, ..self }.parameters([parameters::query(
@@ -271,7 +271,8 @@ impl Operation {
     }
 }
 
-/// Gives each undocumented field of a request body the text of its validation error as its description.
+/// Adds a description to each request body field that has none, using the text of the field's validation
+/// error.
 fn describe_fields(mut schema: RefOr<Schema>, expected: fn(&str) -> &'static str) -> RefOr<Schema> {
     if let RefOr::T(Schema::Object(object)) = &mut schema {
         for (name, property) in &mut object.properties {

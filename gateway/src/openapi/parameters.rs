@@ -82,7 +82,8 @@ pub(super) fn in_path(path: &str) -> Vec<Parameter> {
     pairs.filter_map(|(collection, segment)| path_parameter(collection, segment)).collect()
 }
 
-/// If `segment` is a parameter, returns its description, chosen by the segment that precedes it.
+/// Returns the OpenAPI parameter for `segment` if it is a placeholder such as `{id}`. The preceding path
+/// segment, `collection`, determines the schema and description.
 fn path_parameter(collection: &str, segment: &str) -> Option<Parameter> {
     let name = segment.strip_prefix('{')?.strip_suffix('}')?;
     let id = |example: &str| ObjectBuilder::from(schemas::id()).examples([example]).build();

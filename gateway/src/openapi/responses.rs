@@ -72,7 +72,8 @@ pub(super) fn problem_schema() -> Object {
     optional.into_iter().fold(problem, |problem, (name, member)| problem.property(name, member)).build()
 }
 
-/// Returns the schema of an attempt's result in a batch: a reservation, or the members of a problem.
+/// Returns the schema of one result in a batch of reservation or purchase requests: a reservation, or the
+/// fields of an error.
 pub(crate) fn batch_result_schema(reservation_schema: &str) -> Object {
     let described = |schema: Object, text: &str| ObjectBuilder::from(schema).description(Some(text));
     let description = "The result of one attempt. It has `reservation` if `status` is 201. Otherwise it has \

@@ -1,4 +1,5 @@
-//! The provider payment section of the audit report.
+//! The section of the audit report that covers payments made through the payment provider. An alarm is a
+//! payment that needs an operator's attention.
 
 use engine::snapshot::{CappedList, OpenAlarms, PaymentStats};
 use engine::{snapshot, view};

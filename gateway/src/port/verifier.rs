@@ -5,8 +5,8 @@ use std::pin::Pin;
 
 use uuid::Uuid;
 
-/// Resolves to whether a token is valid, or to `None` if the service is unavailable or rejects the node's own
-/// request, for example because of a wrong secret.
+/// Resolves to whether a token is valid, or to `None` if the service is unavailable or rejects the
+/// verification request itself, for example because this node has the wrong secret.
 pub type VerifyFuture<'a> = Pin<Box<dyn Future<Output = Option<bool>> + Send + 'a>>;
 
 /// A service that verifies the CAPTCHA tokens that it issued to browsers.

@@ -24,7 +24,8 @@ pub enum Code {
     PreconditionFailed,
     /// The reservation request requires a solved anti-bot challenge.
     ChallengeRequired,
-    /// The group's queue or draw has not given the buyer a turn.
+    /// The product is sold through a queue (waiting room) or a draw (lottery), which has not admitted the
+    /// buyer.
     NotAdmitted,
     /// `opens_at` is in the future.
     SaleNotStarted,
@@ -42,7 +43,7 @@ pub enum Code {
     StockCommitted,
     /// A queue, waitlist or draw has reached its size limit.
     QueueFull,
-    /// The change of mode would discard waiting buyers.
+    /// Changing how the product is sold would discard buyers who wait in a queue, waitlist or draw.
     BuyersWaiting,
     ReservationExpired,
     /// Events after the cursor are no longer retained.

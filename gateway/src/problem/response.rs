@@ -26,10 +26,10 @@ pub(crate) struct Problem {
     retry_after_secs: Option<u64>,
 }
 
-/// The members that a problem has as a result in a batch.
+/// Selects the fields to serialize when a problem is one of the results in a batch response.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ProblemStyle {
-    /// Omits the text that follows from the other members.
+    /// Omits `type` and `title`, and also `detail` if it only repeats the other fields.
     Compact,
     Full,
 }
@@ -79,11 +79,11 @@ pub(crate) enum ProblemExtension {
     Sold(u64),
     /// The actual total of a payment.
     Amount(u64),
-    /// The group's access mode.
+    /// How the product's group is sold: `open`, `queue` or `draw` (lottery).
     Mode(&'static str),
     /// The size limit of a queue, waitlist or draw.
     Limit(u32),
-    /// The number of buyers that a change would discard.
+    /// The number of waiting buyers that a change would remove from a queue, waitlist or draw.
     Waiting(u64),
     /// The rate limit policy that was exceeded.
     RateLimit(Arc<RateLimitPolicy>),
@@ -188,7 +188,7 @@ impl Problem {
         }
     }
 
-    /// Serializes the problem as the result of an attempt in a batch.
+    /// Serializes the problem as the result of one attempt (a reservation or purchase request) in a batch.
     pub(crate) fn serialize_as_result<S: Serializer>(
         &self,
         style: ProblemStyle,

@@ -64,10 +64,11 @@ pub(super) struct Admission<'c> {
 impl<'c> Admission<'c> {
     /// Runs the admission checks for an attempt on `shard`. `buyer` is `None` if authentication failed.
     ///
-    /// An unauthenticated request does not count against the buyer's rate limit, or any client could exhaust
-    /// that limit. The authentication error is returned later, after the body is validated.
+    /// An unauthenticated request does not count against the buyer's rate limit. Otherwise any client could
+    /// exhaust that limit. The authentication error is returned later, after the body is validated.
     ///
-    /// The shard's concurrency permit is taken later too, so that slow senders cannot block other buyers.
+    /// The shard's concurrency permit is also taken only after the body is read, so that slow senders cannot
+    /// block other buyers.
     pub(super) fn admit<P: Ports>(
         context: &'c Context<P>,
         shard: ShardId,
@@ -80,7 +81,8 @@ impl<'c> Admission<'c> {
         Ok(admission)
     }
 
-    /// Applies only the buyer's limits, for a step of a payment, which must succeed while attempts are shed.
+    /// Like [`Admission::admit`], but skips the shard's load check. Used for payment requests, which must
+    /// succeed even while new attempts are shed.
     pub(super) fn admit_without_shedding<P: Ports>(
         context: &'c Context<P>,
         shard: ShardId,
@@ -197,7 +199,8 @@ pub(super) fn record_and_respond<P>(
         ReservationStatus::Paying => StatusCode::ACCEPTED,
         _ => StatusCode::CREATED,
     };
-    // Sign as of the creation time, so that a replay returns an identical response.
+    // Sign the stream URL as of the reservation's creation time, so that a replay returns an identical
+    // response.
     let signer = context.ticket_keys.signer(reservation.created_at);
     let response = responses::reservation(status, &reservation, Audience::Buyer, &signer);
     let response = responses::with_location(response, &format!("/v1/reservations/{}", reservation.id));

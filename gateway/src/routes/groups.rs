@@ -83,6 +83,7 @@ async fn submit<P: Ports>(
     let ShardResponse::Group(GroupSummary { products, has_lanes, changed, skipped }) = output.response else {
         return Err(Problem::unexpected(&output.response));
     };
+    // Some products have their stock split over several shards (lanes). Wait until every lane has the change.
     if *has_lanes {
         context.sync_group(&call.headers, &group, call.deadline).await?;
     }
@@ -99,7 +100,8 @@ pub(super) fn reject_preconditions(headers: &HeaderMap) -> Result<(), Problem> {
     ))
 }
 
-/// Explains a `not_found` that is about a group. Returns any other problem unchanged.
+/// Replaces the detail of a `not_found` error with a message about the missing group. Returns any other
+/// problem unchanged.
 pub(super) fn group_not_found(problem: Problem) -> Problem {
     match problem.code() {
         Code::NotFound => problem

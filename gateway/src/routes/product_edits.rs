@@ -1,4 +1,5 @@
-//! Changes to a product's fields and status.
+//! Changes to a product's fields and status. A product's stock can be split over several shards (lanes).
+//! Edits read lane 0, which always has the current sale terms.
 
 use std::time::Instant;
 
@@ -26,7 +27,8 @@ use crate::ticket::UrlSigner;
 use crate::view::ProductJson;
 use crate::{price_limits, responses, schemas};
 
-/// Fits the largest product description and metadata, even if the client escapes every character.
+/// Body size limit for an admin's product edits. It fits the largest product description and metadata, even
+/// if the client escapes every character.
 const PRODUCT_BODY_BYTES_MAX: usize = 512 << 10;
 
 pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
@@ -104,7 +106,8 @@ async fn replace<P: Ports>(
     let revision = form.revision;
     let input = form.validate()?;
     let precondition = match (Precondition::from_headers(&call.headers)?, revision) {
-        // The body was copied from a response, so it must not undo edits made since that revision.
+        // A body with a `revision` was copied from an earlier response. Require that revision, so that the
+        // request cannot undo later edits.
         (Precondition::None, Some(revision)) => Precondition::OneOf(vec![revision]),
         (precondition, _) => precondition,
     };
@@ -184,8 +187,8 @@ fn raise_body_limit_for_admin(authenticator: &Authenticator, call: &mut Call) {
     }
 }
 
-/// Reads the product, computes its new value with `edit`, and writes that if the revision is still the same.
-/// Retries after a concurrent edit, until the deadline.
+/// Reads the product, computes its new value with `edit`, and writes the new value if the revision is still
+/// the same. Retries after a concurrent edit, until the deadline.
 ///
 /// `edit` runs here rather than in the state machine because its result must be checked against the payment
 /// provider's price limits.
@@ -210,8 +213,8 @@ async fn compare_and_swap<P: Ports>(
     Err(SubmitError::Unavailable.into())
 }
 
-/// Builds the write command. Uses `SaveProduct` only to change the details or set `paused`, because nodes
-/// that are not upgraded yet support only `PutProduct`.
+/// Builds the write command. Uses `SaveProduct` only to change the details (SKU, description and so on) or
+/// set `paused`, because nodes that are not upgraded yet support only `PutProduct`.
 fn build_command(
     id: &ProductId,
     input: ProductInput,
@@ -272,8 +275,9 @@ fn check_addressable(id: &ProductId) -> Result<(), Problem> {
     }
 }
 
-/// Names the field in which a refused `PUT` differs from the `stored` product. The conflict itself has only the
-/// product's status, which explains it only if the product is archived or frozen.
+/// Rewrites the detail of a `PUT` conflict to name the immutable field that differs from the `stored`
+/// product. The original error reports only the product's status, and the status is the cause only if the
+/// product is archived or frozen.
 fn explain_conflict(problem: Problem, stored: Option<&ProductView>, stock: u64, lanes: u16) -> Problem {
     let is_editable =
         |stored: &&ProductView| !matches!(stored.status, ProductStatus::Archived | ProductStatus::Frozen);

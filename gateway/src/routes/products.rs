@@ -80,7 +80,7 @@ async fn show<P: Ports>(
 }
 
 /// Checks that a product exists. The cache can be a second out of date, so a miss is confirmed with the
-/// leader.
+/// leader of lane 0, the first of the shards that share the product's stock.
 pub(super) async fn check_exists<P: Ports>(
     context: &Context<P>,
     id: &ProductId,

@@ -79,15 +79,17 @@ pub(super) fn acquire_slot<P: Ports>(
     context.streams.acquire_slot(kind, client_permit)
 }
 
-/// Returns the tickets in the URL and in `Last-Event-ID`. A reconnecting browser repeats the URL, whose
-/// ticket may have expired, so the stream sends a longer-lived ticket as its event id.
+/// Returns the tickets in the URL and in `Last-Event-ID`. A reconnecting browser requests the same URL, but
+/// the ticket in it may have expired. The stream therefore sends a longer-lived ticket as its event id, which
+/// the browser returns in `Last-Event-ID`.
 fn presented_tickets(call: &Call) -> Result<Option<[String; 2]>, Problem> {
     let query = call.query(&["ticket"])?;
     let resume_ticket = || last_event_id(&call.headers).unwrap_or_default().to_owned();
     Ok(query.get("ticket").map(|ticket| [ticket.to_owned(), resume_ticket()]))
 }
 
-/// Verifies the tickets, if there are any, and returns the audience of the first valid one.
+/// Verifies the tickets, if there are any, and returns the kind of caller that the first valid ticket was
+/// issued to.
 async fn verify_tickets<P: Ports>(
     context: &Context<P>,
     tickets: Option<[String; 2]>,

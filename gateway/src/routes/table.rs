@@ -176,8 +176,8 @@ async fn route_not_found() -> Problem {
     Problem::not_found().detail("no such route; `GET /` lists the available routes")
 }
 
-/// A handler that records its latency in its route's metrics. Not a middleware, which would box the future
-/// once more for every request.
+/// A handler that records its latency in its route's metrics. It is not a middleware, because a middleware
+/// would add a boxed future to every request.
 #[derive(Clone)]
 struct TimedHandler<H> {
     handler: H,

@@ -18,8 +18,8 @@ use crate::problem::{Code, Problem};
 use crate::schemas;
 
 pub(crate) const PROVIDER_WEBHOOK_PATH: &str = "/v1/webhooks/stripe";
-/// Larger than the usual body limit, because an event embeds a whole object with up to 25 KB of metadata. An
-/// event rejected for its size would be lost.
+/// Maximum size of a webhook's body. It is larger than the usual body limit, because an event embeds a whole
+/// object with up to 25 KB of metadata. An event rejected for its size would be lost.
 const EVENT_BYTES_MAX: usize = 256 * 1024;
 /// Maximum number of concurrent webhook requests, which bounds their bodies to 256 MiB in total.
 pub(crate) const CONCURRENT_WEBHOOKS_MAX: usize = 1_024;

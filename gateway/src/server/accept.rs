@@ -89,12 +89,15 @@ async fn accept(listener: &TcpListener, app: &App, stop: &CancellationToken, con
     let mut listener = socket::Listener::new(listener, config.response_read_timeout);
     let mut workers = config.workers.iter().cycle();
     let (mut slots, backoff) = (Slots::new(config.connections_max), AdaptiveBackoff::new());
+    // Each open connection takes one slot of the connection limit. This timer periodically processes the
+    // clients that wait for a slot.
     let mut advance = tokio::time::interval(ADVANCE_INTERVAL);
     advance.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tokio::select! {
             biased;
-            // First, so that closed connections do not count toward the limit.
+            // Remove finished connection tasks first, so that closed connections do not count toward the
+            // limit.
             Some(_) = connections.join_next() => {}
             _ = advance.tick(), if slots.has_waiting() => {
                 for client in slots.advance() {

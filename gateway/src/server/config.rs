@@ -13,8 +13,8 @@ pub struct ConnectionConfig {
     pub tls: Option<HttpsAcceptor>,
     /// Runtimes to distribute connections across. If empty, connections run on the accepting runtime.
     pub workers: Vec<Handle>,
-    /// Maximum number of open connections. A further client gets the slot of a connection that is closed for it,
-    /// or a 503 if none can be.
+    /// Maximum number of open connections. At the limit, the server closes an existing connection to admit a
+    /// new client. If no connection can be closed, the new client gets a 503.
     pub connections_max: usize,
     /// Maximum combined size of the request line and headers.
     pub header_bytes_max: usize,
@@ -30,8 +30,8 @@ pub struct ConnectionConfig {
     pub drain_notice: Duration,
     /// Time that in-flight requests get to finish after `drain_notice`.
     pub drain_deadline: Duration,
-    /// The buyers' JWT verifier, if it fetches its keys. Handlers authenticate synchronously, so the connection
-    /// holds back a request until its token's key has been fetched.
+    /// The buyers' JWT verifier, if it downloads its signing keys. Handlers authenticate synchronously, so
+    /// the connection holds back a request until its token's key has been fetched.
     pub fetching_verifier: Option<JwtVerifier>,
 }
 

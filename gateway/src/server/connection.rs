@@ -43,7 +43,7 @@ use crate::streams::is_stream;
 use crate::wake_filter;
 
 /// At shutdown, the time that an unused connection gets to send its first request. Clients open connections
-/// in advance, and these would otherwise delay shutdown until the drain deadline.
+/// in advance, and such connections would otherwise delay shutdown until the drain deadline.
 const FIRST_REQUEST_GRACE: Duration = Duration::from_millis(500);
 
 const CLOSE: HeaderValue = HeaderValue::from_static("close");
@@ -113,7 +113,7 @@ impl Connection {
             self.activity.set_busy();
             streaming.set(false);
             let head_check = http1::check_head(&request);
-            let is_last_request = head_check.is_err() || self.must_yield(&request);
+            let is_last_request = head_check.is_err() || self.should_close_after(&request);
             let (app, peer) = (self.app.clone(), Some(self.peer));
             let response_future = match fetch_missing_key(&app, request.headers()) {
                 None => Either::Left(app.respond_checked(head_check, peer, request)),
@@ -143,15 +143,15 @@ impl Connection {
     /// Serves HTTP/2.
     ///
     /// The connection shuts down gracefully if its first request does not arrive within the header read
-    /// timeout, after one to two idle timeouts without a request, or if it is evicted. It
-    /// closes immediately if the client stops reading responses.
+    /// timeout, after one to two idle timeouts without a request, or if it is evicted to make room for a new
+    /// client. It closes immediately if the client stops reading responses.
     async fn serve_http2(&self, stream: TlsStream<TcpStream>) {
         let has_recent_request = AtomicBool::new(false);
         let shared = SharedState::new(Arc::clone(&self.activity));
         let service = service_fn(|request: Request<Incoming>| {
             self.has_request.store(true, Ordering::Relaxed);
             has_recent_request.store(true, Ordering::Relaxed);
-            if self.must_yield(&request) {
+            if self.should_close_after(&request) {
                 shared.close();
             }
             let (app, peer, shared) = (self.app.clone(), self.peer, shared.start_request());
@@ -188,9 +188,10 @@ impl Connection {
         }
     }
 
-    /// Returns whether to close the connection after `request`. Waiting buyers who share an address would
-    /// otherwise reach its connection limit with connections that are idle between polls.
-    fn must_yield(&self, request: &Request<Incoming>) -> bool {
+    /// Returns whether to close the connection after `request`, which is the case for a status poll from an
+    /// address near its connection limit. Waiting buyers can share an address, and their connections would
+    /// otherwise use up that limit while idle between polls.
+    fn should_close_after(&self, request: &Request<Incoming>) -> bool {
         self.permit.is_near_limit && is_polled_path(request.uri().path())
     }
 

@@ -1,8 +1,9 @@
 //! Separate HTTP/1.1 timeouts for an idle connection and for a request head that is being received.
 //!
-//! hyper has one timeout for both, which starts when the previous response ends. It is set to the idle timeout,
-//! and [`HeadTimer`] replaces its deadline when the first byte of a request arrives. The same events tell
-//! when the connection is idle, and may be evicted.
+//! hyper has one timeout for both, which starts when the previous response ends. It is set to the idle
+//! timeout, and [`HeadTimer`] replaces its deadline when the first byte of a request arrives. The timer also
+//! reports when the connection becomes idle, because an idle connection may be evicted (closed to make room
+//! for a new client).
 
 use std::io;
 use std::os::fd::BorrowedFd;
@@ -47,7 +48,8 @@ enum Phase {
 }
 
 impl HeadTimer {
-    /// Starts the timeout for the first request. A connection earns the idle timeout only by completing one.
+    /// Starts the timeout for the first request. The idle timeout applies only after the connection has
+    /// completed a request.
     pub(super) fn start(config: &ConnectionConfig, activity: Arc<Activity>) -> HeadTimer {
         let ConnectionConfig { header_read_timeout, idle_timeout, .. } = *config;
         let sleep = Box::pin(tokio::time::sleep(header_read_timeout));
@@ -133,7 +135,8 @@ impl<S: AsyncRead + Unpin> AsyncRead for ObservedStream<S> {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let result = Pin::new(&mut self.stream).poll_read(cx, buffer);
-        // A read that completes without bytes ends the connection.
+        // A read that completes without bytes (EOF or an error) ends the connection, so it does no harm to
+        // set `has_read` for it too.
         if result.is_ready() {
             self.timer.0.has_read.store(true, Ordering::Relaxed);
         } else if self.timer.0.activity.is_evicted() && !socket::has_unread_data(&(self.socket)(&self.stream))

@@ -20,9 +20,8 @@ pub(super) fn builder(config: &ConnectionConfig, timer: HeadTimer) -> Builder {
 
 /// Applies the checks that RFC 9112 (sections 3.2 and 6.1) requires and hyper does not perform.
 ///
-/// # Errors
-/// Returns a problem if an HTTP/1.1 request lacks exactly one `Host` header, or if the body has a transfer
-/// coding that hyper would not decode and that would therefore be misread.
+/// # Errors Returns a problem if an HTTP/1.1 request lacks exactly one `Host` header, or if the body has a
+/// transfer coding that hyper does not decode. Such a body would be misread.
 pub(super) fn check_head<B>(request: &Request<B>) -> Result<(), Problem> {
     let headers = request.headers();
     if request.version() == Version::HTTP_11 && headers.get_all(header::HOST).iter().count() != 1 {

@@ -17,6 +17,7 @@ pub(crate) struct StreamHub {
     pub(super) stocks: WatchMap<ProductId, EncodedStock>,
     pub(super) reservations: WatchMap<ReservationId, ()>,
     pub(super) queues: WatchMap<GroupId, Bytes>,
+    /// Wakes the task that polls the status of queues (waiting rooms) when a client subscribes to a queue.
     pub(super) on_queue_subscriber: Notify,
     pub(super) slots: StreamSlots,
     backoff: AdaptiveBackoff,

@@ -12,6 +12,7 @@ async fn shop_with_hold() -> (Fixture, String) {
     (shop, id)
 }
 
+/// Sends one step of an external payment, such as `checkout` or `release`, with a service token.
 async fn step(shop: &Fixture, id: &str, verb: &str) -> TestResponse {
     shop.post(&format!("/v1/reservations/{id}/{verb}")).token(SERVICE).await
 }

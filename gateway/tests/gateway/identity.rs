@@ -20,7 +20,8 @@ const CALLERS: [(Option<&str>, Option<&str>); 8] = [
     (Some(ADMIN), Some("b-1")),
 ];
 
-/// A route and its expected result per caller in each mode: `+` allowed, `0` 400, `1` 401, `3` 403.
+/// A route and its expected result in the `open` and `service` authentication modes. Each string has one
+/// character per entry of `CALLERS`: `+` for allowed, `0` for status 400, `1` for 401 and `3` for 403.
 struct AccessRule {
     method: Method,
     path: &'static str,
@@ -146,7 +147,7 @@ async fn access_with_buyer_jwt() {
     for rule in access_rules() {
         let response = request(&shop, &rule, 0).token(&alice).await;
         if rule.path == "/metrics" {
-            // This route is not rate limited, so it does not verify JWTs.
+            // This route is not rate limited, so it does not spend CPU on verifying JWTs.
             response.assert_problem(401, "unauthenticated");
             continue;
         }

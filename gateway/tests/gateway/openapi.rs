@@ -88,7 +88,8 @@ fn error_codes(document: &Value, operation: &Value) -> BTreeSet<String> {
     problems.flatten().filter_map(|code| code.as_str().map(str::to_owned)).collect()
 }
 
-/// Validation precedes everything else, so a 404 or 409 also shows that the body is valid.
+/// Sends each example request body in the document to its route, and checks that it passes validation.
+/// Validation runs first, so a 404 or 409 also shows that the body is valid.
 #[tokio::test]
 async fn request_examples_are_accepted() {
     let (shop, mut checked) = (open_mode(), 0);

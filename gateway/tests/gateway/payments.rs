@@ -43,7 +43,7 @@ async fn start_payment(shop: &Fixture) -> String {
     id
 }
 
-/// Creates an order whose capture is pending, and returns the ids of its reservation and itself.
+/// Creates an order whose capture is pending, and returns the reservation id and the order id.
 pub(crate) async fn authorize_payment(shop: &Fixture) -> (String, String) {
     let id = start_payment(shop).await;
     shop.backend.report_payment(&id, ProviderResult::Authorized { capture_before: None });

@@ -13,7 +13,7 @@ use crate::fixture::{Fixture, TEST_TIMEOUT, config};
 /// A complete request that keeps the connection open.
 pub(crate) const HEALTHZ: &str = "GET /healthz HTTP/1.1\r\nHost: shop\r\n\r\n";
 
-/// Starts a server in open mode with the product `phone`.
+/// Starts a server that has the product `phone` and requires no credentials from buyers.
 pub(crate) async fn start_server(connection_config: ConnectionConfig) -> (Fixture, TestServer) {
     let shop = Fixture::new(Config { connection_config, ..config(BuyerAuth::Open) }).with_phone().await;
     let server = TestServer::start(&shop).await;
@@ -32,7 +32,8 @@ pub(crate) struct TestServer {
 }
 
 impl TestServer {
-    /// Reconnects while the status is `refusal`. The server frees a slot shortly after the client sees the close.
+    /// Requests `/healthz` on new connections until the status is not `refusal`, and returns that status.
+    /// Retries are needed because a closed connection briefly still counts towards the server's limits.
     pub(crate) async fn first_status_other_than(&self, refusal: u16) -> u16 {
         loop {
             let mut next = self.connect().await;

@@ -193,7 +193,7 @@ async fn large_http2_download_may_be_slow_but_must_not_stall() {
     let (started_at, mut received) = (tokio::time::Instant::now(), 0);
     while let Some(frame) = body.frame().await {
         received += frame.expect("the download is not cut off").into_data().expect("data").len();
-        // The download takes three timeouts.
+        // Pace the reads so that the whole download takes three times as long as the timeout.
         tokio::time::sleep_until(started_at + (3 * timeout).mul_f64(received as f64 / PROOF_BYTES as f64))
             .await;
     }

@@ -8,7 +8,7 @@ use tokio::sync::Semaphore;
 
 /// Replacement for the backend's normal handling of one call.
 pub(crate) enum Fault {
-    /// Fails without a definite result.
+    /// Fails with this error, without reaching the engine.
     Error(SubmitError),
     /// Returns this refusal regardless of the state.
     Refused(Refusal),

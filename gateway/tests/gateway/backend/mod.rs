@@ -48,6 +48,7 @@ struct State {
     journals: Vec<Vec<Event>>,
     /// The number of events that the gateway has read.
     events_read: usize,
+    /// Starting point of the last request to redeliver events to a sink.
     last_replay: Option<ReplayFrom>,
     /// The latest view of each reservation and order, built from events.
     reservations: BTreeMap<ReservationId, ReservationView>,
@@ -58,11 +59,13 @@ struct State {
     changed_reservations: Vec<ReservationId>,
     not_ready_reason: Option<String>,
     should_fail_lists: bool,
+    /// Whether copying a product's sale terms to its lanes (the shards that share its stock) fails.
     should_fail_syncs: bool,
-    /// When each idempotency key of a delayed command was last refused.
+    /// For each idempotency key, when a command sent through `submit_delayed` was last refused.
     refused_at: BTreeMap<String, std::time::Instant>,
     queue_delay: Duration,
     provider: FakeProvider,
+    /// State for the tests of queues, waitlists and lotteries.
     access: access::AccessState,
     /// The last command that the gateway submitted.
     last_command: Option<Command>,
@@ -114,7 +117,7 @@ impl FakeBackend {
         LogTime(self.state().now_ms)
     }
 
-    /// Advances log time on all shards.
+    /// Advances the manual clock, and applies an empty batch on all shards so that their deadlines fire.
     pub(crate) fn advance_secs(&self, seconds: u64) {
         self.state().now_ms += seconds * 1_000;
         for shard in 0..SHARDS {

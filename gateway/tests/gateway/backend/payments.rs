@@ -88,7 +88,8 @@ impl FakeBackend {
     /// Reports a provider result for the reservation's first payment attempt.
     pub(crate) fn report_payment(&self, reservation: &str, result: ProviderResult) {
         let reservation: ReservationId = reservation.parse().expect("valid id");
-        // A read of the payment covers every request for one so far.
+        // `Synced` is a fresh read of the payment from the provider. `u64::MAX` marks it as answering all
+        // earlier requests for such a read.
         let last_seen_event = if matches!(result, ProviderResult::Synced(_)) { u64::MAX } else { 0 };
         let command = Command::Report(TaskReport { reservation, attempt: 1, last_seen_event, result });
         self.apply(reservation.shard(), vec![Proposal::new(command)]);
