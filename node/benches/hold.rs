@@ -1,4 +1,5 @@
-//! Measures a shard leader's CPU time per granted hold, by stage, without network or disk.
+//! Measures a shard leader's CPU time per granted hold (a successful reservation), by stage, without network
+//! or disk.
 //!
 //! Holds arrive in chunks of 1,000, each with a new buyer and an idempotency key, as if forwarded by another
 //! node. The same run also times the engine alone applying the same batches, as a baseline for comparing
@@ -42,6 +43,7 @@ struct Bench {
     core: Core<()>,
     /// A bare engine that applies the same batches.
     baseline: Shard,
+    /// The simulated current time.
     reading: ClockReading,
     log_index: u64,
     stage_ns: [u64; STAGES.len()],
@@ -67,7 +69,7 @@ fn main() {
 }
 
 impl Bench {
-    /// Makes this node the leader, initializes the shard and puts a product.
+    /// Makes this node the leader, initializes the shard and creates a product.
     fn become_leader(&mut self) {
         self.handle(Message::LocalLeaderChanged(Some(LEADER_TERM)));
         let log_id = self.next_log_id();

@@ -13,7 +13,8 @@ pub(crate) const RESERVATIONS_MAX: usize = 65_536;
 /// Number of changes in the `Invalidated` state after which the consumer is assumed to be gone. An active
 /// consumer calls [`ChangeTracker::next`] ten times a second.
 const UNPOLLED_CHANGES_MAX: usize = 10_000;
-/// How long a consumer may leave changes waiting before other nodes stop collecting reservations for it.
+/// Maximum time since the consumer last took changes, while more are waiting. After it, the consumer counts
+/// as idle, and other nodes stop collecting the ids of changed reservations for this node.
 const POLL_GAP_MAX: Duration = Duration::from_secs(2);
 
 /// Accumulator of changes, active from the first call to [`ChangeTracker::next`].
@@ -73,13 +74,15 @@ impl ChangeTracker {
         }
     }
 
-    /// Returns whether a consumer is active. A caller that skips collecting events because there is none must
-    /// call [`ChangeTracker::invalidate`] afterwards, since a consumer may have started meanwhile.
+    /// Returns whether a consumer is active. A caller that skips collecting events because no consumer is
+    /// active must call [`ChangeTracker::invalidate`] afterwards, since a consumer may have started
+    /// meanwhile.
     pub(crate) fn has_consumer(&self) -> bool {
         !matches!(*self.state(), TrackerState::Inactive)
     }
 
-    /// Returns whether the consumer keeps taking the changes, as it does while this node has streams.
+    /// Returns whether the consumer is still polling: no changes are waiting, or it took changes within
+    /// `POLL_GAP_MAX`. The consumer polls while this node has open streams.
     pub(crate) fn is_polled(&self) -> bool {
         matches!(&*self.state(), TrackerState::Recording(changes, taken_at)
             if *changes == LocalChanges::default() || taken_at.elapsed() < POLL_GAP_MAX)

@@ -1,8 +1,8 @@
 //! The expiry actor, which decides when a shard's leader must advance log time (the last batch's timestamp).
 //!
 //! Reservations expire, payments time out and sales open when a replica applies a batch of commands with a
-//! late enough timestamp. A busy shard has such batches anyway. On an idle one, this actor asks the inventory
-//! actor, which owns the shard's state, for an empty batch.
+//! late enough timestamp. A busy shard applies such batches anyway. On an idle shard, this actor asks the
+//! inventory actor, which owns the shard's state, for an empty batch.
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ use crate::shard::message::{Deadlines, Message};
 /// Maximum time without a batch while a deadline is pending. A new leader's clock never starts before the
 /// newest batch's timestamp, so this bounds how far a failover or restart can set the clock back.
 const BATCH_INTERVAL_MAX: LogDuration = LogDuration(1_000);
-/// Minimum time between two requests for a batch, so that close deadlines share one.
+/// Minimum time between two requests for a batch, so that deadlines that are close together share a batch.
 const REQUEST_INTERVAL_MS: u64 = 10;
 
 /// The result of [`ExpiryCore::poll`].

@@ -52,13 +52,17 @@ pub(crate) struct InventoryDeps {
     /// Quorum check that this node is still the leader.
     pub(crate) leadership_check: Arc<LeadershipCheck>,
     pub(crate) product_cache: Arc<ProductCache>,
+    /// Requests more units for this shard's lane (its share of a product's stock) from the other lanes.
     pub(crate) lanes: Lanes,
+    /// Writer of the files that hold the shard's events.
     pub(crate) journal: Journal,
-    /// Queue for the work with the payment provider that is pending while this node leads.
+    /// Queue of pending payment provider work, such as captures and refunds. Filled only while this node
+    /// leads.
     pub(crate) payment_tasks: Arc<PaymentTaskQueue>,
     /// Channel for the term, clock and hashing secret, which are `Some` while this node is ready to lead.
     pub(crate) leader_info: watch::Sender<Option<LeaderInfo>>,
     pub(crate) deadlines: DeadlineSender,
+    /// Publisher of the pending work for queues (waiting rooms) and draws (lotteries).
     pub(crate) access: AccessPublisher,
     pub(crate) stats: Arc<ShardStats>,
     pub(crate) snapshot_trigger: SnapshotTrigger,
@@ -74,9 +78,9 @@ pub(crate) struct InventoryActor {
     fast_ticks: Option<SpawnHandle>,
     /// Whether another call to `drain_inbox` is already scheduled for the remaining requests.
     is_drain_scheduled: bool,
-    /// The last applied entry when the product cache was updated.
+    /// The applied log index at the last update of the product cache.
     cached_index: u64,
-    /// Whether another node needs the ids of changed reservations for its streams.
+    /// Whether another node needs the ids of changed reservations for its server-sent event streams.
     should_share_reservations: bool,
 }
 
@@ -255,7 +259,8 @@ impl InventoryActor {
         }
     }
 
-    /// Publishes changed products, sales statistics, payment and access tasks, leader info and deadlines.
+    /// Publishes changed products, sales statistics, payment tasks, queue and draw tasks, leader info and
+    /// deadlines.
     fn publish_state(&mut self) {
         self.update_cache(false);
         let changed_tasks = self.core.engine_mut().take_changed_tasks();
@@ -341,6 +346,8 @@ impl InventoryActor {
         }));
     }
 
+    /// Requests more units of `product` for this shard's lane, and passes the answer to the core. `number`
+    /// identifies the request.
     fn request_units(
         &self,
         ctx: &mut Context<InventoryActor>,
@@ -415,7 +422,8 @@ impl Handler<Wake> for InventoryActor {
     }
 }
 
-/// Logs a newly frozen product. This happens once per node and should page an operator.
+/// Logs that a product was frozen (taken off sale because its counts are inconsistent). This happens once per
+/// node and should page an operator.
 fn log_frozen(product: &ProductId) {
     error!(
         %product,

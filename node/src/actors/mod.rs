@@ -25,8 +25,8 @@ pub(crate) fn run<A: Actor<Context = Context<A>>>(actor: A) -> impl Future<Outpu
 struct Timer(Option<(Instant, SpawnHandle)>);
 
 impl Timer {
-    /// Ensures that `on_timer` runs after at most `delay`. A timer that fires sooner is kept, because
-    /// cancelling one takes time linear in the number of the actor's futures.
+    /// Ensures that `on_timer` runs after at most `delay`. An existing timer that fires sooner is kept,
+    /// because cancelling a timer takes time linear in the number of the actor's futures.
     fn fire_within<A: Actor<Context = Context<A>>>(
         &mut self,
         ctx: &mut Context<A>,

@@ -1,5 +1,6 @@
 //! The payment saga actor, which runs the payment tasks (such as captures and refunds) of the shards that
-//! this node leads. It makes the provider calls that [`SagaCore`] requests and logs each result as a report.
+//! this node leads. It makes the provider calls that [`SagaCore`] requests and writes each result to the
+//! shard's Raft log. Such a recorded result is called a report.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,7 +28,8 @@ use crate::payment_tasks::{PaymentTaskQueue, TaskUpdates};
 
 /// How long shutdown waits for calls that are in flight.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
-/// Number of finished operations that can be queued for the actor. Further ones wait.
+/// Maximum number of finished operations queued for the actor. If the queue is full, an operation waits to
+/// deliver its result.
 const COMPLETIONS_MAX: usize = 1_024;
 
 /// Returns this node's estimate of a shard's log time (the clock that timestamps its log entries). Used only
@@ -37,7 +39,7 @@ pub type ShardClock = Arc<dyn Fn(ShardId) -> LogTime + Send + Sync>;
 pub struct SagaDeps<J> {
     pub task_queue: Arc<PaymentTaskQueue>,
     pub provider: Arc<Provider>,
-    /// Writer of task results to the log.
+    /// Writer of task results to the shard's Raft log.
     pub journal: Arc<J>,
     pub clock: ShardClock,
 }
@@ -54,9 +56,9 @@ pub struct SagaStats {
     pub failed_requests: u64,
     /// Number of pending tasks.
     pub tasks: usize,
-    /// Number of succeeded refunds that are still polled, because a bank can return them.
+    /// Number of succeeded refunds that are still polled, because the buyer's bank can still reject them.
     pub rechecks: usize,
-    /// Shard and start time of the oldest task in each phase that has one.
+    /// Shard and start time of the oldest task in each payment phase. Phases without tasks have no entry.
     oldest_tasks: BTreeMap<PaymentPhase, (ShardId, LogTime)>,
 }
 
@@ -184,7 +186,7 @@ impl<J: Journal> SagaActor<J> {
             Action::Call(id, call, deadline) => {
                 let (deadline, cancel) = (self.local_deadline(id, deadline), self.cancel_token(id));
                 self.spawn(id, async move {
-                    // No request triggers this call directly, so its span joins the reservation's trace.
+                    // No HTTP request triggers this call directly, so its span joins the reservation's trace.
                     let span = Span::for_entity(id.reservation().0, call.endpoint.name());
                     Outcome::Call(traces::in_span(span, provider.call(&call, deadline, &cancel)).await)
                 });
@@ -243,7 +245,8 @@ impl<J: Journal> Actor for SagaActor<J> {
         let (stop, provider) = (self.lifecycle.stop.clone(), Arc::clone(&self.deps.provider));
         let stopped = async move {
             if stop.run_until_cancelled(provider.stopped()).await.is_some() {
-                // Otherwise this node would keep leading its shards while no node processes their payments.
+                // Exit if the provider's rate limiter stops. Otherwise this node would keep leading its
+                // shards while no node processes their payments.
                 process::fail("the payment rate limiter stopped unexpectedly: exiting");
             }
         };

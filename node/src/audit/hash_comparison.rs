@@ -13,7 +13,7 @@ pub(crate) type HashSamples = Vec<(u64, u64)>;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Comparison {
     pub(crate) index: u64,
-    /// Hash of every node that has one at `index`, including this node.
+    /// Each node's state hash at `index`, including this node's. Nodes without a hash at `index` are omitted.
     pub(crate) hashes: BTreeMap<NodeId, u64>,
     pub(crate) verdict: Verdict,
 }
@@ -51,7 +51,8 @@ impl fmt::Display for Comparison {
 /// Compares the hashes of `node` with its peers' at each index in `own_samples`.
 ///
 /// Returns the newest index at which `node` differs from a quorum, because divergence is permanent. If there
-/// is none, returns the newest index at which a quorum agrees or any hashes differ, or else `None`.
+/// is no such index, returns the newest index at which a quorum agrees or any hashes differ. Returns `None`
+/// if no index qualifies.
 pub(crate) fn compare(
     node: NodeId,
     voters: &BTreeSet<NodeId>,

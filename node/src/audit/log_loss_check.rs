@@ -22,7 +22,8 @@ use crate::shard::request::LeaderTerm;
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Timeout for the leader's response. A slower leader is asked again at the next check.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(800);
-/// The leader term and highest log index that a follower acknowledged for a shard.
+/// A leader's answer to a follower: the leader's term, and the highest log index that the follower
+/// acknowledged.
 pub(crate) type MatchIndexResponse = Option<(LeaderTerm, u64)>;
 
 /// Acknowledged entries that are missing from the local log of a shard.
@@ -74,15 +75,17 @@ async fn check(replica: &Replica, peers: &Peers) -> Option<LogLoss> {
     find_loss(replica, (leader_term, acked_index), vote, last_index)
 }
 
-/// Returns the loss, if a log that ends at `last_index` lacks the acknowledged entry. Within one leader term,
-/// the log is never truncated below that entry.
+/// Returns a [`LogLoss`] if the local log, which ends at `last_index`, lacks the entry at `acked_index`.
+/// Within one leader term, Raft never truncates an acknowledged entry, so its absence means that data was
+/// lost.
 pub(crate) fn find_loss(
     replica: &Replica,
     (leader_term, acked_index): (LeaderTerm, u64),
     vote: Vote,
     last_index: Option<u64>,
 ) -> Option<LogLoss> {
-    // A leader that has missed this node's removal still remembers what the deleted replica acknowledged.
+    // A tombstone means that this node was removed from the shard and deleted its earlier replica on purpose.
+    // A leader that missed the removal still reports what that replica acknowledged, which is not a loss.
     if replica.tombstone.is_some_and(|tombstone| tombstone.covers(acked_index)) {
         return None;
     }

@@ -10,11 +10,12 @@ use engine::limits::PRODUCTS_PER_SHARD;
 use engine::snapshot::ProductAudit;
 use tokio::time::{Duration, Instant};
 
-/// Maximum rows per response. A product takes one row, plus one per currency with payments and one per two
-/// lanes. At up to 230 bytes per row, a page fills a third of the largest frame.
+/// Maximum rows per response, where a row is a unit for estimating the encoded size. A product counts as one
+/// row, plus one row for each currency that it has payments in, plus one row for every two lanes (shards that
+/// share its stock). At up to 230 bytes per row, a page fills a third of the largest frame.
 const ROWS_PER_PAGE: usize = 12_288;
-/// Maximum cached audits per replica: one per requesting peer, plus some abandoned ones. The oldest is
-/// evicted first.
+/// Maximum cached audits per replica: one per requesting peer, plus a few audits that a peer stopped reading.
+/// The oldest is evicted first.
 const CACHED_MAX: usize = 4;
 /// Lifetime of a cached audit. Longer than a peer's deadline for reading it.
 const CACHE_TTL: Duration = Duration::from_secs(30);

@@ -20,8 +20,8 @@ use crate::{Node, call};
 
 /// Timeout for a peer's status report if it includes an audit (a recount of stock and payments).
 const AUDIT_TIMEOUT: Duration = Duration::from_secs(10);
-/// Timeout for a report without an audit. Well below a client's timeout, so that the client sees a hung peer
-/// as unreachable instead of timing out.
+/// Timeout for a report without an audit. It is well below a client's timeout, so that the client sees a hung
+/// peer as unreachable instead of timing out.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
