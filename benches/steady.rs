@@ -1,9 +1,9 @@
 //! Measures latency at 80% of a cluster's peak throughput.
 //!
 //! A closed-loop phase finds the peak rate, and an open-loop phase then sends reservation requests at 80% of
-//! it. Latency counts from each request's scheduled time, so a stall affects every request that was due
-//! during it (no coordinated omission). One request in 1,000 is granted and the rest are refused. The nodes
-//! and the client share this machine.
+//! that rate. Latency counts from each request's scheduled time, so a stall affects every request that was
+//! due during the stall (no coordinated omission). One request in 1,000 is granted and the rest are refused.
+//! The nodes and the client share this machine.
 //!
 //! Run with `cargo bench --bench steady`. After `--`, `--quick` runs a smoke test, `--json` prints one JSON
 //! object and `--connections` sets the number of connections.

@@ -1,4 +1,7 @@
 //! A client that detects outages by sending requests back to back.
+//!
+//! A response is definite if it grants or refuses the request, unlike a 503 (not executed) or a 504 (outcome
+//! unknown).
 
 use std::time::{Duration, Instant};
 

@@ -1,9 +1,10 @@
-//! Measures the cost of a replicated hold without HTTP.
+//! Measures the cost of a replicated hold (a granted reservation) without HTTP.
 //!
-//! A client uses the peer protocol to send holds to a shard leader of a three-node cluster, for several chunk
-//! sizes and numbers of concurrent callers. Each hold has a new buyer and idempotency key, and is durable on
-//! a quorum before the response. The nodes and the client share this machine, and the client's CPU time is
-//! included. Holds that exceed the leader's queue limit are rejected but still cost CPU time.
+//! A client uses the peer (node-to-node) protocol to send holds to a shard leader of a three-node cluster,
+//! for several chunk sizes (holds per call) and numbers of concurrent callers. Each hold has a new buyer and
+//! idempotency key, and is durable on a quorum before the response. The nodes and the client share this
+//! machine, and the client's CPU time is included. Holds that exceed the leader's queue limit are rejected
+//! but still cost CPU time.
 //!
 //! Run with `cargo bench --bench replicated`. After `--`, `--quick` runs a smoke test, `--json` prints one
 //! JSON object, `--callers` and `--chunks` select the sizes, `--against PATH` adds another build, and
@@ -23,7 +24,7 @@ use harness::{AnalysisOptions, Profile, RunOptions, Server, binary_under_test, c
 use peer_client::{AfterHold, PeerClient};
 use table::{Round, Row};
 
-/// The allocator that nodes use, since the client stands in for a node.
+/// The same allocator as the server, because the client plays the part of a node that forwards requests.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -44,7 +45,7 @@ struct Options {
 /// Duration of the unmeasured load on a new cluster.
 const WARM_UP: Duration = Duration::from_millis(500);
 /// Metrics for the log's bytes written, syncs and entries.
-const COUNTERS: [&str; 3] = [
+const LOG_COUNTERS: [&str; 3] = [
     "flashsale_log_written_bytes_total",
     "flashsale_log_sync_duration_seconds_count",
     "flashsale_batch_commands_count",
@@ -95,12 +96,12 @@ fn record_profile(Build { client, cluster }: &Build, row: &Row, duration: Durati
 
 fn measure(Build { client, cluster }: &Build, row: &Row, duration: Duration) -> Round {
     let cpu_nanos = || [cluster.cpu_nanos(), cpu_time::total(std::process::id().try_into().unwrap())];
-    let (counters_before, cpu_before) = (cluster.read_counters(COUNTERS), cpu_nanos());
+    let (counters_before, cpu_before) = (cluster.read_counters(LOG_COUNTERS), cpu_nanos());
     let result = client.run_closed_loop(row.callers, row.chunk_size, duration, AfterHold::Keep);
     let cpu_after = cpu_nanos();
     let [nodes_cpu, client_cpu] =
         [0, 1].map(|index| (cpu_after[index] as f64 - cpu_before[index] as f64) / 1e3);
-    let counters_after = cluster.read_counters(COUNTERS);
+    let counters_after = cluster.read_counters(LOG_COUNTERS);
     let [bytes, syncs, entries] = std::array::from_fn(|index| counters_after[index] - counters_before[index]);
     assert!(result.expected > 0, "no hold was granted and {} were rejected", result.unexpected);
     let (held, seconds) = (result.expected as f64, result.elapsed.as_secs_f64());

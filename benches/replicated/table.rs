@@ -1,4 +1,6 @@
 //! Prints the results as a table or as JSON.
+//!
+//! A hold is a granted reservation, and a chunk is the holds that one call sends.
 
 use harness::Profile;
 use serde_json::{Value, json};

@@ -19,11 +19,12 @@ pub(crate) enum Dimension {
     Connections,
 }
 
-/// Number of concurrent callers, and holds per call.
+/// Number of concurrent callers.
 const CALLERS: usize = 16;
-const CHUNK: usize = 100;
+/// Holds (granted reservations) per call during the measurement.
+const HOLDS_PER_CALL: usize = 100;
 /// Holds per call when creating the initial live holds.
-const PRELOAD_CHUNK: usize = 8_189;
+const PRELOAD_HOLDS_PER_CALL: usize = 8_189;
 /// Shard count when another dimension is scaled.
 const SHARDS: u16 = 3;
 
@@ -67,10 +68,10 @@ impl Dimension {
         cluster.create_products(&products);
         let products: Vec<&str> = products.iter().map(String::as_str).collect();
         let client = PeerClient::connect(&cluster, &products, shards);
-        let live_holds = if self == Dimension::Holds { size } else { CHUNK };
-        client.create_holds(live_holds, CHUNK.max(PRELOAD_CHUNK.min(live_holds)));
+        let live_holds = if self == Dimension::Holds { size } else { HOLDS_PER_CALL };
+        client.create_holds(live_holds, HOLDS_PER_CALL.max(PRELOAD_HOLDS_PER_CALL.min(live_holds)));
         measure_rounds(&cluster, options, || {
-            client.run_closed_loop(CALLERS, CHUNK, duration, AfterHold::Cancel)
+            client.run_closed_loop(CALLERS, HOLDS_PER_CALL, duration, AfterHold::Cancel)
         })
     }
 }

@@ -1,5 +1,5 @@
-//! Measures how performance scales with the number of live holds, products, shards and connections, one at a
-//! time.
+//! Measures how performance scales with the number of live holds (unpaid reservations), products, shards and
+//! connections, one at a time.
 //!
 //! Sixteen callers send holds to the leaders over the peer protocol in chunks of 100 and cancel them
 //! immediately. Throughput and CPU time cover the hold and its cancellation together, and cancelled

@@ -10,7 +10,8 @@ const GROUP_LEN_MAX: usize = 44;
 
 /// Returns `article` for a product without variants, otherwise `article.variant`.
 pub(crate) fn derive(article: &str, variant: &[&str]) -> String {
-    // A group's hash must be unique in the catalog, a variant's only within its group.
+    // The group's hash is longer because it must be unique in the whole catalog. The variant's hash must be
+    // unique only within its group.
     let group = segment(&[article], GROUP_LEN_MAX, 6);
     if variant.is_empty() {
         return group;

@@ -29,6 +29,7 @@ pub(crate) struct Item {
     pub(crate) price: Option<PriceText>,
     pub(crate) currency: Option<String>,
     pub(crate) stock: Option<u64>,
+    /// The number of units sold when `stock` was counted. Used to detect an outdated count.
     pub(crate) expected_sold: Option<u64>,
     pub(crate) paused: Option<bool>,
     pub(crate) metadata: BTreeMap<String, String>,
@@ -40,6 +41,7 @@ pub(crate) struct Item {
 pub(crate) struct PriceText {
     pub(crate) field: &'static str,
     number: String,
+    /// The currency symbols or codes around the number and in the column's header.
     symbols: Vec<String>,
     separator: Separator,
 }
@@ -103,7 +105,8 @@ impl Item {
                         Err(error)
                     }
                 });
-                // `plan` applies the lower limit of the other payment modes.
+                // This is the maximum for external payment. `plan` checks the smaller maximum of the other
+                // payment modes.
                 check_range(seconds?, 1..=limits::EXTERNAL_HOLD_MAX.0 / 1_000)
             })
         };

@@ -6,7 +6,7 @@
 //! An *article* is a shop's parent product. Each of its *variants*, such as a size, is imported as one
 //! product.
 //!
-//! [`buyers`] reads lists of buyer ids with the same decoding.
+//! [`buyers`] reads lists of buyer ids with the same text and CSV decoding as catalogs.
 
 pub mod buyers;
 mod html;
@@ -36,7 +36,7 @@ pub use report::{Action, Error, Issue, Plan, Report, Step};
 /// The largest file accepted.
 pub const FILE_BYTES_MAX: usize = 128 << 20;
 
-/// The largest input accepted. These bound the memory that parsing uses.
+/// Size limits on the input, which bound the memory that parsing uses.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
     pub file_bytes: usize,
@@ -83,7 +83,7 @@ pub struct Options {
     pub decimal_separator: Option<char>,
     /// The label of a legacy text encoding; detected if `None`.
     pub encoding: Option<String>,
-    /// The worksheet to read; needed only if several hold products.
+    /// The worksheet to read; needed only if several worksheets contain products.
     pub sheet: Option<String>,
     pub limits: Limits,
 }

@@ -78,7 +78,7 @@ pub(crate) fn split(price: &str) -> (&str, [&str; 2]) {
         return (price, ["", ""]);
     }
     let (before, mut rest) = price.split_at(price.find(is_numeric).unwrap_or(0));
-    // The point in `Rs.50` ends an abbreviation; the one in `$.50` starts the decimals.
+    // The point in `Rs.50` ends an abbreviation; the point in `$.50` starts the decimals.
     if before.ends_with(char::is_alphabetic) && exponent(before).is_none() {
         rest = rest.strip_prefix('.').unwrap_or(rest);
     }

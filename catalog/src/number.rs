@@ -71,6 +71,7 @@ fn decimal_mark(text: &str) -> Option<char> {
     text.chars().rfind(|c| matches!(c, '.' | ',')).filter(|&mark| text.matches(mark).count() == 1)
 }
 
+/// Returns the point or comma in a number such as `1,299`, where it could separate thousands or decimals.
 fn ambiguous_mark(text: &str) -> Option<char> {
     let mark = decimal_mark(text)?;
     let (before, after) = text.split_once(mark)?;

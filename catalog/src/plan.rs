@@ -30,7 +30,7 @@ pub struct Cluster<'a> {
 pub struct ChargeLimits {
     pub min: u64,
     pub max: u64,
-    /// An amount must be a multiple of this.
+    /// An amount must be a multiple of `step`.
     pub step: u64,
 }
 
@@ -321,6 +321,8 @@ impl<'a> Planner<'a> {
         }))
     }
 
+    /// Returns the body of the stock adjustment request, or `None` if the stock stays unchanged. Appends the
+    /// change of the total to `changes`.
     fn stock_adjustment(
         &self,
         item: &mut Item,

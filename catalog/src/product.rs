@@ -1,4 +1,4 @@
-//! Products as the API returns them, and the differences between two versions of one.
+//! Products as the API returns them, and the differences between two versions of a product.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -30,6 +30,7 @@ pub struct Product {
     #[serde(default)]
     pub waitlist: bool,
     pub offer_seconds: Option<u64>,
+    /// The number of shards over which the stock is split. Each shard's share is a lane.
     #[serde(default = "one_lane")]
     pub lanes: u16,
     pub opens_at: Option<String>,

@@ -31,7 +31,8 @@ impl<'a> Columns<'a> {
             }
         }
         for &(field, aliases) in report.layout.aliases() {
-            // Form 0 is the whole header and takes precedence. Form 1 omits a suffix, as in `Price (EUR)`.
+            // Match the whole header first (form 0), then the header without a suffix such as `(EUR)` (form
+            // 1).
             for (form, alias) in
                 [0, 1].into_iter().flat_map(|form| aliases.iter().map(move |alias| (form, alias)))
             {
@@ -83,7 +84,8 @@ impl<'a> Columns<'a> {
     }
 }
 
-/// CSV has no cell types, so there a failed formula is recognized by its text.
+/// The texts that spreadsheets show for a failed formula. CSV has no cell types, so only the text reveals the
+/// failure.
 pub(crate) const FORMULA_ERRORS: [&str; 5] = ["#N/A", "#REF!", "#VALUE!", "#NAME?", "#DIV/0!"];
 
 /// Removes the leading `'` or the `="..."` that stops spreadsheets from reformatting a cell.
@@ -122,6 +124,7 @@ pub(crate) struct Record<'a> {
     pub(crate) row: &'a Row,
     pub(crate) options: &'a Options,
     pub(crate) layout: Layout,
+    /// The row of this variant's article (parent product), if it has one.
     pub(crate) article: Option<&'a Row>,
     pub(crate) columns: &'a Columns<'a>,
     pub(crate) separator: Separator,

@@ -35,7 +35,7 @@ pub enum Error {
 /// Why a row is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Issue {
-    /// The row as a spreadsheet numbers it, or the line of a JSON Lines file.
+    /// The row number shown in a spreadsheet, or the line number in a JSON Lines file.
     pub row: usize,
     /// The column's header, or the field's name if the file has no such column.
     pub column: Option<String>,

@@ -45,8 +45,8 @@ fn assert_invalid(plan: &Value, row: usize, column: &str, fragment: &str) {
     assert!(issue["message"].to_string().contains(fragment), "{issue}");
 }
 
-/// Builds an XLSX file with one worksheet (`S0`, `S1`, ...) per entry of `sheets`, which is the XML of its
-/// rows. Cell style 1 is a date.
+/// Builds an XLSX file with the worksheets `S0`, `S1`, and so on. Each entry of `sheets` is the XML of one
+/// worksheet's rows. Cell style 1 is a date.
 pub(crate) fn workbook(sheets: &[&str]) -> Vec<u8> {
     const RELATIONS: &str = "http://schemas.openxmlformats.org/officeDocument/2006/relationships";
     let mut archive = zip::ZipWriter::new(Cursor::new(Vec::new()));

@@ -23,7 +23,8 @@ pub enum Error {
     InvalidDuration(String),
 }
 
-/// Every format is tried, so `01/02/2030` matches twice and is reported as ambiguous.
+/// The accepted date formats. Every format is tried, so `01/02/2030` matches twice and is reported as
+/// ambiguous.
 const DATE_FORMATS: [&str; 13] = [
     "%Y-%m-%d", "%Y/%m/%d", "%Y.%m.%d", "%d.%m.%Y", "%d/%m/%Y", "%m/%d/%Y", "%d-%m-%Y", "%m-%d-%Y",
     "%d %b %Y", "%d %B %Y", "%d-%b-%Y", "%b %d %Y", "%B %d %Y",

@@ -1,8 +1,8 @@
 //! Measures the cost of applying each kind of command.
 //!
-//! A shard with 10^5 live holds applies batches of 1,000 commands of one kind, with and without idempotency
-//! keys. Each batch operates on the reservations left by the previous one. The provider payment sequence runs
-//! without keys only.
+//! A shard with 10^5 live holds (unpaid reservations) applies batches of 1,000 commands of one kind, with and
+//! without idempotency keys. Each batch operates on the reservations left by the previous batch. The provider
+//! payment sequence runs without keys only.
 
 mod harness;
 
@@ -28,6 +28,7 @@ const fn succeeding(name: &'static str, command: fn(&Shop, u64) -> Command) -> C
     CommandKind { name, command, succeeds: true }
 }
 
+/// The commands measured for a product whose payment the shop collects itself.
 const EXTERNAL_PAYMENT: [CommandKind; 9] = [
     succeeding("reserve", |shop, number| shop.attempt(number, number)),
     succeeding("checkout", |_, number| {

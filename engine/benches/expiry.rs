@@ -1,8 +1,9 @@
-//! Measures the total cost and the longest batch when 10^6 holds expire within one second.
+//! Measures the total cost and the longest batch when 10^6 holds (unpaid reservations) expire within one
+//! second.
 //!
-//! Like the leader, the benchmark advances log time in slices of about 5,000 timers (`Shard::capped_time`) and
-//! applies an empty batch per slice. The holds expire at 1,000 or 100 distinct instants, and are purged a day
-//! later.
+//! Like the leader, the benchmark advances log time (the shard's replicated clock) in slices of about 5,000
+//! timers (`Shard::capped_time`) and applies an empty batch per slice. The holds expire at 1,000 or 100
+//! distinct instants, and are purged a day later.
 
 mod harness;
 
@@ -13,7 +14,7 @@ use harness::{BATCH, Buyers, Options, ROUNDS, Report, Shop, Timing};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const HOLD: LogDuration = LogDuration::from_secs(600);
+const HOLD_DURATION: LogDuration = LogDuration::from_secs(600);
 
 fn main() {
     let options = Options::from_args();
@@ -23,7 +24,7 @@ fn main() {
         let (mut expiry_times, mut purge_times, mut longest) = (Vec::new(), Vec::new(), Timing::default());
         for _ in 0..ROUNDS {
             let mut shop = filled_shop(holds, instants);
-            let end = shop.now.after(HOLD);
+            let end = shop.now.after(HOLD_DURATION);
             let (sum, slowest) = catch_up(&mut shop, end);
             assert_eq!(shop.shard.next_deadline(), None, "all holds should have expired");
             expiry_times.push(sum);
@@ -40,7 +41,7 @@ fn main() {
 
 /// Creates holds for new buyers that expire at `instants` distinct times, one millisecond apart.
 fn filled_shop(holds: u64, instants: u64) -> Shop {
-    let mut shop = Shop::new(HOLD);
+    let mut shop = Shop::new(HOLD_DURATION);
     let per_instant = (holds / instants).max(1);
     while shop.next_number() < holds {
         shop.now.0 += u64::from(shop.next_number().is_multiple_of(per_instant));

@@ -1,9 +1,9 @@
-//! Measures the memory used per live hold and per idempotency record.
+//! Measures the memory used per live hold (unpaid reservation) and per idempotency record.
 //!
 //! Counts the bytes that stay allocated as a shard grows. A table is half empty right after it grows, so
-//! several sizes within one doubling are sampled, and the minimum and maximum are printed. Allocator overhead
-//! (8 to 24 bytes per allocation; only a new buyer's name is allocated separately) appears in the resident
-//! size, which is measured first, before any memory has been freed.
+//! several sizes within one doubling are sampled, and the minimum and maximum are printed. The allocator adds
+//! 8 to 24 bytes per allocation, and only a new buyer's id is allocated separately. That overhead appears in
+//! the resident size, which is measured first, before any memory has been freed.
 
 mod harness;
 
@@ -11,7 +11,7 @@ use allocation_counter::measure;
 use harness::{BATCH, Buyers, DAY, Options, Report, Shop, resident_bytes};
 
 /// The number of shard sizes sampled between `base` and twice `base`.
-const STEPS: u64 = 8;
+const SIZE_SAMPLES: u64 = 8;
 
 fn main() {
     let options = Options::from_args();
@@ -30,7 +30,7 @@ fn main() {
 }
 
 fn sizes(base: u64) -> impl Iterator<Item = u64> {
-    (0..STEPS).map(move |step| base + base * step / STEPS)
+    (0..SIZE_SAMPLES).map(move |step| base + base * step / SIZE_SAMPLES)
 }
 
 /// Returns the bytes per hold in a new shard with `holds` holds. The first batch is excluded because it

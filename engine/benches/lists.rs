@@ -1,6 +1,8 @@
-//! Measures the cost of building a shard's list index, updating it during a sale, and reading a page.
+//! Measures the cost of building the index that lists a shard's reservations, updating it during a sale, and
+//! reading a page.
 //!
-//! Runs with 10^5 to 10^7 live holds across eight products. The update cost is reported per new hold.
+//! Runs with 10^5 to 10^7 live holds (unpaid reservations) across eight products. The update cost is reported
+//! per new hold.
 
 mod harness;
 
@@ -13,6 +15,7 @@ use harness::{BATCH, Buyers, DAY, Options, ROUNDS, Report, Shop, Timing};
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const BATCHES_PER_UPDATE: u64 = 20;
+/// The number of page reads per measurement.
 const PAGES: u64 = 100;
 
 fn main() {

@@ -1,8 +1,9 @@
 //! Measures the cost of refusing a reservation request for a sold-out product.
 //!
 //! The leader checks each request before proposing it (`Shard::check_attempt`), so nearly all requests in a
-//! flash sale end there. The check is measured for new and known buyers, with 10^3 and 10^6 live holds. The
-//! last case applies a whole batch, as happens when the stock runs out after the requests were proposed.
+//! flash sale end there. The check is measured for new and known buyers, with 10^3 and 10^6 live holds
+//! (unpaid reservations). The last case applies a whole batch, as happens when the stock runs out after the
+//! requests were proposed.
 
 mod harness;
 
@@ -44,7 +45,7 @@ fn sold_out_shop(live: u64) -> Shop {
 }
 
 /// Times the check of one batch. The batch is built just before, so it is in the CPU cache, as a freshly
-/// decoded one would be.
+/// decoded batch would be.
 fn time_batch(shop: &mut Shop, buyers: Buyers) -> Timing {
     let commands = shop.attempts(BATCH, buyers, false).proposals.into_iter().map(|proposal| proposal.command);
     let commands: Vec<Command> = commands.collect();

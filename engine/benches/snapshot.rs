@@ -1,9 +1,10 @@
-//! Measures how long a snapshot pauses a shard, the cost of writes while it is held, and encoding and loading
-//! speed.
+//! Measures how long a snapshot pauses a shard, the cost of writes while the snapshot exists, and encoding
+//! and loading speed.
 //!
-//! Runs with 10^6 and 10^7 live holds. Taking a snapshot copies one pointer per page group. While the
-//! snapshot is alive, the first write to a page copies the page and its group's pointers. Encoding is
-//! measured on this thread, with no concurrent writes.
+//! Runs with 10^6 and 10^7 live holds (unpaid reservations). Records are stored in copy-on-write pages, and
+//! taking a snapshot copies one pointer per group of pages. While the snapshot is alive, the first write to a
+//! page copies the page and its group's pointers. Encoding is measured on this thread, with no concurrent
+//! writes.
 
 mod harness;
 

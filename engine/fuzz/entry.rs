@@ -26,7 +26,7 @@ pub(crate) fn decode_batch(bytes: &[u8]) -> Option<Batch> {
     Some(batch)
 }
 
-/// Decodes an event block. Its methods must accept any content, also if it is not well formed.
+/// Decodes an event block. The block's methods must not panic, even if it is malformed.
 pub(crate) fn decode_event_block(bytes: &[u8]) -> Option<EventBlock> {
     let block = codec::decode::<EventBlock>(bytes).ok()?;
     let (first, last) = (block.first_sequence, block.last_sequence());

@@ -69,17 +69,25 @@ pub struct Shard {
     pub(crate) idempotency: IdempotencyStore,
     pub(crate) timers: Timers,
     pub(crate) pending_tasks: PendingTaskIndex,
+    /// The event consumers and their positions in the event stream.
     pub(crate) outbox: Outbox,
-    /// The events that the node has not taken for its journal yet. Not replicated.
+    /// The events that the node has not yet taken for its journal (the files that store events). Not
+    /// replicated.
     pub(crate) event_blocks: Vec<EventBlock>,
-    /// The sequence number up to which the node's journal needs no events. Not replicated.
+    /// Events up to this sequence number need not be added to `event_blocks`, because the journal does not
+    /// need them. Not replicated.
     pub(crate) journaled_through: u64,
+    /// The list of archive files, which hold the orders of finished sales.
     pub(crate) archive: ArchiveManifest,
+    /// Each buyer's units in archived orders, which still count against purchase limits.
     pub(crate) archived_units: ArchivedUnitsTable,
+    /// Records of the buyers whose personal data was erased.
     pub(crate) tombstones: Tombstones,
+    /// The queues (waiting rooms), waitlists and draws (lotteries), which decide who may reserve.
     pub(crate) access: Access,
-    /// For each provider account, the time up to which its events have been handled.
+    /// For each payment provider account, the time up to which its events have been handled.
     pub(crate) provider_cursors: BTreeMap<AccountName, LogTime>,
+    /// A compare-and-set value that the shard stores for the node and does not interpret.
     pub(crate) register: Register,
     pub(crate) stats: StatsByProduct,
     /// The sum of all object digests. A changed product's digest is updated at the end of the batch.
@@ -186,7 +194,8 @@ impl Shard {
     }
 
     /// Returns the sales statistics of products whose reservations or orders changed since the last call.
-    /// After a snapshot load, returns those of every product that has any. The change set is not replicated.
+    /// After a snapshot load, returns the statistics of all products that have reservations or orders. The
+    /// change set is not replicated.
     pub fn take_changed_stats(&mut self) -> Vec<(ProductId, SalesStats)> {
         let changed = self.stats.take_changed();
         changed.into_iter().map(|(slot, stats)| (self.products.at(slot).id.clone(), stats)).collect()

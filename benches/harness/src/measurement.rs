@@ -19,7 +19,8 @@ pub struct LoadResult {
     pub elapsed: Duration,
     /// CPU time of the clients' thread, in nanoseconds.
     pub client_cpu: u64,
-    /// Latency per call, in microseconds. A batch or a peer call carries many reservation requests.
+    /// Latency per call, in microseconds. One call to the batch endpoint or over the node-to-node protocol
+    /// carries many reservation requests.
     pub latency: Histogram<u64>,
 }
 
@@ -76,8 +77,8 @@ pub fn ratio<R>(rounds: &[R], baseline: &[R], metric: impl Fn(&R) -> f64) -> [f6
     min_median_max(&pairs, |(round, baseline)| metric(round) / metric(baseline))
 }
 
-/// Returns the median time in microseconds to overwrite one page of a file and `fdatasync` it. Hold
-/// throughput depends on this latency.
+/// Returns the median time in microseconds to overwrite one page of a file and `fdatasync` it. The rate of
+/// granted reservations depends on this latency.
 pub fn sync_micros() -> f64 {
     let file = tempfile::tempfile().unwrap();
     let write_pages = |byte| {

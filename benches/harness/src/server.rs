@@ -13,8 +13,8 @@ use tempfile::TempDir;
 
 use super::cpu_time;
 
-/// More stock than a run can reserve, but within the per-product maximum.
-const UNITS: u32 = 999_000_000;
+/// Units of stock per product: more than a run can reserve, but within the per-product maximum.
+const AMPLE_STOCK: u32 = 999_000_000;
 /// Maximum number of threads that create products.
 const CREATE_THREADS: usize = 16;
 
@@ -42,7 +42,7 @@ pub fn binary_under_test(default: &str) -> PathBuf {
 }
 
 pub fn http_client() -> reqwest::blocking::Client {
-    // Fails only if it is already installed.
+    // Fails only if a crypto provider is already installed.
     drop(rustls::crypto::ring::default_provider().install_default());
     reqwest::blocking::Client::builder().tls_certs_only([]).no_proxy().build().unwrap()
 }
@@ -165,7 +165,7 @@ impl Server {
 
     /// Adds more stock to the sample product than a run can reserve.
     pub fn add_stock(&self, binary: &Path) {
-        let arguments = ["product", "adjust", "sample", "--reason", "a bench", "--delta", &UNITS.to_string()];
+        let arguments = ["product", "adjust", "sample", "--reason", "a bench", "--delta", &AMPLE_STOCK.to_string()];
         let status = self.admin_command(binary, &arguments).stdout(Stdio::null()).status();
         assert!(status.unwrap().success(), "failed to adjust the stock");
     }
@@ -175,7 +175,7 @@ impl Server {
         let client = http_client();
         let put = |id: &String| {
             let product =
-                json!({ "name": id, "price": { "amount": 1_999, "currency": "usd" }, "stock": UNITS });
+                json!({ "name": id, "price": { "amount": 1_999, "currency": "usd" }, "stock": AMPLE_STOCK });
             let request = client.put(format!("http://{}/v1/products/{id}", self.addresses[0]));
             request
                 .bearer_auth(self.admin_token())

@@ -4,7 +4,7 @@ use super::{Builder, HEADER_SEARCH_ROWS};
 use crate::row::{CellKind, Sheet};
 use crate::{Error, Limits};
 
-/// Tries each separator, and uses the first with which a header row is recognized.
+/// Tries each separator, and uses the first separator that yields a known header row.
 pub(super) fn read(text: &str, limits: Limits) -> Result<Sheet, Error> {
     let text = unify_line_breaks(text);
     for separator in *b",;\t|" {

@@ -51,8 +51,9 @@ pub(super) fn read(text: &str, limits: Limits) -> Result<Sheet, Error> {
     Ok(Sheet { header: Row { cells, ..Row::default() }, rows: builder.rows })
 }
 
-/// Estimates the values in a JSON document before it is parsed. Parsed, it can take a hundred times its size,
-/// and an object or array takes several times as much as a plain value.
+/// Rejects a JSON document that has too many values, estimated without parsing it. A parsed document can take
+/// a hundred times its text's size in memory. Objects and arrays count extra, because they take several times
+/// as much memory as a plain value.
 fn check_size(document: &str, limits: Limits) -> Result<(), Error> {
     let weights = document.bytes().map(|byte| match byte {
         b'{' | b'[' => 8,

@@ -9,7 +9,7 @@ use super::Builder;
 use crate::row::{CellKind, Sheet};
 use crate::{Error, Limits};
 
-/// Reads the worksheet named `wanted`, or the only visible one that has products.
+/// Reads the worksheet named `sheet_name`, or else the only visible worksheet that has products.
 pub(super) fn read(bytes: &[u8], sheet_name: Option<&str>, limits: Limits) -> Result<Sheet, Error> {
     check_size(bytes, limits)?;
     let mut workbook = Xlsx::new(Cursor::new(bytes)).map_err(unreadable)?;
@@ -27,7 +27,7 @@ pub(super) fn read(bytes: &[u8], sheet_name: Option<&str>, limits: Limits) -> Re
     let mut builder = Builder::new(limits);
     let mut selected = None;
     for name in candidates.iter().map(|sheet| &sheet.name) {
-        // `worksheet_range` would allocate the whole rectangle, which one stray cell can make huge.
+        // `worksheet_range` would allocate every cell of the used range, which one stray cell can make huge.
         let mut cells = workbook.worksheet_cells_reader(name).map_err(unreadable)?;
         while let Some(cell) = cells.next_cell_with_formula().map_err(unreadable)? {
             // A shared formula is stored once, but expanded for every cell that uses it.
@@ -49,7 +49,7 @@ pub(super) fn read(bytes: &[u8], sheet_name: Option<&str>, limits: Limits) -> Re
     selected.map(|(_, sheet)| sheet).ok_or(Error::NoHeader)
 }
 
-/// Fails if the decompressed entries exceed the limit. Decompresses each one, because the sizes that an
+/// Fails if the decompressed entries exceed the limit. Decompresses each ZIP entry, because the sizes that an
 /// archive declares can be false.
 fn check_size(bytes: &[u8], limits: Limits) -> Result<(), Error> {
     let mut budget = limits.expanded_bytes as u64;

@@ -1,4 +1,4 @@
-//! Formats, layouts and notations.
+//! Tests of file formats, each shop system's columns, and the notations of prices and times.
 
 use proptest::prelude::*;
 

@@ -1,4 +1,4 @@
-//! Ids, validation, and imports over existing products.
+//! Tests of id derivation, validation, and imports over existing products.
 
 use super::*;
 use crate::StockMeaning;

@@ -1,8 +1,8 @@
 //! Shared benchmark code: options, timing, a shard fixture and output.
 //!
-//! Criterion repeats one closure from the same state, but here each measurement changes the state for the
-//! next, and that progression is what is measured. Each benchmark is therefore its own program and reports
-//! the median of five rounds. All use the server's allocator, except `footprint`, which counts allocations.
+//! Criterion is not used, because it repeats one closure from the same state. These benchmarks measure a
+//! shard whose state changes with every batch. Each benchmark is its own program and reports the median of
+//! five rounds. All use the server's allocator, except `footprint`, which counts allocations.
 
 #![allow(dead_code, unused_imports, reason = "each benchmark uses only part of the harness")]
 

@@ -10,7 +10,7 @@ use super::{BATCH, Timing};
 
 pub(crate) const SHARD: ShardId = ShardId(3);
 pub(crate) const DAY: LogDuration = LogDuration::from_secs(86_400);
-const START: u64 = 1_795_737_600_000;
+const START_MS: u64 = 1_795_737_600_000;
 const PRODUCTS: u64 = 8;
 
 /// The buyers that send the reservation requests.
@@ -42,7 +42,7 @@ impl Shop {
     pub(crate) fn with(stock: u64, hold: LogDuration, payment: PaymentMode) -> Shop {
         let mut shop = Shop {
             shard: Shard::new(SHARD),
-            now: LogTime(START),
+            now: LogTime(START_MS),
             outcomes: Vec::new(),
             events: Vec::new(),
             products: (0..PRODUCTS).map(|number| text(&format!("shoe-{number}.42"))).collect(),
@@ -56,12 +56,13 @@ impl Shop {
         shop
     }
 
+    /// Activates the newest version of the state machine.
     pub(crate) fn with_latest_rules(mut self) -> Shop {
         self.execute([Command::ActivateRules(ActivateRules { version: MAX_RULES_VERSION })]);
         self
     }
 
-    /// Subscribes an outbox consumer that never acknowledges, so that events are retained.
+    /// Subscribes an event consumer that never acknowledges, so that events are retained.
     pub(crate) fn subscribe(&mut self) {
         let batch = self.batch(vec![Proposal::new(Command::Subscribe(text("outside")))]);
         self.apply_all(&batch);
@@ -97,6 +98,7 @@ impl Shop {
         self.batch(proposals.collect())
     }
 
+    /// Builds the request with which buyer number `buyer` creates reservation number `number`.
     pub(crate) fn attempt(&self, number: u64, buyer: u64) -> Command {
         Command::Reserve(Reserve {
             reservation: reservation(number),
@@ -135,7 +137,7 @@ impl Shop {
     }
 
     /// Advances time by one millisecond and applies `count` reservation requests. The batch is built just
-    /// before, so it is in the CPU cache, as a freshly decoded one would be.
+    /// before, so it is in the CPU cache, as a freshly decoded batch would be.
     pub(crate) fn reserve(&mut self, count: u64, buyers: Buyers, with_keys: bool) -> Timing {
         self.now.0 += 1;
         let batch = self.attempts(count, buyers, with_keys);
@@ -151,11 +153,11 @@ impl Shop {
 }
 
 pub(crate) fn reservation(number: u64) -> ReservationId {
-    ReservationId::new(SHARD, START, scatter(number))
+    ReservationId::new(SHARD, START_MS, scatter(number))
 }
 
 pub(crate) fn order(number: u64) -> OrderId {
-    OrderId::new(SHARD, START, scatter(number))
+    OrderId::new(SHARD, START_MS, scatter(number))
 }
 
 /// Returns a distinct idempotency fingerprint for each number.
@@ -174,7 +176,7 @@ pub(crate) fn price(amount: u64) -> Money {
     Money { amount, currency: text("usd") }
 }
 
-/// Maps a number to a unique pseudo-random one, using the splitmix64 finalizer (a bijection).
+/// Maps a number to a unique pseudo-random number, using the splitmix64 finalizer (a bijection).
 pub(crate) fn scatter(number: u64) -> u64 {
     let a = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
     let b = (a ^ (a >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -190,7 +192,7 @@ fn put(product: ProductId, stock: u64, hold: LogDuration, payment: PaymentMode) 
         max_per_buyer: 1_000,
         max_per_buyer_in_group: None,
         hold,
-        opens_at: LogTime(START),
+        opens_at: LogTime(START_MS),
         closes_at: None,
         payment,
         lanes: 1,

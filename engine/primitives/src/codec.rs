@@ -3,7 +3,7 @@
 //! A value is one format byte followed by its bincode 2 encoding (little endian, variable-length integers).
 //! Data written by a released version must stay readable: new enum variants go at the end, and new struct
 //! fields are wrapped in [`Extension`]. Any other layout change needs a new format byte and a decoder for the
-//! old one. The `samples` directories of `engine`, `raft` and `node` have examples of every format.
+//! old format. The `samples` directories of `engine`, `raft` and `node` have examples of every format.
 
 use std::ops::Deref;
 
@@ -36,12 +36,13 @@ pub enum Error {
 /// The default value encodes as no bytes, so a struct that does not use the field keeps its released encoding and hash.
 /// Any other value encodes as the byte 0xFF followed by the value.
 ///
-/// The next field must be one whose encoding never starts with 0xFF: a string, an `Option`, an enum, a `bool` or an
-/// integer wider than a byte. It must not be a UUID or another `Extension`.
+/// The encoding of the next field must never start with 0xFF. That field can be a string, an `Option`, an
+/// enum, a `bool` or an integer wider than a byte. It must not be a UUID or another `Extension`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Extension<T>(pub T);
 
-/// bincode reserves this byte: no variable-length integer starts with it.
+/// The byte that precedes a non-default [`Extension`]. bincode reserves it: no variable-length integer starts
+/// with it.
 const EXTENSION_MARKER: u8 = 0xff;
 
 impl<T> Deref for Extension<T> {
@@ -74,7 +75,7 @@ impl<'de, C, T: Decode<C> + Default> BorrowDecode<'de, C> for Extension<T> {
     }
 }
 
-/// Large enough for most messages, which avoids repeated reallocation.
+/// Initial size of the encoding buffer in bytes. It fits most messages, which avoids repeated reallocation.
 const INITIAL_CAPACITY: usize = 256;
 
 /// Encodes `value` after the format byte. Allocates once for results of up to 256 bytes.

@@ -30,11 +30,14 @@ pub enum Bug {
     ChargeOnCreate,
     /// A refund restocks the order's whole quantity, including units that were already returned.
     RestockReturned,
-    /// A snapshot does not wait for the event journal's sync, so the log is purged ahead of the journal.
+    /// A snapshot does not wait until the journal (the files that store events) is synced. Raft log entries
+    /// are then purged before their events are durable.
     PurgeBeforeJournal,
-    /// A shard's move counts as complete once its target voters are known, even if it is still in joint consensus.
+    /// Moving a shard to other nodes counts as complete once its target voters are known, even if the shard
+    /// is still in joint consensus.
     JointCountsAsDone,
-    /// The sold-out check ignores that a lane gained units between its two rounds of reads.
+    /// The sold-out check reads every lane (one shard's share of a product's stock) twice. With this bug, it
+    /// ignores that a lane gained units between the two reads.
     LaneGainsIgnored,
 }
 

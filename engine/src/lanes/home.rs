@@ -3,8 +3,8 @@
 use crate::state::hashing;
 use crate::types::{BuyerId, ProductId, ShardId};
 
-/// Returns the shard of a product's lane. Lane 0 is on the product's ordinary shard, and the others follow it.
-/// This function must never change.
+/// Returns the shard of a product's lane. Lane 0 is on the shard that the product's id maps to, and the other
+/// lanes are on the next shards, wrapping around. This mapping must never change.
 pub fn lane_shard(product: &ProductId, lane: u16, shard_count: u16) -> ShardId {
     let shard = (u32::from(product.shard(shard_count).0) + u32::from(lane)) % u32::from(shard_count.max(1));
     ShardId(u16::try_from(shard).expect("a remainder of a u16 divisor fits in u16"))
@@ -40,7 +40,8 @@ mod tests {
         assert_eq!(home_lanes("shoe.42", 16)[..12], RELEASED_LANES);
     }
 
-    /// The assignment in released versions. Changing it would reset the limits of buyers with existing holds.
+    /// The lanes that released versions assign to the first twelve buyers. Changing the assignment would
+    /// reset the limits of buyers with existing holds.
     const RELEASED_LANES: [u16; 12] = [2, 10, 2, 3, 3, 3, 9, 7, 4, 15, 12, 11];
 
     #[test]

@@ -39,7 +39,7 @@ impl ListCursor {
 
 impl Shard {
     /// Returns a reservation's cursor in O(1). If the reservation was purged, the id's timestamp stands in
-    /// for the creation time. It comes from the gateway's clock, so the cursor is approximate.
+    /// for the creation time. That timestamp comes from the gateway's clock, so the cursor is approximate.
     pub fn reservation_cursor(&self, id: ReservationId) -> ListCursor {
         let created_at = self.reservations.find(id).map(|slot| self.reservations.at(slot).created_at);
         ListCursor::new(created_at.unwrap_or(LogTime(id.millis())), id.random())

@@ -9,7 +9,7 @@ use crate::snapshot::StateSnapshot;
 use crate::state::{Slot, hashing};
 use crate::types::ProductId;
 
-/// Indexes each record by product, by buyer and, if it has one, by reference.
+/// Indexes each record by product, by buyer and, if it has one, by reference (the shop's own id).
 pub(super) struct Index {
     by_product: BTreeSet<Entry>,
     by_buyer: BTreeSet<Entry>,
@@ -71,7 +71,7 @@ impl Index {
         buckets.map(move |bucket| scan(entries, bucket, after))
     }
 
-    /// Returns the products that have records. In a large catalog most have none.
+    /// Returns the products that have records. In a large catalog, most products have no records.
     fn products_with_records(&self) -> Vec<Slot> {
         let next_product = |product| {
             let start = Entry { bucket: Bucket::new(product, 0), cursor: ListCursor::FIRST, slot: 0 };
@@ -128,8 +128,8 @@ struct Bucket(u32);
 const STATUS_BITS: u32 = 3;
 
 impl Bucket {
-    /// Drops the highest bits of `owner`. Product slots never need them, and hash collisions are filtered out
-    /// when the records are read.
+    /// Drops the highest bits of `owner`. A product's slot never uses those bits, and hash collisions are
+    /// filtered out when the records are read.
     fn new(owner: u32, status: u8) -> Bucket {
         Bucket(owner << STATUS_BITS | u32::from(status))
     }

@@ -11,6 +11,7 @@ use crate::state::reservation::Reservation;
 use crate::types::view::{OrderStatus, OrderView, ReservationStatus};
 use crate::types::{BuyerId, GroupId, ProductId, Reference};
 
+/// The fields by which a record is indexed. A `Slot` is a position in the shard's storage.
 pub(super) struct IndexKeys {
     pub(super) product: Slot,
     pub(super) buyer: Slot,

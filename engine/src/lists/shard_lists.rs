@@ -22,6 +22,7 @@ pub struct ShardLists {
     reservations: Index,
     orders: Index,
     products: BTreeMap<ProductId, Slot>,
+    /// The storage position of each reservation's saga (its payment attempts).
     sagas: BTreeMap<ReservationId, Slot>,
 }
 
@@ -81,7 +82,8 @@ pub struct Page<T> {
 }
 
 impl<T> Page<T> {
-    /// Combines pages of different shards, which start at the same cursor, into one of up to `limit` items.
+    /// Merges the pages of several shards into one page of up to `limit` items. All pages must start at the
+    /// same cursor.
     pub fn merge(pages: Vec<Page<T>>, limit: usize, cursor_of: fn(&T) -> ListCursor) -> Page<T> {
         let has_more = pages.iter().any(|page| page.has_more);
         let mut merged =

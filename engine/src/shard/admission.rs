@@ -1,5 +1,5 @@
 //! Read-only checks that the leader runs before proposing a command. They share their code with
-//! [`Shard::apply`]. An [`Attempt`] is a reservation request, not a retry.
+//! [`Shard::apply`]. An [`Attempt`] is a request to reserve or purchase.
 
 use super::Shard;
 use super::commands::attempt::{self, Availability};
@@ -43,7 +43,8 @@ impl Shard {
     /// Refuses a new key if the buyer has reached the limit on idempotency records.
     pub(super) fn check_buyer_key_limit(&self, has_key: bool, buyer: Option<Slot>) -> Result<(), Refusal> {
         let key_count = buyer.map_or(0, |buyer| self.buyers.key_count(buyer));
-        // The placeholder for erased buyers owns the keys of many buyers, and of all refunds of their orders.
+        // One placeholder buyer replaces all erased buyers. It is exempt from the limit, because it owns all
+        // their keys and the keys of all refunds of their orders.
         let is_placeholder =
             |buyer| self.rules_version > INITIAL_RULES_VERSION && self.buyers.id(buyer).is_erased();
         if has_key && key_count >= KEYS_PER_BUYER && !buyer.is_some_and(is_placeholder) {
@@ -53,8 +54,9 @@ impl Shard {
         }
     }
 
-    /// Returns the next time at which a timer fires, or a queue, waitlist or draw has a step to take. Purges
-    /// of old records do not count: they can wait for the next batch, so an idle shard need not wake up.
+    /// Returns the next time at which a timer fires, or a queue, waitlist or draw (lottery) has work to do.
+    /// Purges of old records do not count: they can wait for the next batch, so an idle shard need not wake
+    /// up.
     pub fn next_deadline(&self) -> Option<LogTime> {
         self.next_timer().into_iter().chain(self.access.next_step()).min()
     }
@@ -65,9 +67,10 @@ impl Shard {
         timeout.into_iter().chain(sale_change).min()
     }
 
-    /// Limits the work of one batch: returns the time, at most `now`, by which `max_timers` timers of any one
-    /// kind are due. Timers with the same deadline always fire together, which can exceed the limit. Cost:
-    /// O(max_timers), or O(1) if nothing is due.
+    /// Returns a timestamp for the next batch that limits how many timers the batch fires. It is `now`, or
+    /// the earliest time at which `max_timers` timers of one kind are due if that is sooner. Timers with the
+    /// same deadline always fire together, which can exceed the limit. Cost: O(max_timers), or O(1) if
+    /// nothing is due.
     pub fn capped_time(&self, now: LogTime, max_timers: usize) -> LogTime {
         let is_due = |&(time, _): &(LogTime, usize)| time <= now;
         let timeouts = time_at_count(self.timers.deadline_counts().take_while(is_due), max_timers);

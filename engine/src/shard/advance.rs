@@ -28,8 +28,8 @@ impl Shard {
         ctx.begin_access_steps(elapsed);
     }
 
-    /// Stops polling the succeeded refunds whose recheck period has ended. Until then they are polled,
-    /// because the bank may still return the money.
+    /// Stops polling the succeeded refunds whose recheck period has ended. During that period, a succeeded
+    /// refund can still fail at the buyer's bank.
     fn expire_rechecks(&mut self) {
         while let Some(reservation) = self.pending_tasks.pop_expired(self.now) {
             if let Some(saga) = self.sagas.find(reservation) {
@@ -42,7 +42,7 @@ impl Shard {
         }
     }
 
-    /// Purges idempotency records before reservations, because the records refer to them.
+    /// Purges idempotency records before reservations, because idempotency records refer to reservations.
     fn purge_expired(&mut self) {
         while let Some(record) = self.idempotency.pop_expired(self.now) {
             self.release_idempotency_record(&record);

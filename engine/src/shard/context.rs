@@ -9,6 +9,7 @@ use crate::types::{Done, Event, EventBlock, EventPayload, Fingerprint, LogTime, 
 pub(crate) struct ApplyContext<'a> {
     pub(crate) shard: &'a mut Shard,
     pub(crate) events: Option<&'a mut Vec<Event>>,
+    /// The fingerprint of the command's idempotency key, if it has a key.
     pub(crate) key: Option<Fingerprint>,
     /// Whether the key was already used for a different request.
     pub(crate) is_key_reused: bool,
@@ -51,12 +52,13 @@ impl<'a> ApplyContext<'a> {
         self.shard.now
     }
 
-    /// Returns whether all replicas support the state and behaviour that rules version 2 adds.
+    /// Returns whether all replicas support the state and behaviour that rules version 2 (the second version
+    /// of the state machine) adds.
     pub(crate) fn has_rules_2(&self) -> bool {
         self.shard.rules_version >= 2
     }
 
-    /// Emits an event. The payload is built only if the caller or a consumer needs it.
+    /// Emits an event. The payload is built only if the caller or an event consumer needs it.
     pub(crate) fn emit(&mut self, payload: impl FnOnce(&Shard) -> EventPayload) {
         self.shard.event_sequence += 1;
         // Under rules version 1, the encoded events are also part of the replicated state.
@@ -121,7 +123,8 @@ impl<'a> ApplyContext<'a> {
         })
     }
 
-    /// Emits a product event. Of a product's lanes, only lane 0 does, so that consumers see one product.
+    /// Emits a product event. If the stock is split into lanes (one per shard), only lane 0 emits it, so that
+    /// consumers see one product.
     pub(crate) fn emit_product(&mut self, product: Slot) {
         if self.shard.products.at(product).lane_index() == 0 {
             self.emit(|shard| {
@@ -143,9 +146,9 @@ impl<'a> ApplyContext<'a> {
         self.emit(|shard| EventPayload::Refund(Box::new(shard.refund_view(slot))));
     }
 
-    /// Stores the result under the command's idempotency key, unless the buyer has too many keys. Only
-    /// `Cancel`, `Confirm` and `Release` can succeed then, and their retries find the reservation already
-    /// changed.
+    /// Stores the result under the command's idempotency key, unless the buyer has too many keys. At that
+    /// limit, only `Cancel`, `Confirm` and `Release` can succeed. They are safe without a record, because a
+    /// retry finds the reservation already changed.
     pub(crate) fn record_result(&mut self, done: &Done, target: CommandTarget) {
         let Some(key) = self.key else { return };
         let (owner, subject) = match target {
@@ -173,7 +176,7 @@ impl<'a> ApplyContext<'a> {
     }
 
     /// Keeps a paid, expired or cancelled reservation for at least as long as an idempotency record created
-    /// now. Does nothing for one that is `Held` or `Paying`.
+    /// now. Does nothing if the reservation is `Held` or `Paying`.
     pub(crate) fn extend_retention(&mut self, slot: Slot) {
         let retained_until = self.shard.now.after(RETENTION);
         let reservation = self.shard.reservations.at(slot);

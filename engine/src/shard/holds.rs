@@ -1,5 +1,5 @@
-//! State transitions of holds, and their stock movements. A hold, or live reservation, is one whose status is
-//! `Held` or `Paying`. `slot` is the reservation's index in the shard's storage.
+//! State transitions of holds, and their stock movements. A hold, or live reservation, has the status `Held`
+//! or `Paying`. `slot` is the reservation's index in the shard's storage.
 
 use super::context::{ApplyContext, CommandTarget};
 use crate::state::stock::Pool;
@@ -9,7 +9,8 @@ use crate::types::view::ReservationStatus;
 use crate::types::{ConflictState, Done, Refusal};
 
 impl ApplyContext<'_> {
-    /// Refuses a reservation whose status is not in `allowed`, or whose product is frozen (stopped by a bug).
+    /// Refuses a reservation whose status is not in `allowed`, or whose product is frozen (taken off sale
+    /// after an invariant violation).
     pub(crate) fn check_status(&self, slot: Slot, allowed: &[ReservationStatus]) -> Result<(), Refusal> {
         let reservation = self.shard.reservations.at(slot);
         match reservation.status {
@@ -55,8 +56,9 @@ impl ApplyContext<'_> {
         Ok(())
     }
 
-    /// Returns the result of a command that leaves a hold live. A retry rebuilds the response for `done` from
-    /// the hold's original values, so the response for an edited hold must be stored whole.
+    /// Returns the result of a command after which the reservation is still `Held` or `Paying`. That is
+    /// `done`, or the complete response if the hold was edited. A retry would rebuild the response for `done`
+    /// from the values before the first edit.
     pub(crate) fn live_hold_result(&self, slot: Slot, done: Done) -> (Done, CommandTarget) {
         match self.shard.reservations.at(slot).original() {
             Some(_) => self.stored_hold_result(slot),

@@ -1,5 +1,7 @@
 //! Adds, updates and removes records while keeping the state hash, the statistics and the index of pending
 //! provider calls (tasks) in sync. A `Slot` is a record's index in the shard's storage.
+//!
+//! A saga is the record of a reservation's payment attempts.
 
 use super::Shard;
 use crate::state::archive::ArchivedUnits;
@@ -140,7 +142,8 @@ impl Shard {
         self.buyers.remove_ref(order.buyer);
     }
 
-    /// Sets the units that a buyer has in archived orders of `product`, and counts them against its limits.
+    /// Sets the units that a buyer has in archived orders of `product`, and counts them against the buyer's
+    /// limits.
     pub(crate) fn set_archived_units(&mut self, buyer: Slot, product: Slot, units: u32) {
         let old = ArchivedUnits { buyer, product, units: self.archived_units.get(buyer, product) };
         if old.units == units {
@@ -173,6 +176,7 @@ impl Shard {
         self.provider_cursors.insert(account, cursor);
     }
 
+    /// Replaces the register, an opaque compare-and-set value that the shard stores for the node.
     pub(crate) fn set_register(&mut self, register: Register) {
         self.digest.replace(of_register(&self.register), of_register(&register));
         self.register = register;

@@ -51,8 +51,8 @@ impl Shard {
     ) -> ShardResponse {
         let Some(slot) = self.reservations.find(id) else { return ShardResponse::Empty };
         let reservation = self.reservations.at(slot);
-        // After an edit, a command that leaves the reservation live stores its whole response. So this one
-        // preceded all edits. A command that ended the reservation followed them.
+        // If `status` is `Held` or `Paying`, the command ran before any edit: after an edit, it would have
+        // stored its whole response instead. Any other status is final, so the command ran after all edits.
         let reservation =
             if status.is_live() { reservation.before_edits() } else { Cow::Borrowed(reservation) };
         let payment = payment_view(self.sagas.find(id), reservation.release_by());

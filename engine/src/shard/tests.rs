@@ -20,7 +20,7 @@ use crate::types::{
 };
 
 const START: LogTime = LogTime(1_000_000);
-const HOLD: LogDuration = LogDuration::from_secs(60);
+const HOLD_DURATION: LogDuration = LogDuration::from_secs(60);
 
 fn text<T: FromStr<Err: Debug>>(text: &str) -> T {
     text.parse().expect("valid text")
@@ -46,7 +46,7 @@ fn put_product() -> Command {
         stock: 10,
         max_per_buyer: 10,
         max_per_buyer_in_group: None,
-        hold: HOLD,
+        hold: HOLD_DURATION,
         opens_at: START,
         closes_at: None,
         payment: PaymentMode::External,
@@ -164,7 +164,7 @@ fn inconsistent_stock_freezes_on_any_movement() {
 #[test]
 fn late_release_freezes_on_inconsistent_stock() {
     let mut shard = shard();
-    apply(&mut shard, START.after(HOLD), vec![]);
+    apply(&mut shard, START.after(HOLD_DURATION), vec![]);
     stock_mut(&mut shard).total += 1;
     assert_freezes(shard, release(3));
 }
@@ -184,7 +184,7 @@ fn hold_without_timer_freezes_product() {
     for command in [cancel(1), checkout(1), confirm(1)] {
         let mut shard = shard();
         let slot = slot_of(&shard, 1);
-        shard.timers.disarm(START.after(HOLD), slot);
+        shard.timers.disarm(START.after(HOLD_DURATION), slot);
         assert_freezes(shard, command);
     }
 }
@@ -203,7 +203,7 @@ fn holds_expire_without_changing_inconsistent_stock() {
     let mut shard = shard();
     stock_mut(&mut shard).held = 1;
     let before = *stock_mut(&mut shard);
-    let (_, events) = apply(&mut shard, START.after(HOLD), vec![]);
+    let (_, events) = apply(&mut shard, START.after(HOLD_DURATION), vec![]);
     assert_eq!(status(&shard), ProductStatus::Frozen);
     assert_eq!(events.len(), 3, "expected one freeze and two expiries: {events:?}");
     assert_eq!(Stock { version: 0, ..before }, Stock { version: 0, ..*stock_mut(&mut shard) });
@@ -211,7 +211,7 @@ fn holds_expire_without_changing_inconsistent_stock() {
         let slot = slot_of(&shard, number);
         assert_eq!(shard.reservations.at(slot).status, ReservationStatus::Expired);
     }
-    assert_eq!(shard.next_deadline(), Some(START.after(HOLD).after(crate::limits::EXTERNAL_GRACE)));
+    assert_eq!(shard.next_deadline(), Some(START.after(HOLD_DURATION).after(crate::limits::EXTERNAL_GRACE)));
 }
 
 #[test]
@@ -219,9 +219,9 @@ fn timer_of_final_reservation_is_dropped() {
     let mut shard = shard();
     let slot = slot_of(&shard, 1);
     shard.reservations.at_mut(slot).status = ReservationStatus::Cancelled;
-    apply(&mut shard, START.after(HOLD), vec![]);
+    apply(&mut shard, START.after(HOLD_DURATION), vec![]);
     assert_eq!(status(&shard), ProductStatus::Frozen);
-    assert!(shard.next_deadline() > Some(START.after(HOLD)));
+    assert!(shard.next_deadline() > Some(START.after(HOLD_DURATION)));
 }
 
 #[test]
@@ -316,7 +316,7 @@ fn payment_results_are_recorded_on_inconsistent_stock() {
     assert_freezes_and_continues(START, Some(failed), 3, is_cancelling);
     let succeeded = report(4, ProviderResult::RefundSucceeded(RefundId::new(ShardId(0), 0, 4)));
     assert_freezes_and_continues(START, Some(succeeded), 4, <[Task]>::is_empty);
-    let release_by = START.after(HOLD).after(crate::limits::PROVIDER_GRACE);
+    let release_by = START.after(HOLD_DURATION).after(crate::limits::PROVIDER_GRACE);
     assert_freezes_and_continues(release_by, None, 1, is_cancelling);
 }
 
@@ -331,7 +331,7 @@ fn payment_without_timer_creates_no_order() {
     assert_eq!(status(&shard), ProductStatus::Frozen);
     assert_eq!(shard.reservations.at(slot).order, NO_SLOT);
     assert!(shard.reservation_deadline(slot) > Some(deadline), "a cancelling payment still has a deadline");
-    apply(&mut shard, START.after(HOLD).after(crate::limits::PROVIDER_GRACE), vec![]);
+    apply(&mut shard, START.after(HOLD_DURATION).after(crate::limits::PROVIDER_GRACE), vec![]);
     assert_eq!(shard.reservations.at(slot).status, ReservationStatus::Expired);
 }
 

@@ -1,4 +1,7 @@
 //! Encodes a snapshot in chunks.
+//!
+//! Each chunk holds one [`Section`]. Rows refer to each other by rank: their index among the rows of their
+//! kind.
 
 use std::iter;
 use std::sync::Arc;
@@ -14,8 +17,8 @@ use crate::state::pages::PagesSnapshot;
 use crate::types::Done;
 use crate::types::archive::ArchiveFile;
 
-/// Large enough for nearly all chunks, which avoids repeated reallocation.
-const CHUNK_BYTES: usize = 96 << 10;
+/// Initial capacity of a chunk's buffer. It fits nearly all chunks, which avoids repeated reallocation.
+const CHUNK_CAPACITY_BYTES: usize = 96 << 10;
 
 impl StateSnapshot {
     /// Encodes the snapshot in chunks of about 64 KiB, which must be loaded in the same order. Sparse pages
@@ -76,7 +79,7 @@ impl StateSnapshot {
             }))
             .chain((self.register.version > 0).then_some(Section::Register(self.register)))
             .chain(iter::once(end))
-            .map(|section| codec::encode_with_capacity(&section, CHUNK_BYTES))
+            .map(|section| codec::encode_with_capacity(&section, CHUNK_CAPACITY_BYTES))
     }
 
     fn consumers(&self) -> impl Iterator<Item = Section> + use<> {

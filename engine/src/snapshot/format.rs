@@ -44,16 +44,22 @@ pub(super) enum Section {
     ProviderRefunds(Vec<ProviderRefundRow>),
     Lanes(Vec<LaneRow>),
     Consumers(Vec<(ConsumerName, u64)>),
+    /// Unacknowledged events. Only rules (state machine) version 1 keeps them in the state.
     Outbox(Vec<Page>),
     ProviderCursors(Vec<(AccountName, LogTime)>),
+    /// Where the stored event history starts, and how often each event consumer was replayed.
     Journal(JournalState),
     ArchiveGeneration(u64),
     ArchiveFiles(Vec<ArchiveFile>),
     ArchivedUnits(Vec<ArchivedUnitsRow>),
+    /// Records of the buyers whose personal data was erased.
     Tombstones(Vec<Tombstone>),
+    /// The id that the next access list will get. An access list is a queue, waitlist or draw (lottery).
     NextAccessList(ListId),
     AccessLists(Vec<List>),
+    /// The buyers' entries in the access lists.
     AccessEntries(Vec<Entry>),
+    /// The opaque compare-and-set value that the shard stores for the node.
     Register(Register),
 }
 
@@ -124,6 +130,7 @@ pub(super) struct OrderRow {
     pub(super) restocked: bool,
 }
 
+/// An order's payment through the payment provider.
 #[derive(Encode, Decode)]
 pub(super) struct ChargeRow {
     pub(super) order: u32,
@@ -146,6 +153,7 @@ pub(super) struct ProviderRefundRow {
     pub(super) provider: ProviderRefund,
 }
 
+/// A buyer's units of one product in archived orders. They still count against purchase limits.
 #[derive(Encode, Decode)]
 pub(super) struct ArchivedUnitsRow {
     pub(super) buyer: u32,

@@ -18,7 +18,7 @@ pub struct Loader {
     pub(super) live: Vec<(u64, Slot)>,
     /// Paid, expired and cancelled reservations, each with the time at which it will be purged.
     pub(super) finished: Vec<(u64, Slot)>,
-    /// The number of loaded reservations that have a saga.
+    /// The number of loaded reservations that have a saga (a record of payment attempts).
     pub(super) sagas_linked: usize,
     end: Option<End>,
 }
@@ -182,7 +182,8 @@ impl Loader {
         }
     }
 
-    /// Returns whether every product split across shards has lane state (its local share), and no other does.
+    /// Returns whether exactly the products that are split across shards have a lane (this shard's share of
+    /// the stock).
     fn are_lanes_complete(&self) -> bool {
         let mut products = self.shard.products.in_id_order();
         products.all(|product| (product.terms.lanes > 1) == product.lane.is_some())

@@ -3,8 +3,8 @@
 //! Rows refer to each other by rank: their index among the rows of their kind. Records refer to each other by
 //! slot: their position in storage. A new shard assigns slots consecutively, so rank and slot are equal.
 //!
-//! Buyers, reservations, orders and idempotency records are indexed after the last row of their kind. Their
-//! duplicates are detected then, so their methods here do not check for any.
+//! Buyers, reservations, orders and idempotency records are indexed after the last row of their kind.
+//! Indexing detects duplicates, so the methods for these kinds do not check for them.
 
 use super::error::Error;
 use super::format::{
@@ -48,6 +48,7 @@ impl Loader {
         Ok(())
     }
 
+    /// Restores a lane: this shard's share of a product whose stock is split across shards.
     pub(super) fn lane(&mut self, row: LaneRow) -> Result<(), Error> {
         check_in_range(row.product, self.shard.products.len())?;
         let product = self.shard.products.at(row.product);
@@ -165,7 +166,8 @@ impl Loader {
         Ok(())
     }
 
-    /// Sagas load before reservations, because a reservation's deadline depends on its saga.
+    /// Sagas (records of payment attempts) load before reservations, because a reservation's deadline depends
+    /// on its saga.
     pub(super) fn saga(&mut self, saga: Saga) -> Result<(), Error> {
         check_absent(self.shard.sagas.find(saga.reservation))?;
         self.shard.add_saga(saga);
@@ -212,6 +214,7 @@ impl Loader {
         Ok(())
     }
 
+    /// Restores where the stored event history starts, and each event consumer's replay count.
     pub(super) fn journal(&mut self, journal: JournalState) -> Result<(), Error> {
         let is_consumer = |name| self.shard.consumer_cursor(name).is_some();
         if journal.start > self.shard.event_sequence || !journal.replay_counts.keys().all(is_consumer) {
@@ -240,10 +243,12 @@ impl Loader {
         Ok(())
     }
 
+    /// Restores the record that a buyer's personal data was erased.
     pub(super) fn tombstone(&mut self, tombstone: Tombstone) -> Result<(), Error> {
         check_absent(self.shard.tombstones.put(tombstone, &mut self.shard.digest))
     }
 
+    /// Restores a queue, waitlist or draw (lottery).
     pub(super) fn access_list(&mut self, list: List) -> Result<(), Error> {
         check_in_range(list.id, self.shard.access.next_list() as usize)?;
         for &product in list.draw().into_iter().flat_map(|draw| draw.stock.keys()).chain([&list.product]) {
@@ -253,6 +258,7 @@ impl Loader {
         check_absent(self.shard.register_list(list))
     }
 
+    /// Restores a buyer's entry in a queue, waitlist or draw.
     pub(super) fn access_entry(&mut self, entry: Entry) -> Result<(), Error> {
         let access = &self.shard.access;
         access.get(entry.list).ok_or(Error::DanglingReference)?;

@@ -81,6 +81,7 @@ impl RankMaps {
         ArchivedUnitsRow { buyer: self.buyers.of(buyer), product: self.products.of(product), units }
     }
 
+    /// Returns the row for this shard's share (lane) of the stock, if the product is split across shards.
     pub(super) fn lane(&self, slot: Slot, record: &Product) -> Option<LaneRow> {
         Some(LaneRow { lane: record.lane.as_deref()?.clone(), product: self.products.of(slot) })
     }

@@ -23,7 +23,7 @@ use crate::types::view::{OrderView, ReservationStatus, ReservationView};
 use crate::types::{AccountName, BuyerId, Done, LogTime, ReservationId, ShardId};
 
 /// A point-in-time copy of a shard's state that can be sent to another thread. While it exists, the shard
-/// copies each page once when it first changes it. Cloning costs the same as taking a snapshot.
+/// copies each storage page before its first write to that page. Cloning costs the same as taking a snapshot.
 #[derive(Clone)]
 pub struct StateSnapshot {
     pub(super) id: ShardId,
@@ -44,8 +44,10 @@ pub struct StateSnapshot {
     pub(crate) archive: ArchiveManifest,
     pub(super) archived_units: PagesSnapshot<ArchivedUnits>,
     pub(super) tombstones: Tombstones,
+    /// The queues (waiting rooms), waitlists and draws (lotteries).
     pub(super) access: AccessSnapshot,
     pub(super) provider_cursors: BTreeMap<AccountName, LogTime>,
+    /// An opaque compare-and-set value that the shard stores for the node.
     pub(super) register: Register,
 }
 

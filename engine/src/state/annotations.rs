@@ -25,7 +25,8 @@ struct All {
 
 const _: () = assert!(size_of::<Stored>() == size_of::<Reference>());
 
-/// What editing a reservation adds to it. Its order keeps only the charges.
+/// The data that edits add to a reservation. The resulting order keeps only `charges`: the amounts that the
+/// shop added to the price, such as shipping.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Edits {
     pub(crate) charges: Option<Vec<ChargeLine>>,
@@ -89,8 +90,8 @@ impl Annotations {
         self.edits()?.charges.as_deref()
     }
 
-    /// Mixes the annotations into `mix`. Absent metadata and edits are skipped, to keep the hashes of earlier
-    /// releases.
+    /// Mixes the annotations into `mix`. Absent metadata and edits are skipped, so that the hash equals the
+    /// hash that earlier releases compute.
     pub(crate) fn digest(&self, mix: Mixer) -> Mixer {
         let mix = mix.text(self.reference().map(|reference| &**reference));
         let Some(all) = self.all() else { return mix };

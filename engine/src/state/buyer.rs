@@ -14,9 +14,11 @@ use crate::types::BuyerId;
 /// A buyer's counters, derived from the records that refer to the buyer.
 #[derive(Default)]
 struct Counters {
+    /// The keyed hash of the buyer's id.
     hash: u64,
     /// The number of records that refer to the buyer. At zero, the buyer is removed.
     ref_count: u32,
+    /// The number of idempotency records that the buyer owns.
     key_count: u32,
     usage: BuyerUsage,
 }
@@ -132,7 +134,7 @@ impl Buyers {
         self.usage(slot).map_or(0, |usage| usage.units_of_group(group))
     }
 
-    /// Returns the buyer's usage of every product.
+    /// Returns, for each product, the buyer's units that count against purchase limits.
     pub(crate) fn all_usage(&self, slot: Slot) -> Vec<ProductUsage> {
         self.usage(slot).map(BuyerUsage::to_vec).unwrap_or_default()
     }
@@ -168,12 +170,13 @@ impl Buyers {
     /// Iterates over the buyer's live reservations in a group: oldest product first, then newest reservation
     /// first.
     pub(crate) fn live_of_group(&self, slot: Slot, group: u32) -> impl Iterator<Item = Slot> {
-        /// Bounds the scan. Reservations of further products are omitted.
+        /// Maximum number of products to scan. Reservations of further products are omitted.
         const PRODUCTS_SCANNED_MAX: usize = 1_000;
         let entries = self.usage(slot).into_iter().flat_map(move |entries| entries.of_group(group));
         entries.take(PRODUCTS_SCANNED_MAX).flat_map(|entry| self.live_lists.iter_back(entry.live_head))
     }
 
+    /// Frees memory that only removed buyers and reservations used.
     pub(crate) fn release_unused(&mut self) {
         self.counters.release_unused(|counters| counters.ref_count == 0 && counters.hash == 0);
         self.live_lists.release_unused();

@@ -42,7 +42,8 @@ pub(crate) enum Kind {
     Register,
 }
 
-/// Returns 0 for a register that was never written, which keeps the hash of states from before rules version 2.
+/// Returns the digest of the register, an opaque compare-and-set value that the shard stores for the node. It
+/// is 0 if the register was never written, so that states from earlier releases keep their hash.
 pub(crate) fn of_register(register: &Register) -> u64 {
     if register.version == 0 {
         return 0;

@@ -61,7 +61,7 @@ impl<T> PageDirectory<T> {
         self.len += 1;
     }
 
-    /// Replaces an existing page with one that may be shared.
+    /// Replaces an existing page with `page`, which may be shared.
     pub(crate) fn replace(&mut self, number: usize, page: Arc<Page<T>>) {
         let index = number + self.head_offset;
         Arc::make_mut(&mut self.groups[index / GROUP_LEN]).pages[index % GROUP_LEN] = Some(page);

@@ -11,7 +11,8 @@ use super::Slot;
 
 /// Number of commands whose lookups are prefetched together. Their data should fit in the L1 cache.
 pub const PREFETCH_WINDOW: usize = 32;
-/// With ten million entries in the index, growing one partition moves only about five thousand of them.
+/// Number of partitions. With ten million entries in the index, growing one partition moves only about five
+/// thousand entries.
 const PARTITIONS: usize = 1 << 11;
 /// Entries per bucket: as many as fit in a 64-byte cache line.
 const BUCKET_WIDTH: usize = 10;
@@ -73,7 +74,8 @@ impl HashIndex {
         }
     }
 
-    /// Returns the first slot whose tag matches, without comparing the record. It is usually right.
+    /// Returns the first slot whose tag matches, without comparing the record. That is usually the wanted
+    /// slot.
     pub(crate) fn find_unverified(&self, hash: u64) -> Option<Slot> {
         self.find(hash, |_| true)
     }
@@ -197,7 +199,7 @@ impl Partition {
         }
     }
 
-    /// Entries keep their order, so reads and writes are sequential.
+    /// Rehashes into `bucket_count` buckets. Entries keep their order, so reads and writes are sequential.
     fn resize(&mut self, bucket_count: usize) {
         let old_buckets = std::mem::replace(&mut self.buckets, vec![Bucket::default(); bucket_count].into());
         for bucket in old_buckets {
@@ -206,7 +208,8 @@ impl Partition {
         }
     }
 
-    /// Always finds space, because the partition grows before it is full.
+    /// Stores an entry in the first bucket with space, starting at its home bucket. Such a bucket always
+    /// exists, because the partition grows before it is full.
     fn put(&mut self, tag: u16, slot: Slot) {
         let mut bucket_index = self.home(tag);
         while !self.buckets[bucket_index].put(tag, slot) {

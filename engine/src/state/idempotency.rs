@@ -24,7 +24,7 @@ pub(crate) enum ResultKind {
     Released,
     ReleasedToExpired,
     Refunded,
-    /// The whole result is stored. Used for rare commands: those of operators, and edits of reservations.
+    /// The whole result is stored. Used for rare commands, such as operator commands and reservation edits.
     Stored,
     /// A payment attempt, with its number.
     PaymentStarted(u8),
@@ -162,7 +162,7 @@ impl IdempotencyStore {
         self.records.get(slot).expect("a referenced slot is occupied")
     }
 
-    /// Scans all records.
+    /// Returns the slots of the matching records. Scans all records.
     pub(crate) fn slots_where(&self, is_match: impl Fn(&IdempotencyRecord) -> bool) -> Vec<Slot> {
         self.records.enumerate().filter(|(_, record)| is_match(record)).map(|(slot, _)| slot).collect()
     }

@@ -27,7 +27,7 @@ pub(crate) struct Charge {
     pub(crate) intent: IntentId,
     /// The number of the payment attempt that was authorized.
     pub(crate) attempt: u8,
-    /// Boxed because most payments have none.
+    /// Changes made outside flashsale. Boxed because most payments have no such changes.
     pub(crate) outside: Extension<Option<Box<OutsideChanges>>>,
     pub(crate) capture: CaptureStatus,
     /// The amount in pending refunds, in minor units.
@@ -37,12 +37,12 @@ pub(crate) struct Charge {
 }
 
 /// Changes to a payment that were made in the provider's dashboard or by the buyer's bank. Refunds made there
-/// are stored like all others.
+/// are stored as ordinary refund records instead.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct OutsideChanges {
     /// The part of the total that a partial capture left uncollected.
     pub(crate) uncaptured: u64,
-    /// Oldest first.
+    /// The disputes, oldest first.
     pub(crate) disputes: Vec<Dispute>,
     /// Counts the requests to read the payment from the provider, and how many of them a read has covered.
     pub(crate) sync_requests: ProviderEventCounter,
@@ -112,7 +112,7 @@ impl Order {
     }
 
     /// Returns the number of the latest request to read the payment from the provider, if no read has covered
-    /// it. A payment whose capture failed is never read.
+    /// that request. A payment whose capture failed is never read.
     pub(crate) fn pending_sync(&self) -> Option<u64> {
         self.outside()?.sync_requests.pending().filter(|_| self.capture() != CaptureStatus::Failed)
     }
@@ -162,7 +162,8 @@ impl Order {
         buyer: &BuyerId,
         rules_version: u16,
     ) -> OrderView {
-        // Under rules version 1, views are part of events that older replicas must encode identically.
+        // Under rules (state machine) version 1, views are part of events that older replicas must encode
+        // identically.
         let returned =
             if rules_version > INITIAL_RULES_VERSION { self.quantity - self.sold_units() } else { 0 };
         let dispute = self.disputes().iter().max_by_key(|dispute| dispute.is_open());
@@ -228,7 +229,7 @@ pub(crate) struct Orders {
     charged_by_reservation: HashIndex,
     /// Each buyer's orders, so that reading or erasing them needs no scan.
     buyer_lists: SlotLists,
-    /// The first slot of each list, indexed by the buyer's slot.
+    /// The first order of each list in `buyer_lists`, indexed by the buyer's slot.
     buyer_heads: ChunkedVec<Option<Slot>>,
     /// The number of orders of each product that has any.
     counts_by_product: BTreeMap<Slot, u64>,
@@ -300,7 +301,8 @@ impl Orders {
         self.index.finish_bulk_insert(|a, b| self.pages.at(a).id == self.pages.at(b).id)
     }
 
-    /// Removes an order that raises no alarm.
+    /// Removes an order. It must have no open dispute or returned refund, because their counts are not
+    /// updated.
     pub(crate) fn remove(&mut self, slot: Slot) -> Option<Order> {
         let order = self.pages.remove(slot)?;
         self.index.remove(hashing::of_random(order.id.random()), slot);
@@ -334,7 +336,8 @@ impl Orders {
         change(&mut self.buyer_lists, head.get_or_insert(NO_SLOT), order);
     }
 
-    /// Adds a new or changed order to the alarm counts, and indexes its charge unless it had one before.
+    /// Adds a new or changed order to the counts of open disputes and returned refunds, and indexes its
+    /// charge if the charge is new.
     fn index_and_count(&mut self, slot: Slot, had_charge: bool) {
         let order = self.pages.at(slot);
         self.returned_refund_count += u64::from(order.has_returned_refund());

@@ -1,8 +1,9 @@
 //! The replicated state of event consumers.
 //!
-//! Under rules version 1, it also holds the events that a consumer has not acknowledged, encoded in append-only
-//! pages. A page is dropped as a whole, when all consumers have acknowledged it or the outbox is full. Later
-//! versions keep events only in each replica's journal.
+//! Under rules version 1 (the first version of the state machine), the outbox also holds the unacknowledged
+//! events, encoded in append-only pages. A page is dropped as a whole, when all consumers have acknowledged
+//! it or the outbox is full. Later versions keep events only in each replica's journal: event files outside
+//! the replicated state.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -14,8 +15,8 @@ use crate::codec;
 use crate::types::limits::OUTBOX_BYTES_MAX;
 use crate::types::{ConsumerName, Event};
 
-/// The capacity of a page. All replicas must agree on page boundaries, so changing this or the next constant
-/// needs a new [version of the state machine's rules](crate::MAX_RULES_VERSION).
+/// The capacity of a page. All replicas must agree on page boundaries, so changing this constant or
+/// [`LAST_EVENT_BYTES`] needs a new [version of the state machine's rules](crate::MAX_RULES_VERSION).
 const PAGE_BYTES: usize = 32 << 10;
 /// The space reserved for a page's last event. A longer event, which is rare, doubles the page's allocation.
 const LAST_EVENT_BYTES: usize = 1 << 10;
@@ -85,14 +86,16 @@ pub(crate) struct Outbox {
 /// The consumer state that rules version 2 adds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct JournalState {
-    /// The sequence number since which the shard has had a consumer, and so has journaled every event.
+    /// The event sequence number at which journaling started. The shard has had a consumer ever since, so
+    /// every later event was written to the journal.
     pub(crate) start: u64,
     /// How often each consumer's cursor was moved by a replay.
     pub(crate) replay_counts: BTreeMap<ConsumerName, u32>,
 }
 
 impl JournalState {
-    /// The default contributes nothing, which keeps the hashes of earlier releases.
+    /// Returns the contribution to the state hash. It is 0 for the default value, so that states from earlier
+    /// releases keep their hash.
     pub(crate) fn digest(&self) -> u64 {
         if *self == JournalState::default() { 0 } else { Mixer::new(Kind::Journal).encoded(self).finish() }
     }

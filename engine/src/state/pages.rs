@@ -15,10 +15,10 @@ pub(crate) struct Pages<T> {
     len: usize,
     /// The slot that [`Pages::append`] uses next.
     next_appended: Slot,
-    /// Stands in for every page that became empty, so that their memory is released.
+    /// One shared empty page. It replaces the pages that became empty, so that their memory is released.
     empty_page: Option<Arc<Page<T>>>,
-    /// The page that became empty last. It keeps its memory, so that alternating inserts and removals do not
-    /// allocate.
+    /// The number of the page that most recently became empty. It keeps its memory, so that alternating
+    /// inserts and removals do not allocate.
     spare_page: Option<usize>,
 }
 
@@ -72,7 +72,7 @@ impl<T: Clone> Pages<T> {
     }
 
     /// Stores `value` in a slot above all that were ever used, so that slot order is insertion order. A slab
-    /// must use either this or [`Pages::insert`].
+    /// must use either this method or [`Pages::insert`], never both.
     pub(crate) fn append(&mut self, value: T) -> Slot {
         let (number, offset) = locate(self.next_appended);
         if number == self.pages.len() {

@@ -1,5 +1,5 @@
-//! Index of the open payment sagas and refunds: those that still need a task (a call to the payment
-//! provider). It is derived from the records and is not part of snapshots.
+//! Index of the open payment sagas (a reservation's payment attempts) and refunds. Open means that they still
+//! need a task (a call to the payment provider). It is derived from the records and is not part of snapshots.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -15,8 +15,8 @@ pub(crate) struct PendingTaskIndex {
     refunds: BTreeMap<ReservationId, BTreeSet<Slot>>,
     /// The orders whose payment must be read from the provider. They can outlive their reservation too.
     syncs: BTreeMap<ReservationId, BTreeSet<Slot>>,
-    /// When to stop polling each succeeded refund, which the bank could still return. Entries may be stale,
-    /// so callers must check the record.
+    /// When to stop polling each succeeded refund, which could still fail at the buyer's bank. Entries may be
+    /// stale, so callers must check the record.
     expiries: BTreeSet<(LogTime, ReservationId)>,
     /// Reservations that changed since the last [`PendingTaskIndex::take_changed`].
     changed: BTreeSet<ReservationId>,

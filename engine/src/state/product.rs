@@ -24,9 +24,11 @@ pub(crate) struct Product {
     pub(crate) stock: Stock,
     pub(crate) created_at: LogTime,
     pub(crate) paused: bool,
+    /// Whether the shard took the product off sale after an invariant violation.
     pub(crate) frozen: bool,
     pub(crate) archived: bool,
-    /// When the product was archived, or when rules version 2 was activated if that was later.
+    /// When the product was archived, or when rules (state machine) version 2 was activated if that was
+    /// later.
     pub(crate) archived_at: Option<LogTime>,
     /// The local number of the product's group (the products whose ids share the part before the first dot).
     pub(crate) group: u32,
@@ -49,7 +51,8 @@ pub(crate) struct ChangeTracking {
     is_dirty: bool,
     /// Whether the product changed since the last [`Products::take_changed`].
     is_unreported: bool,
-    /// Whether the product's group has or had a queue, a draw or a waitlist. Other products skip their checks.
+    /// Whether the product's group has or had a queue, a draw (lottery) or a waitlist. If not, reservations
+    /// skip the checks for those features.
     pub(crate) is_watched: bool,
 }
 
@@ -120,7 +123,8 @@ impl Product {
         }
     }
 
-    /// Returns whether the product was archived by `archived_by` and holds no units.
+    /// Returns whether the product was archived at or before `archived_by`, has no held units and is not
+    /// frozen.
     pub(crate) fn is_finished(&self, archived_by: LogTime) -> bool {
         self.archived_at.is_some_and(|time| time <= archived_by) && self.stock.held == 0 && !self.frozen
     }
@@ -181,11 +185,14 @@ pub(crate) struct Products {
     /// Each group's number and oldest product.
     groups: BTreeMap<String, (u32, Slot)>,
     sale_timers: BTreeSet<(LogTime, ProductId)>,
+    /// The products that changed since the last [`Products::flush_digests`].
     dirty: Vec<Slot>,
+    /// The products that changed since the last [`Products::take_changed`].
     unreported: Vec<Slot>,
+    /// The groups that have or had a queue, draw or waitlist.
     watched_groups: BTreeSet<u32>,
     groups_with_lanes: BTreeSet<u32>,
-    /// The watched products that changed since their lists were last scheduled.
+    /// The changed products of `watched_groups`. Their queue, draw or waitlist must be checked for new work.
     touched: Vec<Slot>,
     /// The product that changed last. During a flash sale, most lookups are for this product.
     last_changed: Option<Slot>,
@@ -274,7 +281,8 @@ impl Products {
         slot
     }
 
-    /// Reports each product of the group of `slot` through [`Products::pop_touched`], now and on every change.
+    /// Watches the group of the product in `slot`. [`Products::pop_touched`] then returns each of the group's
+    /// products once, and again after every change to it.
     pub(crate) fn watch_group(&mut self, slot: Slot) {
         if self.watched_groups.insert(self.at(slot).group) {
             for member in self.group_members(slot) {
@@ -288,7 +296,8 @@ impl Products {
         self.touched.pop()
     }
 
-    /// Records `now` as the time of archiving, if the product is archived and has none. Clients see no change.
+    /// Records `now` as the time of archiving, if the product is archived and has no such time yet. Clients
+    /// see no change.
     pub(crate) fn date_archiving(&mut self, slot: Slot, now: LogTime) {
         if self.at(slot).archived {
             self.change_silently(slot).archived_at.get_or_insert(now);
@@ -374,7 +383,7 @@ impl Products {
         group.members(&self.by_id, None).copied().collect()
     }
 
-    /// Iterates over the products that share a group with the one in `slot`, including it.
+    /// Iterates over the products that share a group with the product in `slot`, including that product.
     pub(crate) fn in_group_of(&self, slot: Slot) -> impl Iterator<Item = &Product> {
         self.group_members(slot).into_iter().map(|slot| self.at(slot))
     }
@@ -390,7 +399,7 @@ impl Products {
         self.groups.get(group).map(|&(_, first)| first)
     }
 
-    /// Scans all products.
+    /// Returns the products of a group by scanning all products.
     fn slots_in_group(&self, group: u32) -> Vec<Slot> {
         self.snapshot().slots_where(|product| product.group == group)
     }
@@ -399,7 +408,8 @@ impl Products {
         self.pages.snapshot()
     }
 
-    /// Returns the number of the group that the next product joins.
+    /// Returns the number of the group `name`. If the group is new, creates it with the next product to be
+    /// added as its oldest.
     fn group_number(&mut self, name: &str) -> u32 {
         if let Some(&(group, _)) = self.groups.get(name) {
             return group;

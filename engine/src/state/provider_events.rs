@@ -1,8 +1,8 @@
 //! Deduplicates the payment provider's webhook events for a payment intent or refund. An event only triggers
-//! a poll (a fetch of that object), so this module also tracks which events still need one.
+//! a poll (a fetch of that object), so this module also tracks which events still need a poll.
 //!
 //! A poll that started before an event may return stale state. Events are therefore numbered, and a poll
-//! covers only those that had arrived when it started. Later events stay pending.
+//! covers only the events that had arrived when it started. Later events stay pending.
 
 use bincode::{Decode, Encode};
 
@@ -32,14 +32,14 @@ impl ProviderEventCounter {
         (self.received > self.polled).then_some(self.received)
     }
 
-    /// Returns whether a poll that knew the events up to `last_seen` covers any that are still pending.
+    /// Returns whether a poll that started after event number `last_seen` covers at least one pending event.
     pub(crate) fn is_advanced_by(self, last_seen: u64) -> bool {
         last_seen.min(self.received) > self.polled
     }
 }
 
-/// Keyed hashes of the latest event ids for one payment saga or refund. When it is full, the oldest is
-/// evicted. A duplicate of an evicted event only costs one extra poll.
+/// Keyed hashes of the latest event ids for one payment saga or refund. When the list is full, the oldest
+/// hash is evicted. A duplicate of an evicted event only costs one extra poll.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct SeenEvents(Vec<u64>);
 

@@ -32,8 +32,8 @@ pub(crate) enum RefundOrigin {
     /// An operator requested a fixed amount.
     #[default]
     FixedAmount,
-    /// An operator requested the remaining amount, which was this much at the time. The refund is reduced if
-    /// less remains at the provider.
+    /// An operator requested the remaining amount, and the field is that amount at the time of the request.
+    /// The refund is reduced if less remains at the provider.
     Remainder(u64),
     /// The refund was made directly at the provider, for example in its dashboard.
     Outside,
@@ -98,11 +98,13 @@ impl Refund {
             .is_some_and(|provider| provider.status == RefundStatus::Failed && provider.id.is_none())
     }
 
-    /// Returns until when the refund is open, meaning that it needs calls to the provider, or `None` if it
-    /// needs none. A refund that is pending or needs a poll has no end time (`NEVER`). A succeeded one is
-    /// polled for a limited period, in case the bank returns it. Assumes that the payment is captured.
+    /// Returns the time until which the refund is open (needs calls to the provider), or `None` if it needs
+    /// no calls. A refund that is pending or needs a poll has no end time (`NEVER`). A succeeded refund is
+    /// polled for a limited period, because it can still fail at the buyer's bank. Assumes that the payment
+    /// is captured.
     pub(crate) fn open_until(&self) -> Option<LogTime> {
-        // An outside refund is never polled on its own. The provider's events announce its changes.
+        // A refund made directly at the provider is never polled individually. The provider's events announce
+        // its changes.
         let provider = self.provider.as_ref().filter(|_| self.origin() != RefundOrigin::Outside)?;
         match provider.status {
             _ if provider.needs_poll() => Some(LogTime::NEVER),
@@ -118,7 +120,7 @@ impl Refund {
         self.open_until().is_some_and(|until| now < until)
     }
 
-    /// `currency` is that of the order.
+    /// `currency` is the order's currency.
     pub(crate) fn view(&self, order: OrderId, currency: Currency) -> RefundView {
         RefundView {
             id: self.id,

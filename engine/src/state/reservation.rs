@@ -20,7 +20,7 @@ pub(crate) struct Reservation {
     /// created at the same time. Once it is final: the time at which it will be purged.
     pub(crate) sequence_or_purge_time: u64,
     pub(crate) created_at: LogTime,
-    /// The total price including charges, in minor units.
+    /// The total price including added charges such as shipping, in minor units.
     pub(crate) amount: u64,
     pub(crate) annotations: Annotations,
     pub(crate) product: Slot,

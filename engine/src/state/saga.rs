@@ -72,20 +72,21 @@ pub(crate) struct PaymentAttempt {
     pub(crate) stage: Stage,
     pub(crate) intent: Option<IntentId>,
     pub(crate) capture_before: Option<LogTime>,
-    /// The provider's id of the refund. It is kept after the refund succeeds.
+    /// The provider's id of the compensating refund. It is kept after the refund succeeds.
     pub(crate) compensating_refund_id: Option<ProviderRefundId>,
     pub(crate) error: Option<PaymentError>,
     pub(crate) event_counter: ProviderEventCounter,
 }
 
-/// The parts of a payment attempt that are not set under rules version 1.
+/// The parts of a payment attempt that were added in rules (state machine) version 2. They are not set under
+/// version 1.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct AttemptTerms {
     /// The total to charge. The reservation's total can change while this attempt is still being cancelled.
     pub(crate) amount: Option<u64>,
     /// The time allowed for the authorization, if not [`PAYMENT_WINDOW`]. It is set when the attempt starts.
     pub(crate) window: Option<LogDuration>,
-    /// Kept until the intent is confirmed.
+    /// The options for the payment intent. They are kept until the intent is confirmed.
     pub(crate) intent_options: Option<Box<IntentOptions>>,
 }
 
@@ -133,8 +134,9 @@ impl PaymentAttempt {
         matches!(self.stage, Queued | Started | Created | Processing | RequiresAction(_))
     }
 
-    /// Returns until when the attempt is open, or `None` if it needs no calls. Unfinished work has no end
-    /// time (`NEVER`). A succeeded refund is polled for a limited period, in case the bank returns it.
+    /// Returns the time until which the attempt is open, or `None` if it needs no calls. Unfinished work has
+    /// no end time (`NEVER`). A succeeded refund is polled for a limited period, because it can still fail at
+    /// the buyer's bank.
     pub(crate) fn open_until(&self) -> Option<LogTime> {
         match self.stage {
             Stage::Captured => None,
@@ -160,7 +162,8 @@ impl PaymentAttempt {
     }
 
     /// Returns when the attempt is abandoned if no result arrives. If the intent may have been authorized
-    /// unnoticed, the leader gets some time after `pay_by` to check. Under rules version 1 it gets none.
+    /// unnoticed, the leader gets some time after `pay_by` to check. Rules version 1 has no such grace
+    /// period.
     fn times_out_at(&self, release_by: LogTime) -> LogTime {
         let pay_by = self.pay_by(release_by);
         let has_grace = self.terms.window.is_some() && self.intent.is_some();
@@ -239,8 +242,8 @@ impl Saga {
         self.open_until().any(|until| now < until)
     }
 
-    /// Returns when a `Paying` reservation times out: with its last attempt if that can still be authorized,
-    /// and otherwise at `release_by`.
+    /// Returns when a `Paying` reservation times out. That is the last attempt's timeout if the attempt can
+    /// still be authorized, and otherwise `release_by`.
     pub(crate) fn deadline(&self, release_by: LogTime) -> LogTime {
         self.attempts
             .last()

@@ -1,5 +1,7 @@
-//! Adds units to a product, or removes available ones. For a product with lanes, the quantities and results
-//! are those of the whole product, but the units to remove must be in lane 0.
+//! Adds units to a product, or removes available units.
+//!
+//! A product's stock can be split into lanes, one per shard. The quantities and results then refer to the
+//! whole product, but the units to remove must be in lane 0.
 
 use super::product_edit;
 use crate::shard::context::{ApplyContext, CommandTarget, HandlerResult};

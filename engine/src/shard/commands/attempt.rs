@@ -1,5 +1,5 @@
-//! Admission checks for reservation requests ([`Attempt`]). The leader runs them before proposing, and every
-//! replica when applying. A `Slot` is a record's index in the shard's storage.
+//! Decides whether a reservation request ([`Attempt`]) can be granted. The leader runs these checks before
+//! proposing, and every replica when applying. A `Slot` is a record's index in the shard's storage.
 
 use crate::lanes::home_lane;
 use crate::shard::Shard;
@@ -44,7 +44,8 @@ pub(in crate::shard) fn find_product(
     }
     let slot = shard.products.find(secret, &command.product).ok_or(Refusal::NotFound)?;
     let Product { terms, lane, .. } = shard.products.at(slot);
-    // Buyer limits are exact only because all of a buyer's units are in one lane.
+    // If the stock is split into lanes (one per shard), a buyer may use only one of them, the home lane.
+    // Otherwise no shard could enforce the buyer's limits exactly.
     if lane
         .as_ref()
         .is_some_and(|lane| lane.index != home_lane(&command.product, &command.buyer, terms.lanes))
@@ -57,7 +58,8 @@ pub(in crate::shard) fn find_product(
     Ok(slot)
 }
 
-/// Runs the checks that come after [`find_product`]: admission, sale status, buyer limits, stock and conflicts.
+/// Runs the checks that come after [`find_product`]: admission by a queue or lottery, sale status, buyer
+/// limits, stock and conflicts.
 pub(in crate::shard) fn admit(
     shard: &Shard,
     attempt: &Attempt<'_>,
@@ -84,8 +86,8 @@ pub(in crate::shard) fn admit(
     })
 }
 
-/// Checks that the buyer can take `quantity` more units of the product now. Returns the buyer's allowances for
-/// the product and for its group.
+/// Checks that the buyer can take `quantity` more units of the product now. Returns the buyer's allowances
+/// (units left under the purchase limits) for the product and for its group.
 #[inline]
 pub(super) fn check_units(
     shard: &Shard,
@@ -121,7 +123,7 @@ pub(in crate::shard) fn check_limits(
     Ok((allowance(shard, quantity, product, buyer)?, group_allowance(shard, quantity, product, buyer)?))
 }
 
-/// Refuses a payment whose total is not the one that the buyer agreed to.
+/// Refuses a payment whose total differs from the amount that the buyer agreed to.
 pub(super) fn check_amount(expected: u64, amount: u64) -> Result<(), Refusal> {
     if expected == amount { Ok(()) } else { Err(Refusal::AmountMismatch { amount }) }
 }
@@ -203,8 +205,9 @@ fn check_conflicts(shard: &Shard, attempt: &Attempt<'_>, product: Slot) -> Resul
 }
 
 impl Shard {
-    /// Like [`Shard::check_attempt`] for a command that takes `units` of a product's stock, without any check or
-    /// buyer's limit. Returns `None` if the product is unknown.
+    /// Returns the availability for a command that takes `units` of a product's stock. Unlike
+    /// [`Shard::check_attempt`], it checks nothing and applies no buyer limit. Returns `None` if the product
+    /// is unknown.
     pub fn stock_availability(&self, product: &str, units: u32) -> Option<Availability> {
         let slot = self.products.find(self.secret.as_ref()?, product)?;
         Some(Availability {
@@ -239,9 +242,9 @@ pub struct Claim {
     pub product: u64,
     /// The hash of the product and the buyer.
     pub buyer: u64,
-    /// The hash of the group and the buyer, or `None` if the product has no group limit. Its units then still
-    /// count towards the limit of other products in the group, but the leader's sums miss them. So a request
-    /// that the leader admitted may still be refused when it is applied.
+    /// The hash of the group and the buyer, or `None` if the product has no group limit. In that case the
+    /// units still count towards the group limit of other products, but the leader's sums omit them. So a
+    /// request that the leader admitted may still be refused when it is applied.
     pub group: Option<u64>,
 }
 

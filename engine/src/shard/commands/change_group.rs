@@ -1,4 +1,5 @@
-//! Pauses, resumes or schedules all products of a group.
+//! Pauses, resumes or schedules all products of a group (the products whose ids share the part before the
+//! first dot).
 
 use super::product_edit;
 use crate::shard::context::{ApplyContext, CommandTarget, HandlerResult};

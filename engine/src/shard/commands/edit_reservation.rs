@@ -1,5 +1,6 @@
-//! Changes the quantity, metadata, deadline or charges of a held reservation. The unit price stays, and a
-//! refused edit leaves the hold as it was.
+//! Changes the quantity, metadata, deadline or charges of a held reservation (a hold). Charges are amounts
+//! that the shop adds to the price, such as shipping. The unit price stays, and a refused edit leaves the
+//! hold as it was.
 
 use super::attempt;
 use crate::shard::Shard;
@@ -143,7 +144,8 @@ fn resize(shard: &mut Shard, slot: Slot, quantity: u32) -> Result<(), InvariantV
 fn replace(shard: &mut Shard, slot: Slot, edited: Reservation) {
     let hold = shard.reservations.at(slot);
     let (old_amount, old_deadline) = (hold.amount, hold.expires_at());
-    // Payment attempts from before an upgrade do not store their amount, and may still be cancelling.
+    // A payment attempt started under rules (state machine) version 1 does not store its amount. Store the
+    // old amount, because the attempt may still be cancelling.
     shard.change_saga(slot, |saga| {
         for payment in &mut saga.attempts {
             payment.terms.0.amount.get_or_insert(old_amount);

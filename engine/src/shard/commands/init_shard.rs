@@ -4,7 +4,7 @@ use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
 use crate::types::command::InitShard;
 
 /// Stores the secret that keys the shard's hashes. The first secret wins, so a leader must read it from the
-/// state instead of using the one that it proposed.
+/// state instead of using the secret that it proposed.
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &InitShard) -> HandlerResult {
     ctx.check_operator_key_limit()?;
     ctx.check_key_unused()?;

@@ -14,8 +14,9 @@ pub(in crate::shard) fn check_id_unused(shard: &Shard, id: OrderId) -> Result<()
     }
 }
 
-/// Checks that the shop may collect this reservation's payment itself. It may not once a provider payment was
-/// attempted. It may also not start collecting for a product that is paid through the provider.
+/// Checks that the shop may collect this reservation's payment itself. Refuses if a payment through the
+/// provider (Stripe) was already attempted, or if the reservation is `Held` and its product is paid through
+/// the provider.
 pub(super) fn check_external_payment(shard: &Shard, slot: Slot) -> Result<(), Refusal> {
     let reservation = shard.reservations.at(slot);
     let product = shard.products.at(reservation.product);
@@ -29,7 +30,8 @@ pub(super) fn check_external_payment(shard: &Shard, slot: Slot) -> Result<(), Re
     Ok(())
 }
 
-/// Refuses to start paying for a hold whose charges the shop must set first.
+/// Refuses to start a payment if the product requires charges (added amounts, such as shipping) and the shop
+/// has not set them on the reservation.
 pub(super) fn check_charges_set(shard: &Shard, slot: Slot) -> Result<(), Refusal> {
     let hold = shard.reservations.at(slot);
     let is_required =

@@ -1,5 +1,5 @@
-//! Starts a payment through the provider (Stripe). The last deadline is fixed when the reservation is
-//! created, so further payment attempts cannot hold the units for longer.
+//! Starts a payment through the provider (Stripe). The deadline for releasing the units is fixed when the
+//! reservation is created, so further payment attempts cannot hold the units for longer.
 
 use super::{attempt, order};
 use crate::shard::context::{ApplyContext, CommandTarget, HandlerResult};

@@ -4,7 +4,7 @@ use crate::shard::context::{ApplyContext, CommandTarget, HandlerResult};
 use crate::state::Slot;
 use crate::types::{ConflictState, Details, Done, Field, ProductId, Refusal, SaleTerms};
 
-/// Finds a product to edit. Of a product's lanes, only lane 0 accepts edits.
+/// Finds a product to edit. If its stock is split into lanes (one per shard), only lane 0 accepts edits.
 pub(super) fn find(ctx: &ApplyContext<'_>, product: &ProductId) -> Result<Slot, Refusal> {
     let slot = find_any_lane(ctx, product)?;
     if ctx.shard.products.at(slot).lane_index() == 0 { Ok(slot) } else { Err(Refusal::Invalid(Field::Lanes)) }

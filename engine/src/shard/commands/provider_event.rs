@@ -28,8 +28,8 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ProviderEvent) -> Handle
     OK_NO_RESPONSE
 }
 
-/// Counts the event for the payment attempt that has the event's intent. If there is none, or the event names
-/// no intent, counts it for the last attempt.
+/// Counts the event for the payment attempt that has the event's intent. If no attempt matches, or the event
+/// names no intent, counts the event for the last attempt.
 fn record_for_payment(ctx: &mut ApplyContext<'_>, slot: Slot, event_hash: u64, command: &ProviderEvent) {
     ctx.shard.change_saga(slot, |saga| {
         let matching = saga
@@ -52,9 +52,10 @@ fn record_for_refund(ctx: &mut ApplyContext<'_>, slot: Slot, event_hash: u64) {
             refund.event_counter.increment();
         }
     });
-    // A delayed request of an earlier leader can create a refund that was since reduced or reported as failed.
-    // Only a list of the payment's refunds shows that. A reduction or failure requests a sync, except under
-    // rules version 1, so other orders need none.
+    // An earlier leader's delayed request can create a refund at the provider after this shard has reduced
+    // that refund or recorded it as failed. Only a sync (a read of all the payment's refunds) reveals that. A
+    // reduction or failure has already requested a sync, which sets `outside`, so orders without `outside`
+    // can be skipped. Rules (state machine) version 1 requested no sync, so refused refunds are checked too.
     let refund = ctx.shard.refunds.at(slot);
     if is_new && (ctx.shard.orders.at(refund.order).outside().is_some() || refund.is_refused()) {
         ctx.request_sync(refund.order);

@@ -14,7 +14,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Refund) -> HandlerResult
     let order = ctx.shard.orders.at(slot);
     let (status, product, is_unrefundable) = (order.status, order.product, has_nothing_to_refund(order));
     ctx.check_buyer_key_limit(Some(order.buyer))?;
-    let amount = check_amount(order, command)?;
+    let amount = validated_amount(order, command)?;
     ctx.check_key_unused()?;
     if command.restock {
         ctx.check_not_frozen(product)?;
@@ -43,7 +43,7 @@ fn has_nothing_to_refund(order: &Order) -> bool {
 }
 
 /// Validates and returns the refund amount. Returns 0 if nothing is left to refund, which the caller refuses.
-fn check_amount(order: &Order, command: &Refund) -> Result<u64, Refusal> {
+fn validated_amount(order: &Order, command: &Refund) -> Result<u64, Refusal> {
     let refundable = order.refundable();
     let amount = command.amount.unwrap_or(refundable);
     if has_nothing_to_refund(order) {

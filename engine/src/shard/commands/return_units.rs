@@ -1,4 +1,5 @@
-//! Puts returned units of an order back on sale and frees the buyer's limit. It does not refund any money.
+//! Puts returned units of an order back on sale and stops counting them against the buyer's purchase limits.
+//! Does not refund any money.
 
 use crate::shard::context::{ApplyContext, CommandTarget, HandlerResult};
 use crate::types::command::ReturnUnits;

@@ -1,5 +1,5 @@
-//! Requests that an order's payment be read from the payment provider, because it may have been refunded or
-//! disputed there. `saga/sync.rs` applies the result.
+//! Requests a sync: a read of an order's payment from the payment provider. The payment may have been
+//! refunded or disputed there. `saga/sync.rs` applies the result.
 
 use crate::shard::context::{ApplyContext, CommandTarget, HandlerResult, OK_NO_RESPONSE};
 use crate::state::hashing;

@@ -68,9 +68,9 @@ pub(super) fn settle(ctx: &mut ApplyContext<'_>, transfer: &Transfer) -> Handler
     OK_NO_RESPONSE
 }
 
-/// Returns whether the pending transfer has the same number but different units, because two nodes started
-/// one concurrently. Continuing with the wrong amount would create or lose units. Settled transfers need no
-/// check: they cannot be received again.
+/// Returns whether the pending transfer has the same number but different units, because two nodes each
+/// started a transfer at the same time. Continuing with the wrong amount would create or lose units. Settled
+/// transfers need no check: they cannot be received again.
 fn conflicts_with_pending(transfer: &Transfer, to: &Neighbour) -> bool {
     transfer.number == to.last_sent && to.in_transit > 0 && transfer.units != to.in_transit
 }

@@ -14,7 +14,7 @@ pub(super) fn cancelled_code() -> DeclineCode {
 }
 
 impl ApplyContext<'_> {
-    /// Handles a capture of the whole total, or of `partial_amount`.
+    /// Handles a capture of the full amount, or of `partial_amount`.
     pub(super) fn on_captured(
         &mut self,
         slot: Slot,

@@ -27,8 +27,8 @@ impl ApplyContext<'_> {
     }
 
     /// Handles the success of the refund. The result has no refund id, so it could be about an earlier refund
-    /// that the bank has since returned. It is accepted only once the current refund's id is recorded. Later
-    /// polls use that id to verify the success.
+    /// that has since failed at the buyer's bank. The result is therefore accepted only once the current
+    /// refund's id is recorded. Later polls use that id to verify the success.
     pub(super) fn on_compensated(&mut self, slot: Slot, attempt: u8) -> TransitionResult {
         let payment = self.payment_attempt(slot, attempt)?;
         match payment.stage {

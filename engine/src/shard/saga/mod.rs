@@ -32,19 +32,20 @@
 //!    for a day, or until a late capture has been refunded.
 //! 3. Only if an intent was recorded. Otherwise nothing was ever confirmed, and the result is refused.
 //!
-//! Rules version 2 adds results that refine a column. `StartedWithWindow` is `Started` with the length of the
-//! payment window. `RequestFailed` is a `Rejected` that the buyer did not cause. `PartiallyCaptured` is
-//! `Captured` with a smaller amount. `TimedOut` is the timeout at `pay_by`, reported after a last check of the
-//! intent; without that report, the timeout follows a grace period later. The buyer can also move an attempt
-//! from requires action to cancelling.
+//! Rules version 2 (the second version of the state machine) adds results that are variants of the table's
+//! columns. `StartedWithWindow` is `Started` with the length of the payment window. `RequestFailed` is a
+//! `Rejected` that the buyer did not cause. `PartiallyCaptured` is `Captured` with a smaller amount.
+//! `TimedOut` is the timeout at `pay_by`, reported after a last check of the intent; without that report, the
+//! timeout follows a grace period later. The buyer can also abandon an attempt in the stage "requires
+//! action", which moves it to "cancelling".
 //!
 //! While compensating, `CompensationCreated` records the provider's refund. `Compensated` then closes the
 //! attempt, and the reservation reverts if it is still `paying`. `CompensationFailed` starts another refund,
-//! even if the attempt was already closed. Every succeeded refund is polled for thirty more days, because the
-//! bank may return it and the webhook may be lost.
+//! even if the attempt was already closed. Every succeeded refund is polled for thirty more days, because it
+//! can still fail at the buyer's bank and the webhook may be lost.
 //!
-//! `Unchanged` and `RefundUnchanged` are accepted without a transition. Every accepted result also marks as
-//! handled the webhook events that had arrived before its provider call started.
+//! `Unchanged` and `RefundUnchanged` are accepted without a transition. Every accepted result also marks
+//! webhook events as handled, if they had arrived before its provider call started.
 //!
 //! The table also applies to a reservation's earlier attempts, which are all declined, unsettled,
 //! compensating or closed. A reservation is `paying` only while its last attempt is queued, started, created,

@@ -2,6 +2,8 @@
 //!
 //! Units are restocked only after the whole order is refunded. If a refund fails, the buyer keeps the goods,
 //! so those units must not be sold again.
+//!
+//! A sync is a read of the order's payment, with all its refunds, from the provider.
 
 use super::{InvalidTransition, TransitionResult};
 use crate::shard::context::ApplyContext;
@@ -54,7 +56,7 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// A failure is final at the provider, so a success reported after one is stale.
+    /// A failure is final at the provider, so a success reported after a failure is stale.
     fn on_refund_succeeded(&mut self, slot: Slot) -> TransitionResult {
         let refund = self.shard.refunds.at(slot);
         let order = refund.order;
@@ -67,7 +69,8 @@ impl ApplyContext<'_> {
         self.emit_order(order);
         let (refunded, paid) = (self.shard.orders.at(order).refunded, self.shard.orders.at(order).paid());
         if refunded > paid {
-            // Another refund must have failed since it was recorded.
+            // The provider never refunds more than was paid, so another refund that is recorded as succeeded
+            // must have failed since.
             self.request_sync(order);
         }
         Ok(())
@@ -84,18 +87,20 @@ impl ApplyContext<'_> {
         if status == RefundStatus::Succeeded {
             self.emit_order(order);
         }
-        // The order was already refunded in full at the provider. The operator still wants it restocked, which
-        // happens once the sync has recorded that.
+        // The order was already refunded in full at the provider. The operator still wants it restocked,
+        // which happens once the sync has recorded the full refund.
         if self.has_rules_2() && self.shard.refunds.at(slot).wants_restock && **code == *ALREADY_REFUNDED {
             self.shard.change_charge(order, |charge| charge.wants_restock = true);
         }
-        // The usual reason for a refusal is a refund or dispute that is not recorded yet. And the report may be
-        // an earlier leader's refusal of a refund that has since been created.
+        // Sync for two reasons. The provider usually refuses because of a refund or dispute that is not
+        // recorded yet. Also, the refused request may be an earlier leader's, and a later request may have
+        // created the refund.
         self.request_sync(order);
         Ok(())
     }
 
-    /// Lowers a refund of the remaining amount to what remains at the provider.
+    /// Handles a request to refund the whole remainder when the provider has less left: lowers the refund to
+    /// `amount`.
     fn on_refund_reduced(&mut self, slot: Slot, amount: u64) -> TransitionResult {
         let refund = self.shard.refunds.at(slot);
         let is_unsent = refund
@@ -164,8 +169,8 @@ impl ApplyContext<'_> {
         self.shard.change_refund(slot, |refund| refund.provider.as_deref_mut().into_iter().for_each(change));
     }
 
-    /// Restocks an order if it is fully refunded and one of its refunds asked for that.
-    /// If the stock is inconsistent, freezes the product and leaves the units sold.
+    /// Restocks an order if it is fully refunded and one of its refunds asked for a restock. If the stock is
+    /// inconsistent, freezes the product and leaves the units sold.
     pub(super) fn restock_if_due(&mut self, slot: Slot) {
         let order = self.shard.orders.at(slot);
         let is_wanted = order.charge.as_ref().is_some_and(|charge| charge.wants_restock);

@@ -7,7 +7,8 @@
 //!
 //! The report of a failed refund has no provider id, so it may be about an earlier leader's refused request.
 //! Every recorded failure is therefore followed by a sync. If the provider's refund turns out not to have
-//! failed, the request stays failed and that refund is recorded as an outside refund.
+//! failed, the original record stays failed. The provider's refund gets a new record as an outside refund (a
+//! refund made directly at the provider).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,19 +21,19 @@ use crate::types::saga::{ObservedPayment, ObservedRefund};
 use crate::types::view::{CaptureStatus, Dispute, DisputeView, RefundStatus};
 use crate::types::{EventPayload, RefundId};
 
-/// A refund at the provider, and what it changes.
+/// A refund as read from the provider, and the local records that it updates.
 struct RefundUpdate<'a> {
     observed: &'a ObservedRefund,
     /// The existing record of the refund.
     slot: Option<Slot>,
     /// A failed record that has the provider id of this refund, although this refund has not failed.
     mislinked: Option<Slot>,
-    /// The later of the recorded and the observed status.
+    /// The recorded or the observed status, whichever is later in the order pending, succeeded, failed.
     status: RefundStatus,
 }
 
 impl ApplyContext<'_> {
-    /// Requests a read of the order's payment. Does nothing under rules version 1.
+    /// Requests a read of the order's payment. Does nothing under rules (state machine) version 1.
     pub(in crate::shard) fn request_sync(&mut self, order: Slot) {
         if self.has_rules_2() {
             self.shard.change_charge(order, |charge| charge.outside_mut().sync_requests.increment());
@@ -67,7 +68,8 @@ impl ApplyContext<'_> {
             outside.uncaptured = total - paid;
             outside.sync_requests.mark_polled(last_seen);
         });
-        // Failures first, so that the order never appears fully refunded in between and is restocked in error.
+        // Apply failures first, so that the order never appears fully refunded in between and is restocked in
+        // error.
         let (failures, others): (Vec<_>, Vec<_>) =
             updates.iter().partition(|update| update.status == RefundStatus::Failed);
         let is_unrecorded = |update: &&RefundUpdate<'_>| {
@@ -88,9 +90,9 @@ impl ApplyContext<'_> {
         Ok(())
     }
 
-    /// Pairs each observed refund with its record: the one with the same provider id, or else the one that
-    /// requested it and has no provider id yet. `is_latest` means that the read covers every request, so it
-    /// started after every recorded failure.
+    /// Pairs each observed refund with the record that has the same provider id. Failing that, uses the
+    /// record that requested the refund and has no provider id yet. `is_latest` means that the read covers
+    /// every sync request, so it started after every recorded failure.
     fn match_refunds<'a>(
         &self,
         order: Slot,
@@ -166,8 +168,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Adds a pending record for a refund that was made at the provider. Its id derives from the provider's,
-    /// because the engine has no randomness.
+    /// Adds a pending record for a refund that was made at the provider. Its id derives from the provider's
+    /// refund id, because the engine has no randomness.
     fn add_outside_refund(&mut self, order: Slot, observed: &ObservedRefund) -> Slot {
         let (created_at, amount) = (self.now(), observed.amount);
         let hash = hashing::of_text(&self.shard.secret.unwrap_or_default(), &observed.id);

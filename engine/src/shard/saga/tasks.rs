@@ -1,5 +1,6 @@
 //! Derives the pending payment tasks (calls to the payment provider) from the state. A saga, the record of a
 //! reservation's payment attempts, is open while it has a task. A recheck polls a refund that has succeeded.
+//! A sync reads an order's payment, with its refunds and disputes.
 
 use crate::codec::Extension;
 use crate::shard::Shard;
@@ -117,7 +118,8 @@ impl Shard {
         })
     }
 
-    /// Returns a refund's task, or `None` if it needs none or the payment is not captured yet.
+    /// Returns a refund's task, or `None` if the refund needs no provider call or the payment is not captured
+    /// yet.
     fn refund_task(&self, slot: Slot) -> Option<Task> {
         let refund = self.refunds.at(slot);
         let order = self.orders.at(refund.order);

@@ -30,7 +30,7 @@ pub struct OpenAlarms {
     pub compensating: CappedList<OpenAlarm>,
     /// Orders whose capture failed.
     pub capture_failed: CappedList<OpenAlarm>,
-    /// Orders whose units went back on sale, but whose refund was later returned by the bank.
+    /// Orders whose units went back on sale, but whose refund later failed at the buyer's bank.
     pub refund_returned: CappedList<OpenAlarm>,
 }
 
@@ -54,7 +54,8 @@ impl OpenAlarms {
         self.refund_returned.append(other.refund_returned);
     }
 
-    /// Adds the order's alarms for a returned refund and an open dispute, if it has them.
+    /// Adds the order's alarms for a refund that failed after a restock and for an open dispute, if they
+    /// apply.
     pub(super) fn add_order(&mut self, order: &Order, product: &ProductId) {
         let Some(charge) = &order.charge else { return };
         let kinds = [
@@ -74,7 +75,8 @@ impl OpenAlarms {
 
     pub(super) fn add_saga(&mut self, saga: &Saga, product: &ProductId) {
         for (attempt, payment) in saga.enumerate() {
-            // The other kinds are reported from the order, which outlives its saga.
+            // The other kinds are reported from the order, which outlives the saga (the record of its payment
+            // attempts).
             let Alarms { unsettled, compensating, capture_failed, .. } = payment.alarms();
             let kinds = [
                 (unsettled, &mut self.unsettled),

@@ -1,5 +1,6 @@
 //! Checks that orders, charges and refunds are consistent with each other and with the payment sagas. A
-//! charge is an order's record of the provider payment that paid for it.
+//! charge is an order's record of the provider payment that paid for it. A saga is the record of a
+//! reservation's payment attempts.
 
 use std::collections::BTreeMap;
 
@@ -39,6 +40,7 @@ pub enum MismatchKind {
     CaptureStatus,
     /// The order is cancelled, but its captured amount is not fully refunded or being refunded.
     CancelledButCaptured,
+    /// The capture failed, but the order is not cancelled.
     ActiveButCaptureFailed,
     /// The refunds exceed the amount paid.
     OverRefunded,
@@ -170,8 +172,9 @@ fn refund_mismatches(order: &Order, recounted: RefundSums) -> impl Iterator<Item
 
 /// Returns whether an order's refunds exceed the amount paid.
 ///
-/// Once the payment was changed at the provider, a pending refund can exceed what is left until the provider
-/// refuses it. Succeeded refunds can also be out of date until the payment has been read again.
+/// If the payment was changed directly at the provider, pending refunds are ignored: they can exceed the
+/// remainder until the provider refuses them. Succeeded refunds can also be out of date until the payment has
+/// been read again.
 fn is_over_refunded(order: &Order, pending: u64) -> bool {
     match order.outside() {
         None => order.refunded.saturating_add(pending) > order.paid(),

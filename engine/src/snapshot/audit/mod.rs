@@ -1,5 +1,5 @@
 //! The self-audit of one replica: checks each product's stock against a recount of its reservations and
-//! orders, and each order against its charge.
+//! orders, and each order against its payment.
 
 mod alarms;
 mod capped_list;

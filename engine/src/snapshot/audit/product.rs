@@ -12,7 +12,8 @@ use crate::types::{ProductId, Stock};
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ProductAudit {
     pub product: ProductId,
-    /// Set if the counts are those of one lane of the product.
+    /// Set if the product's stock is split across shards. The counts then cover only this shard's share (its
+    /// lane).
     pub lane: Extension<Option<Box<LaneView>>>,
     /// The recorded stock counters.
     pub stock: Stock,
@@ -26,8 +27,8 @@ pub struct ProductAudit {
 }
 
 impl ProductAudit {
-    /// Returns whether the counters add up and match the recount. A frozen product, one that the shard
-    /// stopped selling after an invariant was violated, is never consistent.
+    /// Returns whether the counters add up and match the recount. A frozen product (taken off sale after an
+    /// invariant violation) is never consistent.
     pub fn is_consistent(&self) -> bool {
         crate::state::stock::check(&self.stock).is_ok()
             && self.counted_held == self.stock.held
@@ -62,8 +63,8 @@ impl StateSnapshot {
         audits
     }
 
-    /// Adds the totals of the archive files to `audits`, which must be in id order. The node checks each file
-    /// against its totals.
+    /// Adds the totals of the archive files, which hold the orders of finished sales, to `audits`, which must
+    /// be in id order. The node checks each file against its totals.
     fn add_archived(&self, audits: &mut [ProductAudit]) {
         for file in self.archive.files() {
             let Ok(index) = audits.binary_search_by(|audit| audit.product.cmp(&file.product)) else {
