@@ -6,7 +6,8 @@ fn find_iso(currency: &str) -> Option<iso_currency::Currency> {
 
 /// The number of decimals in a stored amount, or `None` if `currency` is not an ISO 4217 currency.
 ///
-/// Amounts go to Stripe unchanged, so its exceptions override ISO 4217: <https://docs.stripe.com/currencies#special-cases>.
+/// Amounts go to Stripe unchanged, so Stripe's exceptions override ISO 4217:
+/// <https://docs.stripe.com/currencies#special-cases>.
 pub fn exponent(currency: &str) -> Option<usize> {
     match find_iso(currency)? {
         iso_currency::Currency::ISK | iso_currency::Currency::UGX => Some(2),

@@ -58,6 +58,7 @@ pub struct Shard {
     pub(crate) rules_version: u16,
     /// The newest rules version that this replica supports. Not replicated.
     pub(crate) max_rules: u16,
+    /// The key for hashing client-controlled input. `None` until the shard is initialized.
     pub(crate) secret: Option<[u8; 16]>,
     pub(crate) event_sequence: u64,
     pub(crate) products: Products,
@@ -127,7 +128,8 @@ impl Shard {
         }
     }
 
-    /// Overrides [`MAX_RULES_VERSION`] as the newest supported rules version, so that tests can simulate upgrades.
+    /// Overrides [`MAX_RULES_VERSION`] as the newest supported rules version, so that tests can simulate
+    /// rolling upgrades.
     #[must_use]
     pub fn with_max_rules(self, version: u16) -> Shard {
         Shard { max_rules: version, ..self }

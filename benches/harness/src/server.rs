@@ -165,7 +165,8 @@ impl Server {
 
     /// Adds more stock to the sample product than a run can reserve.
     pub fn add_stock(&self, binary: &Path) {
-        let arguments = ["product", "adjust", "sample", "--reason", "a bench", "--delta", &AMPLE_STOCK.to_string()];
+        let arguments =
+            ["product", "adjust", "sample", "--reason", "a bench", "--delta", &AMPLE_STOCK.to_string()];
         let status = self.admin_command(binary, &arguments).stdout(Stdio::null()).status();
         assert!(status.unwrap().success(), "failed to adjust the stock");
     }

@@ -33,8 +33,8 @@ pub enum Error {
 
 /// A field added to a released struct.
 ///
-/// The default value encodes as no bytes, so a struct that does not use the field keeps its released encoding and hash.
-/// Any other value encodes as the byte 0xFF followed by the value.
+/// The default value encodes as no bytes, so a struct that leaves the field at its default keeps its released
+/// encoding and hash. Any other value encodes as the byte 0xFF followed by the value.
 ///
 /// The encoding of the next field must never start with 0xFF. That field can be a string, an `Option`, an
 /// enum, a `bool` or an integer wider than a byte. It must not be a UUID or another `Extension`.

@@ -18,7 +18,8 @@ const PARTITIONS: usize = 1 << 11;
 const BUCKET_WIDTH: usize = 10;
 /// A partition grows when its buckets would average more than this many entries.
 const BUCKET_LOAD_MAX: usize = 8;
-/// Entries per bucket after a bulk insert. It leaves room, so that the next inserts do not rehash every partition.
+/// Entries per bucket after a bulk insert. It is below the maximum, so that the next inserts do not rehash
+/// every partition.
 const BUCKET_LOAD_BULK: usize = 7;
 
 /// Two records have the same key.
@@ -89,7 +90,8 @@ impl HashIndex {
         }
     }
 
-    /// Defers inserts until [`HashIndex::finish_bulk_insert`]. Until then, their slots cannot be found or removed.
+    /// Defers inserts until [`HashIndex::finish_bulk_insert`]. Until then, the inserted slots cannot be found
+    /// or removed.
     pub(crate) fn start_bulk_insert(&mut self) {
         self.bulk.get_or_insert_default();
     }

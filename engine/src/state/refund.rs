@@ -149,7 +149,8 @@ impl Refund {
 pub(crate) struct Refunds {
     pages: Pages<Refund>,
     index: HashIndex,
-    /// (order, refund) pairs. Slots are not reused, so an order's refunds are in creation order on every replica.
+    /// Pairs of order slot and refund slot. Slots are not reused, so an order's refunds are in creation order
+    /// on every replica.
     by_order: BTreeSet<(Slot, Slot)>,
 }
 

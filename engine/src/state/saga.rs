@@ -66,8 +66,9 @@ pub(crate) struct PaymentAttempt {
     pub(crate) requested_at: LogTime,
     /// The time just before the first request to the provider.
     pub(crate) started_at: Option<LogTime>,
-    /// When the current step (the payment or a compensating refund) began. The provider cannot have seen it
-    /// earlier. When a compensating refund succeeds, this is reset to start the period of polling it.
+    /// When the current step (the payment or a compensating refund) began. No request for the step can have
+    /// reached the provider earlier. When a compensating refund succeeds, this time is reset and marks the
+    /// start of the refund's polling period.
     pub(crate) step_started_at: LogTime,
     pub(crate) stage: Stage,
     pub(crate) intent: Option<IntentId>,
