@@ -1,4 +1,4 @@
-//! Data directories and a backup written by the released build open with nothing lost.
+//! Tests that this build opens the released build's data directories and backup without losing data.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 

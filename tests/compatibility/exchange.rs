@@ -24,7 +24,8 @@ impl Exchange {
         Exchange { method: method.to_string(), path, buyer, key, body, status, response }
     }
 
-    /// Repeats the request and returns the differences. A request with an idempotency key must be replayed.
+    /// Repeats the request and returns the differences. A request with an idempotency key must return the
+    /// stored response.
     pub(crate) async fn verify(&self, api: &Api, node: u64) -> Vec<String> {
         let Exchange { method, path, buyer, key, body, status, response } = self.clone();
         let location = format!("node {node}: {method} {path} ");
@@ -38,7 +39,7 @@ impl Exchange {
     }
 }
 
-/// Sends a request with the admin token until the response is definite.
+/// Sends a request with the admin token until the response is neither 503 nor 504.
 pub(crate) async fn send(api: &Api, node: u64, request: ApiRequest) -> ApiResponse {
     api.call(node, &request.admin()).await
 }

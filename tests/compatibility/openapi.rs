@@ -61,16 +61,16 @@ impl<'a> FactCollector<'a> {
             .map_or(value, |target| self.document.pointer(&target[1..]).expect("a local reference"))
     }
 
-    fn add_message(&mut self, location: &str, add_message: &'a Value) {
-        let message = self.resolve(add_message);
+    fn add_message(&mut self, location: &str, message: &'a Value) {
+        let message = self.resolve(message);
         self.facts.insert(location.to_owned());
         for (name, part) in members(&message["headers"]).chain(members(&message["content"])) {
             self.add_schema(&format!("{location} {name}"), &self.resolve(part)["schema"]);
         }
     }
 
-    fn add_schema(&mut self, location: &str, add_schema: &'a Value) {
-        let schema = self.resolve(add_schema);
+    fn add_schema(&mut self, location: &str, schema: &'a Value) {
+        let schema = self.resolve(schema);
         self.facts.insert(location.to_owned());
         for allowed in ["type", "enum", "const"].iter().filter_map(|keyword| schema.get(keyword)) {
             let allowed = if allowed.is_array() { items(allowed) } else { std::slice::from_ref(allowed) };
@@ -94,14 +94,15 @@ impl<'a> FactCollector<'a> {
         self.add_alternatives(location, items(&schema["anyOf"]));
     }
 
-    /// A member is required only if every alternative requires it.
-    fn add_alternatives(&mut self, location: &str, add_alternatives: &'a [Value]) {
+    /// Adds the facts of `oneOf` or `anyOf` alternatives. A member is required only if every alternative
+    /// requires it.
+    fn add_alternatives(&mut self, location: &str, alternatives: &'a [Value]) {
         let facts_of = |schema| {
             let mut collector = FactCollector { document: self.document, facts: BTreeSet::new() };
             collector.add_schema(location, schema);
             collector.facts
         };
-        let per_alternative: Vec<_> = add_alternatives.iter().map(facts_of).collect();
+        let per_alternative: Vec<_> = alternatives.iter().map(facts_of).collect();
         let is_guaranteed = |fact: &&String| {
             !fact.ends_with(REQUIRED_SUFFIX) || per_alternative.iter().all(|facts| facts.contains(*fact))
         };

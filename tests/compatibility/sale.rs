@@ -138,7 +138,7 @@ pub(crate) async fn await_field(api: &Api, node: u64, path: &str, pointer: &str,
 /// A webhook endpoint that keeps the deliveries it accepts.
 pub(crate) struct WebhookReceiver {
     pub(crate) url: String,
-    /// `None` once it refuses deliveries.
+    /// The accepted deliveries, or `None` once the receiver refuses deliveries.
     deliveries: Arc<Mutex<Option<Vec<Value>>>>,
 }
 

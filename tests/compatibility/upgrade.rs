@@ -192,7 +192,8 @@ async fn verify_replays(api: &Api, writes: &[Exchange]) {
     }
 }
 
-/// Returns requests that need the current rules version, each with a part of its expected response.
+/// Returns requests that need the current rules (state machine) version, each with a part of its expected
+/// response.
 fn new_feature_requests() -> [(ApiRequest, Value); 3] {
     let mut product = Product::new("with-sku", 10).to_json();
     product["sku"] = json!("Größe-M");
@@ -206,7 +207,8 @@ fn new_feature_requests() -> [(ApiRequest, Value); 3] {
 }
 
 /// Returns requests to routes that the released build lacks, each with a part of its expected response. The
-/// empty queue in the first response shows that the joins that a mixed cluster refused had no effect.
+/// empty queue in the first response shows that the earlier join requests, which the mixed-version cluster
+/// refused, had no effect.
 fn fair_access_requests() -> [(ApiRequest, Value); 2] {
     let queue = json!({"mode": "queue", "max_active": 1, "paused": true});
     let set_mode = ApiRequest::new(Method::PUT, "/v1/groups/plain/access").body(queue);

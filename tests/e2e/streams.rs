@@ -7,7 +7,7 @@ use cluster::{Cluster, Product, ReserveAttempt, Settings, confirm, http_client_b
 use reqwest::{Response, StatusCode};
 use serde_json::Value;
 
-/// Long enough for several elections on a loaded machine.
+/// Time limit for each wait, long enough for several elections on a loaded machine.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// An open server-sent event stream.

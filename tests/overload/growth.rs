@@ -9,13 +9,14 @@ use crate::stats::LoadStats;
 
 /// The memory that node 1 prefaults.
 const PREFAULT_BYTES: u64 = 256 << 20;
-/// Enough holds to cause most of a node's page faults, while using only a small part of the prefaulted
-/// memory.
+/// Number of holds to create: enough to cause most of a node's page faults, while using only a small part of
+/// the prefaulted memory.
 const HOLDS: u64 = 30_000;
 const TIMEOUT: Duration = Duration::from_secs(120);
-/// Longer than the one second after which the allocator returns free memory to the OS by default.
+/// Length of the warm-up. It exceeds the one second after which the allocator returns free memory to the OS
+/// by default.
 const WARM_UP: Duration = Duration::from_secs(2);
-/// Short enough that a fast machine does not overshoot `HOLDS` by much.
+/// Length of each round of load, short enough that a fast machine does not overshoot `HOLDS` by much.
 const STEP: Duration = Duration::from_millis(200);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

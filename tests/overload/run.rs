@@ -157,7 +157,7 @@ impl OverloadRun {
     }
 }
 
-/// Returns the number of shed requests that an overload must exceed: one for every second buyer.
+/// Returns the number of shed requests that an overload must exceed: half the number of buyers.
 fn shed_min(baseline_buyers: usize) -> u64 {
     (OVERLOAD_FACTOR * baseline_buyers / 2) as u64
 }

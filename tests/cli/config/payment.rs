@@ -1,4 +1,5 @@
-//! Tests the payment settings that depend on the mode of a key, and the payment timing settings.
+//! Tests the payment settings that depend on whether an API key is a test or a live key, and the payment
+//! timing settings.
 
 use super::*;
 

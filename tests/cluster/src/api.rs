@@ -10,7 +10,8 @@ use crate::product::{PRICE, Product};
 use crate::settings::ACCOUNTS;
 use crate::wait::until;
 
-/// Time allowed for a definite response. Covers several elections on a loaded machine.
+/// Time allowed for a definite response (any status except 503 and 504). Covers several elections on a loaded
+/// machine.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Delay between polls of the metrics, which are expensive to render.
 const SCRAPE_INTERVAL: Duration = Duration::from_millis(40);

@@ -1,4 +1,5 @@
-//! HTTP client that sends a request to one node, or retries it across nodes until the response is definite.
+//! HTTP client that sends a request to one node, or retries it across nodes until the response is definite
+//! (any status except 503 and 504).
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};

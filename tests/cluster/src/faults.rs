@@ -68,7 +68,7 @@ impl Cluster {
         }
     }
 
-    /// Returns the numbers of chunks delayed by simulated loss and of connections reset.
+    /// Returns how many chunks simulated loss has delayed, and how many connections were reset.
     pub fn link_fault_counts(&self) -> (u64, u64) {
         self.network.as_ref().expect("cluster was started with proxies").fault_counts()
     }

@@ -32,7 +32,7 @@ pub struct KillCycle {
 
 impl KillCycle {
     /// Kills and restarts `target`, and asserts that the cluster recovers in time. `product` selects the
-    /// shard whose leader is meant.
+    /// shard whose leader is targeted.
     pub async fn run(
         cluster: &mut Cluster,
         probe: &mut AvailabilityProbe,

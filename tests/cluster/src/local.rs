@@ -68,7 +68,8 @@ impl Cluster {
         cluster
     }
 
-    /// Routes the connections between the founding nodes through proxies. Call this before starting any node.
+    /// Routes the connections between the cluster's initial nodes through proxies. Call this before starting
+    /// any node.
     pub async fn install_proxies(&mut self) {
         let nodes = self.settings.founders();
         let network = ProxyNetwork::start(&nodes, self.ports, self.seed).await;

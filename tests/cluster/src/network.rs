@@ -115,7 +115,7 @@ impl ProxyNetwork {
             .collect()
     }
 
-    /// Returns the numbers of chunks delayed by simulated loss and of connections reset.
+    /// Returns how many chunks simulated loss has delayed, and how many connections were reset.
     pub(crate) fn fault_counts(&self) -> (u64, u64) {
         (self.fault_counts.delayed.load(Relaxed), self.fault_counts.resets.load(Relaxed))
     }

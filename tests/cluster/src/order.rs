@@ -15,7 +15,7 @@ pub struct Order {
     /// Id of the payment intent.
     pub payment_id: String,
     pub amount: i64,
-    /// Less than `amount` after a partial capture.
+    /// The captured amount. It is less than `amount` after a partial capture.
     pub paid: i64,
     pub refunded: i64,
     pub quantity: u64,

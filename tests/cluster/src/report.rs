@@ -9,7 +9,7 @@ const VIOLATIONS_PRINTED_MAX: usize = 10;
 const MESSAGE_CHARS_MAX: usize = 2_000;
 
 thread_local! {
-    /// Thread-local because other tests may fail concurrently.
+    /// The last panic message. It is thread-local because other tests may fail concurrently.
     static LAST_PANIC: RefCell<String> = const { RefCell::new(String::new()) };
 }
 

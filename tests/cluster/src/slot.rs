@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crate::environment::scratch_dir;
 
-/// Number of slots that the machine is divided into.
+/// Number of slots (equal shares of CPU capacity) that the machine is divided into.
 pub(crate) const SLOTS: u16 = 4;
 /// Interval between polls for a free slot.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);

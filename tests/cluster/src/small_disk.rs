@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-/// Absolute path, because nodes run without a `PATH`.
+/// Path of `nsenter`. It is absolute because nodes run without a `PATH`.
 const NSENTER: &str = "/usr/bin/nsenter";
 /// Write sizes for filling the disk: large writes until one fails, then small ones.
 const LARGE_WRITE_BYTES: usize = 64 << 10;

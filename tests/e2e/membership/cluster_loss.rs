@@ -22,7 +22,7 @@ pub(crate) const NEW_NODES: [u64; 3] = [4, 5, 6];
 ///
 /// - `COMPLETED`: finished before the backup.
 /// - `IN_FLIGHT`: in progress during the backup.
-/// - `PAID_AFTER_BACKUP`: started after the backup, for a hold that is in it.
+/// - `PAID_AFTER_BACKUP`: started after the backup, for a hold that is in the backup.
 /// - `LOST_PAID`: reserved and paid after the backup.
 /// - `LOST_AUTHORIZED`: authorized after the backup, but the cluster is lost before it gets the response.
 pub(crate) const COMPLETED: RangeInclusive<u64> = 1..=4;
@@ -33,8 +33,8 @@ pub(crate) const LOST_AUTHORIZED: RangeInclusive<u64> = 20..=21;
 /// Number of [`IN_FLIGHT`] payments that the old cluster completes after the backup: every second one.
 const COMPLETED_AFTER_BACKUP: usize = 6;
 
-/// Delays of provider calls. A short one ends before the old cluster is lost, a long one after, and `FOREVER`
-/// outlasts the test.
+/// Delays of provider calls. `SHORT_DELAY` ends before the old cluster is lost, `LONG_DELAY` ends after, and
+/// `FOREVER` outlasts the test.
 const SHORT_DELAY: Duration = Duration::from_secs(5);
 const LONG_DELAY: Duration = Duration::from_secs(12);
 const FOREVER: Duration = Duration::from_secs(120);
@@ -62,7 +62,7 @@ fn fault_script() -> String {
 pub(crate) struct ClusterLoss {
     pub(crate) cluster: Cluster,
     pub(crate) provider: ProviderSimulator,
-    /// The buyers that paid before the backup, followed by the one that paid its hold after it.
+    /// The buyers that paid before the backup, followed by the buyer that paid its hold after the backup.
     pub(crate) records: Vec<AttemptRecord>,
     /// The buyers whose payments were in flight during the backup. They keep retrying.
     pub(crate) in_flight_buyers: JoinHandle<Vec<AttemptRecord>>,

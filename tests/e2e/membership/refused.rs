@@ -79,7 +79,8 @@ async fn node_with_different_history_is_refused() {
     assert_refused(&cluster, 2, 4, &["node 4 already has data from a different history"]).await;
 }
 
-/// Two empty nodes form a quorum of their configuration, but the third node in it, which is down, has data.
+/// Two empty nodes start while the third configured node, which has data, is down. They form a quorum, but
+/// must not bootstrap a new cluster.
 #[tokio::test]
 async fn empty_nodes_do_not_bootstrap_while_third_restarts() {
     let mut cluster = Cluster::start(Settings { spare_nodes: &[4, 5], ..Settings::light() }).await;

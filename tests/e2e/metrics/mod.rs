@@ -58,7 +58,7 @@ async fn sell(cluster: &Cluster) {
     assert_eq!(refunded.status, 202, "{refunded:?}");
 }
 
-/// Creates a paused queue with one waiting buyer, and an open draw.
+/// Creates a paused queue with one waiting buyer, and a draw (lottery) that accepts entries.
 async fn restrict_access(cluster: &Cluster) {
     let queue = json!({ "mode": "queue", "max_active": 1, "max_waiting": 4, "paused": true });
     for (group, access) in

@@ -60,8 +60,8 @@ async fn manual_capture_is_refunded() {
     sampler.stop_and_check().await;
 }
 
-/// The bank returns each refund two seconds after it succeeds. The cluster must detect that without a
-/// webhook event and refund again, one refund at a time and never more than was captured.
+/// Each refund succeeds, then fails two seconds later because the bank returns it. The cluster must detect
+/// that without a webhook event and refund again, one refund at a time and never more than was captured.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn returned_compensation_is_retried() {
     let settings = Settings { refund_recheck: Some("1s"), ..Settings::with_provider() };

@@ -105,7 +105,8 @@ pub async fn wait_until_caught_up(cluster: &Cluster) {
     .await;
 }
 
-/// Returns the number of replicas per shard. The released binary does not report it, and has one on every node.
+/// Returns the number of replicas per shard. The released binary does not report this number, and puts a
+/// replica on every node.
 async fn replica_count(cluster: &Cluster) -> usize {
     let (members, request) = (cluster.api.client.members(), ApiRequest::get("/v1/cluster").admin());
     let read_status = || cluster.api.read(members[0], &request);

@@ -20,8 +20,8 @@ pub struct ResentAttempt {
     pub response: Option<ApiResponse>,
 }
 
-/// Resends reservation requests with their original keys: every refused one that had a send with an unknown
-/// outcome, and up to `GRANTS_MAX` granted ones.
+/// Resends reservation requests with their original keys: every refused request for which an earlier try had
+/// an unknown outcome, and up to `GRANTS_MAX` granted ones.
 pub async fn resend(api: &Api, records: &[AttemptRecord]) -> Vec<ResentAttempt> {
     let ambiguous_refusals = records
         .iter()

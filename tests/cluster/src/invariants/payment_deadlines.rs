@@ -1,5 +1,5 @@
-//! Every order was authorized before its deadline or found by the final check, and abandoned payments end on
-//! time.
+//! Every order was authorized before its deadline or found authorized by a last read of its intent, and
+//! abandoned payments end on time.
 //!
 //! Test and cluster timestamps are comparable because all processes share one machine.
 
