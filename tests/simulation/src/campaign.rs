@@ -73,7 +73,7 @@ struct CampaignSummary {
     counts: BTreeMap<String, u64>,
     /// The first violation of each failing seed.
     violations: BTreeMap<u64, String>,
-    /// The counters of the situations that were too rare.
+    /// Names of the counters for required situations that occurred too rarely in the runs.
     missing: Vec<&'static str>,
 }
 

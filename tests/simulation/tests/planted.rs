@@ -14,9 +14,11 @@ struct Summary {
 
 /// Runs seeds until one has a violation and returns the violations found.
 fn find_violations(nodes: u64, bug: &str, seeds: u64) -> Vec<String> {
-    // Few seeds expose this bug. To save time, start at one that did; if it no longer does, the search continues.
+    // Few seeds expose this bug. To save time, start at a seed that exposed it before. If that seed no longer
+    // does, the search continues.
     let first_seed = if bug == "late-twin" { "167" } else { "1" };
-    // Only the bugs in cluster changes and lanes need those runs, which are slower.
+    // Runs with cluster changes or lanes (a product's stock split over shards) are slower, so only the bugs
+    // in those features use them.
     let focus = match bug {
         "joint-counts-as-done" => "membership",
         "lane-gains-ignored" => "lanes",
@@ -60,7 +62,8 @@ fn detects_unpersisted_vote() {
 
 #[test]
 fn detects_response_before_first_entry_of_term() {
-    // Such a leader also reads an outdated cursor, and reports delivered events as missed.
+    // A leader that answers before its term's first entry commits also reads an outdated cursor, and reports
+    // delivered events as missed.
     assert_detected(3, "answer-before-blank", 200, &["linearizability", "idempotency", "delivery (I13)"]);
 }
 
@@ -122,7 +125,7 @@ fn detects_move_that_ends_in_joint_consensus() {
 
 #[test]
 fn detects_sold_out_while_another_lane_has_units() {
-    // The check of a single lane notices too, if that lane gained the units.
+    // The per-lane linearizability check also detects this bug, if its lane gained the units.
     assert_detected(3, "lane-gains-ignored", 40, &["linearizability", "lanes (I20)"]);
 }
 
@@ -131,7 +134,8 @@ fn detects_ack_before_sync_with_one_node() {
     assert_detected(1, "ack-before-sync", 40, &["log conflict", "durability", "failed to start: "]);
 }
 
-/// A cluster would hide the loss, because a replica fetches lost events from its peers.
+/// Uses one node. A larger cluster would hide the loss of events, because a replica fetches lost events from
+/// its peers.
 #[test]
 fn detects_log_purged_before_journal_sync_with_one_node() {
     assert_detected(1, "purge-before-journal", 40, &["delivery (I13)", "journal (I13)"]);

@@ -1,8 +1,9 @@
 //! Checks fairness (I11): within a leader term, units of a product are granted in the order in which the
 //! leader received the reservation requests.
 //!
-//! With lanes, this holds for each lane, with one exception. If an edit of a hold or a transfer takes a request's
-//! units after it was proposed, it waits for units from another lane, while the requests proposed with it do not.
+//! A product's stock can be split into lanes, one per shard. Fairness then holds for each lane, with one
+//! exception. A hold edit or a transfer between lanes can take a request's units after it was proposed, it
+//! waits for units from another lane, while the requests proposed with it do not.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -87,7 +87,8 @@ fn check_against_granted(record: &OpRecord, granted: &OpRecord) -> Option<String
             describe_body(granted)
         ));
     }
-    // `NotReady` asks the client to retry: the node has not seen the required rules version activated yet.
+    // `NotReady` asks the client to retry: the node has not seen the required state machine version activated
+    // yet.
     let refusal =
         record.refusal().filter(|refusal| !matches!(refusal, Refusal::KeyReused | Refusal::NotReady))?;
     (is_same_body && record.arrived_at > granted.arrived_at).then(|| {

@@ -39,7 +39,8 @@ enum Observation<'a> {
     /// The order had this state, in memory or in the archive.
     Order(&'a Versions<OrderView>, &'a OrderView),
     Refund(&'a Versions<RefundView>, &'a RefundView),
-    /// The result depends on a queue, waitlist or draw. This is the first index that explains it, if any.
+    /// The result depends on a queue, waitlist or draw (lottery). Holds the first log index whose state is
+    /// consistent with the result, if any.
     Access(Option<u64>),
     /// The result places no constraint that is checked here.
     Unchecked,
@@ -233,8 +234,8 @@ mod tests {
         })
     }
 
-    /// Returns a product and a shard that creates it (index 2), reserves the per-buyer maximum (3) and
-    /// cancels that (4).
+    /// Returns a product and a shard whose log creates the product (index 2), reserves the per-buyer maximum
+    /// (index 3) and cancels the reservation (index 4).
     fn sample_shard() -> (ReferenceShard, ProductId) {
         let catalog = SimCatalog::random(&SimRng::new(1), 1, false);
         let mut put = catalog.products[0].put.clone();

@@ -51,7 +51,7 @@ pub(crate) struct ReferenceShard {
     /// The log index of each buyer's first erasure. No buyer orders again after it.
     pub(crate) erasures: BTreeMap<BuyerId, u64>,
     order_history: Option<OrderHistory>,
-    /// Set in the runs that have queues, waitlists and draws.
+    /// The checker for queues, waitlists and draws (lotteries). Set only in the runs that have them.
     pub(super) access: Option<AccessCheck>,
 }
 

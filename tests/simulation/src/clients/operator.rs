@@ -45,7 +45,7 @@ pub(super) async fn replay_events(client: SimClient) {
     }
 }
 
-/// Reads a product, then changes it with one of the commands added in rules version 2.
+/// Reads a product, then changes it with one of the commands added in version 2 of the state machine.
 async fn edit_catalog(client: &SimClient, number: u64) {
     let (rng, target) = (&client.rng, client.rng.choose(&client.env.catalog.products));
     let product = || target.id.clone();

@@ -79,7 +79,7 @@ impl MachineTiming {
 /// accident.
 const UPTIME_STEP_MS: u64 = 3_600_000;
 
-/// If set, the next leader that commits a joint membership crashes before it can send the final one.
+/// If set, the next leader that commits a joint membership crashes before it can send the final membership.
 pub(crate) type JointCrash = Rc<Cell<Option<FaultHandle>>>;
 
 /// The simulated host of one process.

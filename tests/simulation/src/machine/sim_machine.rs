@@ -20,7 +20,8 @@ use crate::network::{Dialer, SimNetwork};
 use crate::provider::SimProvider;
 use crate::receiver::SimReceiver;
 
-/// Makes a small draw take several log entries, so that a fault can interrupt it.
+/// Number of draw (lottery) entries that one Raft command decides. It is low so that even a small draw takes
+/// several commands and a fault can interrupt it.
 const ALLOCATION_ENTRIES: usize = 2;
 
 /// How a process crashes.
@@ -114,7 +115,7 @@ impl SimMachine {
             Some(SimProcess::start(host, node_env, &dialer, self.config.clone(), provider, receiver));
     }
 
-    /// Makes the next process support the newest rules version.
+    /// Makes the next process support the newest rules (state machine) version.
     pub(crate) fn upgrade(&mut self) {
         self.config.max_rules = engine::MAX_RULES_VERSION;
     }

@@ -41,7 +41,7 @@ pub(crate) struct SegmentDelivery {
     pub(crate) from: u64,
     pub(crate) to: u64,
     pub(crate) bytes: usize,
-    /// Whether the data came over a half-open connection that a newer one had already replaced.
+    /// Whether the data came over a half-open connection that a newer connection had already replaced.
     pub(crate) is_stale: bool,
 }
 

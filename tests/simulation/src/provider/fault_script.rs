@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use crate::rng::SimRng;
 
-/// Faults inside the provider, as opposed to faults of the link to it.
+/// Kinds of faults inside the provider, as opposed to faults of the network link to it.
 const KINDS: [&str; 18] = [
     "kind = \"reset_before\"",
     "kind = \"reset_after\"",

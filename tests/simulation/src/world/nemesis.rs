@@ -100,7 +100,8 @@ impl Nemesis {
         for slot in &mut world.slots {
             slot.machine.crash(CrashKind::PowerLoss(self.rng.next_u64()));
             slot.start_at = Some(now + self.rng.in_range(20..=500));
-            // After a full outage, log time resumes from the wall clocks, and a skewed one could hold it back.
+            // After a full outage, log time (the clock in a shard's log) resumes from the wall clocks, and a
+            // skewed wall clock could hold it back.
             slot.machine.timing.reset_wall_clock();
         }
         world.clock.skip(millis);
