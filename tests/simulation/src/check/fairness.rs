@@ -2,8 +2,8 @@
 //! leader received the reservation requests.
 //!
 //! A product's stock can be split into lanes, one per shard. Fairness then holds for each lane, with one
-//! exception. A hold edit or a transfer between lanes can take a request's units after it was proposed, it
-//! waits for units from another lane, while the requests proposed with it do not.
+//! exception: if a hold edit or a transfer between lanes takes the units after a request was proposed, that
+//! request waits for units from another lane. The requests proposed with it do not wait.
 
 use std::collections::{BTreeMap, BTreeSet};
 

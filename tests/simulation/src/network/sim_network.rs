@@ -94,8 +94,8 @@ impl SimNetwork {
     }
 
     /// Changes the conditions of one direction of a link.
-    pub(crate) fn update_link(&self, from: u64, to: u64, update_link: impl FnOnce(&mut LinkConditions)) {
-        self.inner().links.update(from, to, update_link);
+    pub(crate) fn update_link(&self, from: u64, to: u64, update: impl FnOnce(&mut LinkConditions)) {
+        self.inner().links.update(from, to, update);
     }
 
     pub(crate) fn heal_links(&self) {
