@@ -62,8 +62,8 @@ fn detects_unpersisted_vote() {
 
 #[test]
 fn detects_response_before_first_entry_of_term() {
-    // A leader that answers before its term's first entry commits also reads an outdated cursor, and reports
-    // delivered events as missed.
+    // A leader that answers before its term's first entry is applied also reads an outdated cursor, and
+    // reports delivered events as missed.
     assert_detected(3, "answer-before-blank", 200, &["linearizability", "idempotency", "delivery (I13)"]);
 }
 
