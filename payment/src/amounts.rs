@@ -2,8 +2,9 @@
 //!
 //! The minimums, the maximum and the rule for ISK and UGX are those of <https://docs.stripe.com/currencies>.
 //! The list of currencies, which depends on the account's country, and the rule for three decimals come from
-//! secondary sources. A limit that is too strict loses a sale; one that is too lax leaves the refusal to the
-//! provider. Amounts are in the provider's unit, which is the ISO 4217 minor unit except for ISK and UGX.
+//! secondary sources. A limit that is too strict loses a sale; a limit that is too lax only means that the
+//! provider refuses the payment later. Amounts are in the provider's unit, which is the ISO 4217 minor unit
+//! except for ISK and UGX.
 
 use engine::{AmountLimits, Currency};
 

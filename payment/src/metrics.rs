@@ -29,7 +29,8 @@ pub(crate) struct Metrics {
 
 impl Default for Metrics {
     fn default() -> Metrics {
-        // Start the common series at zero, or a rate query would miss their first increment.
+        // Create the common series with a value of zero. Otherwise a rate query would miss their first
+        // increment.
         let done_series = Endpoint::ALL.map(|endpoint| ((endpoint, DONE), 0));
         let confirm_series = [DECLINED, REQUIRES_ACTION].map(|result| ((Endpoint::ConfirmIntent, result), 0));
         Metrics {

@@ -12,7 +12,8 @@ use crate::config::{Accounts, Config};
 use crate::metrics::{Metrics, MetricsSnapshot};
 use crate::rate_limit::{Admission, CallRateLimiter, PermitError};
 
-/// Rate-limited client for the payment provider. A node has one, so that the limits cover all its calls.
+/// Rate-limited client for the payment provider. A node has a single instance, so that the limits cover all
+/// of the node's calls.
 #[derive(Debug)]
 pub struct Provider {
     client: Client,
@@ -33,7 +34,8 @@ impl Provider {
     }
 
     /// Waits until a payment through `account` may start, which is shortly before its first call can get a
-    /// rate limit permit. Returns `false` if the wait is cancelled or the rate limiter cannot queue it.
+    /// rate limit permit. Returns `false` if the wait is cancelled or the rate limiter cannot queue the
+    /// payment.
     pub async fn wait_to_start(
         &self,
         account: &AccountName,

@@ -59,8 +59,8 @@ impl RunningSimulator {
         &self.provider.accounts
     }
 
-    /// Replaces the account's webhook endpoints with one that sends all events to `url` (`http://` or
-    /// `https://`).
+    /// Replaces the account's webhook endpoints with a single endpoint that receives all events at `url`
+    /// (`http://` or `https://`).
     ///
     /// Returns the signing secret, or `None` if the account does not exist. This is not an API request, so
     /// faults do not apply to it.

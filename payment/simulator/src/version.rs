@@ -6,7 +6,8 @@
 
 use crate::object::ApiError;
 
-/// The default API version of all accounts. It applies to requests and webhook endpoints that specify none.
+/// The default API version of all accounts. It applies to requests and webhook endpoints that specify no
+/// version.
 pub const API_VERSION: &str = DEFAULT.0;
 
 const DEFAULT: ApiVersion = ApiVersion("2025-09-30.clover");

@@ -19,7 +19,8 @@ use super::form::{Form, path_segment};
 /// newer body; the saga then fetches the object and continues with a new key.
 pub const BODY_VERSION: u16 = 3;
 
-/// The version for tasks without [`Task::intent_options`]: payments that were in flight during an upgrade.
+/// The body version for tasks without [`Task::intent_options`]. Such tasks belong to payments that were in
+/// flight during an upgrade.
 const BODY_VERSION_WITHOUT_OPTIONS: u16 = 2;
 
 /// The events that announce a change to a captured payment's refunds or disputes.
@@ -137,7 +138,8 @@ impl Call {
             .with(&["metadata", "reservation"], task.reservation)
             .with(&["metadata", "refund"], refund_id);
         let mut call = Call::post(task, Endpoint::CreateRefund, "/v1/refunds".to_owned(), form);
-        // A refund of the remainder can be reduced, and a key is bound to its body.
+        // When the operator asks to refund whatever remains, the amount can be reduced later. An idempotency
+        // key is bound to its request body, so the key must then include the amount.
         let discriminator = match task.step {
             TaskStep::Refund { remainder_of: Some(_), .. } => format!("{refund_id}-{amount}"),
             _ => refund_id.to_string(),
@@ -148,8 +150,8 @@ impl Call {
 
     /// Refunds the remaining amount of an intent that was captured but has no order.
     ///
-    /// `earlier_refunds` counts the intent's existing refunds, which failed or were partial. It makes the
-    /// idempotency key unique to this refund and is the same on every node.
+    /// `earlier_refunds` counts the intent's existing refunds, which failed or were partial. The count makes
+    /// the idempotency key unique to this refund and is the same on every node.
     pub fn compensate(task: &Task, intent: &IntentId, earlier_refunds: usize, exhausted_keys: u32) -> Call {
         let form = Form::new()
             .with(&["payment_intent"], intent)
@@ -251,8 +253,8 @@ impl Call {
 /// Builds the idempotency key `{account}:{reservation}:{step}:{discriminator}`, well within 255 characters.
 ///
 /// `exhausted_keys` is the number of earlier keys of this step under which the provider has stored a failure.
-/// If nonzero, it is appended to form a new key. A key is skipped only after such a failure, so every node
-/// uses the same keys in the same order.
+/// If nonzero, the number is appended to form a new key. A key is skipped only after such a failure, so every
+/// node uses the same keys in the same order.
 fn idempotency_key(task: &Task, step: &str, discriminator: impl Display, exhausted_keys: u32) -> String {
     let key = format!("{}:{}:{step}:{discriminator}", task.account, task.reservation);
     #[cfg(feature = "injected-bugs")]

@@ -45,7 +45,8 @@ impl RefusedRequest {
     /// Returns whether the buyer's input caused the refusal, rather than this server or the shop's account.
     pub fn is_caused_by_buyer(&self) -> bool {
         match self.error.code.as_deref() {
-            // The account cannot use this type of payment method, whichever parameter named it.
+            // The account cannot use this type of payment method, so the buyer is not at fault, whatever
+            // `param` is.
             Some("payment_method_unactivated") => false,
             Some(
                 "email_invalid"
@@ -64,7 +65,7 @@ impl RefusedRequest {
     }
 }
 
-/// Quotes the provider's text, so that it cannot forge a log line.
+/// Quotes and escapes the provider's text, so that the text cannot forge a log line.
 impl fmt::Display for RefusedRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "status {}, code {:?}", self.status, self.error.code_or_kind())?;

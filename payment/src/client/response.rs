@@ -52,7 +52,7 @@ struct ErrorResponse<'a> {
 
 impl ErrorResponse<'_> {
     fn into_outcome(self) -> CallOutcome {
-        // A concurrent request with the same key may still succeed, so this is never a definite result.
+        // A concurrent request with the same key may still succeed, so the outcome is still unknown.
         if self.code() == Some("idempotency_key_in_use") {
             return self.retry(RetryReason::KeyInUse);
         }

@@ -48,8 +48,8 @@ pub struct HttpTransport {
 impl HttpTransport {
     /// Builds a transport from `builder`, which supplies the trusted certificates and the proxy.
     ///
-    /// It follows no redirect, which could send the secret key elsewhere, and never retries, because only the
-    /// saga knows what is safe to repeat.
+    /// The transport does not follow redirects, because a redirect could send the secret key elsewhere. It
+    /// never retries, because only the payment saga knows which requests are safe to repeat.
     ///
     /// # Errors
     /// Fails if the TLS settings of `builder` are invalid.

@@ -16,8 +16,8 @@ const PUBLISHABLE_PREFIX: &str = "pk_";
 
 /// Rate limits that one node applies to an account, in requests per second.
 ///
-/// Nodes do not coordinate these limits. Only shard leaders call the provider. If several do so at once, the
-/// provider sees the sum, and its 429 responses slow each of them down.
+/// Nodes do not coordinate these limits. Only shard leaders call the provider. If several nodes call it at
+/// once, the provider sees the sum of their rates, and its 429 responses slow each node down.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct AccountRateLimits {
     /// Limit across all endpoints.
@@ -162,14 +162,16 @@ impl Accounts {
         self.0.values()
     }
 
-    /// Returns the account at which `buyer` pays. It must be known before the sale, because cards are
-    /// tokenised per account.
+    /// Returns the account at which `buyer` pays. The account must be known before the sale, because cards
+    /// are tokenised per account.
     ///
     /// Uses rendezvous hashing (Thaler and Ravishankar, 1998): the account with the highest hash of its name
-    /// and the buyer wins. Adding an account only moves buyers to that account, and retiring one only moves
-    /// its own buyers. The hash is the first 8 bytes of the SHA-256 of the name, a zero byte (which no name
-    /// contains) and the buyer id, so it is the same on every node and in every release. Costs one hash per
-    /// account.
+    /// and the buyer wins. Adding an account only moves buyers to that account, and retiring an account only
+    /// moves its own buyers.
+    ///
+    /// The hash input is the account name, a zero byte (which no name contains) and the buyer id. The hash is
+    /// the first 8 bytes of the input's SHA-256, so it is the same on every node and in every release. Costs
+    /// one hash per account.
     pub fn for_buyer(&self, buyer: &BuyerId) -> &Account {
         self.0
             .values()

@@ -15,7 +15,7 @@ pub use secret::{InvalidSecret, Secret};
 pub struct WebhookSecret {
     /// Account whose events the secret signs, or `None` for any account.
     pub account: Option<AccountName>,
-    /// The secret. An account has two during rotation.
+    /// The secret. An account has two secrets during rotation.
     pub secret: Secret,
 }
 

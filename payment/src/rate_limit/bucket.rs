@@ -4,7 +4,8 @@ use std::time::Duration;
 
 /// Fraction of the limit at which the bucket runs. The other 2% leaves room for `CATCH_UP_MAX`.
 const UTILIZATION: f64 = 0.98;
-/// A token taken up to this late does not delay the next one. Catching up adds at most 2% to any second.
+/// Maximum delay in taking a token that does not postpone the next token. Catching up after such a delay adds
+/// at most 2% to the tokens in any one second.
 const CATCH_UP_MAX: Duration = Duration::from_millis(20);
 /// Factor applied to the rate after a 429 response.
 const DECREASE_FACTOR: f64 = 0.5;
@@ -12,7 +13,8 @@ const DECREASE_FACTOR: f64 = 0.5;
 const RATE_FLOOR: f64 = 1.0 / 32.0;
 /// Fraction of the maximum rate that is regained per second without a 429.
 const RECOVERY_PER_SECOND: f64 = 0.05;
-/// 429 responses within this window count as one, because their calls were in flight together.
+/// Minimum time between two rate decreases. The 429 responses within this time count as a single response,
+/// because their calls were in flight together.
 const DECREASE_WINDOW: Duration = Duration::from_secs(1);
 
 /// Token bucket that spaces tokens evenly and allows no bursts, so that no second exceeds the limit. Times

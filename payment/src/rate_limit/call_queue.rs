@@ -1,7 +1,8 @@
 //! Earliest-deadline-first queue of provider calls. Grants permits and estimates queueing delay.
 //!
 //! A payment passes three stages. It is admitted if it can be authorized in time. It then waits for a permit
-//! to start. Finally, it waits for a permit for each of its calls.
+//! to start. Finally, it waits for a permit for each of its calls. A waiter is a queued request for either
+//! kind of permit.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -42,6 +43,7 @@ pub(super) enum PermitRequest {
 struct AccountQueue<W> {
     starts: StartQueue<W>,
     endpoints: EndpointQueues<W>,
+    /// Payments that were admitted but have not joined `starts` yet.
     admitted: ExpectedArrivals,
 }
 
@@ -179,8 +181,9 @@ impl<W> AccountQueue<W> {
 
     /// Estimates an upper bound, at the current rates, on the time to authorize a payment arriving at `now`.
     ///
-    /// Assumes the worst case: all queued calls with a deadline go first, and calls without one use their
-    /// full share of the account's rate. Every create call is expected to be followed by a confirm call.
+    /// Assumes the worst case: all queued calls with a deadline go first, and calls without a deadline use
+    /// their full share of the account's rate. Every create call is expected to be followed by a confirm
+    /// call.
     fn estimate_latency(&mut self, now: Duration) -> Duration {
         let expected_payments =
             self.admitted.count(now) + self.starts.waiter_count() + self.starts.started_count(now) + 1;

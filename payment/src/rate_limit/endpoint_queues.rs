@@ -13,8 +13,9 @@ pub(super) type QueueKey = (Duration, u64);
 
 /// Lowest key of the waiters without a deadline, which are queued with `Duration::MAX`.
 const NO_DEADLINE: QueueKey = (Duration::MAX, 0);
-/// After this many consecutive permits for calls with a deadline, one goes to a call without a deadline.
-/// Otherwise a steady flow of payments would starve cancellations, and buyers' funds would stay on hold.
+/// Maximum number of consecutive permits for calls with a deadline, while a call without a deadline is ready.
+/// Without this limit, a steady flow of payments would starve cancellations, and buyers' funds would stay on
+/// hold.
 const DEADLINE_STREAK_MAX: u32 = 7;
 /// Share of an account's permits that is guaranteed to calls with a deadline.
 pub(super) const DEADLINE_SHARE: f64 = 7.0 / 8.0;

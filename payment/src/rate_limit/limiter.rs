@@ -1,5 +1,5 @@
-//! Async rate limiter that drives the call queue, and admission control, which refuses a payment up front if
-//! it cannot be authorized in time.
+//! The async rate limiter, which drives the call queue, and admission control. Admission control refuses a
+//! payment up front if the payment cannot be authorized in time.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -182,7 +182,7 @@ impl Drop for QueueGuard<'_> {
     }
 }
 
-/// The payment would miss its deadline by the given duration.
+/// The error for a refused payment. Holds the time by which the payment would miss its deadline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the payment would miss its deadline by {} s; retry after that delay", .0.as_secs_f64())]
 pub struct RetryAfter(pub Duration);

@@ -56,19 +56,19 @@ impl<W> StartQueue<W> {
         Some(waiter)
     }
 
-    /// Returns when the oldest started payment stops being counted, which lets a waiting one start.
+    /// Returns when the oldest started payment stops being counted, which lets a waiting payment start.
     pub(super) fn next_grant_at(&self) -> Option<Duration> {
         if self.waiting.is_empty() { None } else { self.started.next_expiry() }
     }
 }
 
-/// How long a payment is expected if it neither joins its queue nor is abandoned. By then, the Raft proposal
-/// that it waits for has committed or timed out.
+/// Maximum time that a payment is counted in [`ExpectedArrivals`], if it neither joins its queue nor is
+/// abandoned. After this time, the payment's Raft proposal has committed or timed out.
 const ARRIVAL_TTL: Duration = Duration::from_secs(5);
 
 /// Payments on their way to a queue, stored as timestamps, oldest first. An admitted payment is on its way to
-/// the start queue, and a started one to the queue of create calls. If they were not counted, every payment
-/// in a burst would see an empty queue.
+/// the start queue, and a started payment is on its way to the queue of create calls. If these payments were
+/// not counted, every payment in a burst would see an empty queue.
 #[derive(Debug, Default)]
 pub(super) struct ExpectedArrivals(VecDeque<Duration>);
 
@@ -80,7 +80,7 @@ impl ExpectedArrivals {
     }
 
     /// Records that a payment joined its queue or was abandoned. Entries do not identify payments, so this
-    /// removes the oldest, which errs towards counting the others for longer.
+    /// removes the oldest entry. At worst, the remaining payments are then counted for too long.
     pub(super) fn pop(&mut self) {
         self.0.pop_front();
     }

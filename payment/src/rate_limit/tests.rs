@@ -96,8 +96,8 @@ async fn orders_drain_at_rate_limit_and_meet_deadlines() {
     }
     orders.join_all().await;
     let seconds = started_at.elapsed().as_secs_f64();
-    // 2,000 orders per account at 25 per second and endpoint take 80 s, plus filling and draining the
-    // pipeline.
+    // 2,000 orders per account take 80 s at 25 calls per second per endpoint, plus the time to fill and drain
+    // the pipeline.
     assert!(seconds <= 80.0 / 0.95, "{seconds} s");
     limiter.shutdown().await;
     let log = log.lock().expect("the log");
@@ -185,7 +185,7 @@ async fn admission_refuses_late_payment() {
     let admission = limiter.admission();
     let deadline = Instant::now() + Duration::from_secs(120);
     let admitted = (0..10_000).filter(|_| admission.try_admit("a", deadline).is_ok()).count();
-    // Just under 25 per second for the 117 s that remain after the fixed overhead.
+    // Just under 25 payments per second are admitted for the 117 s that remain after the fixed overhead.
     assert!((2_840..=2_925).contains(&admitted), "{admitted}");
     let retry_after = admission.try_admit("a", deadline).expect_err("no capacity is left");
     assert!(retry_after.0 <= Duration::from_secs(1), "{retry_after}");

@@ -1,5 +1,5 @@
-//! Matches sales (orders paid through the provider) to the intents in the provider's ledger. Matching is by
-//! intent id, which is unique across all accounts.
+//! Matches sales (orders paid through the provider) to the intents in the provider's ledger (the objects that
+//! its API lists). Matching is by intent id, which is unique across all accounts.
 
 use std::collections::BTreeMap;
 
@@ -87,7 +87,7 @@ pub(super) struct OrphanIntent {
     pub(super) reservation: String,
     /// Payment attempt, from the intent's metadata.
     attempt: Option<u8>,
-    /// The intent's order, if that was cancelled.
+    /// The intent's order, if the intent has a cancelled order.
     pub(super) order: Option<OrderId>,
 }
 
@@ -97,9 +97,9 @@ impl OrphanIntent {
         OrphanIntent { reservation, attempt, order: None }
     }
 
-    /// Returns this orphan, or `None` if `progress` explains the intent. It does if the intent belongs to a
-    /// valid order or to a payment in progress. That includes earlier payment attempts, whose cancellation or
-    /// refund may still be running.
+    /// Returns this orphan, or `None` if `progress` explains the intent. An intent is explained if it belongs
+    /// to a valid order or to a payment in progress. A payment in progress includes its earlier attempts,
+    /// because their cancellation or refund may still be running.
     pub(super) fn unexplained_by(
         self,
         intent: &Intent,

@@ -3,7 +3,7 @@
 use engine::OrderId;
 use engine::types::text::AccountName;
 
-/// Maximum number of differences listed. Further ones are only counted.
+/// Maximum number of differences listed. Further differences are only counted.
 const DIFFERENCES_MAX: usize = 10_000;
 
 /// A difference between flashsale's own (local) records and the provider's. Amounts are in minor units.
@@ -14,7 +14,7 @@ pub enum Difference {
     MissingCharge {
         order: OrderId,
         intent: String,
-        /// Status of the intent, or `None` if it is not in the ledger.
+        /// Status of the intent, or `None` if the provider does not list the intent.
         status: Option<String>,
     },
     /// The provider captured funds that have no order and were not refunded.
@@ -65,7 +65,7 @@ pub struct Reconciliation {
     pub unlisted: u64,
     /// Number of orders compared.
     pub orders: u64,
-    /// Number of intents in the ledger that flashsale created.
+    /// Number of the provider's listed intents that were created by flashsale.
     pub intents: u64,
     /// Number of intents that other software created with the same accounts.
     pub foreign_intents: u64,

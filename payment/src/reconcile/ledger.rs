@@ -9,8 +9,9 @@ use tokio_util::sync::CancellationToken;
 use crate::client::{Call, CallOutcome, Intent, Object, Page, Refund};
 use crate::provider::Provider;
 
-/// Number of attempts per request, and the initial backoff, which doubles after each attempt.
+/// Maximum number of attempts per request.
 const ATTEMPTS_MAX: u32 = 8;
+/// Delay before the first retry. It doubles after each attempt.
 const INITIAL_BACKOFF: Duration = Duration::from_millis(500);
 /// Sanity limit on the number of refunds of one intent.
 const REFUNDS_MAX: usize = 1_000;

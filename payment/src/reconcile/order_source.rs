@@ -18,7 +18,7 @@ pub enum ReservationProgress {
 }
 
 /// Source of flashsale's current state. Reconciliation lists the orders before it reads the provider's
-/// ledger, so the list may be outdated, and suspected differences are verified against this source.
+/// intents, so the list may be outdated. Suspected differences are therefore verified against this source.
 pub trait OrderSource {
     type Error;
 
@@ -28,7 +28,8 @@ pub trait OrderSource {
         reservation: &str,
     ) -> impl Future<Output = Result<ReservationProgress, Self::Error>> + Send;
 
-    /// Returns the current record of a previously listed order, or `None` if it no longer counts as a sale.
+    /// Returns the current record of a previously listed order, or `None` if it no longer counts as a sale
+    /// (an order paid through the provider).
     fn sale(&self, order: OrderId) -> impl Future<Output = Result<Option<SaleRecord>, Self::Error>> + Send;
 
     /// Returns whether flashsale knows `refund` and has recorded it as neither succeeded nor failed. The id

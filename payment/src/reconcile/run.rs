@@ -80,8 +80,8 @@ impl<S: OrderSource> DifferenceVerifier<'_, S> {
         }
     }
 
-    /// Queries the local state and then fetches the intent again. In this order, a cancellation or refund
-    /// that has finished according to the local state is also visible in the intent.
+    /// Queries the local state and then fetches the intent again. This sequence ensures that if the local
+    /// state shows a finished cancellation or refund, the intent shows it too.
     async fn verify_orphan(
         &self,
         orphan: OrphanIntent,

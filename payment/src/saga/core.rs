@@ -1,8 +1,8 @@
 //! Sans-I/O core of the payment saga. Runs each [`Task`] (a provider operation that the replicated state
 //! requires) and reports its result to the Raft log.
 //!
-//! A job is one payment attempt or refund, across its successive tasks. A recheck is a task that polls a
-//! succeeded refund, because the bank can still return it.
+//! A job is one payment attempt, refund or sync (a read of an order's refunds and disputes), across its
+//! successive tasks. A recheck is a task that polls a succeeded refund, because the bank can still return it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;

@@ -14,7 +14,7 @@ use super::outcome_handler::AlarmCause;
 use super::progress::TaskProgress;
 use crate::client::{Call, Endpoint};
 
-/// The one thing that a task waits for. `sequence` identifies the operation, to detect stale results.
+/// What a task is currently waiting for. `sequence` identifies the operation, to detect stale results.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum TaskState {
     /// A timer that expires at this time.
@@ -76,7 +76,8 @@ impl TaskEntry {
     }
 
     /// Notes that `call` is being sent. The first read of a fetch determines which webhook events the fetch
-    /// covers. A write covers none, because the provider may replay an old response for its idempotency key.
+    /// covers. A write covers no events, because the provider may replay an old response for its idempotency
+    /// key.
     pub(super) fn on_call(&mut self, call: &Call, now: LogTime) {
         if call.key().is_none() {
             self.progress.last_read_at = now;
@@ -122,8 +123,8 @@ impl TaskEntry {
         identity(&self.task) == identity(task) && self.task.step == task.step
     }
 
-    /// Returns the authorization deadline if the intent must still be read after it. The buyer may finish 3-D
-    /// Secure between the last regular poll and the deadline.
+    /// Returns the authorization deadline if the intent still needs a final read after that deadline. The
+    /// buyer may finish 3-D Secure between the last regular poll and the deadline.
     pub(super) fn final_check_at(&self) -> Option<LogTime> {
         let is_authorizing = matches!(self.task.step, TaskStep::Confirm { .. } | TaskStep::Poll { .. });
         let is_unchecked = self.progress.last_read_at < self.task.due;
@@ -135,7 +136,8 @@ impl TaskEntry {
         matches!(self.task.step, TaskStep::Recheck { .. })
     }
 
-    /// Queues `results` for reporting. A polling task omits an in-progress status that it just reported.
+    /// Queues `results` for reporting. A polling task omits an in-progress status if its last report had the
+    /// same status.
     ///
     /// Only a report marks a webhook event as handled. So if the fetch covers an unhandled event and there is
     /// nothing else to report, queues an "unchanged" result.

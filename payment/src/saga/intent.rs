@@ -1,4 +1,5 @@
-//! Handles the outcomes of a payment task's calls on its intent. A fetch is a call that only reads it.
+//! Handles the outcomes of a payment task's calls on its intent. A fetch is a call that only reads the
+//! intent.
 
 use engine::LogTime;
 use engine::types::saga::{ProviderResult, Task, TaskStep};
@@ -9,9 +10,9 @@ use super::progress::StepRefusal;
 use super::sanitize;
 use crate::client::{Intent, IntentStatus, RefusedRequest};
 
-/// The intent's status does not allow the step. A fetch reveals the actual status.
+/// Error code: the intent's status does not allow the step. A fetch reveals the actual status.
 const UNEXPECTED_STATE: &str = "payment_intent_unexpected_state";
-/// The authorization has expired and can never be captured.
+/// Error code: the authorization has expired and can never be captured.
 const CHARGE_EXPIRED: &str = "charge_expired_for_capture";
 const ALREADY_CAPTURED: &str = "charge_already_captured";
 
@@ -58,7 +59,7 @@ pub(super) fn on_refused(handler: &mut OutcomeHandler<'_>, code: &str) -> Decisi
             if !matches!(code, UNEXPECTED_STATE | CHARGE_EXPIRED | ALREADY_CAPTURED) {
                 handler.alarms.push(AlarmCause::Refused(code.to_owned()));
             }
-            // The provider stores the refusal under this idempotency key, so a later retry needs a new one.
+            // The provider stores the refusal under this idempotency key, so a later retry needs a new key.
             handler.progress.exhausted_keys = handler.progress.exhausted_keys.saturating_add(1);
             handler.progress.must_back_off = true;
             handler.fetch_after_refusal(code, code == CHARGE_EXPIRED)
@@ -75,7 +76,7 @@ pub(super) fn is_request_failure(task: &Task, refused: &RefusedRequest) -> bool 
 }
 
 /// Raises an alarm and fails the attempt. A refused confirmation is verified by a fetch first, because an
-/// earlier one may have succeeded.
+/// earlier confirmation may have succeeded.
 pub(super) fn on_request_failure(handler: &mut OutcomeHandler<'_>, refused: RefusedRequest) -> Decision {
     let code = sanitize::decline_code(refused.error.code_or_kind());
     handler.alarms.push(AlarmCause::RequestFailed(Box::new(refused)));
@@ -100,6 +101,7 @@ pub(super) fn on_declined(handler: &mut OutcomeHandler<'_>, code: &str, intent: 
     }
 }
 
+/// Returns whether an intent can have `status` directly after a card decline.
 fn can_follow_decline(status: &IntentStatus) -> bool {
     matches!(
         status,
@@ -129,7 +131,7 @@ fn while_authorizing(handler: &mut OutcomeHandler<'_>, is_fetch: bool, intent: &
         IntentStatus::Processing => ProviderResult::Processing,
         IntentStatus::Succeeded => capture_result(handler.task, intent),
         IntentStatus::Canceled => ProviderResult::Cancelled,
-        IntentStatus::RequiresPaymentMethod if was_not_tried(handler, intent) => {
+        IntentStatus::RequiresPaymentMethod if is_unconfirmed(handler, intent) => {
             return on_unconfirmed(handler, is_fetch);
         }
         IntentStatus::RequiresPaymentMethod => {
@@ -143,13 +145,14 @@ fn while_authorizing(handler: &mut OutcomeHandler<'_>, is_fetch: bool, intent: &
 
 /// Returns whether an intent without a payment method is unconfirmed rather than declined. An intent that waits
 /// for a confirmation token has no payment method yet.
-fn was_not_tried(handler: &OutcomeHandler<'_>, intent: &Intent) -> bool {
+fn is_unconfirmed(handler: &OutcomeHandler<'_>, intent: &Intent) -> bool {
     let has_failed_request =
         handler.progress.refusal.as_ref().is_some_and(|refusal| refusal.is_request_failure);
     has_failed_request || (handler.task.has_confirmation_token() && intent.last_payment_error.is_none())
 }
 
-/// Returns the result for a captured intent. A capture in the provider's dashboard can be for less than the total.
+/// Returns the result for a captured intent. A capture in the provider's dashboard can be for less than the
+/// total.
 fn capture_result(task: &Task, intent: &Intent) -> ProviderResult {
     let partial = intent.amount_received.filter(|received| (1..task.price.amount).contains(received));
     partial.map_or(ProviderResult::Captured, ProviderResult::PartiallyCaptured)

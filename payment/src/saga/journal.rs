@@ -14,7 +14,8 @@ pub enum ReportStatus {
     Stale,
 }
 
-/// A report is not known to be in the log. The saga retries it for as long as its task exists.
+/// The error for a report that is not known to be in the log. The saga retries the report for as long as its
+/// task exists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReportError {
     /// The report is not in the log: this node does not lead the shard or cannot accept proposals now.
@@ -24,7 +25,8 @@ pub enum ReportError {
     Unknown,
 }
 
-/// The saga's write access to the replicated log.
+/// The saga's interface for writing to a shard's Raft log. It is unrelated to the journal files that store a
+/// shard's events.
 pub trait Journal: Send + Sync + 'static {
     /// Checks `report` against the shard's state and commits it if it matches. Returns once it is applied on
     /// this node. Follow-up work arrives separately as task updates.

@@ -3,7 +3,7 @@
 //! A task is a provider operation that the replicated state requires. A report carries its result back
 //! through the Raft log. [`SagaCore`] makes all decisions from tasks, call outcomes and time, so tests can
 //! drive it without a runtime. The node's saga actor does the I/O: it calls the provider and submits reports
-//! to the [`Journal`].
+//! to the Raft log through [`Journal`].
 
 mod core;
 mod dispatch;

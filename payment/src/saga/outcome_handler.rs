@@ -1,6 +1,7 @@
 //! Decisions and alarms that result from a provider call, and the handling that intents and refunds share.
 //!
-//! A fetch reads the current state of the intent or refund. A write is a call that creates or changes one.
+//! A fetch reads the current state of the intent or refund. A write is a call that creates or changes an
+//! intent or refund.
 
 use std::time::Duration;
 
@@ -29,7 +30,7 @@ impl OutcomeHandler<'_> {
         Decision::Retry(retry.after)
     }
 
-    /// Handles an unusable idempotency key by moving on to the next one. Unless the write creates the intent,
+    /// Handles an unusable idempotency key by moving on to the next key. Unless the write creates the intent,
     /// the object is fetched first, to see whether the write took effect.
     pub(super) fn on_key_exhausted(&mut self, is_fetch: bool, status: u16) -> Decision {
         if status < 500 {

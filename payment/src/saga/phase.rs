@@ -1,4 +1,5 @@
-//! Payment phases, which label the metric for the age of pending provider operations (tasks).
+//! Payment phases. They are the label values of the metric that reports the age of pending tasks (provider
+//! operations).
 
 use engine::LogTime;
 use engine::types::saga::{Task, TaskStep};

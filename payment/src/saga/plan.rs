@@ -63,7 +63,8 @@ pub(super) fn next(task: &Task, progress: &TaskProgress, now: LogTime) -> NextSt
         | TaskStep::Recheck { provider_refund, .. } => {
             NextStep::Call(Call::get_refund(&task.account, provider_refund))
         }
-        // Always list the refunds first, because the idempotency key of a new one depends on how many exist.
+        // Always list the refunds first, because the idempotency key of a new refund depends on how many
+        // refunds exist.
         TaskStep::Compensate { intent, provider_refund: None } if progress.fetch != FetchState::Fresh => {
             list_refunds(task, intent, progress)
         }

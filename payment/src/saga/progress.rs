@@ -38,7 +38,8 @@ pub(super) struct StepRefusal {
     pub(super) code: DeclineCode,
     /// Whether every retry would be refused too.
     pub(super) is_final: bool,
-    /// Whether this server's request or the shop's account caused the refusal of a payment.
+    /// Whether a payment was refused because of this server's request or the shop's account, rather than the
+    /// buyer's input.
     pub(super) is_request_failure: bool,
 }
 

@@ -8,7 +8,7 @@ use engine::{LogDuration, LogTime};
 
 use crate::config::Config;
 
-/// Retry and polling intervals. Jitter shortens each by up to half.
+/// Retry and polling intervals. Jitter shortens each interval by up to half.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RetryPolicy {
     /// Backoff after the first failure. Doubles with each further failure.
@@ -45,7 +45,7 @@ impl Default for RetryPolicy {
 }
 
 impl RetryPolicy {
-    /// Returns the default policy with the configured recheck interval and payment window.
+    /// Returns the default policy with the configured `recheck_interval` and payment window.
     pub fn from_config(config: &Config) -> RetryPolicy {
         let convert =
             |duration: Duration| LogDuration(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX));
@@ -64,15 +64,15 @@ impl RetryPolicy {
             TaskStep::Start | TaskStep::Create { .. } | TaskStep::Confirm { .. } | TaskStep::Poll { .. } => {
                 self.authorize_cap
             }
-            // A succeeded refund is rechecked for 30 days. If the account is closed during that time, every
-            // call fails, so retry less often.
+            // A succeeded refund is polled for 30 days, in case the bank returns it. If the account is closed
+            // during that time, every call fails, so retry less often.
             TaskStep::Recheck { .. } => self.refund_poll_cap,
             _ => self.settle_cap,
         };
         exponential(self.initial_backoff, failures.saturating_sub(1), cap)
     }
 
-    /// Returns the interval before the next poll, after `polls` earlier ones.
+    /// Returns the interval before the next poll, given the number of earlier `polls`.
     pub(super) fn poll_interval(&self, task: &Task, polls: u32) -> LogDuration {
         let cap = match task.step {
             TaskStep::Recheck { .. } => return self.recheck_interval,

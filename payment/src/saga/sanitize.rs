@@ -19,8 +19,8 @@ pub(super) fn decline_code(raw: &str) -> DeclineCode {
 /// Returns the intent's `next_action` for the buyer.
 ///
 /// SDK actions also get the client secret, which the SDK needs to retrieve the intent. An action that is too
-/// long to store is reduced to its type and that secret, which let the buyer's page fetch the rest from the
-/// provider.
+/// long to store is reduced to its type and, for an SDK action, the client secret. With the secret, the
+/// buyer's page can fetch the rest from the provider.
 pub(super) fn next_action(intent: &Intent) -> Option<NextAction> {
     let action = intent.next_action.as_ref()?.expose();
     let type_only = json!({ "type": action.get("type") });

@@ -21,7 +21,7 @@ pub(super) fn on_intent(handler: &mut OutcomeHandler<'_>, intent: &Intent) -> De
     Decision::Continue
 }
 
-/// Handles the last response, and reports everything that was read.
+/// Handles the list of disputes, which is the last of the three reads, and reports everything that was read.
 pub(super) fn on_disputes(handler: &mut OutcomeHandler<'_>, disputes: &[Dispute]) -> Decision {
     let refunds = handler.progress.refunds.iter().rev().map(observed_refund).collect();
     let disputes = disputes.iter().rev().map(observed_dispute).collect();
@@ -35,8 +35,9 @@ pub(super) fn on_disputes(handler: &mut OutcomeHandler<'_>, disputes: &[Dispute]
     Decision::Report(vec![ProviderResult::Synced(Box::new(payment))])
 }
 
-/// Handles a key that may not list disputes. That must not keep a refund from being recorded, or the shop would
-/// ship the order. Only a disputed payment waits for the permission.
+/// Handles an API key that lacks the permission to list disputes. Refunds must still be recorded, or the shop
+/// would ship a refunded order. So the payment is reported without disputes, unless its charge is disputed.
+/// In that case the task retries until the key has the permission.
 pub(super) fn on_disputes_forbidden(handler: &mut OutcomeHandler<'_>) -> Decision {
     handler.alarms.push(AlarmCause::Misconfigured("the key may not read disputes"));
     if handler.progress.is_disputed {

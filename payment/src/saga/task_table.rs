@@ -10,8 +10,9 @@ use engine::{LogTime, OrderId, RefundId, ReservationId, ShardId};
 use super::entry::TaskEntry;
 use super::phase::PaymentPhase;
 
-/// Identifies a payment attempt or a refund across its successive tasks. A reservation can have several jobs
-/// at once: a declined attempt is cancelled while the next one runs.
+/// Identifies a job across its successive tasks. A job is a payment attempt, a refund, or a sync (a read of
+/// an order's refunds and disputes from the provider). A reservation can have several jobs at once: a
+/// declined attempt is cancelled while the next attempt runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct JobId {
     pub(super) shard: ShardId,

@@ -1,4 +1,4 @@
-//! Reconciliation tests: pagination, retries and orphan intents.
+//! Reconciliation tests: pagination, retries and orphan intents (intents that have funds but no order).
 
 use std::time::Duration;
 

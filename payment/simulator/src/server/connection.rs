@@ -21,7 +21,7 @@ use crate::message::{ApiResponse, IncomingRequest, Reply};
 use crate::object::ApiError;
 use crate::provider::Provider;
 
-/// Maximum number of open connections. Further ones wait in the listen backlog.
+/// Maximum number of open connections. Further connections wait in the listen backlog.
 const CONNECTIONS_MAX: usize = 1_024;
 /// Delay after a failed `accept`.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
@@ -114,7 +114,7 @@ async fn serve_requests(stream: &mut TcpStream, provider: &Arc<Provider>) -> hyp
         result = connection.as_mut() => result,
         () = provider.stop.cancelled() => {
             connection.as_mut().graceful_shutdown();
-            // Clients open connections in advance. Do not wait for one that has sent no request.
+            // Clients open connections in advance. Do not wait for a connection that has sent no request.
             match tokio::time::timeout(FIRST_REQUEST_GRACE, connection.as_mut()).await {
                 Ok(result) => result,
                 Err(_) if has_request.load(Ordering::Relaxed) => connection.await,
@@ -124,8 +124,8 @@ async fn serve_requests(stream: &mut TcpStream, provider: &Arc<Provider>) -> hyp
     }
 }
 
-/// Reads the body and handles the request in a separate task, so that it completes even if the client
-/// disconnects.
+/// Reads the body and handles the request in a separate task, so that the request completes even if the
+/// client disconnects.
 async fn respond(provider: Arc<Provider>, request: Request<Incoming>) -> Reply {
     let (head, body) = request.into_parts();
     let collected = tokio::time::timeout(BODY_TIMEOUT, Limited::new(body, BODY_MAX).collect()).await;

@@ -1,6 +1,6 @@
 //! The two phases of an API request, [`admit`] and [`execute`]. Each runs atomically under the state lock.
 //!
-//! An order number is a payment intent's sequence number, by which fault rules select it.
+//! Payment intents are numbered in sequence. Fault rules select an intent by this number, its order number.
 
 use std::sync::Arc;
 
@@ -20,6 +20,7 @@ pub(super) struct AdmittedRequest {
     operation: Operation,
     in_flight: InFlightGuard,
     path: String,
+    /// Digest of the request's parameters, to detect the reuse of an idempotency key for a different request.
     digest: String,
     /// The stored response, if this request is a replay.
     pub(super) replay: Option<StoredResponse>,
@@ -115,7 +116,7 @@ fn order_number_of(
     store.intents.get(intent).map(|intent| intent.order)
 }
 
-/// Returns the id of the intent that a stored create response refers to, whether it succeeded or was
+/// Returns the intent id in the stored response to a create request, whether the request succeeded or was
 /// declined.
 fn created_intent_id(record: &StoredResponse) -> Option<String> {
     let body: Value = serde_json::from_str(&record.body).ok()?;
@@ -174,7 +175,8 @@ pub(super) fn execute(
     (record, entry_number)
 }
 
-/// Runs the operation. A fault can produce a 500 instead of running it, or instead of its result.
+/// Runs the operation. A fault can return a 500 error, either without running the operation or after running
+/// it.
 fn run_operation(
     txn: &mut Transaction<'_>,
     operation: Operation,

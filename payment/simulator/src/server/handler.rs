@@ -1,5 +1,5 @@
-//! The request pipeline: parse, check the idempotency key, inject faults, execute, sync the ledger and
-//! respond.
+//! The request pipeline: parse, check the idempotency key, inject faults, execute, sync the write-ahead log
+//! (the ledger) and respond.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -19,6 +19,7 @@ pub(super) struct ParsedRequest {
     pub(super) operation: Operation,
     /// The idempotency key. Only POST requests have one.
     pub(super) idempotency_key: Option<String>,
+    /// Digest of the request's parameters, to detect the reuse of an idempotency key for a different request.
     pub(super) digest: String,
 }
 

@@ -48,7 +48,7 @@ impl AccountStore {
         AccountStore { id: id.to_owned(), ..AccountStore::default() }
     }
 
-    /// Applies a change, either from a transaction or from ledger replay.
+    /// Applies a change, either from a transaction or from replaying the write-ahead log.
     pub(crate) fn apply(&mut self, change: Change) {
         match change {
             Change::Intent(intent) => self.intents.put(*intent),
@@ -81,7 +81,8 @@ impl AccountStore {
         }
     }
 
-    /// Returns the test card behind a payment method id: a tokenized card of this account, or a built-in one.
+    /// Returns the test card behind a payment method id: either a card that this account tokenized or a
+    /// built-in test card.
     pub(crate) fn card(&self, method: &str) -> Option<&'static TestCard> {
         TestCard::by_name(self.payment_methods.get(method).map_or(method, |stored| &stored.card))
     }

@@ -32,9 +32,9 @@ pub(crate) struct LedgerEntry {
     pub(crate) account: String,
     /// Time of the transaction, in milliseconds on the simulator's clock.
     pub(crate) at: i64,
-    /// Last serial number issued. Every object and webhook delivery gets one.
+    /// Last serial number issued. Every object and webhook delivery gets a serial number.
     pub(crate) serial: u64,
-    /// Highest intent sequence number reserved.
+    /// Highest order number (the sequence number of a payment intent) reserved so far.
     pub(crate) orders: u64,
     pub(crate) changes: Vec<Change>,
 }

@@ -10,8 +10,8 @@ use std::collections::BTreeSet;
 pub(crate) struct OrderNumbers {
     last: u64,
     reserved: BTreeSet<u64>,
-    /// Numbers up to `last` that were reserved by a request that created no intent. The size is bounded by
-    /// the number of concurrent requests.
+    /// Numbers up to `last` that can be reused, because the reserving request created no intent. The set's
+    /// size is bounded by the number of concurrent requests.
     free: BTreeSet<u64>,
 }
 

@@ -4,7 +4,7 @@ use super::account::Timer;
 use super::transaction::Transaction;
 use crate::object::{EventObject, IntentStatus, RefundStatus};
 
-/// Fires a timer. A stale one, whose object is no longer due at `due_at`, has no effect.
+/// Fires a timer. Does nothing if the timer is stale, meaning that its object is no longer due at `due_at`.
 pub(crate) fn fire_timer(txn: &mut Transaction<'_>, due_at: i64, timer: &Timer) {
     match timer {
         Timer::HoldExpiry(intent) if txn.store.hold_expiry(intent) == Some(due_at) => {

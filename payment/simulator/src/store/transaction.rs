@@ -18,7 +18,7 @@ const SERIAL_MAX: u64 = 20_000_000;
 /// Counters shared by all accounts.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Counters {
-    /// Last serial number issued. Every object and webhook delivery gets one.
+    /// Last serial number issued. Every object and webhook delivery gets a serial number.
     pub(crate) serial: u64,
     pub(crate) order_numbers: OrderNumbers,
 }
@@ -32,7 +32,8 @@ pub(crate) struct TransactionContext {
     /// Request id, if an API request started the transaction.
     pub(crate) request_id: Option<String>,
     pub(crate) idempotency_key: Option<String>,
-    /// The sequence number (see [`OrderNumbers`]) reserved for the intent that the request creates.
+    /// If the request creates an intent, the sequence number reserved for that intent (its order number; see
+    /// [`OrderNumbers`]).
     pub(crate) order: Option<u64>,
     /// Outcome forced by an injected fault.
     pub(crate) outcome_override: Option<OutcomeOverride>,

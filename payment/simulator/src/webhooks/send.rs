@@ -76,8 +76,8 @@ impl WebhookRequest {
         let body =
             serde_json::to_string_pretty(&Renderer { store, base_url }.event_for_version(version, event))
                 .ok()?;
-        // Sign with the system time: receivers check the timestamp against their own clock, not the virtual
-        // one.
+        // Sign with the system time: receivers check the timestamp against their own clock, not the
+        // simulator's virtual clock.
         let signature = signature_header(&endpoint.secrets(now), system_time_ms().div_euclid(1_000), &body);
         Some(WebhookRequest {
             account,

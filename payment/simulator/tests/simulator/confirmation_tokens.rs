@@ -3,7 +3,7 @@
 use crate::client::{TestClient, TestResponse};
 use crate::fixture::{Fixture, create};
 
-const INVALID: &str = "payment_intent_confirmation_token_invalid";
+const INVALID_TOKEN_CODE: &str = "payment_intent_confirmation_token_invalid";
 
 async fn new_token(client: &TestClient, card: &str, extra: &[(&str, &str)]) -> String {
     let form = [&[("payment_method", card)], extra].concat();
@@ -38,10 +38,10 @@ async fn token_is_used_once_even_if_declined() {
     assert_eq!(intent.str_at("/status"), "requires_capture");
     let used = client.get_ok(&format!("/v1/confirmation_tokens/{token}")).await;
     assert_eq!(used.str_at("/payment_intent"), intent.id());
-    pay(&client, &token, "never", &[]).await.assert_error(400, INVALID);
+    pay(&client, &token, "never", &[]).await.assert_error(400, INVALID_TOKEN_CODE);
     let declining = new_token(&client, "pm_card_chargeDeclined", &[]).await;
     pay(&client, &declining, "never", &[]).await.assert_error(402, "card_declined");
-    pay(&client, &declining, "never", &[]).await.assert_error(400, INVALID);
+    pay(&client, &declining, "never", &[]).await.assert_error(400, INVALID_TOKEN_CODE);
 }
 
 #[tokio::test]
@@ -53,7 +53,7 @@ async fn token_expires_after_twelve_hours() {
     fixture.advance(12 * 60 * 60 - 1);
     pay(&client, &first, "never", &[]).await.assert_status(200);
     fixture.advance(1);
-    pay(&client, &second, "never", &[]).await.assert_error(400, INVALID);
+    pay(&client, &second, "never", &[]).await.assert_error(400, INVALID_TOKEN_CODE);
 }
 
 #[tokio::test]

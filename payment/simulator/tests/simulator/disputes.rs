@@ -6,6 +6,7 @@ use simulator::DisputeStatus;
 use crate::client::{TestClient, TestResponse};
 use crate::fixture::{Fixture, START_MS, authorize, authorize_and_capture, event_types};
 
+/// Opens a dispute of the intent's charge, as the buyer's bank would.
 async fn open(client: &TestClient, intent: &str, form: &[(&str, &str)]) -> TestResponse {
     client.post(&format!("/_simulator/payment_intents/{intent}/dispute"), form).await
 }

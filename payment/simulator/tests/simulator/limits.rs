@@ -6,7 +6,7 @@ use crate::fixture::{Fixture, INTENT_PARAMS};
 
 #[tokio::test]
 async fn rate_limit_response_includes_reason() {
-    // Low enough that the requests below outpace the refill.
+    // The limits are low enough that the requests below exceed them.
     let rates = ApiRateLimits { account: Some(3), endpoint: Some(2) };
     let fixture = Fixture::with_options(|options| options.rates = rates).await;
     let client = fixture.client().with_idempotency_key("k");

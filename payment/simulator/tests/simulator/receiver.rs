@@ -82,7 +82,7 @@ impl WebhookReceiver {
         received
     }
 
-    /// Returns whether no delivery is waiting. Consumes one if there is.
+    /// Returns `true` if no delivery is waiting. Otherwise consumes the next delivery and returns `false`.
     pub(crate) fn is_empty(&mut self) -> bool {
         self.deliveries.try_recv().is_err()
     }
@@ -116,7 +116,7 @@ async fn handle(
     let event = serde_json::from_str(&body).expect("JSON body");
     let status = statuses.lock().expect("lock is not poisoned").pop_front().unwrap_or(200);
     let _ = sender.send(ReceivedWebhook { body, signature, event });
-    // A client that follows a 3xx comes back here.
+    // Redirect to this same endpoint, so that a client that follows a 3xx causes another delivery.
     let response = Response::builder().status(status).header("location", "/hook");
     Ok(response.body(Full::default()).expect("build response"))
 }

@@ -1,4 +1,4 @@
-//! Ledger recovery after restarts and corruption.
+//! Recovery of the simulator's write-ahead log (the ledger) after restarts and corruption.
 
 use std::fs;
 
@@ -46,8 +46,8 @@ async fn acknowledged_state_survives_restart() {
     assert_eq!(expired.str_at("/status"), "canceled", "timers should be rebuilt on replay");
 }
 
-/// `released.ledger` predates disputes and customers. It has a tokenized card, a payment of 2000 with that card
-/// and a refund of 500.
+/// `released.ledger` was written by an earlier release, which had no disputes or customers. It has a
+/// tokenized card, a payment of 2000 with that card and a refund of 500.
 #[tokio::test]
 async fn released_ledger_opens_and_accepts_new_objects() {
     let directory = tempfile::tempdir().expect("create temp dir");

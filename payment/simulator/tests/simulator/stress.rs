@@ -14,9 +14,10 @@ use crate::fixture::{Fixture, INTENT_PARAMS};
 
 const PAYMENTS: usize = 240;
 const CONCURRENCY: usize = 80;
-/// Shorter than a stall, so that the client disconnects while the simulator is still handling its request.
+/// Timeout for one request. It is shorter than an injected stall, so that the client disconnects while the
+/// simulator is still handling its request.
 const CLIENT_TIMEOUT: Duration = Duration::from_millis(60);
-/// Far longer than any likely sequence of faults.
+/// Time limit for all retries of one request. It is far longer than any likely sequence of faults.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 
 const SCRIPT: &str = r#"
@@ -69,7 +70,8 @@ async fn run_payment(client: &TestClient, number: usize) {
     }
 }
 
-/// Retries a request with one idempotency key until the response is definite. Returns the intent id.
+/// Retries a request with one idempotency key until it gets a response other than 409 (key in use). Returns
+/// the intent id.
 async fn retry_until_done(client: &TestClient, key: &str, path: &str, form: &[(&str, &str)]) -> String {
     let (client, started_at) = (client.with_idempotency_key(key), Instant::now());
     let mut failures = Vec::new();

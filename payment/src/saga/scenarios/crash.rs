@@ -183,7 +183,8 @@ fn recovers_from_random_faults() {
                 _ => {}
             }
         }
-        // A leader that missed a result would wait forever. That models a crash, so elect a successor.
+        // A leader that missed a result would wait forever. A missed result models a crash, so elect a
+        // successor.
         scenario.elect();
         scenario.finish_and_verify(seed);
     }

@@ -26,6 +26,7 @@ pub(super) struct FakeProvider {
     pub(super) intents: Vec<&'static str>,
     /// Intent index and status of each refund.
     pub(super) refunds: Vec<(usize, &'static str)>,
+    /// The first request and its outcome, by idempotency key.
     stored_responses: BTreeMap<String, (String, CallOutcome)>,
     /// Number of refunds that fail before the first one succeeds.
     pub(super) failing_refunds: usize,

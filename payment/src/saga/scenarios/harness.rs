@@ -22,7 +22,8 @@ pub(super) struct CoreHarness {
 }
 
 impl CoreHarness {
-    /// Creates a core that has just become leader of a shard with this one task, at `START`.
+    /// Creates a core that has just become leader of a shard at time `START`. The shard's only task is at
+    /// `step`.
     pub(super) fn with_step(step: TaskStep) -> CoreHarness {
         CoreHarness::with_task(task(step), START)
     }

@@ -63,7 +63,8 @@ fn failed_poll_is_retried_within_seconds() {
     );
 }
 
-/// A leader change or a mass refund must not cause a burst of polls.
+/// A new leader takes over 1,000 succeeded refunds at once. It must spread their polls over a day, so that a
+/// leader change or a mass refund causes no burst.
 #[test]
 fn rechecks_spread_over_a_day_and_are_counted_separately() {
     let mut harness = recheck_harness(true);
