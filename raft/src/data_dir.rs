@@ -14,7 +14,7 @@ use crate::types::NodeId;
 
 const IDENTITY_FILE: &str = "identity";
 const LOCK_FILE: &str = "lock";
-/// Marks that the log was created. A node that has lost its log must not start a new one, because it may have
+/// Marks that the log was created. A node that has lost its log must not start a new log, because it may have
 /// acknowledged entries.
 const LOG_CREATED_FILE: &str = "log-begun";
 /// Marks that this node's state diverged from the other replicas, and holds the reason.

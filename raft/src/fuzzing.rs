@@ -11,7 +11,8 @@ use crate::peer::stream::{FrameReader, Hello, HelloRejection};
 use crate::peer::{Counters, Options, Refusal, wire};
 
 /// Splits `bytes` into peer frames, tries every decoder on each body and returns the number of successes.
-/// `count_rpc_decodings` is called on each body too, and counts for the application's own RPC decoders.
+/// `count_rpc_decodings` is also called on each body. It returns how many of the application's own RPC
+/// decoders accept the body, and that number is added to the result.
 pub fn decode_stream(bytes: &[u8], count_rpc_decodings: impl Fn(&[u8]) -> usize) -> usize {
     let bytes_max = Options::new("fuzzed", 1).frame_bytes_max;
     let mut reader = FrameReader::new(bytes, bytes_max, Arc::new(Counters::default()));

@@ -1,6 +1,7 @@
 //! Throttles background work so that it does not compete with requests for disk and CPU.
 //!
-//! Otherwise a snapshot would saturate the disk, and every log sync would queue behind one of its writes.
+//! Without throttling, writing a snapshot would saturate the disk, and every log sync would queue behind a
+//! snapshot write.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
@@ -13,7 +14,7 @@ use std::time::{Duration, Instant};
 pub(crate) const WRITE_CHUNK_BYTES: u32 = 64 << 10;
 /// Minimum working time between two pauses.
 const WORK_MIN: Duration = Duration::from_micros(100);
-/// Ratio of a pause to the work before it.
+/// Length of a pause, as a multiple of the working time before it.
 const PAUSE_FACTOR: u32 = 3;
 /// Cap on a pause, so that the work still finishes on a slow machine.
 const PAUSE_MAX: Duration = Duration::from_millis(5);

@@ -7,7 +7,8 @@ use primitives::codec;
 
 use super::Disk;
 
-/// Above the size of the largest cluster layout.
+/// Maximum file size. It is large enough for the largest cluster layout (the record of the cluster's nodes
+/// and each shard's preferred leader).
 const BYTES_MAX: usize = 2 << 20;
 /// Size of the magic bytes and checksum that precede the content.
 const HEADER_BYTES: usize = 12;

@@ -11,6 +11,7 @@ use rustix::io::{pwrite, retry_on_intr};
 
 /// Required alignment of file offsets, buffer addresses and lengths. Devices need 512 or 4096.
 const BLOCK_BYTES: usize = 4096;
+/// Maximum size of one direct write.
 pub(super) const WRITE_BYTES_MAX: usize = 256 << 10;
 
 thread_local! {
@@ -18,8 +19,8 @@ thread_local! {
     static BOUNCE_BUFFER: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
 }
 
-/// A file opened for direct writes. Other handles may use buffered I/O on the same file; the kernel keeps the
-/// two coherent.
+/// A file opened for direct writes. Other handles may use buffered I/O on the same file; the kernel keeps
+/// direct and buffered I/O coherent.
 pub(super) struct DirectFile(fs::File);
 
 impl DirectFile {

@@ -1,4 +1,4 @@
-//! Creates the write-ahead log's segment files, by zero-filling or recycling, and removes freed ones.
+//! Creates the write-ahead log's segment files, by zero-filling or recycling, and removes freed segments.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -81,7 +81,7 @@ impl SegmentAllocator {
     }
 
     /// Allocates the whole next segment, so that log writes only overwrite existing blocks. Then records its
-    /// number in the high-water mark file, so that recovery notices if it goes missing.
+    /// number in the high-water mark file, so that recovery notices if the segment goes missing.
     pub(super) fn allocate(&mut self) -> Result<Segment, Error> {
         let segment = match self.unrecorded.take() {
             Some(segment) => segment,
@@ -146,7 +146,7 @@ impl SegmentAllocator {
 
     /// Removes a segment that the log no longer needs, keeping its file as the spare if possible.
     ///
-    /// Segments must be freed in ascending order. The directory is synced after each one so that a crash
+    /// Segments must be freed in ascending order. The directory is synced after each removal so that a crash
     /// cannot leave a gap.
     pub(super) fn free(&mut self, segment: Arc<Segment>) -> Result<(), Error> {
         let path = segment.path.clone();

@@ -1,5 +1,5 @@
-//! Per-shard checkpoints of the write-ahead log. Each segment file starts with them, so that replay at
-//! startup does not need older segments.
+//! Per-shard checkpoints of the write-ahead log. Each segment file starts with a checkpoint of every shard,
+//! so that replay at startup does not need older segments.
 
 use bincode::{Decode, Encode};
 

@@ -14,8 +14,9 @@ use crate::types::Entry;
 
 /// Minimum number of segments at which cleaning is worthwhile.
 const SEGMENTS_MIN: usize = 4;
-/// Cleaning may grow a frame by half its size plus this many bytes. The limit bounds the added write latency,
-/// but is high enough to free segments faster than they fill.
+/// Fixed part of the limit on bytes copied per frame: cleaning may grow a frame by half its size plus this
+/// many bytes. The limit bounds the added write latency, but is high enough to free segments faster than they
+/// fill.
 const FRAME_BUDGET_BYTES: usize = 128 << 10;
 
 impl Writer {

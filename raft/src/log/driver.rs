@@ -17,7 +17,7 @@ pub(super) struct Driver {
     /// The writer, unless it runs on its own thread.
     writer: Mutex<Option<Writer>>,
     thread: Mutex<Option<JoinHandle<()>>>,
-    /// Wakes the task that writes in [`WriteMode::Deferred`] when a record is queued.
+    /// In [`WriteMode::Deferred`], wakes the writing task when a record is queued.
     #[cfg(feature = "simulation")]
     record_queued: Arc<tokio::sync::Notify>,
 }
@@ -99,7 +99,8 @@ impl Driver {
     }
 }
 
-/// Runs the writer thread. Group commit needs no timer: records that arrive during a sync share the next one.
+/// Runs the writer thread. Group commit needs no timer: records that arrive during a sync share the next
+/// sync.
 fn run_writer(guard: PanicGuard, mut writer: Writer) {
     let mut batch = VecDeque::new();
     while guard.shared.queue.take(&mut batch) {

@@ -15,7 +15,7 @@ pub enum Error {
     InvalidOptions { reason: &'static str },
     #[error("cannot {action} {path}: {source}")]
     Io { action: &'static str, path: PathBuf, source: io::Error },
-    /// The current segment is full and there is no disk space for the next one.
+    /// The current segment is full and there is no disk space for the next segment.
     #[error(
         "no disk space left in {path} for the next log segment: {source}; free disk space and restart this \
          node; no acknowledged data was lost"
@@ -53,7 +53,8 @@ pub enum Error {
     MissingEntry { shard: ShardId, index: u64, path: PathBuf },
     #[error("{path} has format {found}, but this version supports format {supported}; run a newer version")]
     UnknownFormat { path: PathBuf, found: u32, supported: u32 },
-    /// The summaries of each shard's log state (checkpoints) that start a segment exceed their size limit.
+    /// The checkpoints at the start of a segment exceed their size limit. A checkpoint summarizes one shard's
+    /// log state.
     #[error(
         "the checkpoint for {shards} shards is {bytes} bytes, more than a quarter of a segment; increase \
          segment_bytes"

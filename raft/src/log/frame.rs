@@ -57,7 +57,8 @@ impl Header {
     }
 }
 
-/// Returns the header checksum of a frame completed by [`seal`]. It also covers the body checksum.
+/// Returns the header checksum of a frame completed by [`seal`]. The checksummed header bytes include the
+/// body checksum.
 pub(super) fn checksum(frame: &[u8]) -> u32 {
     u32::from_le_bytes(frame[28..32].try_into().expect("four bytes"))
 }

@@ -1,7 +1,8 @@
 //! The high-water mark (the file `made`), which records the newest write-ahead log segment created. Without
 //! it, losing the newest segments after a crash would look like a log that ends earlier.
 //!
-//! The file has two copies (slots). An update overwrites the older, so a torn write leaves the other intact.
+//! The file holds two copies of the mark (slots). An update overwrites the older slot, so a torn write leaves
+//! the other slot intact.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -15,7 +16,7 @@ const MAGIC: [u8; 8] = *b"FLASHTAL";
 const ENCODED_BYTES: usize = 28;
 const FILE_NAME: &str = "made";
 const TEMP_NAME: &str = "made.unfinished";
-/// Slots are a page apart so that they never share a sector.
+/// Distance between the two slots. They are a page apart so that they never share a sector.
 const SLOT_BYTES: u64 = PAGE_BYTES as u64;
 const FILE_BYTES: u64 = 2 * SLOT_BYTES;
 

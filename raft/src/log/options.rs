@@ -13,7 +13,7 @@ pub struct Options {
     /// Segment file size: a multiple of 4 KiB, from 64 KiB to 1 GiB. Default: 64 MiB.
     ///
     /// Existing segments keep their size. Besides the segments in use, the directory holds two or three
-    /// preallocated or spare ones.
+    /// preallocated or spare segments.
     pub segment_bytes: u32,
     /// Size of the in-memory cache of recent entries, across all shards. Default: 64 MiB.
     pub cache_bytes: usize,
@@ -99,8 +99,8 @@ impl Options {
         Ok(())
     }
 
-    /// Returns the maximum encoded entry size. Such an entry still fits in a new segment, after the summaries
-    /// of each shard's log state (checkpoints) that start it.
+    /// Returns the maximum encoded entry size. Such an entry still fits in a new segment, after the
+    /// checkpoints (summaries of each shard's log state) at the segment's start.
     pub(super) fn entry_bytes_max(&self) -> usize {
         self.segment_bytes as usize / 2 - 2 * PAGE_BYTES as usize
     }
