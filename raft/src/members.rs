@@ -13,7 +13,7 @@ use crate::types::{NodeId, StoredMembership};
 pub struct Members {
     /// Index of the membership entry, or `None` if the members come from the configuration.
     pub log_index: Option<u64>,
-    /// Voter sets. There are two during joint consensus, when a quorum needs a majority of each.
+    /// Voter sets. There are two sets during joint consensus, when a quorum needs a majority of each set.
     pub voter_sets: Vec<BTreeSet<NodeId>>,
     /// Peer address of every member, including learners.
     pub addresses: BTreeMap<NodeId, String>,

@@ -1,8 +1,8 @@
 //! Grow-only history of node replacements and retired node ids.
 //!
 //! Every node stores its copy durably, and copies are merged by set union. A node and its successive
-//! replacements form a *lineage*. Each shard has one voter from each lineage, so a new node displaces the
-//! shard's member that is in the same lineage.
+//! replacements form a *lineage*. A new node takes the place of each shard's member from the same lineage, so
+//! that the shard keeps one voter from that lineage.
 
 use std::collections::BTreeSet;
 
@@ -91,7 +91,8 @@ impl ReplacementHistory {
         self.pairs.iter().any(|&(_, new)| new == node)
     }
 
-    /// Returns `(old, new)` of the last link of a replacement that has started and is not complete.
+    /// Returns `(old, new)` of a replacement that has started and is not complete. If the new node is itself
+    /// being replaced, returns the last replacement of that chain.
     pub fn unfinished(&self) -> Option<(NodeId, NodeId)> {
         let is_last = |new: NodeId| self.successor(new).is_none();
         self.pairs.iter().copied().find(|&(old, new)| !self.retired.contains(&old) && is_last(new))
@@ -119,7 +120,8 @@ impl ReplacementHistory {
         }
         let mut lineage = self.clone().merge(&ReplacementHistory::from_pair(old, new)).lineage(old);
         lineage.remove(&new);
-        // A rival is another node that nothing replaces: it has replaced `old`, or is replacing it.
+        // A rival is a node of the lineage, other than `old` and `new`, that has no successor. It has
+        // replaced `old`, or is replacing it.
         let rival = lineage.iter().copied().find(|&node| node != old && self.successor(node).is_none());
         match rival {
             Some(by) if self.retired.contains(&old) => {
@@ -130,6 +132,7 @@ impl ReplacementHistory {
         }
     }
 
+    /// Returns the node that has replaced `node`, or is replacing it.
     fn successor(&self, node: NodeId) -> Option<NodeId> {
         self.pairs.iter().find(|(old, _)| *old == node).map(|&(_, new)| new)
     }
@@ -222,7 +225,8 @@ mod tests {
         assert_eq!(completed.nodes_to_remove(3, 5), Err(AlreadyReplaced { old: 3, by: 4, new: 5 }));
     }
 
-    /// Concurrent replacements through different nodes can each be recorded before the other is seen.
+    /// Two replacements of node 3, by nodes 4 and 5, start concurrently on different nodes and are both
+    /// recorded. Replacing one of the new nodes with the other resolves the conflict.
     #[test]
     fn concurrent_replacements_resolve_by_chaining() {
         let conflicting = history(&[(3, 4)], &[]).merge(&history(&[(3, 5)], &[]));

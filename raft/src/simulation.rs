@@ -1,5 +1,5 @@
-//! Hooks that replace clocks, blocking threads, disk latency and process exit, so that a whole cluster can run on one
-//! thread under virtual time. Not part of release builds.
+//! Hooks that replace clocks, blocking threads, disk latency and process exit, so that a whole cluster can
+//! run on one thread under virtual time. Not part of release builds.
 
 use std::cell::RefCell;
 use std::rc::Rc;

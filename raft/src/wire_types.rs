@@ -80,7 +80,7 @@ pub(crate) struct Membership {
 }
 
 /// A membership that decodes but is inconsistent. It is not the result of a torn write, and this software
-/// never produces one.
+/// never produces such a membership.
 #[derive(Debug, thiserror::Error)]
 #[error("invalid membership: {0}")]
 pub(crate) struct InvalidMembership(String);

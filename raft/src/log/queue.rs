@@ -12,7 +12,7 @@ use super::shard::Shard;
 use crate::blocking::lock;
 use crate::types::Types;
 
-/// A record to write. Of several records that are queued together, only the last has a waiter.
+/// A record to write. If several records are queued together, only the last has a waiter.
 pub(super) struct Request {
     pub(super) shard: Arc<Shard>,
     pub(super) record: Record,
@@ -21,8 +21,8 @@ pub(super) struct Request {
     pub(super) waiter: Option<Waiter>,
 }
 
-/// A callback to run once a record is synced, and the queue capacity to release at that point. The callback
-/// always runs, even if the writer panics.
+/// Holds the callback to run, and the queue capacity to release, once a record is synced. The callback always
+/// runs, even if the writer panics.
 pub(super) struct Waiter {
     callback: Option<IOFlushed<Types>>,
     _permit: OwnedSemaphorePermit,

@@ -15,7 +15,7 @@ const READ_BYTES_MAX: u32 = 4 << 20;
 /// Maximum gap between two entries, such as other shards' records, that a coalesced read may span.
 const GAP_BYTES_MAX: u32 = 16 << 10;
 
-/// Resolves `sources` to entries, with blocking reads for those that are not cached.
+/// Resolves `sources` to entries, with blocking reads for entries that are not cached.
 pub(super) fn load_entries(shard: ShardId, sources: Vec<EntrySource>) -> io::Result<Vec<Entry>> {
     let mut entries = Vec::with_capacity(sources.len());
     let mut run: Vec<(u64, Location)> = Vec::new();
@@ -52,6 +52,7 @@ fn can_coalesce(run: &[(u64, Location)], location: &Location) -> bool {
         && location.offset + location.bytes - first.offset <= READ_BYTES_MAX
 }
 
+/// Reads all neighbouring entries in `run` with one read, adds them to `entries` and empties `run`.
 fn read_run(shard: ShardId, run: &mut Vec<(u64, Location)>, entries: &mut Vec<Entry>) -> io::Result<()> {
     let (Some((_, first)), Some((_, last))) = (run.first(), run.last()) else { return Ok(()) };
     let start = first.offset;

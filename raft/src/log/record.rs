@@ -206,9 +206,9 @@ fn take<const N: usize>(body: &mut Bytes) -> Result<[u8; N], String> {
 mod tests {
     use super::*;
 
-    /// The sample log in `tests/samples` has no record of this kind.
+    /// Pins the encoding of `Record::Reset`, which the sample log in `tests/samples` does not contain.
     #[test]
-    fn reset_has_format_1() {
+    fn reset_encoding_is_stable() {
         let stored = Bytes::from_static(b"\x09\x00\x01\x02\x00\x00\x00\x00\x32\x7a\x64\xe2");
         let mut encoded = Vec::new();
         Record::Reset.encode(ShardId(513), 7, &mut encoded);

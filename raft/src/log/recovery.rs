@@ -1,5 +1,5 @@
-//! Finds the end of the write-ahead log at startup. Segment files hold frames, each written with one sync. A
-//! torn final frame is discarded; any earlier corruption is an error.
+//! Finds the end of the write-ahead log at startup. Segment files hold frames (batches of records), each
+//! written with one sync. A torn final frame is discarded; any earlier corruption is an error.
 
 use std::collections::VecDeque;
 use std::path::Path;

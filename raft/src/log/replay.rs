@@ -143,8 +143,9 @@ impl Replay {
 }
 
 impl EntryLocations {
-    /// Creates an unknown location for each entry in `view`, the oldest segment's checkpoint. Those entries
-    /// were in segments that have been freed, so a later record must copy or remove each of them.
+    /// Marks the location of each entry in `view` as unknown. `view` is the oldest segment's checkpoint.
+    /// Those entries were in segments that have been freed, so a later record must copy or remove each of
+    /// them.
     fn unlocated(view: &ShardView) -> EntryLocations {
         let mut entries = EntryLocations { first_index: view.extent.first, locations: VecDeque::new() };
         entries.resize_to(view);

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use super::error::Error;
 use crate::disk::{Disk, File};
 
-/// Alignment of frames, so that a page or sector that holds an acknowledged frame is never rewritten, and no
-/// write needs a read first.
+/// Page size, to which frames are aligned. A page or sector that holds an acknowledged frame is therefore
+/// never rewritten, and no write needs a read first.
 pub const PAGE_BYTES: u32 = 4096;
 
 /// The format version that is written, and the newest that can be read.

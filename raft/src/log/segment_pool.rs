@@ -27,7 +27,7 @@ pub(super) struct SegmentPool {
     /// Unused segments allocated by an earlier run.
     preallocated: VecDeque<Segment>,
     dir: PathBuf,
-    /// Handle that disables the allocator's throttle.
+    /// Handle that disables the throttle on the allocator's disk writes.
     throttle_bypass: ThrottleBypass,
     /// Guard that bypasses the throttle while the current segment is nearly full.
     bypass_guard: Option<BypassGuard>,

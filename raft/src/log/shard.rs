@@ -43,7 +43,7 @@ pub(super) struct State {
 #[derive(Clone)]
 enum Slot {
     /// Not yet durable. `append_id` is unique per append, so the write of a truncated entry is not mistaken
-    /// for that of its replacement at the same index.
+    /// for the write of its replacement at the same index.
     Queued {
         append_id: u64,
     },

@@ -17,7 +17,8 @@ use crate::types::{Entry, LogId, Types, Vote};
 /// Queue capacity reserved for a record that has no entry.
 const NON_ENTRY_BYTES: usize = 64;
 
-/// A handle to one shard's log. Clones share the log; openraft writes through one and reads through others.
+/// A handle to one shard's log. Clones share the log; openraft writes through one clone and reads through the
+/// others.
 ///
 /// A shard's changes take effect in memory immediately and reach the disk in the same order. `purge` and
 /// `save_committed` do not wait for a sync, but their changes are durable before any later change is
@@ -56,7 +57,7 @@ impl ShardLog {
         if is_empty { Ok(()) } else { self.update_synced(Record::Reset, State::reset).await }
     }
 
-    /// Atomically updates the shard and queues `record`, preceded by the commit index if that has changed.
+    /// Atomically updates the shard and queues `record`. If the commit index has changed, queues it first.
     ///
     /// The commit index needs no sync of its own, because it only tells the node how many entries it can
     /// reapply at startup. It must stay in order with the shard's other records, or recovery could associate
@@ -78,6 +79,7 @@ impl ShardLog {
         synced.await.map_err(|_| closed_error())?
     }
 
+    /// Returns a request to write the commit index, if the index has changed since it was last queued.
     fn take_commit_request(&self, state: &mut State) -> Option<Request> {
         let is_dirty = std::mem::take(&mut state.is_committed_dirty);
         is_dirty.then(|| self.request(Record::Committed(state.committed), 0, None))

@@ -22,7 +22,7 @@ pub struct Stats {
     pub records: u64,
     /// Bytes written, including padding.
     pub bytes: u64,
-    /// Entries copied out of old segments so that those could be freed.
+    /// Entries copied out of old segments so that the segments could be freed.
     pub entries_relocated: u64,
     /// Entries read from segments because they were not cached.
     pub entries_reread: u64,

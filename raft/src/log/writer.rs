@@ -30,12 +30,15 @@ pub(super) struct Writer {
     pub(super) segments: VecDeque<Arc<Segment>>,
     /// Offset of the next frame in the last segment.
     offset: u32,
+    /// Sequence number of the next frame.
     sequence: u64,
     /// Position of the last frame. `None` if the log is empty or a torn frame has not been overwritten yet.
     end: Option<LogEnd>,
     marker: CleanShutdownMarker,
+    /// Each shard's log state according to the records written so far.
     pub(super) views: BTreeMap<ShardId, ShardView>,
     pub(super) builder: FrameBuilder,
+    /// Whether entries are being copied out of the oldest segment so that it can be freed (see `cleaner`).
     pub(super) is_cleaning: bool,
 }
 
@@ -144,9 +147,10 @@ impl Writer {
         Ok(())
     }
 
+    /// Switches to the next segment and starts a frame in it.
     fn rotate(&mut self) -> Result<(), Error> {
         if self.offset == PAGE_BYTES {
-            // The segment is empty, so a new one would not help. Any entry fits after checkpoints of the
+            // The segment is empty, so a new segment would not help. Any entry fits after checkpoints of the
             // allowed size, so the checkpoints must be too large.
             return Err(Error::CheckpointTooLarge { shards: self.views.len(), bytes: self.builder.len() });
         }

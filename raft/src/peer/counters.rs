@@ -85,6 +85,8 @@ impl Counters {
         self.protocol_violations.load(Ordering::Relaxed)
     }
 
+    /// Returns the number of refused requests: refusals sent on incoming connections, received on outgoing
+    /// connections.
     pub fn refusals(&self) -> u64 {
         self.refusals.load(Ordering::Relaxed)
     }

@@ -21,7 +21,8 @@ pub enum Error {
     /// There is no connection. Nothing was sent.
     #[error("node {node} is unreachable, request not sent: {reason}")]
     Unreachable { node: NodeId, reason: Arc<str> },
-    /// The node has retired this node's id, or knows it with another data directory. Nothing was sent. Only
+    /// The remote node has retired the local node's id (after a replacement or removal), or has recorded a
+    /// different data directory for that id. Nothing was sent. Only
     /// [`Peers::call_once`](super::Peers::call_once) returns this.
     #[error(
         "node {node} belongs to another cluster of the same name, and a new node needs an empty directory and an \
@@ -104,7 +105,7 @@ pub enum Refusal {
     /// The node is shutting down. Not executed.
     #[error("the node is shutting down")]
     Stopping,
-    /// An earlier pipelined `AppendEntries` request failed. This one may have been executed.
+    /// An earlier pipelined `AppendEntries` request failed. The refused request may have been executed.
     #[error("an earlier append in the pipeline failed")]
     PipelineFailed,
     /// The deadline expired during execution. May have been executed.

@@ -23,7 +23,8 @@ impl LogLimiter {
         Self { interval, state: Mutex::default() }
     }
 
-    /// If a message may be logged now, returns the number suppressed since the previous one.
+    /// If a message may be logged now, returns the number of messages suppressed since the last logged
+    /// message.
     pub(crate) fn allow(&self) -> Option<u64> {
         let mut state = lock(&self.state);
         let now = Instant::now();

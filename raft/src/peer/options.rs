@@ -22,6 +22,7 @@ pub struct Options {
     pub frame_bytes_max: usize,
     /// Timeout for connection setup in either direction, including the TLS and protocol handshakes.
     pub connect_timeout: Duration,
+    /// Maximum delay between attempts to connect to a peer.
     pub backoff_max: Duration,
     pub ping_interval: Duration,
     /// Number of ping intervals without a frame from the peer after which the connection is closed.

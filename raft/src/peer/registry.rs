@@ -2,11 +2,12 @@
 //!
 //! A node that lost its data may have forgotten a vote or an entry that counted towards a quorum. If it
 //! rejoined under its old id, acknowledged writes could be lost and two leaders could be elected in one term.
-//! Each node therefore records a peer's instance id before their first Raft message, or earlier if it knows the
-//! peer as a node of its cluster. It then rejects that node id from any other data directory.
+//! Each node therefore records a peer's instance id before the two exchange their first Raft message, or
+//! earlier if the peer is known to belong to the cluster. It then rejects that node id from any other data
+//! directory.
 //!
 //! The registry also records each node replacement before it starts, and the replaced node's id once it
-//! completes. Such a retired id is never accepted again.
+//! completes. That id is then *retired*: it is never accepted again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -43,6 +44,7 @@ struct Inner {
     /// Serializes writers.
     write_lock: Mutex<()>,
     storage: Option<(Arc<dyn Disk>, AtomicFile)>,
+    /// The reason why this node was evicted (permanently excluded from the cluster), if it was.
     eviction: watch::Sender<Option<String>>,
 }
 
@@ -123,8 +125,8 @@ impl PeerRegistry {
         PeerRegistry(Arc::new(Inner { own_instance, is_detached, data, write_lock, storage, eviction }))
     }
 
-    /// Returns a non-durable copy whose registrations and eviction do not affect this registry. A
-    /// connection that is dialled with it is a *probe*, which the other node does not register either.
+    /// Returns a non-durable copy whose registrations and eviction do not affect this registry. A connection
+    /// that is dialled with the copy is a *probe*: the remote node does not register this node either.
     pub(crate) fn detached(&self) -> PeerRegistry {
         PeerRegistry::new(self.0.own_instance, self.0.data.borrow().clone(), None, true)
     }
@@ -185,7 +187,7 @@ impl PeerRegistry {
     }
 
     /// Durably records a replacement update, rewriting the whole file if anything is new. Incoming
-    /// connections from nodes that it retires are closed, and new connections are rejected.
+    /// connections from nodes that the update retires are closed, and new connections are rejected.
     ///
     /// # Errors
     /// Fails without changing anything if the replacement being started conflicts with the recorded history,
@@ -319,7 +321,8 @@ mod tests {
     }
 
     /// Two replacements with the same new node start concurrently on different members. Both are sent to the
-    /// new node first. In every interleaving, only the one that it accepts may be recorded anywhere.
+    /// new node first. In every interleaving, only the replacement that the new node accepts may be recorded
+    /// anywhere.
     #[tokio::test]
     async fn race_for_one_new_node_has_one_winner() {
         for order in 0_u32..1 << 6 {

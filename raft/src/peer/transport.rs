@@ -51,7 +51,7 @@ impl Listener for TcpListener {
     }
 }
 
-/// `None` accepts no connections: a single node has no peers.
+/// `None` is a listener that accepts no connections, for a single-node cluster, which has no peers.
 impl<L: Listener> Listener for Option<L> {
     fn accept(&mut self) -> BoxFuture<'_, io::Result<(Stream, SocketAddr)>> {
         match self {

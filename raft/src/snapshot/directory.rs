@@ -85,7 +85,8 @@ impl Directory {
     /// Removes the current and temporary files of `shard`.
     pub(super) fn remove(&self, shard: ShardId) -> Result<(), Error> {
         let mut cached = lock(&self.current);
-        // Closing the last handle frees the file's blocks, which is slow, so that happens after the unlock.
+        // Closing the last handle frees the file's blocks, which is slow. Drop the handle after the lock is
+        // released.
         let handle = cached.remove(&shard);
         let prefix = format!("shard-{:05}.", shard.0);
         let mut names = self.disk.list(&self.path).map_err(Error::io("list", &self.path))?;

@@ -58,7 +58,8 @@ impl SnapshotStore {
         self.directory.current(shard)
     }
 
-    /// Durably removes the snapshot of `shard`. Snapshots of it that are being written will fail to finish.
+    /// Durably removes the snapshot of `shard`. Snapshots of that shard that are being written will fail to
+    /// finish.
     pub fn remove(&self, shard: ShardId) -> Result<(), Error> {
         self.directory.remove(shard)
     }

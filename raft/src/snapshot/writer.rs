@@ -13,7 +13,8 @@ use crate::disk::File;
 use crate::io_throttle;
 use crate::types::SnapshotMeta;
 
-/// Writes are multiples of this size, so they consist of whole blocks and can use direct I/O.
+/// Unit of file writes. Writes are multiples of this size, so they consist of whole blocks and can use direct
+/// I/O.
 const WRITE_UNIT_BYTES: usize = io_throttle::WRITE_CHUNK_BYTES as usize;
 /// Buffer size that triggers a write, unless the caller flushes earlier.
 const FLUSH_THRESHOLD_BYTES: usize = 256 << 10;
@@ -34,6 +35,7 @@ pub struct SnapshotWriter {
     buffer: Vec<u8>,
     /// Running checksum of the current chunk, the unit in which content is checksummed (see `layout`).
     chunk_crc: u32,
+    /// Running checksum of all chunk checksums, for the footer.
     total_crc: u32,
     content_bytes: u64,
     unsynced_bytes: u64,
@@ -89,8 +91,8 @@ impl SnapshotWriter {
         Ok(())
     }
 
-    /// Makes the snapshot durable and then replaces the shard's current snapshot, unless that one is newer.
-    /// Blocks for several syncs.
+    /// Makes the snapshot durable and then replaces the shard's current snapshot, unless the current snapshot
+    /// is newer. Blocks for several syncs.
     ///
     /// # Errors
     /// After an I/O error, the store still returns the previous snapshot and no temporary file remains. If
@@ -101,7 +103,8 @@ impl SnapshotWriter {
         Ok(file)
     }
 
-    /// Returns a snapshot that does not replace the current one. It exists until its last clone is dropped.
+    /// Completes the snapshot without making it the shard's current snapshot. The file is unlinked, and stays
+    /// readable until the last clone of the returned handle is dropped.
     ///
     /// # Errors
     /// Fails on an I/O error.

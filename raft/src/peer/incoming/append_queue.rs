@@ -1,7 +1,8 @@
 //! Feeds one shard's appends (`AppendEntries` requests) on one connection to openraft in arrival order,
-//! without waiting for each to be durable before the next.
+//! without waiting for an append to be durable before submitting the next append.
 //!
-//! A *replication stream* is a sequence of pipelined appends with one id. If one fails, the rest are refused.
+//! A *replication stream* is a sequence of pipelined appends with one id. If an append fails, the later
+//! appends of that stream are refused.
 
 use std::collections::VecDeque;
 use std::pin::{Pin, pin};
@@ -163,7 +164,7 @@ impl Pipeline {
         }
     }
 
-    /// Refuses the appends after the failed one. openraft may or may not have processed them.
+    /// Refuses the appends that follow the failed append. openraft may or may not have processed them.
     async fn fail_in_flight(&mut self) {
         for responder in self.in_flight.drain(..) {
             responder.refuse(&Refusal::PipelineFailed).await;

@@ -36,17 +36,19 @@ pub trait Handler: Send + Sync + 'static {
     /// that the shard is not hosted here. Must be cheap: it runs in the connection's read loop.
     fn vote(&self, shard: u16) -> Option<Option<Vote>>;
 
-    /// Reports that a leader or a candidate addressed a shard that is not hosted here. The request is refused,
-    /// and its sender retries. Must be cheap: it runs in the connection's read loop.
+    /// Reports that a leader or a candidate addressed a shard that is not hosted here. The request is
+    /// refused, and its sender retries. Must be cheap: it runs in the connection's read loop.
     fn on_unknown_shard(&self, _shard: u16, _is_from_leader: bool) {}
 
-    /// Returns whether this node knows `node` as a node of its cluster. The instance id of any other node is not
-    /// registered until it sends a Raft message. Must be cheap: it runs in the connection's read loop.
+    /// Returns whether `node` is known to belong to this cluster. If it is not, its instance id (the id of
+    /// its data directory) is recorded in the peer registry only once it sends a Raft message. Must be cheap:
+    /// it runs in the connection's read loop.
     fn knows_node(&self, _node: NodeId) -> bool {
         true
     }
 
-    /// Returns whether openraft may consider a vote or pre-vote for a candidate whose log ends at the given id.
+    /// Returns whether openraft may consider a vote or pre-vote for a candidate whose log ends at the given
+    /// id.
     fn may_vote_for(&self, _shard: u16, _last_log_id: Option<LogId>) -> bool {
         true
     }

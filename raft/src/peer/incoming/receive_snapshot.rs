@@ -18,7 +18,7 @@ use crate::types::{SnapshotMeta, Types, Vote};
 /// Maximum number of queued `TransferPart`s. The sender waits for each response before sending the next.
 const QUEUE_MAX: usize = 2;
 
-/// Metadata from the start of a transfer.
+/// Metadata from the first message of a snapshot transfer.
 #[derive(Debug)]
 pub(super) struct TransferInfo {
     pub(super) shard: u16,

@@ -20,7 +20,7 @@ use crate::peer::log_limiter::LogLimiter;
 use crate::peer::stream::{Established, FrameReader, HelloError, accept_hello};
 use crate::peer::{Counters, Listener, Options, Stream};
 
-/// Delay after an accept error, such as too many open files, that is unlikely to clear immediately.
+/// Delay after an accept error. Such errors, like too many open files, are unlikely to clear immediately.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
 /// A running server for peer requests. Dropping it does not stop it; call [`Server::shutdown`].
@@ -167,7 +167,8 @@ impl<H: Handler> Acceptor<H> {
         if reason.is_protocol_violation() {
             increment(&self.counters.protocol_violations);
         }
-        // A single call closes its connection too. The outgoing connection to a member logs its outage.
+        // A normal close needs no warning. `Peers::call_once` closes its connection after every call, and if
+        // a member is down, this node's outgoing connection to it logs the outage.
         if matches!(reason, CloseReason::Closed | CloseReason::Stopping) {
             tracing::debug!(node, %address, %reason, "closed");
             return;

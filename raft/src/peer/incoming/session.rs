@@ -67,7 +67,7 @@ impl CloseReason {
 struct Session<H> {
     handler: Arc<H>,
     from: NodeId,
-    /// `None` once the peer is registered.
+    /// `None` once the peer's instance id (the id of its data directory) is recorded in the peer registry.
     unregistered: Option<Unregistered>,
     options: Arc<Options>,
     response_sink: Arc<ResponseSink>,
@@ -150,8 +150,10 @@ impl<H: Handler> Session<H> {
         Ok(())
     }
 
-    /// Dispatches one frame, after registering the peer if it takes part in Raft or belongs to the cluster. Its
-    /// pings repeat this check, so a waiting node is registered soon after it is added.
+    /// Dispatches a frame from a peer that may not be in the peer registry yet. First registers the peer if
+    /// the frame is a Raft message, or if the peer belongs to the cluster and is not merely probing this
+    /// node. Every ping repeats this check, so a node that is waiting to join is registered soon after it is
+    /// added to the cluster.
     async fn dispatch_unregistered(&mut self, peer: Unregistered, frame: Frame) -> Result<(), CloseReason> {
         let is_raft = !matches!(frame.header.kind, FrameKind::Ping | FrameKind::Call);
         if is_raft || (!peer.is_probe && self.handler.knows_node(self.from)) {
@@ -335,7 +337,8 @@ impl<H: Handler> Session<H> {
         let Some(responder) = self.admit(header, &self.raft_budget, Priority::Urgent, body.len()) else {
             return Ok(());
         };
-        // A new transfer replaces any earlier one for the same shard, which the sender has abandoned.
+        // A new transfer replaces any earlier transfer of the same shard, because the sender has abandoned
+        // the earlier transfer.
         self.snapshots.retain(|_, snapshot| snapshot.is_open() && snapshot.shard != shard);
         if self.snapshots.len() >= self.options.snapshots_max {
             responder.refuse_now(&Refusal::Busy);

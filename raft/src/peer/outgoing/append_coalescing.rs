@@ -12,15 +12,17 @@ use crate::types::{LogId, NodeId, Types};
 /// the same regardless of size.
 ///
 /// Two kinds of append are delayed: entries for a follower that the quorum does not need, and appends that
-/// only carry a commit index. Clients do not wait for the latter, because the leader itself replies to them.
+/// only carry a commit index. Clients do not wait for a follower to learn the commit index, because the
+/// leader itself replies to them.
 pub(super) const COALESCE_DELAY: Duration = Duration::from_millis(5);
 
 /// Returns whether `append` can be delayed because it only carries a commit index: it has no entries and
 /// directly follows `sent_up_to`, the last log id sent.
 ///
-/// If the previous append is still in flight, `last_sent_at` is when it was sent. openraft treats the response
-/// to that append as acknowledging the delayed one too, so the follower seems to have confirmed the leader later
-/// than it did. To bound that error, the previous append must be less than `COALESCE_DELAY` old.
+/// If the previous append is still in flight, `last_sent_at` is when it was sent. openraft treats the
+/// response to the previous append as acknowledging the delayed append too. It therefore believes that the
+/// follower confirmed the leadership more recently than it really did. To bound that error, the previous
+/// append must be less than `COALESCE_DELAY` old.
 pub(super) fn can_defer_commit(
     append: &AppendEntriesRequest<Types>,
     sent_up_to: Option<LogId>,
@@ -32,12 +34,13 @@ pub(super) fn can_defer_commit(
         && last_sent_at.is_none_or(|sent_at| sent_at.elapsed() < COALESCE_DELAY)
 }
 
-/// Returns whether the entries after `append` can be delayed. That requires that the leader is committing
-/// without `follower`, and that `append` covers all committed entries. openraft reads the log only when
-/// polled for the next append, so the delayed entries form one batch.
+/// Returns whether the entries after `append` can be delayed. They can be if the leader is committing without
+/// `follower`, and `append` covers all committed entries. openraft reads the log only when polled for the
+/// next append, so the delayed entries form one batch.
 ///
-/// The first followers in `Members::failover_order`, enough to form a quorum with the leader, are never
-/// delayed. They are its preferred successors, and a node that lacks entries cannot be elected.
+/// Entries are never delayed for the first followers in `Members::failover_order`, as many as the leader
+/// needs for a quorum. These followers are the leader's preferred successors, and a node that lacks entries
+/// cannot be elected.
 pub(super) fn can_delay_entries(append: &AppendEntriesRequest<Types>, follower: &Follower) -> bool {
     let leader = append.vote.leader_id;
     let Some((acked, committed)) = follower.match_index.get(leader).zip(append.leader_commit) else {

@@ -31,8 +31,8 @@ where
 {
     let options = peers.options().clone();
     let (peer, deadline) = (peers.peer(follower.node), Instant::now() + options.backoff_max);
-    // A stale leader can have a retired follower. openraft backs off only when `input` is polled, so it would retry
-    // in a busy loop.
+    // A stale leader can still replicate to a follower that has left the cluster and has no address. openraft
+    // backs off only when `input` is polled, so without this sleep it would retry in a busy loop.
     if matches!(peer, Err(Error::NoAddress { .. })) {
         tokio::time::sleep_until(deadline).await;
     }
@@ -67,7 +67,8 @@ struct AppendStream<I> {
     /// append is sent first.
     deferred: Option<(AppendEntriesRequest<Types>, Instant)>,
     follower: Follower,
-    /// Lets the follower identify the appends to refuse after one fails.
+    /// Id sent with every append of this stream. After an append fails, the follower refuses the later
+    /// appends with the same id.
     stream_id: u64,
     /// Time until which further entries are delayed for batching.
     batch_until: Option<Instant>,
@@ -156,12 +157,13 @@ where
     }
 
     /// Returns whether openraft would also count `response` as acknowledging the next append, which is still
-    /// in flight or failed to send. The caller then skips the response, because the next one covers it.
+    /// in flight or failed to send. The caller then skips the response, because the next response covers it.
     ///
     /// openraft matches responses by last log id only (0.10.0-alpha.37, `InflightAppendQueue::drain_acked`),
     /// and an append without entries has the same id as its predecessor. openraft would wrongly conclude that
     /// the follower was still reachable when the later append was sent. A partitioned leader would then keep
-    /// sending heartbeats. For a deferred append, that error in time is negligible; see [`can_defer_commit`].
+    /// sending heartbeats. For a deferred append, the two send times differ negligibly; see
+    /// [`can_defer_commit`].
     fn would_also_ack_next(&self, response: &AppendResult) -> bool {
         let Ok(Ok(matching)) = response else { return false };
         let next = self.in_flight.front().map(|next| next.append.last);

@@ -32,6 +32,7 @@ pub(super) struct Link {
     raft_budget: InflightBudget,
     call_budget: InflightBudget,
     urgent_budget: InflightBudget,
+    /// Number of ping intervals since the last frame from the peer.
     silent_intervals: AtomicU32,
     counters: Arc<Counters>,
 }

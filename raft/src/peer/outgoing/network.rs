@@ -76,8 +76,9 @@ impl<S: SnapshotSource> RaftNetworkFactory<Types> for NetworkFactory<S> {
     }
 
     async fn new_heartbeat_client(&mut self, target: NodeId, node: &BasicNode) -> Network<S> {
-        // openraft creates one per follower when it becomes the leader or the follower joins the group. A
-        // follower that joins again in the same term has deleted what it acknowledged before.
+        // openraft creates a heartbeat client for a follower when this node becomes the leader or the
+        // follower joins the group. Reset the match index, because a follower that rejoins in the same term
+        // has deleted the entries that it acknowledged before.
         self.peers.reset_match_index(target, self.shard);
         self.client(target, node, Purpose::Heartbeat)
     }

@@ -20,7 +20,8 @@ use crate::types::NodeId;
 /// dial, so a connection that outlasted the backoff is redialled immediately. That quickly reveals whether
 /// the peer's process is gone.
 const BACKOFF_MIN: Duration = Duration::from_millis(10);
-/// A connection that closes sooner than this does not reset the backoff.
+/// Time after which a connection counts as stable. A connection that closes sooner does not reset the
+/// backoff.
 const STABLE_AFTER: Duration = Duration::from_secs(1);
 
 /// Time at which each node last refused a connection. A refusal means that the node's process was not
@@ -118,7 +119,7 @@ impl Peer {
         Err(Error::Unreachable { node: self.node, reason })
     }
 
-    /// Like [`Peer::link`], but waits until `deadline` for a peer that is down. For callers that would
+    /// Like [`Peer::link`], but waits until `deadline` for a peer that is down. Use it where the caller would
     /// otherwise retry immediately.
     pub(super) async fn wait_for_link(&self, deadline: Instant) -> Result<Arc<Link>, Error> {
         let mut status = self.status.subscribe();

@@ -108,8 +108,9 @@ impl Peers {
         lock(&self.inner.match_indexes).retain(|(id, _), _| *id != node);
     }
 
-    /// Sends one call to the node at `address`, over a connection of its own. Neither node registers the other,
-    /// and this node is not evicted if that node belongs to a cluster that has used this node's id.
+    /// Sends one call (application-level RPC) to the node at `address`, over a temporary connection. Neither
+    /// node records the other in its peer registry. The remote node may belong to another cluster that has
+    /// used the local node's id. Its rejection then does not evict the local node.
     ///
     /// # Errors
     /// Fails if the address is unreachable, the handshake fails, or the node refuses the call.
@@ -125,7 +126,7 @@ impl Peers {
         let peers = Peers::new(options, [(node, address.to_owned())]);
         let _disconnect = peers.inner.stop.clone().drop_guard();
         let response = peers.call(node, 0, kind, body, deadline).await;
-        // The peer's own reason would blame this node's data directory.
+        // Replace the peer's rejection message, which would wrongly blame this node's data directory.
         if peers.options().registry.is_evicted() { Err(Error::OtherCluster { node }) } else { response }
     }
 

@@ -1,8 +1,10 @@
-//! The hello exchange: the handshake on a peer connection, which verifies that it joins the intended nodes.
+//! The hello exchange: the handshake that verifies that a peer connection links the intended nodes.
 //!
 //! The dialler sends its own node id and the id that it expects. The acceptor either welcomes it, or sends a
-//! rejection and closes the connection. The dialler registers the acceptor's instance id here. The acceptor only
-//! verifies the dialler's, and leaves the registration to the session; see [`Unregistered`].
+//! rejection and closes the connection. Both nodes also send their instance id, the random id of their data
+//! directory. The dialler records the acceptor's instance id in its peer registry immediately. The acceptor
+//! only verifies the dialler's instance id, and records it later, while serving the connection; see
+//! [`Unregistered`].
 
 use std::time::Duration;
 
@@ -23,8 +25,9 @@ const MAGIC: [u8; 8] = *b"flashpee";
 /// Protocol version, sent in the hello. A newer release may fall back to this version for older peers.
 const PROTOCOL_VERSION: u16 = 1;
 const HELLO_BYTES_MAX: usize = 1024;
-/// Request id of a hello frame that opens a probe. It is in the header because release 0.1.0 ignores that field,
-/// but cannot decode a longer [`Hello`].
+/// Request id that marks a hello frame as opening a probe: a temporary connection that only inspects the
+/// remote node. The mark is in the frame header because release 0.1.0 ignores a hello's request id, but
+/// cannot decode a longer [`Hello`].
 const PROBE_REQUEST_ID: u64 = 1;
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -74,7 +77,8 @@ pub(crate) enum HelloError {
 }
 
 /// A dialler that this node may not have registered yet. It must be registered before its first Raft message.
-/// Registering every dialler would use up the ids of waiting nodes and of other clusters' nodes.
+/// Registration permanently ties a node id to one data directory, so it would be wrong for a node that is
+/// still waiting to join, or that belongs to another cluster.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Unregistered {
     pub(crate) instance: u128,
@@ -151,7 +155,8 @@ where
         let rejection = HelloRejection { reason: error.to_string(), is_permanent };
         write(&mut writer, Header::bare(FrameKind::Reject, 0), codec::encode(&rejection)).await?;
         writer.shutdown().await?;
-        // The reason would blame this cluster's node with the same id.
+        // A rejected probe comes from another cluster. The original error would wrongly blame the node of
+        // this cluster that has the same id.
         return Err(if is_probe && is_permanent {
             HelloError::ForeignProbe { from: hello.from }
         } else {

@@ -9,6 +9,7 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use super::frame::{Frame, HEADER_BYTES, Header, LENGTH_BYTES};
 use crate::peer::counters::{Counters, Direction};
 
+/// Minimum number of bytes by which the read buffer grows.
 const GROWTH_BYTES_MIN: usize = 64 << 10;
 
 #[derive(Debug, thiserror::Error)]

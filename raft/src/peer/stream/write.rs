@@ -53,7 +53,7 @@ pub(crate) async fn write_frames<W: AsyncWrite + Unpin>(
 #[derive(Debug, Default)]
 struct WriteBatch {
     parts: VecDeque<Bytes>,
-    /// Small parts since the last large one.
+    /// Copies of the small parts that were added after the last large part.
     tail: BytesMut,
     bytes: usize,
 }
@@ -74,6 +74,7 @@ impl WriteBatch {
         }
     }
 
+    /// Moves the contents of `tail` to the end of `parts`.
     fn seal_tail(&mut self) {
         if !self.tail.is_empty() {
             self.parts.push_back(self.tail.split().freeze());

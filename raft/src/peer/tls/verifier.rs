@@ -25,7 +25,8 @@ pub(crate) fn names_node(certificate: &CertificateDer<'_>, cluster: &str, node: 
         .is_ok_and(|certificate| certificate.valid_uri_names().any(|name| name == expected))
 }
 
-/// Requires a trusted certificate that names one node. Ignores host names, because a node may move.
+/// Requires a trusted certificate that identifies `node` of `cluster`. Ignores host names, because a node may
+/// move.
 #[derive(Debug)]
 pub(super) struct NodeCertVerifier {
     pub(super) cluster: String,

@@ -21,14 +21,15 @@ const HEADER_BYTES_MAX: usize = 128 << 10;
 const ENTRY_HEADER_BYTES_MAX: usize = 33;
 /// Maximum encoded size of the header without its entries, in bytes.
 const FIXED_HEADER_BYTES_MAX: usize = 128;
-/// Received payloads smaller than this are copied. A slice would keep the whole read buffer, 64 KiB or more,
-/// alive for as long as the log caches the entry.
+/// Size below which a received payload is copied out of the read buffer. A slice would keep the whole read
+/// buffer, 64 KiB or more, alive for as long as the log caches the entry.
 const COPY_BELOW_BYTES: usize = 1 << 10;
 
 /// All fields of an append except the payloads.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct AppendHeader {
-    /// Id of the leader's sequence of pipelined appends. After one fails, the follower refuses the rest.
+    /// Id of the leader's sequence of pipelined appends. After an append fails, the follower refuses the
+    /// later appends with this id.
     pub(crate) stream_id: u64,
     pub(crate) vote: Vote,
     pub(crate) prev: Option<LogId>,

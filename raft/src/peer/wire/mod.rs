@@ -1,9 +1,9 @@
 //! Wire encoding of openraft's messages.
 //!
 //! Messages use stable copies of openraft's types ([`crate::wire_types`]), so that the wire format does not
-//! change with openraft. Bodies are encoded by [`primitives::codec`], including its format byte. Decoding checks
-//! the invariants that openraft assumes and would otherwise panic on: entries are contiguous, and no entry is
-//! newer than the accompanying vote.
+//! change with openraft. Bodies are encoded by [`primitives::codec`], including its format byte. Decoding
+//! checks the invariants that openraft assumes and would otherwise panic on: entries are contiguous, and no
+//! entry is newer than the accompanying vote.
 
 mod append;
 mod election;

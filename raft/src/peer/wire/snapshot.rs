@@ -56,7 +56,8 @@ pub(crate) fn decode_chunk(mut body: Bytes) -> Result<SnapshotChunk, DecodeError
     Ok(SnapshotChunk { transfer_id, offset, bytes: body })
 }
 
-/// Response to the end of a transfer. The snapshot was installed unless this vote exceeds the sender's.
+/// Response to the end of a transfer. The snapshot was installed unless `vote` is higher than the vote of the
+/// node that sent the snapshot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct SnapshotInstalled {
     pub(crate) vote: Vote,
