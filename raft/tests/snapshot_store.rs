@@ -18,7 +18,8 @@ const CHUNK: usize = 64 << 10;
 const FLUSH_SIZE: usize = 256 << 10;
 /// Content size of the snapshot that the corruption tests damage.
 const CORRUPTION_TEST_BYTES: usize = 100_000;
-/// Content of the golden file in `tests/samples`, which checks that every format remains readable.
+/// Content of the golden snapshot in `tests/samples`. Tests read it to check that every format remains
+/// readable.
 const SAMPLE_CONTENT: &[u8] = b"what a shard was";
 
 fn dir() -> &'static Path {
@@ -203,7 +204,7 @@ fn empty_snapshot_round_trips() {
     assert_eq!(open(&disk).current(SHARD).unwrap().unwrap().meta(), &SnapshotMeta::default());
 }
 
-fn error_after(corrupt: impl FnOnce(&SimDisk)) -> Error {
+fn error_after_corruption(corrupt: impl FnOnce(&SimDisk)) -> Error {
     let disk = SimDisk::new();
     write(&open(&disk), 1, &content(1, CORRUPTION_TEST_BYTES)).unwrap();
     corrupt(&disk);
@@ -218,7 +219,7 @@ fn bit_flip_is_detected() {
     let ends = (0..200).chain(len - 200..len);
     for offset in ends.chain((0..len).step_by(2777)) {
         let error =
-            error_after(|disk| disk.flip_bit(&current_path(), offset, u8::try_from(offset % 8).unwrap()));
+            error_after_corruption(|disk| disk.flip_bit(&current_path(), offset, u8::try_from(offset % 8).unwrap()));
         match error {
             Error::Corrupt { path, offset: reported, .. } => {
                 assert_eq!(path, current_path());
@@ -236,7 +237,7 @@ fn truncated_file_is_detected() {
     write(&open(&disk), 1, &content(1, CORRUPTION_TEST_BYTES)).unwrap();
     let len = disk.contents(&current_path()).len();
     for truncated_len in (0..100).chain([len / 2, len - 25, len - 24, len - 1]) {
-        let error = error_after(|disk| disk.truncate(&current_path(), truncated_len));
+        let error = error_after_corruption(|disk| disk.truncate(&current_path(), truncated_len));
         assert!(matches!(error, Error::Corrupt { .. }), "{truncated_len}: {error}");
     }
 }

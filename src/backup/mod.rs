@@ -1,4 +1,5 @@
-//! Backup and restore. A backup is a directory with a manifest, and every shard's snapshot, journal and archive.
+//! Backup and restore. A backup is a directory that holds a manifest and, for every shard, its snapshot, its
+//! journal (event files) and its archive (the orders of finished sales).
 
 mod error;
 pub(crate) mod lanes;

@@ -19,7 +19,7 @@ use crate::tls::pem;
 
 /// Validity period of a CA certificate.
 const LIFETIME: Duration = Duration::from_secs(3_650 * 86_400);
-/// Certificates are backdated so that machines with slow clocks accept them.
+/// How far in the past a certificate's validity starts, so that machines with slow clocks accept it.
 const BACKDATE: Duration = Duration::from_secs(2 * 86_400);
 pub(super) const KEY_MODE: u32 = 0o600;
 pub(super) const CERTIFICATE_MODE: u32 = 0o644;
@@ -40,7 +40,7 @@ pub(super) struct CaPaths {
 }
 
 impl CertificateAuthority {
-    /// Loads the CA, or returns `None` if neither file exists. Blocks.
+    /// Loads the CA with blocking I/O, or returns `None` if neither file exists.
     pub(super) fn open(paths: &CaPaths) -> Result<Option<CertificateAuthority>, Error> {
         let CaPaths { certificates, key } = paths;
         let incomplete = |existing: &Path, missing: &Path| Error::IncompleteCa {
@@ -69,8 +69,8 @@ impl CertificateAuthority {
         Ok(Some(CertificateAuthority { paths: paths.clone(), issuer, signing_certificate, trusted }))
     }
 
-    /// Creates and writes a new signing CA for `cluster`. The `trusted` certificates stay in the bundle.
-    /// Blocks.
+    /// Creates and writes a new signing CA for `cluster`. The `trusted` certificates stay in the bundle. Uses
+    /// blocking I/O.
     pub(super) fn create(
         paths: &CaPaths,
         cluster: &str,
@@ -92,13 +92,14 @@ impl CertificateAuthority {
             trusted: [vec![signing_certificate.clone()], trusted].concat(),
             signing_certificate,
         };
-        // Write the bundle first: after a crash in between, the old key still matches a certificate in it.
+        // Write the bundle before the key. After a crash between the two writes, the old key still matches a
+        // certificate in the bundle.
         authority.write_bundle()?;
         write_atomically(&paths.key, &key_pem, KEY_MODE)?;
         Ok(authority)
     }
 
-    /// Removes all certificates except the signing CA's from the bundle. Blocks.
+    /// Removes all certificates except the signing CA's from the bundle. Uses blocking I/O.
     pub(super) fn remove_old_cas(&mut self) -> Result<(), Error> {
         self.trusted = vec![self.signing_certificate.clone()];
         self.write_bundle()
@@ -113,7 +114,8 @@ impl CertificateAuthority {
     ) -> Result<(String, String), rcgen::Error> {
         (params.not_before, params.not_after) = validity_period(lifetime);
         params.use_authority_key_identifier_extension = true;
-        // Every full TLS handshake signs with this key, and P-256 is many times faster than the default P-384.
+        // Every full TLS handshake signs with this key, and P-256 is many times faster than the default
+        // P-384.
         let key_pair = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         let certificate = params.signed_by(&key_pair, &self.issuer)?;
         Ok((certificate.pem(), key_pair.serialize_pem()))

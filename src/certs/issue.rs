@@ -45,7 +45,7 @@ pub(crate) enum IssueMode {
     DropOldCa,
 }
 
-/// Issues certificates. Blocks.
+/// Issues certificates with blocking I/O.
 pub(crate) fn issue(request: &IssueRequest<'_>) -> Result<IssueReport, Error> {
     private::create_dir(&request.tls.directory).map_err(Error::io("create", &request.tls.directory))?;
     let bundle = request.tls.paths(0).ca;

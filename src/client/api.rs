@@ -27,7 +27,8 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(15);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for a download's whole body.
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(3_600);
-/// Timeout for a download's response headers. A node allows itself two minutes to write the snapshot.
+/// Timeout for a download's response headers. A node may take up to two minutes to write the snapshot before
+/// it responds.
 const DOWNLOAD_START_TIMEOUT: Duration = Duration::from_secs(130);
 /// How long a download may stall before the next node is tried.
 const DOWNLOAD_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -106,13 +107,13 @@ impl Call {
     }
 }
 
-/// A request to one node that ended without a definite response.
+/// A request to one node that ended without a definite response: either no response, or status 503 or 504.
 struct NodeFailure {
     reason: String,
     kind: FailureKind,
 }
 
-/// Ordered by how far the request got.
+/// How a request to one node failed. Variants are ordered by how far the request got.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum FailureKind {
     NotConnected,
@@ -183,7 +184,8 @@ impl Api {
         }
     }
 
-    /// Adds retries after 429 to [`Api::call`], for commands that send many requests.
+    /// Like [`Api::call`], but also retries with backoff after status 429. Meant for commands that send many
+    /// requests.
     pub(super) async fn call_with_backoff(&self, call: Call) -> Result<Reply, Error> {
         for delay in BACKOFF_MS {
             match self.call(call.clone()).await {
@@ -297,7 +299,7 @@ impl Api {
     }
 }
 
-/// Streams a response body to a file. The outer error is a local I/O failure; the inner one is a failed
+/// Streams a response body to a file. The outer error is a local I/O failure; the inner error is a failed
 /// transfer.
 async fn save_body(mut response: Response, path: &Path) -> Result<Result<(), String>, Error> {
     let mut file = backup::private::create_file(path).map_err(backup::Error::io("create", path))?;

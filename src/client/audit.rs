@@ -64,8 +64,8 @@ fn format_nodes(ids: &[u64]) -> String {
     }
 }
 
-/// Formats per-product counts, currency totals and open alarms. Returns `None` if no product was paid for
-/// through the payment provider.
+/// Formats per-product counts, currency totals and open alarms (payments that need an operator's attention).
+/// Returns `None` if no product was paid for through the payment provider.
 fn format_payments(report: &AuditReport) -> Option<String> {
     let with_payments = || report.products.iter().filter(|product| has_payments(&product.payments));
     with_payments().next()?;
@@ -127,7 +127,7 @@ fn format_totals(totals: &CurrencyTotals) -> String {
     format!("{pending} to capture, {captured} captured, {refunded} refunded, {refunding} being refunded")
 }
 
-/// Formats the listed alarms and the number of unlisted ones.
+/// Formats the alarms that the report lists, followed by the number of alarms that it omits.
 fn format_alarms(payments: &PaymentAudit) -> Option<String> {
     let listed = &payments.open_alarms;
     let mut table = Table::new(["ALARM", "reservation", "product", "try", "payment"]);

@@ -119,8 +119,8 @@ async fn replacement_is_not_confused_with_truncated_queued_entry() {
     assert_eq!(shard1.try_get_log_entries(1..).await.unwrap(), entries(2, 1..5, 100));
 }
 
-/// Truncation must be durable on return, because a snapshot that replaces the entries may reach the disk
-/// before the next frame.
+/// The disk crashes right after `truncate_after` returns. The truncation must already be durable, because a
+/// snapshot that replaces the entries may reach the disk before the log's next write.
 #[tokio::test]
 async fn truncation_survives_crash() {
     let (disk, log, mut shard1) = new_log(options(WriteMode::Threads));
@@ -209,7 +209,7 @@ async fn multi_frame_append_is_acknowledged_after_last_frame() {
 async fn out_of_sequence_or_oversized_append_is_rejected() {
     let (_, _log, mut shard1) = new_log(options(WriteMode::Threads));
     append(&mut shard1, entries(1, 0..3, 10)).await.unwrap();
-    for invalid in [entries(1, 4..6, 10), entries(1, 2..4, 10), entries(1, 3..4, SEGMENT as usize)] {
+    for invalid in [entries(1, 4..6, 10), entries(1, 2..4, 10), entries(1, 3..4, SEGMENT_BYTES as usize)] {
         let error = start_append(&mut shard1, invalid).await.unwrap_err();
         assert_eq!(error.kind(), std::io::ErrorKind::InvalidInput, "{error}");
     }

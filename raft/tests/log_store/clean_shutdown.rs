@@ -1,5 +1,5 @@
-//! Clean shutdown marker tests. No frame can be torn after a clean shutdown, so a log that ends anywhere else
-//! must fail to open.
+//! Tests of the clean shutdown marker, a file that records where the log ended. No frame (batch of records)
+//! can be torn after a clean shutdown, so a log that does not end at the recorded position must fail to open.
 
 use std::path::PathBuf;
 
@@ -17,7 +17,7 @@ fn has_marker(disk: &SimDisk) -> bool {
 }
 
 async fn closed_log_disk() -> SimDisk {
-    let (disk, log) = several_segments().await;
+    let (disk, log) = log_with_several_segments().await;
     assert!(!has_marker(&disk));
     log.close().await;
     assert!(has_marker(&disk));
@@ -72,10 +72,10 @@ async fn empty_log_writes_no_marker() {
 #[tokio::test]
 async fn lost_page_in_last_frame_is_reported() {
     let (segment, start, len) = last_frame(&closed_log_disk().await);
-    assert!(len > PAGE);
-    for page in (start..start + len).step_by(PAGE) {
+    assert!(len > PAGE_BYTES);
+    for page in (start..start + len).step_by(PAGE_BYTES) {
         let disk = closed_log_disk().await;
-        overwrite(&disk, &segment, page, &[0; PAGE]);
+        overwrite(&disk, &segment, page, &[0; PAGE_BYTES]);
         let error = open_error(&disk);
         let Error::Corrupt { path, offset, reason } = &error else { panic!("{error}") };
         assert_eq!((path, *offset), (&segment, start as u64), "{error}");
@@ -148,7 +148,7 @@ async fn marker_write_is_crash_atomic() {
     let (mut with_marker, mut without_marker) = (0, 0);
     for operations in 0..8 {
         for seed in 0..8 {
-            let (disk, log) = several_segments().await;
+            let (disk, log) = log_with_several_segments().await;
             disk.cut_power_after(operations);
             log.close().await;
             disk.crash(seed);
@@ -192,7 +192,7 @@ async fn crash_after_reopen_leaves_no_stale_marker() {
 
 #[tokio::test]
 async fn discarded_torn_frame_does_not_fail_later_open() {
-    let (disk, log) = several_segments().await;
+    let (disk, log) = log_with_several_segments().await;
     disk.kill();
     drop(log);
     let (segment, start, _) = last_frame(&disk);

@@ -1,4 +1,5 @@
-//! Segment rotation, purging, recycling and cleaning.
+//! Tests of log segment files: rotation, purging, recycling (reusing a freed file) and cleaning (copying the
+//! remaining entries out of an old segment so that it can be freed).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -48,7 +49,8 @@ async fn real_disk_rotates_frees_and_detects_corruption() {
 
     let oldest = RealDisk.list(&dir).unwrap().into_iter().find(|name| name.ends_with(".log")).unwrap();
     assert_ne!(oldest, "00000000000000000001.log");
-    // The first frame is only one page long if the writer took a purge without the next entry.
+    // Damage the first page of the first frame (batch of records). That frame has no second page if it holds
+    // only a purge record.
     RealDisk.open(&dir.join(&oldest)).unwrap().write_at(5000, b"damage").unwrap();
     let error = open().err().unwrap().to_string();
     assert!(error.contains(&oldest) && error.contains("byte 4096"), "{error}");
@@ -152,7 +154,7 @@ async fn new_segment_size_applies_to_next_segment() {
     log.close().await;
 
     let log =
-        open_with(&disk, Options { segment_bytes: 4 * SEGMENT, ..options(WriteMode::Threads) }).unwrap();
+        open_with(&disk, Options { segment_bytes: 4 * SEGMENT_BYTES, ..options(WriteMode::Threads) }).unwrap();
     append(&mut shard(&log, 1), entries(1, 3..60, 4000)).await.unwrap();
     append(&mut shard(&log, 1), entries(1, 60..61, 100_000)).await.unwrap();
     log.close().await;

@@ -1,5 +1,5 @@
-//! Corruption after a process kill. A torn final frame is discarded; earlier corruption fails with the file
-//! and offset.
+//! Corruption after a process kill. A torn final frame (batch of records) is discarded. Earlier corruption
+//! makes opening fail with an error that names the file and offset.
 
 use raft::disk::{Disk, SimDisk};
 use raft::log::{Error, Options, WriteMode};
@@ -7,7 +7,7 @@ use raft::log::{Error, Options, WriteMode};
 use crate::support::*;
 
 async fn killed_log_disk() -> SimDisk {
-    let (disk, log) = several_segments().await;
+    let (disk, log) = log_with_several_segments().await;
     disk.kill();
     drop(log);
     disk
@@ -26,7 +26,7 @@ async fn bit_flip_before_last_frame_is_reported() {
     for (index, segment) in segments.iter().enumerate() {
         let frames = frames(&intact, segment);
         let checked = if index + 1 == segments.len() { &frames[..frames.len() - 1] } else { &frames[..] };
-        for &(start, len) in [(0, PAGE)].iter().chain(checked) {
+        for &(start, len) in [(0, PAGE_BYTES)].iter().chain(checked) {
             for offset in
                 [start, start + 20, start + usize::try_from(rng.below(len as u64)).unwrap(), start + len - 1]
             {
@@ -57,7 +57,7 @@ async fn corrupt_last_frame_is_discarded() {
         let disk = killed_log_disk().await;
         disk.flip_bit(segment, offset, 0);
         assert_eq!(recovered_entry_count(&disk).await, 39, "{offset}");
-        // The frame that overwrites the torn one must survive and not be confused with it.
+        // The frame that overwrites the torn frame must survive, and must not be mistaken for the torn frame.
         let log = open(&disk, WriteMode::Caller).unwrap();
         append(&mut shard(&log, 1), entries(2, 39..40, 10)).await.unwrap();
         drop(log);
@@ -80,10 +80,12 @@ async fn missing_segment_fails_open() {
     }
 }
 
+/// The high-water mark file records the number of the newest segment, in two copies (slots). The log opens if
+/// one copy is corrupt, but not if both are.
 #[tokio::test]
 async fn high_water_mark_survives_one_corrupt_slot_but_not_two() {
     let high_water_mark = dir().join("made");
-    for corrupt_slots in [&[0][..], &[PAGE][..], &[0, PAGE][..]] {
+    for corrupt_slots in [&[0][..], &[PAGE_BYTES][..], &[0, PAGE_BYTES][..]] {
         let disk = killed_log_disk().await;
         corrupt_slots.iter().for_each(|slot| disk.flip_bit(&high_water_mark, slot + 9, 1));
         match open(&disk, WriteMode::Caller) {
@@ -109,7 +111,7 @@ async fn high_water_mark_survives_one_corrupt_slot_but_not_two() {
 #[tokio::test]
 async fn truncated_segment_fails_open() {
     let segments = segments(&killed_log_disk().await);
-    for len in [0, 100, PAGE, SEGMENT as usize - PAGE] {
+    for len in [0, 100, PAGE_BYTES, SEGMENT_BYTES as usize - PAGE_BYTES] {
         let disk = killed_log_disk().await;
         disk.truncate(&segments[1], len);
         let error = open_error(&disk);

@@ -1,9 +1,9 @@
 //! Seeded crash tests: run random operations, crash at a random point, and check the recovered state against
 //! a model.
 //!
-//! The model records each shard's state after every step. The recovered state must be one of those and no
-//! older than the last acknowledged one. This shows that no acknowledged write is lost, votes never regress,
-//! and stale data never reappears.
+//! The model records each shard's state after every step. The recovered state must be one of the recorded
+//! states, and no older than the last acknowledged state. This shows that no acknowledged write is lost,
+//! votes never regress, and stale data never reappears.
 
 use std::collections::BTreeMap;
 use std::{fmt, io};
@@ -114,6 +114,7 @@ struct Coverage {
     power_cuts: usize,
     entries_relocated: u64,
     entries_reread: u64,
+    /// Number of times that the log's first segment was found to have been freed.
     segments_freed: usize,
 }
 

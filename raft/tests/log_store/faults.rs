@@ -64,7 +64,7 @@ async fn full_disk_fails_log_only_when_segments_run_out() {
         let fatal = FatalErrors::default();
         let (disk, log, mut shard1) = new_log(Options { on_fatal: fatal.hook(), ..options(write_mode) });
         append(&mut shard1, entries(1, 0..1, 100)).await.unwrap();
-        disk.set_capacity(Some(2 * SEGMENT as usize + HIGH_WATER_MARK_BYTES));
+        disk.set_capacity(Some(2 * SEGMENT_BYTES as usize + HIGH_WATER_MARK_BYTES));
         let mut written = 1;
         while append(&mut shard1, entries(1, written..written + 1, 5000)).await.is_ok() {
             written += 1;
@@ -87,7 +87,7 @@ async fn allocation_error_is_published_early_and_clears() {
     let log = open_with(&disk, Options { on_fatal: fatal.hook(), ..options(WriteMode::Threads) }).unwrap();
     let (mut shard1, mut allocation_error) = (shard(&log, 1), log.watch_allocation_error());
     append(&mut shard1, entries(1, 0..1, 100)).await.unwrap();
-    disk.set_capacity(Some(2 * SEGMENT as usize + HIGH_WATER_MARK_BYTES));
+    disk.set_capacity(Some(2 * SEGMENT_BYTES as usize + HIGH_WATER_MARK_BYTES));
     let mut written = 1;
     while log.stats().segments == 1 {
         append(&mut shard1, entries(1, written..written + 1, 5000)).await.unwrap();
@@ -115,8 +115,9 @@ async fn recycling_needs_no_free_space() {
             append(&mut shard1, entries(1, index..index + 1, 5000)).await.unwrap();
             shard1.purge(log_id(1, index)).await.unwrap();
             if index == 50 {
-                // Leave space only for the existing segments and one whose allocation may be in progress.
-                disk.set_capacity(Some(4 * SEGMENT as usize + HIGH_WATER_MARK_BYTES));
+                // Leave space only for the existing segments and for one more segment, whose allocation may
+                // be in progress.
+                disk.set_capacity(Some(4 * SEGMENT_BYTES as usize + HIGH_WATER_MARK_BYTES));
             }
         }
     }

@@ -46,7 +46,7 @@ fn restore_log(disk: &SimDisk) {
     disk.create_dir(&dir()).unwrap();
     // The sample omits the segment's trailing zeros.
     let mut bytes = fs::read(sample_path()).unwrap();
-    bytes.resize(SEGMENT as usize, 0);
+    bytes.resize(SEGMENT_BYTES as usize, 0);
     disk.create(&dir().join("00000000000000000001.log")).unwrap().write_at(0, &bytes).unwrap();
 }
 

@@ -16,10 +16,11 @@ use raft::log::{Error, Log, OnFatal, Options, ShardLog, WriteMode};
 use raft::types::{Entry, LeaderId, LogId, Payload, Types, Vote};
 
 /// Page size, which is also the size of a segment header.
-pub(crate) const PAGE: usize = 4096;
-pub(crate) const HIGH_WATER_MARK_BYTES: usize = 2 * PAGE;
+pub(crate) const PAGE_BYTES: usize = 4096;
+/// Size of the high-water mark file, which records the number of the newest segment.
+pub(crate) const HIGH_WATER_MARK_BYTES: usize = 2 * PAGE_BYTES;
 /// The minimum segment size, so that tests rotate segments often.
-pub(crate) const SEGMENT: u32 = 64 << 10;
+pub(crate) const SEGMENT_BYTES: u32 = 64 << 10;
 
 /// Collects the errors passed to the log's fatal-error hook.
 #[derive(Clone, Default)]
@@ -38,10 +39,11 @@ impl FatalErrors {
 
 pub(crate) fn options(write_mode: WriteMode) -> Options {
     let on_fatal = OnFatal::new(|error| eprintln!("fatal log error: {error}"));
-    Options { segment_bytes: SEGMENT, cache_bytes: 1 << 20, write_mode, on_fatal, ..Options::default() }
+    Options { segment_bytes: SEGMENT_BYTES, cache_bytes: 1 << 20, write_mode, on_fatal, ..Options::default() }
 }
 
-/// Stalls all syncs until dropped, so that a test that panics does not hang while closing the log.
+/// Guard that stalls all syncs. Dropping it resumes them, so a panicking test does not hang while closing the
+/// log.
 pub(crate) struct StalledSyncs(SimDisk);
 
 pub(crate) fn stall_syncs(disk: &SimDisk) -> StalledSyncs {
@@ -124,8 +126,9 @@ pub(crate) async fn wait_until(description: &str, mut condition: impl FnMut() ->
     assert!(wait.await.is_ok(), "timed out waiting until {description}");
 }
 
-/// Creates a log with 40 entries across several segments. Its last frame spans several pages.
-pub(crate) async fn several_segments() -> (SimDisk, Log) {
+/// Creates a log with 40 entries across several segments. Its last frame (batch of records) spans several
+/// pages.
+pub(crate) async fn log_with_several_segments() -> (SimDisk, Log) {
     let (disk, log, mut shard1) = new_log(options(WriteMode::Caller));
     for index in 0..40 {
         append(&mut shard1, entries(1, index..index + 1, 8000)).await.unwrap();
@@ -162,9 +165,9 @@ pub(crate) fn frames(disk: &SimDisk, segment: &Path) -> Vec<(usize, usize)> {
     let is_frame = |offset: &usize| bytes[*offset..].starts_with(b"FRAM");
     let len = |offset: usize| {
         let body = u32::from_le_bytes(bytes[offset + 16..offset + 20].try_into().unwrap()) as usize;
-        (32 + body).next_multiple_of(PAGE)
+        (32 + body).next_multiple_of(PAGE_BYTES)
     };
-    (PAGE..bytes.len()).step_by(PAGE).filter(is_frame).map(|offset| (offset, len(offset))).collect()
+    (PAGE_BYTES..bytes.len()).step_by(PAGE_BYTES).filter(is_frame).map(|offset| (offset, len(offset))).collect()
 }
 
 pub(crate) struct SeededRng(pub(crate) u64);

@@ -1,4 +1,4 @@
-//! Append streams to one real follower.
+//! Tests of append streams (pipelined `AppendEntries` requests) to one real follower.
 
 use std::time::Duration;
 
@@ -69,8 +69,8 @@ fn commit_only_append() -> AppendEntriesRequest<Types> {
 }
 
 /// When two appends in flight end at the same entry, the first response must be held back. openraft would
-/// count it as acknowledging the second append too, and so as proof of leadership at the time the second was
-/// sent.
+/// count it as acknowledging the second append too, and therefore as proof that this node was still the
+/// leader when the second append was sent.
 #[tokio::test]
 async fn response_waits_for_later_append_with_same_last_entry() {
     let pair = Pair::start().await;

@@ -1,4 +1,4 @@
-//! Calls between two nodes, and their failure modes.
+//! Calls (application-level RPCs) between two nodes, and their failure modes.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -286,9 +286,10 @@ async fn shutdown_stops_calls_and_listener() {
     timeout(TEST_TIMEOUT, idle.shutdown()).await.unwrap();
 }
 
-/// Node 2 belongs to another cluster of the same name, which has its own node 1.
+/// Node 1 uses `call_once` on node 2, which belongs to another cluster of the same name. That cluster has its
+/// own node 1. Node 2 must not register the caller, and its later rejection must not evict the caller.
 #[tokio::test]
-async fn visit_to_another_cluster_has_no_effect() {
+async fn call_once_to_another_cluster_has_no_effect() {
     let (server, _) = start_server(options(2), ANY_PORT).await;
     let (own_options, address) = (options(1), server.address().to_string());
     let (registry, peers) = (own_options.registry.clone(), Peers::new(own_options, []));
@@ -305,6 +306,8 @@ async fn visit_to_another_cluster_has_no_effect() {
     server.shutdown().await;
 }
 
+/// A node that is waiting to join the cluster connects with three different data directories in turn. A call
+/// does not tie the node's id to a directory, but a Raft message does.
 #[tokio::test]
 async fn waiting_node_is_registered_at_its_first_raft_message() {
     let (server, _) = start_server(options(2), ANY_PORT).await;

@@ -124,7 +124,8 @@ async fn append_stream_backs_off_while_node_is_down_then_recovers() {
         network.stream_append(single(append(0..1, 1)), rpc_option()).await.is_ok()
     })
     .await;
-    // Each attempt waits for up to 100 ms. Unlike elapsed time, their number excludes a pause of this process.
+    // Each attempt waits for up to 100 ms. Count attempts instead of elapsed time, so that a pause of this
+    // process cannot fail the test.
     assert!(attempts <= 5, "reconnected after {attempts} attempts");
     peers.shutdown().await;
     node.stop().await;

@@ -110,8 +110,8 @@ impl Export {
         &self,
         mut visit: impl FnMut(OrderDetails, Timestamp, Value) -> io::Result<()>,
     ) -> Result<u64, Error> {
-        // Request a consistent read for every page, because a failover may move the export to a node that
-        // lags.
+        // Request a consistent read for every page, because the export may switch to a lagging node if its
+        // current node fails.
         let mut pages = Pages::new(&self.api, self.filter.list_call().query("consistent", Some("true")));
         let mut count = 0;
         while let Some(page) = pages.next::<OrderDetails>().await? {

@@ -11,7 +11,7 @@ use crate::client::reply::Reply;
 use crate::client::{Api, Call, Error, List, Order, path};
 
 const RATE_LIMIT_PAUSE: Duration = Duration::from_millis(500);
-/// Enough retries to outlast a per-minute rate limit.
+/// Maximum retries after status 429, enough to outlast a per-minute rate limit.
 const RATE_LIMIT_RETRIES: u32 = 150;
 
 /// An order with the fields that fulfilment needs.
@@ -35,7 +35,7 @@ pub(super) struct OrderDetails {
 pub(super) struct Charge {
     #[serde(rename = "type")]
     pub(super) kind: String,
-    /// In minor units, and negative for a discount.
+    /// In minor units (such as cents), and negative for a discount.
     pub(super) amount: i64,
 }
 
@@ -111,8 +111,8 @@ impl Pages<'_> {
         items.collect::<Result<_, _>>().map(Some).map_err(|error| invalid(error.to_string()))
     }
 
-    /// Sends `call`, retrying on 429. Viewer tokens are rate-limited by IP address, and a long list exceeds
-    /// the default limit.
+    /// Sends `call`, retrying on 429. Viewer (read-only) tokens are rate-limited by IP address, and a long
+    /// list exceeds the default limit.
     async fn fetch(&self, call: Call) -> Result<Reply, Error> {
         for _ in 0..RATE_LIMIT_RETRIES {
             match self.api.call(call.clone()).await {

@@ -28,7 +28,7 @@ pub(crate) const INLINE: CallKind = CallKind(5);
 /// The only shard that test nodes host.
 pub(crate) const SHARD: u16 = 7;
 
-/// The only node that test nodes do not know as a node of their cluster.
+/// A node that is waiting to join the cluster. Test nodes treat every other id as belonging to their cluster.
 pub(crate) const WAITING_NODE: NodeId = 404;
 
 #[derive(Default)]

@@ -35,7 +35,8 @@ impl Pair {
         Self { node, peers }
     }
 
-    /// Connects first, because an append stream waits only `backoff_max` for a connection.
+    /// Returns the leader's openraft client for `shard`. Connects first, because an append stream waits only
+    /// `backoff_max` for a connection.
     pub(crate) async fn network_for<S: SnapshotSource>(&self, shard: u16) -> Network<S> {
         self.peers.connect_all().unwrap();
         wait_until("the follower is connected", async || self.peers.connected_nodes() == [FOLLOWER]).await;
