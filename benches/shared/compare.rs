@@ -8,7 +8,8 @@ const BUILT_BINARY: &str = env!("CARGO_BIN_EXE_flashsale");
 
 /// Builds `compare` with this benchmark's profile, and replaces this process with it.
 pub(crate) fn run(scenario: &str) -> ! {
-    let directory = Path::new(BUILT_BINARY).parent().and_then(Path::file_name).expect("a profile's directory");
+    let directory =
+        Path::new(BUILT_BINARY).parent().and_then(Path::file_name).expect("a profile's directory");
     let profile = if directory == "debug" { "dev".as_ref() } else { directory };
     let error = Command::new(env!("CARGO"))
         .args(["run", "--quiet", "--package", "harness", "--bin", "compare", "--profile"])

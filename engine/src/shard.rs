@@ -57,7 +57,7 @@ pub struct Shard {
     pub(crate) now: LogTime,
     pub(crate) rules_version: u16,
     /// The newest rules version that this replica supports. Not replicated.
-    pub(crate) max_rules: u16,
+    pub(crate) max_rules_version: u16,
     /// The key for hashing client-controlled input. `None` until the shard is initialized.
     pub(crate) secret: Option<[u8; 16]>,
     pub(crate) event_sequence: u64,
@@ -102,7 +102,7 @@ impl Shard {
             id,
             now: LogTime::default(),
             rules_version: INITIAL_RULES_VERSION,
-            max_rules: MAX_RULES_VERSION,
+            max_rules_version: MAX_RULES_VERSION,
             secret: None,
             event_sequence: 0,
             products: Products::default(),
@@ -132,7 +132,7 @@ impl Shard {
     /// rolling upgrades.
     #[must_use]
     pub fn with_max_rules(self, version: u16) -> Shard {
-        Shard { max_rules: version, ..self }
+        Shard { max_rules_version: version, ..self }
     }
 
     pub fn id(&self) -> ShardId {

@@ -141,7 +141,9 @@ impl<P: Ports> Context<P> {
         deadline: Instant,
     ) -> Result<(), Problem> {
         // The cache may not have the group's newest products yet.
-        self.catch_up(headers, Some(ProductId::from(group)), deadline).await.map_err(|_| lanes_behind_problem())?;
+        self.catch_up(headers, Some(ProductId::from(group)), deadline)
+            .await
+            .map_err(|_| lanes_behind_problem())?;
         let filter = ProductFilter { sku: None, group: Some(group.clone()) };
         let mut products = self.ports.inventory().products(&filter, None, usize::MAX);
         products.retain(|product| product.terms.lanes > 1);
@@ -192,7 +194,10 @@ impl<P: Ports> Context<P> {
                 let gathered = with_deadline(deadline, inventory.gather_units(id, units, deadline)).await;
                 gathered.and_then(Result::ok).ok_or(SubmitError::Unavailable)?;
             }
-            match self.submit_delayed(shard, (command.clone(), scope.clone()), claimed_arrival, deadline).await {
+            match self
+                .submit_delayed(shard, (command.clone(), scope.clone()), claimed_arrival, deadline)
+                .await
+            {
                 Err(problem) if is_possible && problem.code() == Code::StockCommitted => {}
                 // A node whose process was just suspended backdates requests to the start of the suspension.
                 // The leader then sees this retry as older than the refusal of the previous try, and rejects

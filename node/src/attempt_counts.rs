@@ -47,14 +47,14 @@ impl AttemptSource {
 impl Node {
     /// Sets the function that reads this node's counters. Only the first call has an effect.
     pub fn set_attempt_source(&self, read: impl Fn() -> AttemptCounts + Send + Sync + 'static) {
-        self.attempt_source.0.get_or_init(|| Box::new(read));
+        self.attempt_counters.0.get_or_init(|| Box::new(read));
     }
 
     /// Returns the counters of every node. The value is `None` for a node that is down, is slow, or runs a
     /// release without this call. Needs no quorum.
     pub async fn attempt_counts(&self) -> BTreeMap<NodeId, Option<AttemptCounts>> {
         let mut counts = BTreeMap::from_iter(self.directory.nodes().into_iter().map(|node| (node, None)));
-        counts.insert(self.config.node, self.attempt_source.read());
+        counts.insert(self.config.node, self.attempt_counters.read());
         let deadline = Instant::now() + PEER_TIMEOUT;
         let fetch = |peer| async move {
             let response = self.peers.call(peer, 0, call::ATTEMPT_COUNTS, Bytes::new(), deadline).await;

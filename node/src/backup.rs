@@ -117,7 +117,7 @@ impl Node {
         after: u64,
         through: u64,
     ) -> Result<Bytes, BackupReadError> {
-        if !self.holds(shard) {
+        if !self.serves_shard(shard) {
             return self.read_remote_file(shard, Read::JournalPage { after, through }).await;
         }
         // A replica that is behind may have the events, but not know of a later erasure.

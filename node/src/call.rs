@@ -12,9 +12,9 @@ pub const LEADER_INFO: CallKind = CallKind(2);
 /// Fetches the node's wall clock and its estimate of log time.
 pub const NODE_TIME: CallKind = CallKind(3);
 /// Fetches the status report of the node's replica of a shard.
-pub const REPORT: CallKind = CallKind(4);
+pub const REPLICA_REPORT: CallKind = CallKind(4);
 /// Fetches the next page of a report's audit results.
-pub const REPORT_PAGE: CallKind = CallKind(5);
+pub const REPLICA_REPORT_PAGE: CallKind = CallKind(5);
 /// Fetches the replica's state hashes at the given log indexes.
 pub const STATE_HASHES: CallKind = CallKind(6);
 /// Checks whether the node can accept a leadership transfer: it has disk space and is not shutting down.
@@ -36,7 +36,7 @@ pub const ATTEMPT_COUNTS: CallKind = CallKind(14);
 /// Fetches the node's status and the memberships of its Raft groups. Not specific to a shard.
 pub const NODE_STATUS: CallKind = CallKind(16);
 /// Requests the next step of a node replacement from a shard's leader.
-pub const MEMBERSHIP_CHANGE: CallKind = CallKind(17);
+pub const REPLACEMENT_STEP: CallKind = CallKind(17);
 /// Sends the node replacement history, including retired ids. Not specific to a shard.
 pub const REPLACEMENT_HISTORY: CallKind = CallKind(18);
 /// Long-polls for changes to a shard's cached products after a given log index.
@@ -49,7 +49,7 @@ pub const ACCESS_VIEWS: CallKind = CallKind(28);
 pub const DRAW_PROOF: CallKind = CallKind(29);
 /// Long-polls for changes to the leaders and members of the node's Raft groups, or to the cluster's list of
 /// nodes. Not specific to a shard.
-pub const DIRECTORY: CallKind = CallKind(19);
+pub const POLL_DIRECTORY: CallKind = CallKind(19);
 /// Fetches the committed membership from a shard's leader, after a leadership check.
 pub const CONFIRMED_MEMBERS: CallKind = CallKind(20);
 /// Fetches the node's addresses, zone, role and view of the cluster, to plan a cluster change (such as adding

@@ -53,7 +53,7 @@ pub struct Config {
     /// Newest rules version (version of the state machine's logic) that this node supports, normally
     /// [`engine::MAX_RULES_VERSION`]. Tests override it to simulate an older or newer release during a
     /// rolling upgrade.
-    pub max_rules: u16,
+    pub max_rules_version: u16,
 }
 
 /// The properties of a node that determine which shards it may hold.
@@ -126,14 +126,14 @@ impl Config {
 
     /// Returns whether enough storage nodes are configured to found (bootstrap) a new cluster. If not, the
     /// nodes can only join an existing cluster.
-    pub fn can_found(&self) -> bool {
+    pub fn can_bootstrap(&self) -> bool {
         self.storage_nodes().len() >= usize::from(self.replicas)
     }
 
     /// Returns the initial placement of each shard's replicas in a new cluster. The result is empty if
-    /// [`Config::can_found`] is false.
-    pub(crate) fn founding_placement(&self) -> Vec<ShardPlacement> {
-        if !self.can_found() {
+    /// [`Config::can_bootstrap`] is false.
+    pub(crate) fn initial_placement(&self) -> Vec<ShardPlacement> {
+        if !self.can_bootstrap() {
             return Vec::new();
         }
         placement::founding(&self.storage_nodes(), self.replicas, self.shards)
@@ -141,8 +141,8 @@ impl Config {
 
     /// Returns the initial voters of `shard` in a new cluster. Each call computes the placement of all
     /// shards.
-    pub fn founding_voters(&self, shard: ShardId) -> BTreeSet<NodeId> {
-        let placement = self.founding_placement().into_iter().nth(usize::from(shard.0));
+    pub fn initial_voters(&self, shard: ShardId) -> BTreeSet<NodeId> {
+        let placement = self.initial_placement().into_iter().nth(usize::from(shard.0));
         placement.map(|placement| placement.voters).unwrap_or_default()
     }
 
@@ -189,7 +189,7 @@ pub struct Env {
     pub beacon: Beacon,
     /// Number of draw entries whose result one Raft command records, from 1 to [`ALLOCATE_ENTRIES_MAX`].
     /// Tests lower it so that even a small draw needs several commands and can be interrupted.
-    pub allocation_entries: usize,
+    pub draw_entries_per_command: usize,
 }
 
 impl Env {
@@ -203,7 +203,7 @@ impl Env {
             tls: None,
             archive_index: IndexStorage::Disk,
             beacon: Beacon::default(),
-            allocation_entries: ALLOCATE_ENTRIES_MAX,
+            draw_entries_per_command: ALLOCATE_ENTRIES_MAX,
         }
     }
 }

@@ -41,7 +41,7 @@ pub(crate) struct NodeHandler {
     /// HTTP address for clients.
     pub(crate) http: String,
     /// The newest state machine version that this node supports.
-    pub(crate) max_rules: u16,
+    pub(crate) max_rules_version: u16,
     pub(crate) replicas: Replicas,
     /// The leader and members of every shard, as known to this node.
     pub(crate) directory: Directory,
@@ -57,7 +57,7 @@ pub(crate) struct NodeHandler {
     pub(crate) lanes: Lanes,
     pub(crate) delivery_status: DeliveryStatus,
     /// Reads the HTTP layer's counters of reservation and purchase requests.
-    pub(crate) attempt_source: AttemptSource,
+    pub(crate) attempt_counters: AttemptSource,
     pub(crate) reads: RemoteReads,
     pub(crate) is_short_of_memory: Arc<AtomicBool>,
     pub(crate) disk_shortage: DiskShortage,
@@ -113,9 +113,9 @@ impl NodeHandler {
             call::JOURNAL => repair::handle_call(replica, body).await,
             call::ARCHIVE => self.archive.handle_call(replica, body).await,
             call::DELIVERY_STATUS => self.delivery_status.handle_call(replica.shard, body),
-            call::REPORT => report::handle_request(replica, body).await,
-            call::REPORT_PAGE => report::handle_page_request(replica, body),
-            call::MEMBERSHIP_CHANGE => {
+            call::REPLICA_REPORT => report::handle_request(replica, body).await,
+            call::REPLICA_REPORT_PAGE => report::handle_page_request(replica, body),
+            call::REPLACEMENT_STEP => {
                 replace::handle_request(replica, &self.peers, &self.archive, body).await
             }
             _ => Err(Refusal::UnknownCallKind),
@@ -180,7 +180,7 @@ impl Handler for NodeHandler {
         match kind {
             call::REMOTE_READ => return self.reads.handle_call(ShardId(shard), &body).await,
             call::NODE_STATUS => return self.handle_status(&body).await,
-            call::DIRECTORY | call::CONFIRMED_MEMBERS => {
+            call::POLL_DIRECTORY | call::CONFIRMED_MEMBERS => {
                 return self.directory.handle_call(from, ShardId(shard), kind, &body).await;
             }
             call::CACHE_CHANGES | call::LOCAL_QUERIES | call::ACCESS_VIEWS | call::DRAW_PROOF => {
@@ -189,10 +189,10 @@ impl Handler for NodeHandler {
             call::NODE_REPORT | call::MOVE_STEP | call::MOVE_STAGES => {
                 return self.coordinator.handle_call(ShardId(shard), kind).await;
             }
-            call::RULES_VERSION => return Ok(codec::encode(&self.max_rules).into()),
+            call::RULES_VERSION => return Ok(codec::encode(&self.max_rules_version).into()),
             call::CAN_LEAD => return Ok(codec::encode(&self.can_accept_leadership()).into()),
             call::LANE_UNITS => return self.lanes.handle_call(&body).await,
-            call::ATTEMPT_COUNTS => return self.attempt_source.handle_call(),
+            call::ATTEMPT_COUNTS => return self.attempt_counters.handle_call(),
             call::MEMORY_SHORTAGE => {
                 return Ok(codec::encode(&self.is_short_of_memory.load(Ordering::Relaxed)).into());
             }

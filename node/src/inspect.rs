@@ -35,7 +35,7 @@ impl Node {
     pub(crate) fn has_initial_rules(&self, shard: ShardId) -> bool {
         self.replicas
             .slot(shard)
-            .is_none_or(|slot| slot.stats.active_rules() == engine::INITIAL_RULES_VERSION)
+            .is_none_or(|slot| slot.stats.active_rules_version() == engine::INITIAL_RULES_VERSION)
     }
 
     /// Subscribes to the sequence number of the local replica's newest event.

@@ -63,7 +63,7 @@ pub struct Node {
     pub(crate) archive: Archive,
     pub(crate) delivery_status: DeliveryStatus,
     /// Reads the HTTP layer's counters of reservation and purchase requests.
-    pub(crate) attempt_source: AttemptSource,
+    pub(crate) attempt_counters: AttemptSource,
     /// The state of the reads that this node sends to, or serves for, other nodes.
     pub(crate) reads: RemoteReads,
     pub(crate) is_short_of_memory: Arc<AtomicBool>,
@@ -174,7 +174,7 @@ impl Node {
     }
 
     /// Returns whether this node has a voting replica of `shard` that can serve reads.
-    pub fn holds(&self, shard: ShardId) -> bool {
+    pub fn serves_shard(&self, shard: ShardId) -> bool {
         self.replicas.slot(shard).is_some_and(Slot::is_serving)
     }
 

@@ -107,8 +107,8 @@ impl SavedState {
         config: &Config,
         shard: ShardId,
     ) -> Result<SavedState, Error> {
-        let (snapshots, max_rules) = (snapshots.clone(), config.max_rules);
-        let read = blocking::run(move || SavedState::read(&snapshots, shard, max_rules));
+        let (snapshots, max_rules_version) = (snapshots.clone(), config.max_rules_version);
+        let read = blocking::run(move || SavedState::read(&snapshots, shard, max_rules_version));
         read.await.map_err(|error| Error::State(error.into()))?
     }
 
@@ -116,11 +116,11 @@ impl SavedState {
         self.snapshot.is_some()
     }
 
-    fn read(snapshots: &SnapshotStore, shard: ShardId, max_rules: u16) -> Result<SavedState, Error> {
+    fn read(snapshots: &SnapshotStore, shard: ShardId, max_rules_version: u16) -> Result<SavedState, Error> {
         let snapshot = snapshots.current(shard)?;
         let engine = match &snapshot {
-            Some(file) => state_machine::load(shard, file, max_rules).map_err(Error::State)?,
-            None => engine::Shard::new(shard).with_max_rules(max_rules),
+            Some(file) => state_machine::load(shard, file, max_rules_version).map_err(Error::State)?,
+            None => engine::Shard::new(shard).with_max_rules(max_rules_version),
         };
         Ok(SavedState { engine: Box::new(engine), snapshot })
     }
@@ -187,7 +187,7 @@ impl Replica {
             journal.clone(),
             meta.as_ref(),
         )
-        .with_max_rules(deps.config.max_rules);
+        .with_max_rules(deps.config.max_rules_version);
         let (state_machine_dropped, tombstone) = (machine.dropped(), slot.tombstone());
         // `members::publish` enables elections once the replica has a current membership.
         let raft_config = openraft::Config { enable_elect: tombstone.is_none(), ..deps.raft_config.clone() };

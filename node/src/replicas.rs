@@ -109,7 +109,7 @@ pub(crate) struct Replicas {
 impl Replicas {
     /// Creates the slots, with no replica open.
     pub(crate) fn new(config: &Config, log: &Log) -> Replicas {
-        let founding = config.founding_placement();
+        let founding = config.initial_placement();
         let slots = (0..config.shards).map(ShardId).map(|shard| {
             let (mut founders, placement) = (config.members.clone(), founding.get(usize::from(shard.0)));
             founders.retain(|node, _| placement.is_some_and(|placement| placement.voters.contains(node)));

@@ -124,7 +124,7 @@ pub fn verify_snapshot(path: &Path, shard: ShardId) -> Result<VerifiedSnapshot, 
 /// Fails if the directory is not empty, a snapshot is invalid or the nodes are too few, and on I/O errors.
 pub fn restore(config: &Config, backup: &BackupFiles) -> Result<(), Error> {
     let target = config.data_dir.as_path();
-    if !config.can_found() {
+    if !config.can_bootstrap() {
         return Err(Error::TooFewNodes { replicas: config.replicas });
     }
     if std::fs::read_dir(target).is_ok_and(|mut entries| entries.next().is_some()) {
@@ -143,7 +143,7 @@ pub fn restore(config: &Config, backup: &BackupFiles) -> Result<(), Error> {
     let owner = Owner { cluster: config.cluster.clone(), node: config.node, shards: config.shards };
     let data_dir = DataDir::open(&disk, &staging, &owner)?;
     let store = SnapshotStore::open(Arc::clone(&disk), &data_dir.snapshot_dir())?;
-    let placements = config.founding_placement();
+    let placements = config.initial_placement();
     if placements.iter().any(|placement| !placement.voters.contains(&config.node)) {
         // Record that every shard already exists. Without this record, if none of a shard's own nodes was
         // restored, those nodes would bootstrap it again as an empty shard.

@@ -90,8 +90,16 @@ impl Node {
     ) -> Result<Node, Error> {
         #[cfg(feature = "injected-bugs")]
         inject_bug_from_env();
-        let Env { disk, write_mode, on_fatal, transport, tls, archive_index, beacon, allocation_entries } =
-            env;
+        let Env {
+            disk,
+            write_mode,
+            on_fatal,
+            transport,
+            tls,
+            archive_index,
+            beacon,
+            draw_entries_per_command,
+        } = env;
         let owner = Owner { cluster: config.cluster.clone(), node: config.node, shards: config.shards };
         let data_dir = DataDir::open(&disk, &config.data_dir, &owner)?;
         let options = log::Options {
@@ -113,7 +121,7 @@ impl Node {
         let archive = Archive::open(disk.clone(), data_dir.path(), config.shards, archive_index)
             .map_err(Error::State)?;
         let delivery_status = DeliveryStatus::default();
-        let attempt_source = AttemptSource::default();
+        let attempt_counters = AttemptSource::default();
         let reads = RemoteReads::new(config.shards);
         let is_short_of_memory = Arc::new(AtomicBool::new(false));
         let product_cache = Arc::new(ProductCache::default());
@@ -186,7 +194,7 @@ impl Node {
             coordinator: coordinator.clone(),
             node: config.node,
             http: config.http.clone(),
-            max_rules: config.max_rules,
+            max_rules_version: config.max_rules_version,
             replicas: replicas.clone(),
             directory: directory.clone(),
             peers: peers.clone(),
@@ -196,7 +204,7 @@ impl Node {
             mirror: mirror.clone(),
             lanes: lanes.clone(),
             delivery_status: delivery_status.clone(),
-            attempt_source: attempt_source.clone(),
+            attempt_counters: attempt_counters.clone(),
             reads: reads.clone(),
             is_short_of_memory: Arc::clone(&is_short_of_memory),
             disk_shortage: disk_monitor.published.subscribe(),
@@ -222,7 +230,7 @@ impl Node {
             snapshots,
             archive,
             delivery_status,
-            attempt_source,
+            attempt_counters,
             reads,
             is_short_of_memory,
             beacon,
@@ -234,12 +242,17 @@ impl Node {
             draining,
             data_dir,
         };
-        node.spawn_tasks(disk, disk_monitor, allocation_entries);
+        node.spawn_tasks(disk, disk_monitor, draw_entries_per_command);
         node.spawn(Dispatcher::new(&node).run(lane_requests, node.stop.clone()));
         Ok(node)
     }
 
-    fn spawn_tasks(&self, disk: Arc<dyn Disk>, disk_monitor: DiskSpaceMonitor, allocation_entries: usize) {
+    fn spawn_tasks(
+        &self,
+        disk: Arc<dyn Disk>,
+        disk_monitor: DiskSpaceMonitor,
+        draw_entries_per_command: usize,
+    ) {
         let (replicas, peers) = (|| self.replicas.clone(), || self.peers.clone());
         let (stop, draining) = (|| self.stop.clone(), || self.draining.clone());
         let (config, directory) = (&self.config, || self.directory.clone());
@@ -251,7 +264,7 @@ impl Node {
         self.spawn(disk_monitor.run(replicas(), peers(), stop()));
         self.spawn(consistency_check::run(replicas(), peers(), marker(), stop()));
         self.spawn(log_loss_check::run(replicas(), peers(), marker(), stop()));
-        self.spawn(rules::run(replicas(), peers(), config.max_rules, stop()));
+        self.spawn(rules::run(replicas(), peers(), config.max_rules_version, stop()));
         self.spawn(self.archive.clone().run(
             replicas(),
             peers(),
@@ -267,7 +280,7 @@ impl Node {
             peers(),
             stop(),
         ));
-        self.spawn(Driver::new(self, allocation_entries).run(stop()));
+        self.spawn(Driver::new(self, draw_entries_per_command).run(stop()));
         self.spawn(self.coordinator.clone().run(stop()));
         self.spawn(self.mirror.clone().run(stop()));
         self.spawn(views::run(replicas(), Arc::clone(&self.product_cache), config.shards, stop()));

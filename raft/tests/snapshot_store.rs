@@ -218,8 +218,9 @@ fn bit_flip_is_detected() {
     let len = disk.contents(&current_path()).len();
     let ends = (0..200).chain(len - 200..len);
     for offset in ends.chain((0..len).step_by(2777)) {
-        let error =
-            error_after_corruption(|disk| disk.flip_bit(&current_path(), offset, u8::try_from(offset % 8).unwrap()));
+        let error = error_after_corruption(|disk| {
+            disk.flip_bit(&current_path(), offset, u8::try_from(offset % 8).unwrap())
+        });
         match error {
             Error::Corrupt { path, offset: reported, .. } => {
                 assert_eq!(path, current_path());

@@ -25,6 +25,6 @@ pub(crate) fn build(config: &Config, node: &NodeSection) -> NodeConfig {
         retained_entries: NodeConfig::RETAINED_ENTRIES,
         journal: config.journal,
         archive_after: config.archive_after,
-        max_rules: engine::MAX_RULES_VERSION,
+        max_rules_version: engine::MAX_RULES_VERSION,
     }
 }

@@ -44,7 +44,7 @@ fn config(id: u64, members: &BTreeMap<u64, String>, data: &Path) -> Config {
         retained_entries: Config::RETAINED_ENTRIES,
         journal: node::journal::Retention::default(),
         archive_after: None,
-        max_rules: engine::MAX_RULES_VERSION,
+        max_rules_version: engine::MAX_RULES_VERSION,
     }
 }
 

@@ -159,9 +159,9 @@ impl Loader {
         if header.shard != self.shard.id {
             return Err(Error::WrongShard { found: header.shard, expected: self.shard.id });
         }
-        let max_rules = self.shard.max_rules;
-        if !(1..=max_rules).contains(&header.rules_version) {
-            return Err(Error::UnknownRules { found: header.rules_version, known: max_rules });
+        let max_rules_version = self.shard.max_rules_version;
+        if !(1..=max_rules_version).contains(&header.rules_version) {
+            return Err(Error::UnknownRules { found: header.rules_version, known: max_rules_version });
         }
         self.shard.now = header.now;
         self.shard.rules_version = header.rules_version;

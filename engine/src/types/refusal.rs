@@ -188,20 +188,13 @@ pub enum Field {
     /// A hold's charges: too many, too large, or with the wrong sign.
     Charges,
     /// A hold's total after a change: negative, or outside the provider's `limits`.
-    TotalAmount {
-        total: i64,
-        limits: Option<AmountLimits>,
-    },
+    TotalAmount { total: i64, limits: Option<AmountLimits> },
     /// A hold's new deadline: in the future, and not after `latest`.
-    ExpiresAt {
-        latest: LogTime,
-    },
+    ExpiresAt { latest: LogTime },
     /// A hold's metadata after a change: within the limits on keys and size.
     Metadata,
     /// The units to return: at least 1, and at most the number that the buyer still has.
-    ReturnQuantity {
-        returnable: u32,
-    },
+    ReturnQuantity { returnable: u32 },
     /// The shard already has the maximum number of provider cursors (positions in the provider's event list,
     /// one per account).
     ProviderCursors,

@@ -158,9 +158,13 @@ impl World {
         };
         moves.extend((0..self.scenario.lanes).filter(is_unread).map(Move::Read));
         moves.extend((0..self.pending_transfers.len()).map(Move::Transfer));
-        moves.extend((0..self.pending_transfers.len()).filter(|_| self.losses_left > 0).map(Move::LoseResponse));
+        moves.extend(
+            (0..self.pending_transfers.len()).filter(|_| self.losses_left > 0).map(Move::LoseResponse),
+        );
         // At any other time, a failover only repeats reads.
-        moves.extend((self.failovers_left > 0 && !self.pending_transfers.is_empty()).then_some(Move::Failover));
+        moves.extend(
+            (self.failovers_left > 0 && !self.pending_transfers.is_empty()).then_some(Move::Failover),
+        );
         moves
     }
 

@@ -15,8 +15,11 @@ const CREATED_AT: &str = "2026-11-27T18:00:02.711Z";
 /// Adds examples to the document's schemas and operations. Skips an example whose schema is not in the
 /// document.
 pub(super) fn add(document: &mut Value) {
-    let mut examples: Map<String, Value> =
-        request_examples().into_iter().chain(response_examples()).map(|(name, example)| (name.to_owned(), example)).collect();
+    let mut examples: Map<String, Value> = request_examples()
+        .into_iter()
+        .chain(response_examples())
+        .map(|(name, example)| (name.to_owned(), example))
+        .collect();
     for (name, item) in response_examples() {
         let cursor = (name == "Event").then_some("AQgYQS02zSmIAwABAA");
         examples

@@ -4,7 +4,7 @@ use utoipa::ToSchema;
 
 use crate::port::{AuditReport, ClusterChangeStatus, ClusterStatus, Cut, ReplacementStatus};
 use crate::view::{
-    AccessJson, AdjustmentJson, BatchJson, DrawEntryJson, EventJson, GroupJson, OrderJson, PlaceJson,
+    AccessJson, AdjustmentJson, BatchJson, DrawEntryJson, EventJson, GroupChangeJson, OrderJson, PlaceJson,
     ProductJson, RefundJson, ReservationJson, ReturnJson, StockJson, WaitlistEntryJson,
 };
 
@@ -84,7 +84,7 @@ impl ResponseObject for BatchJson<'_> {}
 impl ResponseObject for PlaceJson<'_> {}
 impl ResponseObject for WaitlistEntryJson<'_> {}
 impl ResponseObject for DrawEntryJson<'_> {}
-impl ResponseObject for GroupJson<'_> {}
+impl ResponseObject for GroupChangeJson<'_> {}
 impl ResponseObject for StockJson {}
 impl ResponseObject for AdjustmentJson<'_> {}
 impl ResponseObject for EventJson<'_> {}

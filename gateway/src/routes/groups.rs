@@ -19,14 +19,14 @@ use crate::path_id::PathId;
 use crate::precondition::Precondition;
 use crate::problem::{Code, Problem};
 use crate::responses::{self, json};
-use crate::view::GroupJson;
+use crate::view::GroupChangeJson;
 
 pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
     let group_change = |path, id, summary| {
         post(path, id, summary)
             .access(Access::Role(Role::Admin))
             .requires_idempotency_key()
-            .json_response::<GroupJson<'_>>(200, "The change was applied atomically.")
+            .json_response::<GroupChangeJson<'_>>(200, "The change was applied atomically.")
             .response_headers(&[REPLAYED])
     };
     group_change("/v1/groups/{group}/pause", "pause_group", "Pause a group").empty_body().serve(
@@ -87,7 +87,7 @@ async fn submit<P: Ports>(
     if *has_lanes {
         context.sync_group(&call.headers, &group, call.deadline).await?;
     }
-    let response = json(StatusCode::OK, &GroupJson { group: &group, products, changed, skipped });
+    let response = json(StatusCode::OK, &GroupChangeJson { group: &group, products, changed, skipped });
     Ok(responses::replayed(response, output.replayed))
 }
 

@@ -17,7 +17,7 @@ pub(crate) use batch::{BatchJson, Granted, ResultJson};
 pub(crate) use event::EventJson;
 pub use event::{EventType, UnknownEventType, event_body, webhook_body};
 pub(crate) use order::{OrderJson, RefundJson, ReturnJson};
-pub(crate) use product::{AdjustmentJson, GroupJson, ProductJson, StockJson};
+pub(crate) use product::{AdjustmentJson, GroupChangeJson, ProductJson, StockJson};
 pub(crate) use reservation::ReservationJson;
 pub(crate) use shop::{SaleJson, SaleStockJson};
 pub(crate) use stats::StatsJson;

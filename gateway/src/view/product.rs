@@ -60,7 +60,7 @@ pub(crate) struct ProductJson<'a> {
 /// The result of a change to a group.
 #[derive(Serialize, ToSchema)]
 #[schema(as = GroupChange)]
-pub(crate) struct GroupJson<'a> {
+pub(crate) struct GroupChangeJson<'a> {
     pub(crate) group: &'a str,
     /// The number of products in the group.
     pub(crate) products: u32,

@@ -52,7 +52,7 @@ pub(crate) struct Driver {
     beacon: Beacon,
     fetch_stats: Arc<FetchStats>,
     /// Number of draw entries whose result one Raft command records.
-    allocation_entries: usize,
+    draw_entries_per_command: usize,
     /// Separate from `ranking_threads`, because a commitment has a deadline and must not wait for rankings.
     commitment_threads: Semaphore,
     ranking_threads: Semaphore,
@@ -69,13 +69,13 @@ impl Node {
 }
 
 impl Driver {
-    pub(crate) fn new(node: &Node, allocation_entries: usize) -> Driver {
+    pub(crate) fn new(node: &Node, draw_entries_per_command: usize) -> Driver {
         Driver {
             replicas: node.replicas.clone(),
             router: node.router().clone(),
             beacon: node.beacon.clone(),
             fetch_stats: Arc::clone(&node.beacon_fetch_stats),
-            allocation_entries,
+            draw_entries_per_command,
             commitment_threads: Semaphore::new(THREADS_MAX),
             ranking_threads: Semaphore::new(THREADS_MAX),
         }
@@ -222,8 +222,8 @@ impl Job<'_> {
             (contents.view.progress.decided, proof::ranking(&contents.entries, &commitment, &signature))
         };
         let (decided, ranking) = self.compute(draw, &self.driver.ranking_threads, rank).await?;
-        let chunks = ranking.get(decided as usize..)?.chunks(self.driver.allocation_entries);
-        for (start, entries) in (decided..).step_by(self.driver.allocation_entries).zip(chunks) {
+        let chunks = ranking.get(decided as usize..)?.chunks(self.driver.draw_entries_per_command);
+        for (start, entries) in (decided..).step_by(self.driver.draw_entries_per_command).zip(chunks) {
             let _allocating = self.allocating.lock().await;
             self.submit(AccessCommand::AllocateDraw { draw: draw.id, start, entries: entries.to_vec() })
                 .await?;

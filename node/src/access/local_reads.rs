@@ -44,7 +44,7 @@ impl Node {
     /// answer may lack the latest writes. Returns `None` if the replica may be far behind, because it is out
     /// of contact with a leader or still catching up.
     pub async fn local_query(&self, shard: ShardId, query: Query) -> Option<Result<ShardResponse, Refusal>> {
-        if !self.holds(shard) {
+        if !self.serves_shard(shard) {
             return Box::pin(self.mirror.shard(shard)?.queries.query(query)).await;
         }
         let replica = self.mirror.current_replica(shard)?;

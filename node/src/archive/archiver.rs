@@ -222,7 +222,7 @@ impl Archiver<'_> {
 /// archiving.
 fn leader_time(replica: &Replica) -> Option<LogTime> {
     let now = replica.leader_info.borrow().as_ref()?.clock.now(ClockReading::now());
-    (replica.stats.active_rules() > engine::INITIAL_RULES_VERSION).then_some(now)
+    (replica.stats.active_rules_version() > engine::INITIAL_RULES_VERSION).then_some(now)
 }
 
 /// Requests batches until the shard's log time has reached `now`, or for at most [`COMMAND_TIMEOUT`]. Old

@@ -61,7 +61,7 @@ impl Archive {
             Request::Audit(product) => {
                 Ok(codec::encode(&self.audit(replica, product.as_ref()).await.ok_or(Refusal::Stopping)?))
             }
-            Request::ActiveRules => Ok(codec::encode(&replica.stats.active_rules())),
+            Request::ActiveRules => Ok(codec::encode(&replica.stats.active_rules_version())),
         };
         response.map(Bytes::from).map_err(Refusal::failed)
     }
@@ -202,7 +202,7 @@ pub(super) async fn leader_has_initial_rules(
     let leader = *slot.leader.borrow();
     let Some(leader) = leader else { return false };
     if leader == own_id {
-        return slot.stats.active_rules() == INITIAL_RULES_VERSION;
+        return slot.stats.active_rules_version() == INITIAL_RULES_VERSION;
     }
     match peers.call(leader, slot.shard.0, call::ARCHIVE, encode(&Request::ActiveRules), deadline).await {
         Ok(response) => codec::decode::<u16>(&response).is_ok_and(|rules| rules == INITIAL_RULES_VERSION),

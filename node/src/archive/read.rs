@@ -261,7 +261,7 @@ impl Node {
     /// estimated from its id. Such an id may also name a shard that does not exist.
     pub async fn order_cursor(&self, id: OrderId) -> Result<ListCursor, ArchiveUnavailable> {
         let shard = ShardId(id.shard().0 % self.config.shards);
-        if !self.holds(shard) {
+        if !self.serves_shard(shard) {
             let cursor = self.read_remote(shard, Read::OrderCursor(id), READ_TIMEOUT).await;
             return cursor.map_err(|error| ArchiveUnavailable(error.to_string()));
         }

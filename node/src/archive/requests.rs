@@ -176,7 +176,7 @@ impl Node {
         generation_min: u64,
     ) -> Option<(u64, Location)> {
         let wanted = target.clone();
-        if !self.holds(shard) {
+        if !self.serves_shard(shard) {
             let read = Read::Locate { target: wanted, generation_min };
             return self.read_remote(shard, read, REMOTE_LOOKUP_TIMEOUT).await.ok();
         }
@@ -255,7 +255,7 @@ impl Node {
         buyer: &BuyerId,
         deadline: Instant,
     ) -> Result<(), SubmitError> {
-        if !self.holds(shard) {
+        if !self.serves_shard(shard) {
             // Later reads may use any replica, and must not show the buyer.
             self.require_sequence(shard, self.newest_event_sequence(shard, deadline).await?);
             let timeout = deadline.saturating_duration_since(Instant::now());

@@ -133,14 +133,15 @@ pub(crate) async fn fetch(
     request: &ReportRequest,
     deadline: Instant,
 ) -> Option<ReplicaReport> {
-    let response = call(peers, node, shard, call::REPORT, codec::encode(request), deadline).await?;
+    let response = call(peers, node, shard, call::REPLICA_REPORT, codec::encode(request), deadline).await?;
     let ReportResponse { mut report, continuation } = codec::decode(&response).ok()?;
     let (Some(audit), Some(continuation)) = (&mut report.audit, continuation) else {
         return Some(report);
     };
     while let Some(page_request) = continuation.next_page(&audit.products) {
         let response =
-            call(peers, node, shard, call::REPORT_PAGE, codec::encode(&page_request), deadline).await?;
+            call(peers, node, shard, call::REPLICA_REPORT_PAGE, codec::encode(&page_request), deadline)
+                .await?;
         if !continuation.append_page(&mut audit.products, codec::decode(&response).ok()?) {
             debug!(%shard, node, "replica report failed: invalid audit page");
             return None;

@@ -37,7 +37,7 @@ impl Node {
         deadline: Instant,
     ) -> Result<SnapshotDownload, BackupSnapshotError> {
         self.replicas.slot(shard).ok_or(BackupSnapshotError::UnknownShard)?;
-        if !self.holds(shard) {
+        if !self.serves_shard(shard) {
             let timeout = deadline.saturating_duration_since(Instant::now());
             let opened = self.read_remote(shard, Read::OpenSnapshot, timeout).await;
             let opened = opened.map_err(|error| BackupSnapshotError::Unreadable(error.to_string()))?;

@@ -107,7 +107,7 @@ impl Node {
 
     /// Returns the sequence number of a replica's newest event, and the position of each of its consumers.
     pub(crate) async fn consumers(&self, shard: ShardId) -> Option<(u64, BTreeMap<ConsumerName, Position>)> {
-        if !self.holds(shard) {
+        if !self.serves_shard(shard) {
             return self.read_remote(shard, Read::Consumers, PEER_TIMEOUT).await.ok();
         }
         let read = |engine: &engine::Shard| {

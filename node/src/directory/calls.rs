@@ -19,7 +19,7 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 impl Directory {
-    /// Handles [`call::DIRECTORY`] and [`call::CONFIRMED_MEMBERS`].
+    /// Handles [`call::POLL_DIRECTORY`] and [`call::CONFIRMED_MEMBERS`].
     pub(crate) async fn handle_call(
         &self,
         from: NodeId,
@@ -28,7 +28,7 @@ impl Directory {
         body: &[u8],
     ) -> Result<Bytes, Refusal> {
         match kind {
-            call::DIRECTORY => self.handle_poll(from, body).await,
+            call::POLL_DIRECTORY => self.handle_poll(from, body).await,
             call::CONFIRMED_MEMBERS => Ok(codec::encode(&self.confirm_as_leader(shard).await).into()),
             _ => Err(Refusal::UnknownCallKind),
         }

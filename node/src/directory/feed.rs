@@ -28,13 +28,13 @@ pub(crate) struct GroupReport {
     /// The newest membership in the replica's log, which may be uncommitted.
     pub(crate) members: Members,
     /// The version of the state machine rules that the shard runs.
-    pub(crate) active_rules: u16,
+    pub(crate) active_rules_version: u16,
 }
 
 impl GroupReport {
     /// Returns `None` if the group has stopped or has no membership yet.
     pub(super) async fn of(replica: &Replica) -> Option<GroupReport> {
-        let (shard, active_rules) = (replica.shard, replica.stats.active_rules());
+        let (shard, active_rules_version) = (replica.shard, replica.stats.active_rules_version());
         let report = replica.raft.with_raft_state(move |state| {
             let vote = state.vote_ref();
             Some(GroupReport {
@@ -42,7 +42,7 @@ impl GroupReport {
                 leader: vote.committed.then(|| LeaderTerm::from(vote.leader_id)),
                 is_leader: state.server_state == ServerState::Leader,
                 members: Members::from_log(state.membership_state.effective())?,
-                active_rules,
+                active_rules_version,
             })
         });
         report.await.ok()?
@@ -57,7 +57,7 @@ pub(crate) struct Cursor {
     pub(crate) number: u64,
 }
 
-/// The body of [`crate::call::DIRECTORY`]: what the caller already has.
+/// The body of [`crate::call::POLL_DIRECTORY`]: what the caller already has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct UpdateRequest {
     pub(crate) cursor: Cursor,
@@ -134,9 +134,9 @@ impl Feed {
 mod tests {
     use super::*;
 
-    fn report(shard: u16, active_rules: u16) -> GroupReport {
+    fn report(shard: u16, active_rules_version: u16) -> GroupReport {
         let members = Members::default();
-        GroupReport { shard: ShardId(shard), leader: None, is_leader: false, members, active_rules }
+        GroupReport { shard: ShardId(shard), leader: None, is_leader: false, members, active_rules_version }
     }
 
     #[test]

@@ -172,7 +172,7 @@ impl Directory {
         if known.members.log_index.is_none() {
             return;
         }
-        slot.stats.set_active_rules(known.active_rules);
+        slot.stats.set_active_rules(known.active_rules_version);
         if slot.replica().is_none() {
             slot.membership.set(known.members);
         }

@@ -49,7 +49,7 @@ impl Directory {
         stop.run_until_cancelled(work).await;
     }
 
-    /// Handles [`call::DIRECTORY`].
+    /// Handles [`call::POLL_DIRECTORY`].
     pub(super) async fn handle_poll(&self, from: NodeId, body: &[u8]) -> Result<Bytes, Refusal> {
         let request: UpdateRequest = codec::decode(body).map_err(Refusal::failed)?;
         let mut feed = self.0.feed.subscribe();
@@ -61,10 +61,10 @@ impl Directory {
     async fn report_changes(&self, replica: Arc<Replica>) {
         let mut metrics = replica.raft.server_metrics();
         loop {
-            let rules = replica.stats.active_rules();
+            let rules = replica.stats.active_rules_version();
             self.report(&replica).await;
             let rules_changed = async {
-                while replica.stats.active_rules() == rules {
+                while replica.stats.active_rules_version() == rules {
                     sleep(RULES_POLL_INTERVAL).await;
                 }
             };
@@ -73,7 +73,7 @@ impl Directory {
                 changed = metrics.changed() => if changed.is_err() {
                     return;
                 },
-                () = rules_changed, if rules < self.0.config.max_rules => {}
+                () = rules_changed, if rules < self.0.config.max_rules_version => {}
             }
         }
     }
@@ -157,7 +157,7 @@ impl Directory {
         let request =
             UpdateRequest { cursor: *cursor, layout_version: self.layout().map(|layout| layout.version) };
         let (body, deadline) = (codec::encode(&request).into(), Instant::now() + POLL_TIMEOUT);
-        let response = match self.0.peers.call(node, 0, call::DIRECTORY, body, deadline).await {
+        let response = match self.0.peers.call(node, 0, call::POLL_DIRECTORY, body, deadline).await {
             Ok(response) => response,
             Err(Error::Refused { refusal: Refusal::UnknownCallKind, .. }) => return UNSUPPORTED_PAUSE,
             Err(_) => return RECONNECT_PAUSE,

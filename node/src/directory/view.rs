@@ -23,7 +23,7 @@ pub(super) struct ShardView {
     /// Empty until the first report.
     pub(super) members: Members,
     /// The highest state machine version that a replica has reported as active.
-    pub(super) active_rules: u16,
+    pub(super) active_rules_version: u16,
 }
 
 pub(super) struct View {
@@ -40,7 +40,7 @@ pub(super) struct View {
 
 impl View {
     pub(super) fn new(config: &Config) -> View {
-        let founding = config.founding_placement();
+        let founding = config.initial_placement();
         let voters: BTreeSet<NodeId> = founding.iter().flat_map(|shard| &shard.voters).copied().collect();
         let has_no_replica = |node: &NodeId| {
             config.attributes_of(*node).role == Role::Gateway || !(voters.is_empty() || voters.contains(node))
@@ -98,7 +98,7 @@ impl View {
             return layout.leaders.get(index).copied();
         }
         // Other members may run a release that knows only round-robin order.
-        if self.shard(shard).active_rules <= INITIAL_RULES_VERSION {
+        if self.shard(shard).active_rules_version <= INITIAL_RULES_VERSION {
             let voters = self.shard(shard).members.target_voters();
             return voters.iter().nth(index.checked_rem(voters.len())?).copied();
         }
@@ -140,7 +140,7 @@ impl View {
         let is_newer = report.leader >= known.leader
             && (report.is_leader || report.members.log_index > known.members.log_index);
         known.leader = known.leader.max(report.leader);
-        known.active_rules = known.active_rules.max(report.active_rules);
+        known.active_rules_version = known.active_rules_version.max(report.active_rules_version);
         if !is_newer || known.members == report.members {
             return false;
         }
@@ -174,7 +174,7 @@ mod tests {
             leader: Some(LeaderTerm { term, node: leader }),
             is_leader: from == leader,
             members: Members { log_index: Some(index), ..members },
-            active_rules: 1,
+            active_rules_version: 1,
         }
     }
 
@@ -216,8 +216,11 @@ mod tests {
     #[test]
     fn preferred_leader_follows_from_all_memberships_or_the_layout() {
         let (mut view, second) = (view(), ShardId(1));
-        let upgraded =
-            |shard, index, voters| GroupReport { shard, active_rules: 2, ..report(1, (1, 1), index, voters) };
+        let upgraded = |shard, index, voters| GroupReport {
+            shard,
+            active_rules_version: 2,
+            ..report(1, (1, 1), index, voters)
+        };
         view.merge(&GroupReport { shard: second, ..report(1, (1, 1), 1, &[1, 3, 4]) });
         assert_eq!(view.preferred_leader(second), Some(3), "round-robin order under the initial rules");
         view.merge(&upgraded(second, 2, &[2, 3, 4]));

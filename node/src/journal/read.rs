@@ -87,7 +87,7 @@ impl Node {
 
     /// Returns the sequence number of a replica's newest event. This node's later reads reflect that event.
     pub async fn applied_event_sequence(&self, shard: ShardId) -> Result<u64, ReadError> {
-        if self.holds(shard) {
+        if self.serves_shard(shard) {
             return self.inspect(shard, engine::Shard::event_sequence).await.ok_or(ReadError::Unavailable);
         }
         let sequence = self.read_remote_journal(shard, Read::EventSequence).await?;

@@ -208,8 +208,11 @@ impl Coordinator {
         };
         for PendingRequest { request, answer, .. } in self.requests.extract_if(.., is_served) {
             if let Some(total) = total(views).filter(|_| request.should_keep) {
-                self.kept =
-                    Some(GatheredUnits { demand: request.demand, until: Instant::now() + KEEP_DURATION, total });
+                self.kept = Some(GatheredUnits {
+                    demand: request.demand,
+                    until: Instant::now() + KEEP_DURATION,
+                    total,
+                });
             }
             let _ignored = answer.send(None);
         }

@@ -52,8 +52,8 @@ pub(crate) async fn run(
 ) {
     let bootstrap = async {
         let fallback_at = Instant::now() + FALLBACK_DELAY;
-        let has_found_cluster =
-            config.can_found() && bootstrap_groups(&config, &replicas, &directory, &peers, fallback_at).await;
+        let has_found_cluster = config.can_bootstrap()
+            && bootstrap_groups(&config, &replicas, &directory, &peers, fallback_at).await;
         // Log only after a delay: in a new cluster, this node soon joins groups bootstrapped by peers.
         sleep_until(fallback_at).await;
         if !directory.is_member() {
@@ -73,7 +73,7 @@ async fn bootstrap_groups(
     peers: &Peers,
     fallback_at: Instant,
 ) -> bool {
-    let founding = config.founding_placement();
+    let founding = config.initial_placement();
     let mut storage_peers = BTreeSet::from_iter(config.peer_ids());
     storage_peers.retain(|&node| config.attributes_of(node).role == Role::Storage);
     let mut has_logged = false;
@@ -127,7 +127,7 @@ fn log_wait_reason(config: &Config, cluster_exists: bool) {
             "the cluster already exists; add this node with `flashsale cluster add-node {node}={peer}`, or in \
              place of another with `flashsale cluster replace --old ID --new {node} --peer {peer}`"
         );
-    } else if !config.can_found() {
+    } else if !config.can_bootstrap() {
         warn!(
             node,
             "the configuration has too few storage nodes for {} replicas, so this node can only join a running \

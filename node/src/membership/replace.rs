@@ -320,7 +320,7 @@ impl Node {
             }
             (Some(leader), _) => {
                 let body = Bytes::from(codec::encode(&request));
-                match self.peers.call(leader, shard.0, call::MEMBERSHIP_CHANGE, body, deadline).await {
+                match self.peers.call(leader, shard.0, call::REPLACEMENT_STEP, body, deadline).await {
                     Ok(response) => codec::decode(&response).unwrap_or_else(|_| timed_out()),
                     Err(error) => ReplaceStage::Waiting(error.to_string()),
                 }

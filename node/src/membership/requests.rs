@@ -213,7 +213,10 @@ impl Coordinator {
     /// Returns whether shard 0 still runs the first version of the state machine rules, which cannot store a
     /// layout.
     pub(super) fn has_initial_rules(&self) -> bool {
-        self.replicas.slots().first().is_none_or(|slot| slot.stats.active_rules() <= INITIAL_RULES_VERSION)
+        self.replicas
+            .slots()
+            .first()
+            .is_none_or(|slot| slot.stats.active_rules_version() <= INITIAL_RULES_VERSION)
     }
 
     fn derive_layout(&self, members: &[Members]) -> Layout {

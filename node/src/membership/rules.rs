@@ -29,23 +29,25 @@ const RETRY_MIN: Duration = Duration::from_millis(25);
 const RETRY_MAX: Duration = Duration::from_secs(2);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Upgrades every shard that this node leads as soon as possible, until `stop` is cancelled. `max_rules` is
+/// Upgrades every shard that this node leads as soon as possible, until `stop` is cancelled. `max_rules_version` is
 /// this node's newest rules version. No requests are sent for a shard that already runs it.
-pub(crate) async fn run(replicas: Replicas, peers: Peers, max_rules: u16, stop: CancellationToken) {
-    stop.run_until_cancelled(replicas.for_each(|replica| upgrade(replica, &peers, max_rules))).await;
+pub(crate) async fn run(replicas: Replicas, peers: Peers, max_rules_version: u16, stop: CancellationToken) {
+    stop.run_until_cancelled(replicas.for_each(|replica| upgrade(replica, &peers, max_rules_version))).await;
 }
 
-/// Returns once the shard runs version `max_rules`. Tries to activate it whenever this node leads the shard.
-async fn upgrade(replica: Arc<Replica>, peers: &Peers, max_rules: u16) {
+/// Returns once the shard runs version `max_rules_version`. Tries to activate it whenever this node leads the shard.
+async fn upgrade(replica: Arc<Replica>, peers: &Peers, max_rules_version: u16) {
     let (mut leader_info, mut backoff) = (replica.leader_info.clone(), RETRY_MIN);
-    while leader_info.wait_for(Option::is_some).await.is_ok() && replica.stats.active_rules() < max_rules {
-        try_upgrade(&replica, peers, max_rules).await;
+    while leader_info.wait_for(Option::is_some).await.is_ok()
+        && replica.stats.active_rules_version() < max_rules_version
+    {
+        try_upgrade(&replica, peers, max_rules_version).await;
         sleep(backoff).await;
         backoff = (backoff * 2).min(RETRY_MAX);
     }
 }
 
-async fn try_upgrade(replica: &Replica, peers: &Peers, max_rules: u16) {
+async fn try_upgrade(replica: &Replica, peers: &Peers, max_rules_version: u16) {
     let (own_id, members) = (*replica.raft.node_id(), replica.membership.get());
     if members.log_index.is_none() {
         return;
@@ -58,14 +60,14 @@ async fn try_upgrade(replica: &Replica, peers: &Peers, max_rules: u16) {
     let Some(versions) = join_all(requests).await.into_iter().collect::<Option<BTreeMap<_, _>>>() else {
         return;
     };
-    let agreed_version = versions.values().copied().fold(max_rules, u16::min);
-    let (shard, active_version) = (replica.shard, replica.stats.active_rules());
+    let agreed_version = versions.values().copied().fold(max_rules_version, u16::min);
+    let (shard, active_version) = (replica.shard, replica.stats.active_rules_version());
     if agreed_version > active_version {
         activate(replica, agreed_version).await;
     } else if replica.stats.set_agreed_rules(agreed_version) {
         info!(
             %shard,
-            "this node supports rules version {max_rules}, but version {active_version} stays active until all nodes \
+            "this node supports rules version {max_rules_version}, but version {active_version} stays active until all nodes \
              support a newer one; peer versions by node: {versions:?}"
         );
     }

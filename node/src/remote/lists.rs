@@ -59,7 +59,7 @@ impl Node {
     /// from `id`, even if `id` refers to a shard that does not exist.
     pub async fn reservation_cursor(&self, id: ReservationId) -> Result<ListCursor, SubmitError> {
         let shard = ShardId(id.shard().0 % self.config.shards);
-        if !self.holds(shard) {
+        if !self.serves_shard(shard) {
             return self.read_remote(shard, Read::ReservationCursor(id), READ_TIMEOUT).await;
         }
         self.inspect(shard, move |state| state.reservation_cursor(id)).await.ok_or(SubmitError::Unavailable)

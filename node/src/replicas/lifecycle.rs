@@ -36,9 +36,9 @@ impl Lifecycle {
     /// `states` is in shard order.
     pub(crate) async fn open_at_startup(&self, states: Vec<SavedState>) -> Result<(), Error> {
         let config = &self.deps.config;
-        let founding = config.founding_placement();
+        let founding = config.initial_placement();
         for (slot, state) in self.replicas.slots().iter().zip(states).filter(|(slot, _)| !slot.is_deleted()) {
-            let is_founder = config.can_found()
+            let is_founder = config.can_bootstrap()
                 && founding
                     .get(usize::from(slot.shard.0))
                     .is_some_and(|shard| shard.voters.contains(&config.node));
@@ -117,7 +117,7 @@ impl Lifecycle {
     /// Returns whether the node may still be downgraded to a release that cannot read the record of a deleted
     /// replica.
     fn may_be_downgraded(&self) -> bool {
-        self.replicas.slots().iter().all(|slot| slot.stats.active_rules() <= INITIAL_RULES_VERSION)
+        self.replicas.slots().iter().all(|slot| slot.stats.active_rules_version() <= INITIAL_RULES_VERSION)
     }
 
     /// Returns the log index of the shard's current membership, if the shard's leader confirms that this node

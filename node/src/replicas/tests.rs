@@ -33,7 +33,7 @@ fn config(node: NodeId, members: BTreeMap<NodeId, String>, replicas: u16, data_d
         retained_entries: Config::RETAINED_ENTRIES,
         journal: crate::journal::Retention::default(),
         archive_after: None,
-        max_rules: engine::MAX_RULES_VERSION,
+        max_rules_version: engine::MAX_RULES_VERSION,
     }
 }
 

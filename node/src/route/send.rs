@@ -66,7 +66,7 @@ impl Route {
     /// Returns whether the shard's rules version (version of the state machine's logic) supports `op`. If
     /// `op` were sent anyway, a leader on an older release would fail to decode the whole forwarded batch.
     pub(super) fn has_rules_for(&self, op: &ShardOp) -> bool {
-        op.required_rules() <= self.stats.active_rules()
+        op.required_rules() <= self.stats.active_rules_version()
     }
 
     /// Returns the leader, or `None` if it is unknown or its term and clock must first be fetched.

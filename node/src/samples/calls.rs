@@ -43,11 +43,11 @@ pub(super) fn samples() -> Vec<Sample> {
         Sample::raw(FrameKind::Call, "call: standing", &[call::LEADER_INFO.0]),
         Sample::response("answer about standing: leads", leader_info),
         Sample::response("answer about standing: does not", None::<LeaderInfoResponse>),
-        Sample::call(call::REPORT, "call: report", report_request()),
+        Sample::call(call::REPLICA_REPORT, "call: report", report_request()),
         Sample::response("answer with a report", report_response(None)),
         Sample::response("answer with a recount", report_response(Some(audit_result()))),
         Sample::call(
-            call::REPORT_PAGE,
+            call::REPLICA_REPORT_PAGE,
             "call: page of a recount",
             PageRequest { audit_id: 7, offset: 16_384 },
         ),
@@ -60,7 +60,7 @@ pub(super) fn samples() -> Vec<Sample> {
         Sample::response("answer about rules", 300_u16),
         Sample::call(call::NODE_STATUS, "call: about", StatusRequest { include_secrets: true }),
         Sample::response("answer about a node", node_status()),
-        Sample::call(call::MEMBERSHIP_CHANGE, "call: swap", membership_change_request()),
+        Sample::call(call::REPLACEMENT_STEP, "call: swap", membership_change_request()),
         Sample::response("answer to a swap", ReplaceStage::CatchingUp(Some(90_000))),
         Sample::response("answer to a swap: waits", ReplaceStage::Waiting("node 3 is not connected".into())),
         Sample::call(

@@ -23,7 +23,7 @@ pub(super) fn samples() -> Vec<Sample> {
     let add = ClusterChange::Add { nodes: [(300, "c:9080".to_owned())].into(), replicas: Some(3) };
     let stages = BTreeMap::from([(0_u16, ReplaceStage::Done), (513, ReplaceStage::Swapping)]);
     vec![
-        Sample::call(call::DIRECTORY, "call: directory", request),
+        Sample::call(call::POLL_DIRECTORY, "call: directory", request),
         Sample::response("directory update: add", update(add)),
         Sample::response("directory update: remove", update(ClusterChange::Remove { node: 2 })),
         Sample::response("directory update: rebalance", update(ClusterChange::Rebalance { replicas: None })),
@@ -61,8 +61,13 @@ fn update(request: ClusterChange) -> Update {
         removed: [5].into(),
     };
     let leader = Some(LeaderTerm { term: 4, node: 1 });
-    let report =
-        GroupReport { shard: ShardId(513), leader, is_leader: true, members: members(), active_rules: 2 };
+    let report = GroupReport {
+        shard: ShardId(513),
+        leader,
+        is_leader: true,
+        members: members(),
+        active_rules_version: 2,
+    };
     Update { cursor: CURSOR, reports: vec![report], layout: Some(layout), is_caller_configured: false }
 }
 

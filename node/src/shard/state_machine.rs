@@ -45,7 +45,7 @@ pub struct ShardStateMachine {
     inbox: Arc<Inbox>,
     snapshots: SnapshotStore,
     journal: Journal,
-    max_rules: u16,
+    max_rules_version: u16,
     applied: Option<LogId>,
     membership: StoredMembership,
     /// Cancelled on drop, to abandon any snapshot being written.
@@ -69,7 +69,7 @@ impl ShardStateMachine {
             inbox,
             snapshots,
             journal,
-            max_rules: MAX_RULES_VERSION,
+            max_rules_version: MAX_RULES_VERSION,
             applied,
             membership,
             shutdown,
@@ -77,8 +77,8 @@ impl ShardStateMachine {
     }
 
     #[must_use]
-    pub fn with_max_rules(mut self, max_rules: u16) -> ShardStateMachine {
-        self.max_rules = max_rules;
+    pub fn with_max_rules(mut self, max_rules_version: u16) -> ShardStateMachine {
+        self.max_rules_version = max_rules_version;
         self
     }
 
@@ -131,11 +131,12 @@ impl ShardStateMachine {
     /// Exits the process if `batch` activates a rules version (version of the state machine's logic) that
     /// this node does not support. Otherwise its state would diverge, and later entries might not decode.
     fn check_rules_version(&self, log_id: LogId, batch: &Batch) {
-        let (shard, max_rules) = (self.shard, self.max_rules);
-        if let Some(version) = batch.activated_rules_version().filter(|&version| version > max_rules) {
+        let (shard, max_rules_version) = (self.shard, self.max_rules_version);
+        if let Some(version) = batch.activated_rules_version().filter(|&version| version > max_rules_version)
+        {
             process::fail(&format!(
                 "shard {shard} requires rules version {version} from {log_id}, but this node supports only \
-                 versions 1 to {max_rules}: exiting with data intact; start this node with a newer flashsale"
+                 versions 1 to {max_rules_version}: exiting with data intact; start this node with a newer flashsale"
             ));
         }
     }
@@ -202,8 +203,8 @@ impl RaftStateMachine<Types> for ShardStateMachine {
         let applied = meta
             .last_log_id
             .ok_or_else(|| io::Error::other("cannot install a snapshot that covers no entries"))?;
-        let (shard, max_rules, bytes) = (self.shard, self.max_rules, snapshot.file_bytes());
-        let engine = blocking::run(move || load(shard, &snapshot, max_rules)).await??;
+        let (shard, max_rules_version, bytes) = (self.shard, self.max_rules_version, snapshot.file_bytes());
+        let engine = blocking::run(move || load(shard, &snapshot, max_rules_version)).await??;
         let (done, installed) = oneshot::channel();
         self.inbox.push_work(Work::InstallSnapshot { engine: Box::new(engine), applied, done });
         self.inbox.push_work(Work::SnapshotSaved(bytes));
@@ -359,18 +360,18 @@ pub(crate) fn write_chunks(
     Ok(Some(writer))
 }
 
-/// Reads and decodes the whole state in `snapshot`, on a node that supports rules versions up to `max_rules`.
+/// Reads and decodes the whole state in `snapshot`, on a node that supports rules versions up to `max_rules_version`.
 ///
 /// # Errors
 /// Fails if the file cannot be read, is not a snapshot of `shard`, or needs a newer rules version.
-pub fn load(shard: ShardId, snapshot: &SnapshotFile, max_rules: u16) -> io::Result<engine::Shard> {
+pub fn load(shard: ShardId, snapshot: &SnapshotFile, max_rules_version: u16) -> io::Result<engine::Shard> {
     let invalid_data = |error: &dyn std::fmt::Display| {
         io::Error::new(
             io::ErrorKind::InvalidData,
             format!("cannot load the snapshot of shard {shard}: {error}"),
         )
     };
-    let mut loader = Loader::new(shard).with_max_rules(max_rules);
+    let mut loader = Loader::new(shard).with_max_rules(max_rules_version);
     let (mut offset, mut buffer) = (0, Vec::new());
     loop {
         let bytes = snapshot.read_at(offset, READ_BYTES).map_err(io::Error::other)?;

@@ -52,7 +52,7 @@ pub struct ShardStats {
     compared_index: AtomicU64,
     differing_replicas: AtomicU64,
     clock_spread_ms: AtomicU64,
-    active_rules: AtomicU16,
+    active_rules_version: AtomicU16,
     agreed_rules: AtomicU16,
     alarms: [AtomicU64; 5],
 }
@@ -75,7 +75,7 @@ impl Default for ShardStats {
             compared_index: AtomicU64::default(),
             differing_replicas: AtomicU64::default(),
             clock_spread_ms: AtomicU64::default(),
-            active_rules: AtomicU16::default(),
+            active_rules_version: AtomicU16::default(),
             agreed_rules: AtomicU16::default(),
             alarms: Default::default(),
         }
@@ -142,7 +142,7 @@ impl ShardStats {
     /// Records the shard's active rules version. The highest version is kept, because a replica that is
     /// catching up passes through earlier versions.
     pub(crate) fn set_active_rules(&self, version: u16) {
-        self.active_rules.fetch_max(version, Ordering::Relaxed);
+        self.active_rules_version.fetch_max(version, Ordering::Relaxed);
     }
 
     /// Records the newest rules version that all members support. Returns whether it changed.
@@ -150,9 +150,9 @@ impl ShardStats {
         self.agreed_rules.swap(version, Ordering::Relaxed) != version
     }
 
-    pub fn active_rules(&self) -> u16 {
+    pub fn active_rules_version(&self) -> u16 {
         // The value is 0 until the actor first publishes it, and versions start at 1.
-        self.active_rules.load(Ordering::Relaxed).max(1)
+        self.active_rules_version.load(Ordering::Relaxed).max(1)
     }
 
     /// Returns the newest rules version that all members supported when this node last tried to upgrade the

@@ -134,7 +134,11 @@ impl<R> LeaderState<R> {
 
 /// Checks a parked request against the applied state. An edit of a hold is checked only for its stock,
 /// because it is parked only after it has passed the other checks once, and applying it repeats them.
-fn check_parked_request(engine: &Shard, product: &ProductId, proposal: &Proposal) -> Result<Availability, Refusal> {
+fn check_parked_request(
+    engine: &Shard,
+    product: &ProductId,
+    proposal: &Proposal,
+) -> Result<Availability, Refusal> {
     if let Some(attempt) = proposal.command.attempt() {
         return engine.check_attempt(attempt, proposal.key.is_some());
     }

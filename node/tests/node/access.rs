@@ -49,12 +49,12 @@ impl Relay for TestRelay {
 async fn start(relays: Vec<Arc<dyn Relay>>) -> Cluster {
     let cluster = Cluster::start_with(TIMING, |node, _| Env {
         beacon: Beacon { chain: beacon().chain(), relays: relays.clone() },
-        allocation_entries: if node == 1 { 1 } else { 64 },
+        draw_entries_per_command: if node == 1 { 1 } else { 64 },
         ..Env::real()
     })
     .await;
     put_products(&cluster.leader, 0..3).await;
-    let is_upgraded = |node| stats(node).active_rules() == engine::MAX_RULES_VERSION;
+    let is_upgraded = |node| stats(node).active_rules_version() == engine::MAX_RULES_VERSION;
     wait_until("the newest rules are active", async || cluster.nodes().all(is_upgraded)).await;
     cluster
 }

@@ -102,7 +102,7 @@ pub(crate) fn config(node: u64, members: BTreeMap<u64, String>, data_dir: &Path)
         retained_entries: Config::RETAINED_ENTRIES,
         journal: node::journal::Retention::default(),
         archive_after: None,
-        max_rules: engine::MAX_RULES_VERSION,
+        max_rules_version: engine::MAX_RULES_VERSION,
     }
 }
 

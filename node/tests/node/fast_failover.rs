@@ -28,7 +28,7 @@ async fn departing_follower_lets_the_other_replace_dead_leader() {
         // A follower with a longer log would deny its vote, so wait for the last entry that a new cluster
         // writes.
         wait_until("the newest rules version is active on all nodes", async || {
-            cluster.nodes().all(|node| stats(node).active_rules() == engine::MAX_RULES_VERSION)
+            cluster.nodes().all(|node| stats(node).active_rules_version() == engine::MAX_RULES_VERSION)
         })
         .await;
         cluster.wait_applied().await;

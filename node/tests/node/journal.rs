@@ -30,7 +30,7 @@ struct JournalCluster {
     data_dir: TempDir,
     nodes: BTreeMap<u64, Node>,
     retention: Retention,
-    max_rules: u16,
+    max_rules_version: u16,
 }
 
 async fn free_address() -> String {
@@ -44,7 +44,7 @@ impl JournalCluster {
             data_dir: tempfile::tempdir().unwrap(),
             nodes: BTreeMap::new(),
             retention: Retention { max_bytes: SMALL_JOURNAL_BYTES, ..Retention::default() },
-            max_rules: engine::MAX_RULES_VERSION,
+            max_rules_version: engine::MAX_RULES_VERSION,
         };
         configure(&mut cluster);
         for id in 1..=size {
@@ -54,7 +54,7 @@ impl JournalCluster {
             cluster.start_node(id).await;
         }
         wait_until("the rules are active", async || {
-            stats(&cluster.nodes[&1]).active_rules() == cluster.max_rules
+            stats(&cluster.nodes[&1]).active_rules_version() == cluster.max_rules_version
         })
         .await;
         cluster.run(Command::Subscribe(READERS_CONSUMER.parse().unwrap())).await;
@@ -66,7 +66,7 @@ impl JournalCluster {
         let config = Config {
             retained_entries: 0,
             journal: self.retention,
-            max_rules: self.max_rules,
+            max_rules_version: self.max_rules_version,
             ..config(id, self.addresses.clone(), self.data_dir.path())
         };
         self.nodes.insert(id, Node::start(config, listener, Arc::new(AdmitAll)).await.unwrap());
@@ -279,16 +279,16 @@ async fn new_node_votes_only_once_it_has_every_event() {
 /// After an upgrade, they must move to the journal.
 #[tokio::test(flavor = "local")]
 async fn snapshot_of_rules_1_imports_its_outbox() {
-    let mut cluster = JournalCluster::start(1, |cluster| cluster.max_rules = 1).await;
+    let mut cluster = JournalCluster::start(1, |cluster| cluster.max_rules_version = 1).await;
     put_products(&cluster.nodes[&1], 0..500).await;
     let events = cluster.events().await;
     cluster.snapshot_all().await;
     cluster.stop_node(1).await;
     // Simulate the data directory of the previous release, which has no journal.
     std::fs::remove_dir_all(cluster.journal_dir(1)).unwrap();
-    cluster.max_rules = 2;
+    cluster.max_rules_version = 2;
     cluster.start_node(1).await;
-    wait_until("rules 2 are active", async || stats(&cluster.nodes[&1]).active_rules() == 2).await;
+    wait_until("rules 2 are active", async || stats(&cluster.nodes[&1]).active_rules_version() == 2).await;
     cluster.snapshot_all().await;
     cluster.stop_node(1).await;
     cluster.start_node(1).await;

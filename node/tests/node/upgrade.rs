@@ -34,12 +34,12 @@ struct UpgradeCluster {
 
 async fn start_node(
     node: u64,
-    max_rules: u16,
+    max_rules_version: u16,
     addresses: &Addresses,
     data_dir: &Path,
 ) -> Result<Node, Error> {
     let listener = TcpListener::bind(&addresses[&node]).await.unwrap();
-    let config = node::Config { max_rules, ..config(node, addresses.clone(), data_dir) };
+    let config = node::Config { max_rules_version, ..config(node, addresses.clone(), data_dir) };
     Node::start(config, listener, Arc::new(AdmitAll)).await
 }
 
@@ -65,13 +65,13 @@ impl UpgradeCluster {
         UpgradeCluster { addresses, data_dir, nodes, sold: Cell::new(0) }
     }
 
-    /// Restarts `node` with support up to version `max_rules`, while selling through another node.
-    async fn upgrade(&mut self, node: u64, max_rules: u16) {
+    /// Restarts `node` with support up to version `max_rules_version`, while selling through another node.
+    async fn upgrade(&mut self, node: u64, max_rules_version: u16) {
         let leaving = self.nodes.remove(&node).unwrap();
         let restarted = async {
             leaving.transfer_leadership().await;
             leaving.stop().await;
-            start_node(node, max_rules, &self.addresses, self.data_dir.path()).await.unwrap()
+            start_node(node, max_rules_version, &self.addresses, self.data_dir.path()).await.unwrap()
         };
         tokio::pin!(restarted);
         let restarted = loop {
@@ -113,8 +113,8 @@ impl UpgradeCluster {
         self.sold.set(number + 1);
     }
 
-    fn active_rules(&self) -> Vec<u16> {
-        self.nodes.values().map(|node| stats(node).active_rules()).collect()
+    fn active_rules_version(&self) -> Vec<u16> {
+        self.nodes.values().map(|node| stats(node).active_rules_version()).collect()
     }
 
     /// Waits until every node has applied all sales, and asserts that their state hashes match.
@@ -149,12 +149,12 @@ async fn new_rules_activate_after_last_upgrade_and_block_downgrade() {
         stats(&cluster.nodes[&1]).agreed_rules() == 1
     })
     .await;
-    assert_eq!(cluster.active_rules(), [1, 1, 1]);
+    assert_eq!(cluster.active_rules_version(), [1, 1, 1]);
 
     cluster.upgrade(3, 2).await;
     wait_until("version 2 is active on all nodes", async || {
         cluster.sell().await;
-        cluster.active_rules() == [2, 2, 2]
+        cluster.active_rules_version() == [2, 2, 2]
     })
     .await;
     cluster.sell().await;

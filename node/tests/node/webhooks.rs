@@ -117,7 +117,8 @@ async fn wait_for_cursor(node: &Node, shard: ShardId, cursor: u64) {
 async fn with_delivery(step: u64, backlog: usize, test: impl AsyncFnOnce(&Cluster, DeliveryReceiver)) {
     let cluster = Cluster::start().await;
     let (consumer, (deliveries, received)) = (consumer(), mpsc::channel(1));
-    let (configured, destination) = (BTreeSet::from([consumer.cursor_name()]), ScriptedDestination { step, deliveries });
+    let (configured, destination) =
+        (BTreeSet::from([consumer.cursor_name()]), ScriptedDestination { step, deliveries });
     let run = async {
         wait_for_cursor(&cluster.leader, SHARD, 0).await;
         put_products(&cluster.leader, 0..backlog).await;

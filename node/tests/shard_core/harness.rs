@@ -65,11 +65,11 @@ impl Harness {
         }
     }
 
-    /// Returns a follower with an empty log that supports state machine versions up to `max_rules`.
-    pub(crate) fn with_max_rules(max_rules: u16) -> Harness {
+    /// Returns a follower with an empty log that supports state machine versions up to `max_rules_version`.
+    pub(crate) fn with_max_rules(max_rules_version: u16) -> Harness {
         let randomness = Randomness { secret: SECRET, nonce: 100 };
         Harness {
-            core: Core::new(Shard::new(ShardId(0)).with_max_rules(max_rules), None, randomness),
+            core: Core::new(Shard::new(ShardId(0)).with_max_rules(max_rules_version), None, randomness),
             ..Harness::new()
         }
     }

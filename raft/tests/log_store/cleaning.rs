@@ -153,8 +153,8 @@ async fn new_segment_size_applies_to_next_segment() {
     append(&mut shard(&log, 1), entries(1, 0..3, 1000)).await.unwrap();
     log.close().await;
 
-    let log =
-        open_with(&disk, Options { segment_bytes: 4 * SEGMENT_BYTES, ..options(WriteMode::Threads) }).unwrap();
+    let log = open_with(&disk, Options { segment_bytes: 4 * SEGMENT_BYTES, ..options(WriteMode::Threads) })
+        .unwrap();
     append(&mut shard(&log, 1), entries(1, 3..60, 4000)).await.unwrap();
     append(&mut shard(&log, 1), entries(1, 60..61, 100_000)).await.unwrap();
     log.close().await;

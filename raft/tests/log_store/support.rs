@@ -167,7 +167,11 @@ pub(crate) fn frames(disk: &SimDisk, segment: &Path) -> Vec<(usize, usize)> {
         let body = u32::from_le_bytes(bytes[offset + 16..offset + 20].try_into().unwrap()) as usize;
         (32 + body).next_multiple_of(PAGE_BYTES)
     };
-    (PAGE_BYTES..bytes.len()).step_by(PAGE_BYTES).filter(is_frame).map(|offset| (offset, len(offset))).collect()
+    (PAGE_BYTES..bytes.len())
+        .step_by(PAGE_BYTES)
+        .filter(is_frame)
+        .map(|offset| (offset, len(offset)))
+        .collect()
 }
 
 pub(crate) struct SeededRng(pub(crate) u64);

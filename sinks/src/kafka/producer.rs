@@ -109,7 +109,8 @@ impl Producer {
         while Instant::now() < deadline {
             // Wait in short steps, because a blocking call cannot be cancelled at shutdown.
             let connection = Arc::clone(&attempt.connection);
-            let is_connected = move || connection.client().client().fetch_cluster_id(CHECK_CALL_TIMEOUT).is_some();
+            let is_connected =
+                move || connection.client().client().fetch_cluster_id(CHECK_CALL_TIMEOUT).is_some();
             if tokio::task::spawn_blocking(is_connected).await.unwrap_or(false) {
                 attempt.has_succeeded = true;
                 return Ok(());

@@ -78,7 +78,7 @@ impl NodeLists {
                 }
                 None => (0..shard_count).map(ShardId).collect(),
             };
-        let (shards, remote) = shards.into_iter().partition(|&shard| node.holds(shard));
+        let (shards, remote) = shards.into_iter().partition(|&shard| node.serves_shard(shard));
         Ok((Scope { shards, sequence_min: 0 }, remote))
     }
 

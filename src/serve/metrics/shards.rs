@@ -64,7 +64,7 @@ pub(super) fn write_requests(writer: &mut MetricWriter<'_, '_>, node: &Node) -> 
 
 /// Returns the shards of which this node has a replica. Its statistics for other shards are not current.
 fn local_shards(node: &Node) -> impl Iterator<Item = (ShardId, &ShardStats)> {
-    node.shard_stats().filter(|(shard, _)| node.holds(*shard))
+    node.shard_stats().filter(|(shard, _)| node.serves_shard(*shard))
 }
 
 /// Returns one series per shard of which this node has a replica.
@@ -98,8 +98,8 @@ pub(super) fn write_replication(writer: &mut MetricWriter<'_, '_>, node: &Node) 
         .map(|(shard, follower, lag)| ([("shard", shard.to_string()), ("node", follower.to_string())], lag));
     let help = "Log entries that a follower is not yet known to have, reported by the leader";
     writer.gauges("flashsale_raft_replication_lag_entries", help, lags)?;
-    let active_rules = by_shard(node, |stats| u64::from(stats.active_rules()));
-    writer.gauges("flashsale_rules", "Active rules (state machine) version", active_rules)?;
+    let active_rules_version = by_shard(node, |stats| u64::from(stats.active_rules_version()));
+    writer.gauges("flashsale_rules", "Active rules (state machine) version", active_rules_version)?;
     let compared_indexes = by_shard(node, |stats| stats.compared_index());
     let help = "Log index of the last state hash comparison with other replicas";
     writer.gauges("flashsale_raft_compared_index", help, compared_indexes)?;

@@ -110,7 +110,7 @@ async fn read_all_products(node: Arc<Node>) -> ((SaleTotals, Arc<[GroupTotals]>)
 
 async fn read_group(node: Arc<Node>, group: GroupId) -> (SaleTotals, Duration) {
     let (shard, name) = (ProductId::from(&group).shard(node.config().shards), group.clone());
-    let access = if node.holds(shard) {
+    let access = if node.serves_shard(shard) {
         node.inspect(shard, move |engine| engine.access(&name).ok()).await.flatten()
     } else if let Some(Ok(ShardResponse::Access(access))) = node.local_query(shard, Query::Access(name)).await
     {

@@ -185,9 +185,10 @@ async fn unsafe_changes_are_refused() {
     let mut cluster = Cluster::start(Settings { nodes: 4, spare_nodes: &[5, 6], ..Settings::light() }).await;
     // A new cluster reports ready before it activates the newest state machine version (rules), and refuses
     // every membership change until then.
-    let active_rules = async || cluster.api.metric(1, "flashsale_rules", "shard=\"0\"").await;
+    let active_rules_version = async || cluster.api.metric(1, "flashsale_rules", "shard=\"0\"").await;
     let newest_rules = Some(u64::from(engine::MAX_RULES_VERSION));
-    until("shard 0 runs the newest rules", TIMEOUT, async || active_rules().await == newest_rules).await;
+    until("shard 0 runs the newest rules", TIMEOUT, async || active_rules_version().await == newest_rules)
+        .await;
     let voters = cluster.voters().await;
     let add = [3, 4, 5, 6].map(|node| cluster.add_node_args(&[node]));
     let [add_3, add_4, add_5, add_6] = add.each_ref().map(String::as_str);

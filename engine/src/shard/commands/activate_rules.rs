@@ -9,7 +9,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ActivateRules) -> Handle
     ctx.check_operator_key_limit()?;
     // A replica that does not support the version would refuse here and diverge from the others. To prevent
     // that, such a replica exits before applying the batch.
-    if !(ctx.shard.rules_version..=ctx.shard.max_rules).contains(&command.version) {
+    if !(ctx.shard.rules_version..=ctx.shard.max_rules_version).contains(&command.version) {
         return Err(Refusal::Invalid(Field::Rules));
     }
     ctx.check_key_unused()?;

@@ -26,7 +26,7 @@ impl<T: Ord> CappedList<T> {
         self.insert(item);
     }
 
-    /// Merges the list of another replica or shard.
+    /// Adds the items and the count of `other`.
     pub fn append(&mut self, other: CappedList<T>) {
         self.count = self.count.saturating_add(other.count);
         other.items.into_iter().for_each(|item| self.insert(item));

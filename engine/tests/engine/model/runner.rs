@@ -175,7 +175,7 @@ impl<'a> Runner<'a> {
         if let Some(trace) = &mut self.trace {
             trace.push(trace::tick(now));
         }
-        let applied = self.replicas.apply_at(now, self.shop.active_rules(), &[])?;
+        let applied = self.replicas.apply_at(now, self.shop.active_rules_version(), &[])?;
         self.shop.published = applied.events.iter().map(|event| event.payload.clone()).collect();
         self.shop.advance_time(now);
         self.compare_state(&applied)
@@ -239,7 +239,13 @@ impl<'a> Runner<'a> {
         let key = step.key.and_then(|key| scope(&command, key));
         let deadline = |millis: i64| LogTime(self.shop.now.0.saturating_add_signed(millis));
         let not_after = step.deadline_ms.map_or(LogTime::NEVER, deadline);
-        Request { now, rules: step.rules.unwrap_or(self.shop.active_rules()), command, key, not_after }
+        Request {
+            now,
+            rules: step.rules.unwrap_or(self.shop.active_rules_version()),
+            command,
+            key,
+            not_after,
+        }
     }
 
     /// Sends a request to the model and the engine, and compares all observable state.

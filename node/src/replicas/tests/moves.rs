@@ -52,8 +52,9 @@ impl Cluster {
             cluster.start_node(node, listener).await;
         }
         wait_until("the founders serve and the rules are active", async || {
-            let is_ready =
-                |slot: &Slot| slot.is_serving() && slot.stats.active_rules() == engine::MAX_RULES_VERSION;
+            let is_ready = |slot: &Slot| {
+                slot.is_serving() && slot.stats.active_rules_version() == engine::MAX_RULES_VERSION
+            };
             (1..=replicas).all(|node| is_ready(cluster.slot(node.into())))
         })
         .await;

@@ -22,7 +22,7 @@ use crate::receiver::SimReceiver;
 
 /// Number of draw (lottery) entries that one Raft command decides. It is low so that even a small draw takes
 /// several commands and a fault can interrupt it.
-const ALLOCATION_ENTRIES: usize = 2;
+const DRAW_ENTRIES_PER_COMMAND: usize = 2;
 
 /// How a process crashes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -108,7 +108,7 @@ impl SimMachine {
             transport: Arc::new(dialer.clone()),
             tls: None,
             beacon,
-            allocation_entries: ALLOCATION_ENTRIES,
+            draw_entries_per_command: DRAW_ENTRIES_PER_COMMAND,
         };
         self.env.checker.borrow_mut().on_process_start(self.node);
         self.process =
@@ -117,7 +117,7 @@ impl SimMachine {
 
     /// Makes the next process support the newest rules (state machine) version.
     pub(crate) fn upgrade(&mut self) {
-        self.config.max_rules = engine::MAX_RULES_VERSION;
+        self.config.max_rules_version = engine::MAX_RULES_VERSION;
     }
 
     /// Advances time by one millisecond.

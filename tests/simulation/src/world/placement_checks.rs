@@ -34,9 +34,9 @@ fn are_replicas_in_place(world: &World) -> bool {
         let Some(NodeState::Up(node)) = machine.state() else { return false };
         (0..world.plan.shards).map(ShardId).all(|shard| {
             if checker.membership.is_voter(machine.node, shard) {
-                return node.holds(shard);
+                return node.serves_shard(shard);
             }
-            !node.holds(shard)
+            !node.serves_shard(shard)
                 && checker.last_applied(machine.node, shard).is_none()
                 && !has_files(machine, shard)
         })

@@ -294,7 +294,7 @@ impl RunPlan {
             retained_entries: self.retained_entries,
             journal: Retention { max_age: self.event_retention, ..Retention::default() },
             archive_after: self.archive_phase.map(|_| Duration::ZERO),
-            max_rules: if is_old { engine::INITIAL_RULES_VERSION } else { engine::MAX_RULES_VERSION },
+            max_rules_version: if is_old { engine::INITIAL_RULES_VERSION } else { engine::MAX_RULES_VERSION },
         }
     }
 }

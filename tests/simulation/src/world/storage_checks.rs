@@ -129,7 +129,7 @@ async fn check_archive(
     checker: Checker,
     erased: Rc<BTreeSet<BuyerId>>,
 ) -> Result<(), String> {
-    if !node.holds(shard) {
+    if !node.serves_shard(shard) {
         return Ok(());
     }
     // The archiver is still running, so a file may still be in transfer or may just have been replaced.

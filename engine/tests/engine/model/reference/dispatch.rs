@@ -29,7 +29,7 @@ impl Shop {
     pub(crate) fn send(&mut self, request: &Request) -> (Outcome, Option<ShardResponse>) {
         self.advance_time(request.now);
         let is_init = matches!(request.command, Command::InitShard(_));
-        if !(required_rules(&request.command)..=self.active_rules()).contains(&request.rules)
+        if !(required_rules(&request.command)..=self.active_rules_version()).contains(&request.rules)
             || !(self.is_initialized || is_init)
         {
             return (Outcome::Refused(Refusal::NotReady), None);
@@ -79,7 +79,7 @@ impl Shop {
             Command::InitShard(_) => {}
             Command::ActivateRules(rules) => {
                 refusals.add_if(
-                    !(self.active_rules()..=2).contains(&rules.version),
+                    !(self.active_rules_version()..=2).contains(&rules.version),
                     Refusal::Invalid(engine::Field::Rules),
                 );
             }

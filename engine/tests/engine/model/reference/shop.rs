@@ -37,7 +37,7 @@ pub(crate) struct Shop {
 }
 
 impl Shop {
-    pub(crate) fn active_rules(&self) -> u16 {
+    pub(crate) fn active_rules_version(&self) -> u16 {
         if self.is_upgraded { 2 } else { 1 }
     }
 
