@@ -8,7 +8,7 @@ use std::time::Duration;
 use cluster::invariants::{check_replays, check_state};
 use cluster::{
     AttemptRecord, AvailabilityProbe, BuyerLoad, Cluster, KillCycle, KillTarget, LoadProfile, Product,
-    Settings, TestRng, count_ambiguous, count_granted, env_number, sized,
+    Settings, TestRng, count_ambiguous, count_granted, env_number, short_or_full,
 };
 
 /// Units per product.
@@ -23,7 +23,8 @@ const SHORT_RUN_KILLS: u64 = 3;
 #[tokio::test]
 async fn invariants_hold_under_random_kills() {
     let kills = env_number("FLASHSALE_KILLS");
-    let (kills_min, kills_max) = (kills.unwrap_or(sized(SHORT_RUN_KILLS, KILLS)), kills.unwrap_or(KILLS));
+    let (kills_min, kills_max) =
+        (kills.unwrap_or(short_or_full(SHORT_RUN_KILLS, KILLS)), kills.unwrap_or(KILLS));
     let mut cluster = Cluster::start(Settings::small()).await;
     let mut rng = TestRng::new(cluster.seed, u64::MAX);
     let mut probe = AvailabilityProbe::start(&cluster).await;

@@ -6,7 +6,7 @@ use cluster::invariants::{check_all, grant_order};
 use cluster::{
     Api, AttemptRecord, AvailabilityProbe, BuyerLoad, Cluster, ClusterClient, LinkState, LoadProfile,
     Product, ReserveAttempt, Settings, TestRng, assert_no_violations, count_granted, let_time_pass,
-    run_attempt, shard_of, sized, until,
+    run_attempt, shard_of, short_or_full, until,
 };
 use tokio::task::JoinSet;
 
@@ -132,7 +132,7 @@ async fn acknowledged_writes_survive_partition_with_restart() {
 async fn leadership_transfers_under_load_on_slow_links() {
     let mut sale = PartitionSale::start().await;
     sale.cluster.set_all_links(LinkState::Delayed(Duration::from_millis(20)));
-    for _ in 0..sized(1, 2) {
+    for _ in 0..short_or_full(1, 2) {
         let leader = sale.leader().await;
         let status = sale.cluster.stop(leader).await;
         assert!(status.success(), "{status}");

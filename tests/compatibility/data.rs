@@ -16,7 +16,7 @@ fn settings(name: &'static str, receiver: &WebhookReceiver) -> Settings {
         name,
         webhook_url: Some(receiver.url.clone()),
         segment_bytes: 1 << 20,
-        suits_release: true,
+        suits_released_binary: true,
         ..Settings::with_provider()
     }
 }

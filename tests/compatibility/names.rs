@@ -43,7 +43,7 @@ async fn collect(metrics_reference: &str) -> (Names, Value) {
     let mut cluster = Cluster::prepare(Settings {
         has_tls: true,
         webhook_url: Some(receiver.url.clone()),
-        suits_release: true,
+        suits_released_binary: true,
         ..Settings::with_provider()
     });
     let _provider = ProviderSimulator::start(&cluster, "").await;

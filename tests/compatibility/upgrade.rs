@@ -36,7 +36,7 @@ async fn a_rolling_upgrade_loses_nothing() {
     let mut cluster = Cluster::prepare(Settings {
         webhook_url: webhook,
         extra_log_filter,
-        suits_release: true,
+        suits_released_binary: true,
         ..Settings::with_provider()
     });
     let _provider = ProviderSimulator::start(&cluster, "").await;
@@ -64,14 +64,14 @@ async fn a_rolling_upgrade_loses_nothing() {
     restart(&mut cluster, 2, Build::Current).await;
     restart(&mut cluster, 3, Build::Current).await;
     await_current_rules(&cluster).await;
-    for (request, expected) in new_feature_requests() {
+    for (request, expected) in requests_with_new_values() {
         let response = send(&api, 1, request).await;
         assert!(
             response.status == 201 && differences("", &expected, &response.body).is_empty(),
             "{response:?}"
         );
     }
-    for (request, expected) in fair_access_requests() {
+    for (request, expected) in requests_to_new_routes() {
         let response = send(&api, 1, request).await;
         assert!(
             response.status == 200 && differences("", &expected, &response.body).is_empty(),
@@ -156,13 +156,13 @@ async fn install_snapshots_on_released_node(cluster: &mut Cluster) {
 /// Checks a cluster in which node 1 runs the current build and node 3 the released one.
 async fn verify_mixed(cluster: &Cluster, name: &str, writes: &mut Vec<Exchange>) {
     let api = &cluster.api;
-    for (request, _) in new_feature_requests() {
+    for (request, _) in requests_with_new_values() {
         for (node, status) in [(1, 503), (3, 400)] {
             let response = api.client.send(node, &request.clone().admin()).await.expect("a response");
             assert_eq!(response.status, status, "{request:?}: {response:?}");
         }
     }
-    for (request, _) in fair_access_requests() {
+    for (request, _) in requests_to_new_routes() {
         for (node, status) in [(1, 503), (3, 404)] {
             let response = api.client.send(node, &request.clone().admin()).await.expect("a response");
             assert_eq!(response.status, status, "{request:?}: {response:?}");
@@ -194,7 +194,7 @@ async fn verify_replays(api: &Api, writes: &[Exchange]) {
 
 /// Returns requests that need the current rules (state machine) version, each with a part of its expected
 /// response.
-fn new_feature_requests() -> [(ApiRequest, Value); 3] {
+fn requests_with_new_values() -> [(ApiRequest, Value); 3] {
     let mut product = Product::new("with-sku", 10).to_json();
     product["sku"] = json!("Größe-M");
     let reserve = ApiRequest::post("/v1/products/plain/reservations").key("new");
@@ -209,7 +209,7 @@ fn new_feature_requests() -> [(ApiRequest, Value); 3] {
 /// Returns requests to routes that the released build lacks, each with a part of its expected response. The
 /// empty queue in the first response shows that the earlier join requests, which the mixed-version cluster
 /// refused, had no effect.
-fn fair_access_requests() -> [(ApiRequest, Value); 2] {
+fn requests_to_new_routes() -> [(ApiRequest, Value); 2] {
     let queue = json!({"mode": "queue", "max_active": 1, "paused": true});
     let set_mode = ApiRequest::new(Method::PUT, "/v1/groups/plain/access").body(queue);
     let join = ApiRequest::post("/v1/groups/plain/queue").buyer("buyer");

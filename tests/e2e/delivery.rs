@@ -9,7 +9,7 @@ use axum::extract::{DefaultBodyLimit, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::routing::post;
 use axum::{Json, Router};
-use cluster::{Cluster, NODES, Product, ReserveAttempt, Settings, confirm, sized, until, until_some};
+use cluster::{Cluster, NODES, Product, ReserveAttempt, Settings, confirm, short_or_full, until, until_some};
 use engine::EventId;
 use futures_util::StreamExt;
 use serde_json::{Value, json};
@@ -185,7 +185,7 @@ async fn replay_repeats_events_with_new_delivery_ids() {
 async fn every_order_of_a_large_sale_arrives_after_an_outage_and_a_failover() {
     // Both test sizes emit over 32 MiB of events, which is more than version 1 of the state machine kept in
     // memory for a shard.
-    let (order_count, metadata_keys) = sized((800, 30), (200_000, 0));
+    let (order_count, metadata_keys) = short_or_full((800, 30), (200_000, 0));
     let (mut cluster, receiver) = start(Settings::default(), "events = [\"order\"]").await;
     let mut orders = sell(&cluster, 0..order_count / 2, metadata_keys).await;
     let leader = cluster.leader_of(PRODUCT).await;

@@ -15,7 +15,7 @@ mod stats;
 
 use std::time::Duration;
 
-use cluster::sized;
+use cluster::short_or_full;
 use run::{OverloadPlan, OverloadRun};
 
 /// The number of buyers that maximizes throughput on two cores. Fewer produce smaller batches, and more only
@@ -24,7 +24,8 @@ const PEAK_BUYERS: usize = 1_024;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn overload_causes_no_elections() {
-    let (baseline, overload) = (Duration::from_secs(sized(1, 2)), Duration::from_secs(sized(3, 6)));
+    let (baseline, overload) =
+        (Duration::from_secs(short_or_full(1, 2)), Duration::from_secs(short_or_full(3, 6)));
     let run = OverloadRun::execute(OverloadPlan {
         buyers: 128,
         limits: "in_flight = 128\n",

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use cluster::{
     ApiRequest, CliOutput, Cluster, MachineShare, Product, Settings, binary, env_number, let_time_pass,
-    list_orders, sized, until, until_some,
+    list_orders, short_or_full, until, until_some,
 };
 use destinations::{Arrival, Destinations};
 use engine::OrderId;
@@ -27,7 +27,7 @@ const NEW_NODE: u64 = 4;
 const STATUS_INTERVAL: Duration = Duration::from_millis(200);
 
 fn order_count() -> usize {
-    env_number("FLASHSALE_ORDERS").unwrap_or(sized(2_000, 100_000))
+    env_number("FLASHSALE_ORDERS").unwrap_or(short_or_full(2_000, 100_000))
 }
 
 /// Returns the time allowed for each step. It exceeds the longest delay between delivery attempts.

@@ -71,7 +71,7 @@ impl Shard {
             }
             Err(refusal) => Outcome::Refused(refusal),
         };
-        ctx.take_access_steps();
+        ctx.run_due_access_steps();
         outcome
     }
 

@@ -90,12 +90,12 @@ impl<'a> ApplyContext<'a> {
     }
 
     /// Refuses a new key if the operators have reached their shared key limit.
-    pub(crate) fn check_operator_key_limit(&self) -> Result<(), Refusal> {
+    pub(crate) fn check_operator_idempotency_key_limit(&self) -> Result<(), Refusal> {
         let is_full = self.shard.idempotency.operator_key_count() >= OPERATOR_KEYS_PER_SHARD;
         if self.key.is_some() && is_full { Err(Refusal::TooManyKeys) } else { Ok(()) }
     }
 
-    pub(crate) fn check_key_unused(&self) -> Result<(), Refusal> {
+    pub(crate) fn check_idempotency_key_unused(&self) -> Result<(), Refusal> {
         if self.is_key_reused { Err(Refusal::KeyReused) } else { Ok(()) }
     }
 
@@ -112,7 +112,7 @@ impl<'a> ApplyContext<'a> {
     }
 
     /// Freezes the product and refuses the command if `result` is an invariant violation.
-    pub(crate) fn or_freeze<T>(
+    pub(crate) fn freeze_on_violation<T>(
         &mut self,
         product: Slot,
         result: Result<T, InvariantViolation>,

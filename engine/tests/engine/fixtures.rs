@@ -48,7 +48,9 @@ pub(crate) fn adjustment_id(number: u64) -> AdjustmentId {
     AdjustmentId::new(ShardId(0), 0, number)
 }
 
-/// The terms of a product that is on sale from the start. The stored samples depend on these values.
+/// The terms of a product that is on sale from the start.
+///
+/// Do not change the values: the files in `engine/tests/samples/` encode them.
 pub(crate) fn sale_terms(stock: u64, max_per_buyer: u32) -> SaleTerms {
     SaleTerms {
         name: text("A thing"),
@@ -83,7 +85,9 @@ pub(crate) fn set_mode(group: &str, mode: Mode) -> Command {
     access(AccessCommand::SetMode { group: text(group), mode, force: false })
 }
 
-/// The settings of a queue that is open from the start. The stored samples depend on these values.
+/// The settings of a queue that is open from the start.
+///
+/// Do not change the values: the files in `engine/tests/samples/` encode them.
 pub(crate) fn queue_settings(max_active: u32) -> QueueSettings {
     QueueSettings {
         max_active,
@@ -96,7 +100,9 @@ pub(crate) fn queue_settings(max_active: u32) -> QueueSettings {
     }
 }
 
-/// A draw that is open from the start. The stored samples depend on these values.
+/// A draw that is open from the start.
+///
+/// Do not change the values: the files in `engine/tests/samples/` encode them.
 pub(crate) fn draw_mode(closes_at: LogTime) -> Mode {
     let beacon =
         BeaconRound { chain: [4; 32], round: 123, due_at: closes_at.after(LogDuration::from_secs(300)) };
@@ -130,8 +136,9 @@ pub(crate) fn cancel(number: u64) -> Command {
     Command::Cancel(Cancel { reservation: reservation_id(number), buyer: None })
 }
 
-/// A proposal without a deadline. All idempotency keys share one scope. The stored samples depend on that
-/// scope.
+/// A proposal without a deadline. All idempotency keys share one scope.
+///
+/// Do not change the scope: the files in `engine/tests/samples/` encode it.
 pub(crate) fn proposal(key: Option<u32>, command: Command) -> Proposal {
     let scope = |key: u32| IdempotencyScope {
         principal: "anybody".into(),

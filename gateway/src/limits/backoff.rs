@@ -10,7 +10,7 @@ const ADJUST_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Chooses a retry delay at which most retries succeed.
 ///
-/// Rejecting a request costs a fraction of serving one, so enough clients retrying every second would use all
+/// Rejecting a request is cheap but not free, so enough clients retrying every second would use all
 /// capacity and none would be served. The delay grows by one second while rejections are too frequent
 /// relative to served requests. It halves once there is spare capacity, so that capacity does not sit idle.
 /// This resembles TCP congestion control.

@@ -64,8 +64,8 @@ async fn update<P: Ports>(
         let hold = responses::expect_reservation(context.query(shard, query, deadline).await?)?;
         if let (Some(buyer), Some(quantity), Some(admission)) = (limited_buyer, changes.quantity, &admission)
         {
-            // The idempotency key is optional, so the key alone would not bind a challenge's solution to one
-            // change.
+            // A solved anti-bot challenge is valid for one idempotency key. The key is optional here, so add
+            // the reservation and quantity to it. Otherwise one solution could be reused for other changes.
             let key = &IdempotencyKey::derived(&format!("{reservation} {quantity}"), key.as_ref());
             let scope = ChallengeScope { route: PATH, buyer, product: &hold.product, key };
             let inventory = context.ports.inventory();

@@ -105,7 +105,7 @@ async fn buyers_poll_limit_is_shared_across_queues() {
 }
 
 #[tokio::test]
-async fn few_polls_wait_for_an_unreachable_leader() {
+async fn concurrent_polls_to_the_leader_are_capped() {
     let shop = with_mode(Fixture::new(config(BuyerAuth::Open)), one_slot()).await;
     join(&shop, "ann").await;
     shop.backend.set_replica(Replica::Unavailable);
@@ -152,7 +152,7 @@ async fn invalid_tokens_stop_signature_checks_for_their_address() {
 }
 
 #[tokio::test]
-async fn expired_and_a_few_invalid_tokens_lock_out_nobody() {
+async fn expired_tokens_and_a_few_forged_ones_do_not_block_an_address() {
     let shop = strict_shop(jwt::shop().gateway.buyer_auth().clone()).await;
     join(&shop, "ann").await;
     let poll_with = |token: &str| shop.get(QUEUE).token(token).client_ip(ADDRESS);
@@ -194,7 +194,7 @@ async fn joins_are_shed_while_polls_are_served() {
 }
 
 #[tokio::test]
-async fn polls_do_not_keep_the_last_connections_of_an_address() {
+async fn poll_closes_its_connection_at_the_per_ip_limit() {
     let limits = Limits { connections_per_ip: 3, ..Limits::default() };
     let shop = with_mode(Fixture::new(Config { limits, ..config(BuyerAuth::Open) }), one_slot()).await;
     join(&shop, "ann").await;

@@ -51,9 +51,9 @@ async fn departing_follower_lets_the_other_replace_dead_leader() {
 struct FaultyTransport {
     /// Address at which all connections are refused, as if the process had exited.
     refused: Option<String>,
-    /// Address that becomes unreachable when `partition` is cancelled.
+    /// Address that becomes unreachable when `partition_trigger` is cancelled.
     partitioned: Option<String>,
-    partition: CancellationToken,
+    partition_trigger: CancellationToken,
 }
 
 impl Transport for FaultyTransport {
@@ -65,18 +65,18 @@ impl Transport for FaultyTransport {
             if self.partitioned.as_deref() != Some(address) {
                 return Tcp.dial(address).await;
             }
-            if self.partition.is_cancelled() {
+            if self.partition_trigger.is_cancelled() {
                 return pending().await;
             }
             let Stream { mut reader, mut writer } = Tcp.dial(address).await?;
             let (near, far) = duplex(1 << 20);
-            let partition = self.partition.clone();
+            let partition_trigger = self.partition_trigger.clone();
             tokio::spawn(async move {
                 let (mut outbound, mut inbound) = split(far);
                 tokio::select! {
                     _ = copy(&mut outbound, &mut writer) => {}
                     _ = copy(&mut reader, &mut inbound) => {}
-                    () = partition.cancelled() => {}
+                    () = partition_trigger.cancelled() => {}
                 }
             });
             let (reader, writer) = split(near);
@@ -87,7 +87,7 @@ impl Transport for FaultyTransport {
 
 #[tokio::test(flavor = "local")]
 async fn live_leader_survives_refused_connections_and_partition() {
-    let partition = CancellationToken::new();
+    let partition_trigger = CancellationToken::new();
     let cluster = Cluster::start_with(TIMING, |node, addresses| {
         let address = |id: u64| Some(addresses[&id].clone());
         let (refused, partitioned) = match node {
@@ -95,7 +95,8 @@ async fn live_leader_survives_refused_connections_and_partition() {
             2 => (address(1), None),
             _ => (None, address(1)),
         };
-        let transport = Arc::new(FaultyTransport { refused, partitioned, partition: partition.clone() });
+        let transport =
+            Arc::new(FaultyTransport { refused, partitioned, partition_trigger: partition_trigger.clone() });
         Env { transport, ..Env::real() }
     })
     .await;
@@ -109,7 +110,7 @@ async fn live_leader_survives_refused_connections_and_partition() {
         refused.peers().counters().connect_failures() > failures_before + 10
     })
     .await;
-    partition.cancel();
+    partition_trigger.cancel();
     // Node 3 requests a pre-vote from node 2. A second request shows that the first was denied.
     let pre_votes = || partitioned.peers().counters().frames(Direction::Out, FrameKind::PreVote);
     let pre_votes_before = pre_votes();

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 /// Fraction of the limit at which the bucket runs. The other 2% leaves room for `CATCH_UP_MAX`.
 const UTILIZATION: f64 = 0.98;
-/// Maximum delay in taking a token that does not postpone the next token. Catching up after such a delay adds
-/// at most 2% to the tokens in any one second.
+/// A token may be taken up to this late without delaying the next token. Catching up adds at most 2% to the
+/// tokens in any one second.
 const CATCH_UP_MAX: Duration = Duration::from_millis(20);
 /// Factor applied to the rate after a 429 response.
 const DECREASE_FACTOR: f64 = 0.5;

@@ -13,7 +13,7 @@ use std::time::{Duration, SystemTime};
 use cluster::invariants::check_state;
 use cluster::{
     Api, ApiRequest, ApiResponse, Cluster, NODES, Product, Settings, TestBeacon, TestRng, env_number,
-    let_time_pass, sized, until_empty,
+    let_time_pass, short_or_full, until_empty,
 };
 use reqwest::Method;
 use serde_json::Value;
@@ -36,7 +36,7 @@ const KILL_DELAY_MS_MAX: u64 = 40;
 async fn places_and_draws_survive_leader_kills() {
     let beacon = TestBeacon::start();
     let mut cluster = Cluster::start(Settings { beacon: Some(beacon.clone()), ..Settings::small() }).await;
-    for number in 0..env_number("FLASHSALE_SALES").unwrap_or(sized(1, 5)) {
+    for number in 0..env_number("FLASHSALE_SALES").unwrap_or(short_or_full(1, 5)) {
         let kills = run_sale(&mut cluster, &beacon, number).await;
         eprintln!("sale {number}: {kills} kills");
     }

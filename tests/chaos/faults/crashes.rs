@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use cluster::invariants::{check_state, grant_order};
 use cluster::{
     AvailabilityProbe, BuyerLoad, Cluster, LoadProfile, NODES, Product, Settings, assert_no_violations,
-    count_ambiguous, count_granted, is_full_size, sized,
+    count_ambiguous, count_granted, is_full_size, short_or_full,
 };
 
 /// Units per product, in the tests that restock.
@@ -42,7 +42,7 @@ async fn acknowledged_writes_survive_killing_all_nodes() {
 #[tokio::test]
 async fn sale_survives_repeated_leader_kills() {
     // The stock must last until the last kill.
-    let (kills, stock) = sized((2, 1_100), (4, 2_000));
+    let (kills, stock) = short_or_full((2, 1_100), (4, 2_000));
     let mut cluster = Cluster::start(Settings::default()).await;
     let mut probe = AvailabilityProbe::start(&cluster).await;
     // No cancellations, so a sold-out product stays sold out.

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use cluster::invariants::{check_all, check_state};
 use cluster::{
     AttemptRecord, AvailabilityProbe, BuyerLoad, Cluster, LinkState, LoadProfile, Product, ReplicaState,
-    Settings, sized, until,
+    Settings, short_or_full, until,
 };
 
 const STOCK: u64 = 5_000;
@@ -77,7 +77,7 @@ async fn follower_killed_during_snapshot_transfer_recovers() {
     // Each chunk waits for the previous one to be acknowledged, so the delay leaves time to kill the follower
     // mid-transfer.
     cluster.set_link(leader, follower, LinkState::Delayed(Duration::from_millis(80)));
-    for _ in 0..sized(2, 3) {
+    for _ in 0..short_or_full(2, 3) {
         cluster.start_node(follower);
         until("the partial snapshot is removed", WAIT_TIMEOUT, || ready(!has_partial_snapshot())).await;
         until("a snapshot transfer has started", WAIT_TIMEOUT, || ready(has_partial_snapshot())).await;

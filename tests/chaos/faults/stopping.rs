@@ -5,7 +5,7 @@ use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use cluster::{
-    ApiRequest, AvailabilityProbe, BuyerLoad, Cluster, LoadProfile, Product, Settings, sized, until,
+    ApiRequest, AvailabilityProbe, BuyerLoad, Cluster, LoadProfile, Product, Settings, short_or_full, until,
 };
 use rustix::process::Signal;
 
@@ -64,7 +64,7 @@ async fn graceful_leader_shutdown_loses_no_response() {
     let mut cluster = Cluster::start(Settings::default()).await;
     let mut probe = AvailabilityProbe::start(&cluster).await;
     let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", 400), LoadProfile::default()).await;
-    for _ in 0..sized(1, 3) {
+    for _ in 0..short_or_full(1, 3) {
         load.wait_for_grants(60).await;
         let leader = cluster.leader_of(&load.product()).await;
         let signalled_at = Instant::now();

@@ -1,4 +1,5 @@
-//! Tests the connection timeouts and the CAPTCHA checks.
+//! Defaults and validation of the settings for running behind a load balancer or CDN: the connection timeouts
+//! and the CAPTCHA verifier.
 
 use super::*;
 

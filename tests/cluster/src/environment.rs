@@ -13,7 +13,7 @@ pub fn is_full_size() -> bool {
 }
 
 /// Returns `full` if [`is_full_size`], otherwise `short`.
-pub fn sized<T>(short: T, full: T) -> T {
+pub fn short_or_full<T>(short: T, full: T) -> T {
     if is_full_size() { full } else { short }
 }
 

@@ -41,7 +41,7 @@ pub use beacon::TestBeacon;
 pub use checkout::{Card, CardSale, Checkout, Customer, PRODUCT};
 pub use cli::{CliOutput, RunningCommand};
 pub use client::{ApiRequest, ApiResponse, ClusterClient, RequestFailure, RetryResult, http_client_builder};
-pub use environment::{binary, env_number, is_full_size, sized};
+pub use environment::{binary, env_number, is_full_size, short_or_full};
 pub use faults::NodeClock;
 pub use intent::Intent;
 pub use kill_cycle::{KillCycle, KillTarget};

@@ -67,7 +67,7 @@ pub struct Settings {
     pub beacon: Option<TestBeacon>,
     /// Whether the released binary must also accept the configuration. That binary rejects a `[draw]`
     /// section. Without the section, the nodes use the public relays, so the test must not run a draw.
-    pub suits_release: bool,
+    pub suits_released_binary: bool,
     /// Ids of nodes that may join later.
     pub spare_nodes: &'static [u64],
     /// Whether client and peer connections use TLS.
@@ -101,7 +101,7 @@ impl Default for Settings {
             opt_in_webhook_url: None,
             proxy_url: None,
             beacon: None,
-            suits_release: false,
+            suits_released_binary: false,
             spare_nodes: &[],
             has_tls: false,
             share: MachineShare::Half,
@@ -176,7 +176,7 @@ impl Settings {
             .unwrap_or_default();
         let draw = match &self.beacon {
             Some(beacon) => beacon.config_section(),
-            None if self.suits_release => String::new(),
+            None if self.suits_released_binary => String::new(),
             None => "\n[draw]\nbeacon_urls = []\n".to_owned(),
         };
         let insecure = self.proxy_url.is_some();

@@ -13,7 +13,7 @@ use crate::sale::await_field;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released binary; run `.ci/extended upgrade`"]
 async fn payments_continue_and_new_commands_wait_for_the_last_node() {
-    let mut cluster = Cluster::prepare(Settings { suits_release: true, ..Settings::with_provider() });
+    let mut cluster = Cluster::prepare(Settings { suits_released_binary: true, ..Settings::with_provider() });
     let provider = ProviderSimulator::start(&cluster, "").await;
     NODES.into_iter().for_each(|node| select_build(&mut cluster, node, Build::Released));
     cluster.start_all().await;
@@ -34,7 +34,7 @@ async fn payments_continue_and_new_commands_wait_for_the_last_node() {
 
     restart(&mut cluster, 1, Build::Current).await;
     restart(&mut cluster, 2, Build::Current).await;
-    let requests = new_feature_requests(&held, &abandons, &order);
+    let requests = requests_with_new_values(&held, &abandons, &order);
     let read_state = async || {
         let mut state = Vec::new();
         for path in [&held, &abandons, &order, "/v1/products/shoe"] {
@@ -73,7 +73,7 @@ async fn payments_continue_and_new_commands_wait_for_the_last_node() {
 }
 
 /// Returns one request for each checkout feature that needs the current rules (state machine) version.
-fn new_feature_requests(held: &str, challenged: &str, order: &str) -> [ApiRequest; 7] {
+fn requests_with_new_values(held: &str, challenged: &str, order: &str) -> [ApiRequest; 7] {
     let put_product = |field: &str, value: Value| {
         let mut product = Product::new(field, 1).to_json();
         product[field] = value;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use cluster::{
     Api, AvailabilityProbe, BackgroundTask, BuyerLoad, Cluster, LoadProfile, NODES, Product, ReserveAttempt,
-    RetryResult, Settings, StopSignal, sized,
+    RetryResult, Settings, StopSignal, short_or_full,
 };
 
 const STOCK: u64 = 400;
@@ -43,7 +43,7 @@ async fn retries_succeed_quickly_during_rolling_restart() {
         cluster.api.put_product(&product).await;
         clients.push(BackgroundTask::spawn(|stop| run_client(cluster.api.clone(), product.id, number, stop)));
     }
-    for node in NODES.into_iter().cycle().take(sized(1, 2) * NODES.len()) {
+    for node in NODES.into_iter().cycle().take(short_or_full(1, 2) * NODES.len()) {
         load.wait_for_grants(20).await;
         let stopped_at = Instant::now();
         let (status, _) = tokio::join!(cluster.stop(node), probe.assert_recovers(stopped_at));

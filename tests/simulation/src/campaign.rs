@@ -151,7 +151,7 @@ impl CampaignSummary {
         self.seeds += 1;
         let violation = match result {
             Ok(report) => {
-                self.simulated_seconds += report.lasted / 1_000;
+                self.simulated_seconds += report.duration_ms / 1_000;
                 for (kind, count) in report.counts {
                     *self.counts.entry(kind).or_default() += count;
                 }

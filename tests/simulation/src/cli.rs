@@ -81,9 +81,9 @@ fn simulate(seed: u64, &RunOptions { nodes, focus, .. }: &RunOptions, is_verbose
 
 fn print_report(report: &RunReport, is_timeline_printed: bool) {
     if !is_timeline_printed {
-        report.story.iter().for_each(|line| println!("{line}"));
+        report.timeline_tail.iter().for_each(|line| println!("{line}"));
     }
-    println!("seed {}: {} ms, trace {:016x}", report.seed, report.lasted, report.trace);
+    println!("seed {}: {} ms, trace {:016x}", report.seed, report.duration_ms, report.timeline_hash);
     report.counts.iter().for_each(|(kind, count)| println!("  {count:>8}  {kind}"));
     report.violations.iter().for_each(|violation| println!("VIOLATION {violation}"));
 }

@@ -25,7 +25,7 @@ async fn sell(cluster: &Cluster, products: &[Product], buyers: std::ops::Range<u
 }
 
 /// Waits until the table `orders` has the same `count` orders as the API, with the same values.
-async fn wait_for_orders(cluster: &Cluster, admin: &Client, count: usize) {
+async fn wait_for_orders(cluster: &Cluster, db: &Client, count: usize) {
     const FIELDS: &str = "id reservation_id product_id buyer_id quantity amount currency reference payment_id \
         status capture refunded_amount sku metadata charges returned_quantity captured_amount";
     let fields =
@@ -35,7 +35,7 @@ async fn wait_for_orders(cluster: &Cluster, admin: &Client, count: usize) {
         let listed = cluster.api.call(cluster.running_nodes()[0], &request).await.body;
         let listed: BTreeSet<_> = listed["data"].as_array().expect("a list").iter().map(fields).collect();
         let rows =
-            admin.query("SELECT to_json(orders)::text FROM flashsale.orders", &[]).await.unwrap_or_default();
+            db.query("SELECT to_json(orders)::text FROM flashsale.orders", &[]).await.unwrap_or_default();
         let stored =
             rows.iter().map(|row| fields(&serde_json::from_str(row.get(0)).expect("JSON"))).collect();
         let wrong_count = (listed.len() != count).then(|| format!("the API lists {} orders", listed.len()));
@@ -45,10 +45,10 @@ async fn wait_for_orders(cluster: &Cluster, admin: &Client, count: usize) {
 }
 
 /// Waits until the view `stock` has these values of `total`, `available` and `sold` for `product`.
-async fn wait_for_stock(admin: &Client, product: &str, expected: &str) {
+async fn wait_for_stock(db: &Client, product: &str, expected: &str) {
     let sql = format!("SELECT total, available, sold FROM flashsale.stock WHERE product_id = '{product}'");
     until_empty(&format!("the stock is {expected}"), WAIT_TIMEOUT, async || {
-        let stock = query(admin, &sql).await;
+        let stock = query(db, &sql).await;
         if stock == expected { Vec::new() } else { vec![stock] }
     })
     .await;
@@ -56,15 +56,15 @@ async fn wait_for_stock(admin: &Client, product: &str, expected: &str) {
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
-async fn a_sink_added_later_follows_a_failover_a_replay_and_an_erasure() {
+async fn sink_added_later_stays_in_sync_through_failover_erasure_and_replay() {
     let server = Server::start().await;
-    let (mut cluster, admin) = (Cluster::start(Settings::light()).await, server.admin().await);
+    let (mut cluster, db) = (Cluster::start(Settings::light()).await, server.admin().await);
     let products = [0, 1, 2].map(|shard| Product::on_shard(shard, "shoe", 100));
     for (product, lanes) in products.iter().zip([1, 1, 3]) {
         let response = cluster.api.put_product_with(product, json!({ "lanes": lanes })).await;
         assert!(response.is_success(), "{response:?}");
     }
-    let with_lanes = &products[2].id;
+    let multi_lane_id = &products[2].id;
     sell(&cluster, &products, 0..5).await;
 
     let config = std::fs::read_to_string(cluster.config_path()).expect("the configuration is readable");
@@ -72,21 +72,21 @@ async fn a_sink_added_later_follows_a_failover_a_replay_and_an_erasure() {
     std::fs::write(cluster.config_path(), format!("{config}\n{sink}")).expect("the configuration is written");
     cluster.kill(&NODES);
     cluster.start_and_wait(&NODES).await;
-    wait_for_orders(&cluster, &admin, 15).await;
-    wait_for_stock(&admin, with_lanes, "100|95|5").await;
+    wait_for_orders(&cluster, &db, 15).await;
+    wait_for_stock(&db, multi_lane_id, "100|95|5").await;
     let restock =
-        ApiRequest::post(format!("/v1/products/{with_lanes}/stock-adjustments")).admin().key("restock");
+        ApiRequest::post(format!("/v1/products/{multi_lane_id}/stock-adjustments")).admin().key("restock");
     assert!(cluster.api.call(1, &restock.body(json!({ "delta": 10, "reason": "found" }))).await.is_success());
 
     // The lock keeps the leader's transaction open until the leader is killed.
-    query(&admin, "BEGIN; LOCK flashsale.orders").await;
+    query(&db, "BEGIN; LOCK flashsale.orders").await;
     sell(&cluster, &products, 5..10).await;
     let leader = cluster.leader_of(&products[0].id).await;
     cluster.kill(&[leader]);
-    query(&admin, "COMMIT").await;
+    query(&db, "COMMIT").await;
     sell(&cluster, &products, 10..15).await;
-    wait_for_orders(&cluster, &admin, 45).await;
-    wait_for_stock(&admin, with_lanes, "110|95|15").await;
+    wait_for_orders(&cluster, &db, 45).await;
+    wait_for_stock(&db, multi_lane_id, "110|95|15").await;
     cluster.start_and_wait(&[leader]).await;
 
     for Product { id, .. } in &products {
@@ -95,14 +95,14 @@ async fn a_sink_added_later_follows_a_failover_a_replay_and_an_erasure() {
     cluster.cli(&NODES, "buyer erase buyer-3").await.assert_success();
     let erased =
         "SELECT count(*) FROM flashsale.reservations WHERE buyer_id = '[erased]' AND metadata = '{}'";
-    until("the buyer is erased", WAIT_TIMEOUT, async || query(&admin, erased).await == "3").await;
-    wait_for_orders(&cluster, &admin, 45).await;
+    until("the buyer is erased", WAIT_TIMEOUT, async || query(&db, erased).await == "3").await;
+    wait_for_orders(&cluster, &db, 45).await;
 
-    query(&admin, "DROP TABLE flashsale.orders CASCADE").await;
+    query(&db, "DROP TABLE flashsale.orders CASCADE").await;
     cluster.cli(&NODES, "sink replay reports --from oldest").await.assert_success();
-    wait_for_orders(&cluster, &admin, 45).await;
-    wait_for_stock(&admin, with_lanes, "110|95|15").await;
+    wait_for_orders(&cluster, &db, 45).await;
+    wait_for_stock(&db, multi_lane_id, "110|95|15").await;
     let traces = "SELECT count(*) FROM flashsale.orders WHERE orders::text LIKE '%\"buyer-3\"%' OR buyer_id = 'buyer-3'";
-    assert_eq!(query(&admin, traces).await, "0");
+    assert_eq!(query(&db, traces).await, "0");
     assert!(cluster.nodes.iter().all(|node| node.log_count(PASSWORD) == 0));
 }

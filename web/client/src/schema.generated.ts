@@ -1942,7 +1942,10 @@ export interface components {
             /** @enum {string} */
             payment: "provider" | "external" | "none";
             price: components["schemas"]["Price"];
-            /** @description Whether you must set a reservation's `charges` before it can be paid. */
+            /**
+             * @description Whether you must set a reservation's `charges` (amounts added to the price, such as shipping) before
+             *     it can be paid.
+             */
             require_charges: boolean;
             /**
              * Format: int64

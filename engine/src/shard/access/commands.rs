@@ -10,8 +10,8 @@ use crate::types::access::{AccessCommand, AccessConflict, EntryStatus, JoinReque
 use crate::types::{BuyerId, Done, Field, LogTime, Refusal, ShardResponse};
 
 pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &AccessCommand) -> HandlerResult {
-    ctx.check_operator_key_limit()?;
-    ctx.check_key_unused()?;
+    ctx.check_operator_idempotency_key_limit()?;
+    ctx.check_idempotency_key_unused()?;
     let product = match command {
         AccessCommand::SetMode { group, mode, force } => mode::set(ctx.shard, group, mode, *force)?,
         AccessCommand::ChangeQueue(group, patch) => mode::change_queue(ctx.shard, group, patch)?,
@@ -30,7 +30,7 @@ pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &AccessCommand)
         AccessCommand::RevealDraw { draw, signature } => draw::reveal(ctx.shard, *draw, *signature)?,
         AccessCommand::AllocateDraw { draw, start, entries } => draw::allocate(ctx, *draw, *start, entries)?,
     };
-    ctx.take_access_steps();
+    ctx.run_due_access_steps();
     let view = ctx.shard.access_view(product).ok_or(Refusal::NotFound)?;
     Ok((Done::Access(Box::new(view)), CommandTarget::Admin))
 }
@@ -153,7 +153,7 @@ fn join(ctx: &mut ApplyContext<'_>, buyer: &BuyerId, request: &JoinRequest) -> H
     let joined = ctx.shard.access.entry(slot).clone();
     // The response includes an immediate admission or offer. Steps never add entries, so the slot cannot be
     // reused, but they may delete this entry.
-    ctx.take_access_steps();
+    ctx.run_due_access_steps();
     let view = ctx.shard.entry_view(ctx.shard.access.get_entry(slot).unwrap_or(&joined));
     Ok((Done::Entry(Box::new(view)), CommandTarget::Admin))
 }

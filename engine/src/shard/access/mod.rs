@@ -291,7 +291,7 @@ impl ApplyContext<'_> {
         let budget = earned.clamp(ACCESS_STEPS_MIN, ACCESS_STEPS_PER_BATCH);
         let reserved = budget / 4;
         self.shard.access.budget = budget - reserved;
-        self.take_access_steps();
+        self.run_due_access_steps();
         let is_exhausted = self.shard.access.budget == 0;
         self.shard.access.budget += reserved;
         // Waitlists come first in the usual order. Spend the reserved budget in reverse order, so that many
@@ -302,7 +302,7 @@ impl ApplyContext<'_> {
     }
 
     #[inline]
-    pub(super) fn take_access_steps(&mut self) {
+    pub(super) fn run_due_access_steps(&mut self) {
         if !self.shard.access.is_unused() {
             self.take_due_steps(|access, now| {
                 access.due_steps(now).chain(access.due_purges(now)).take(access.budget).collect()

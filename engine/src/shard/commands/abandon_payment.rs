@@ -10,7 +10,7 @@ use crate::types::{ConflictState, Refusal};
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &AbandonPayment) -> HandlerResult {
     let slot = ctx.shard.find_reservation(command.reservation, command.buyer.as_ref())?;
     let status = ctx.shard.reservations.at(slot).status;
-    ctx.check_key_unused()?;
+    ctx.check_idempotency_key_unused()?;
     ctx.check_status(slot, &[ReservationStatus::Held, ReservationStatus::Paying])?;
     let no_pending_action = Refusal::Conflict(ConflictState::NoPendingAction(status));
     let last_attempt = ctx.shard.sagas.find(command.reservation).and_then(|saga| saga.enumerate().last());

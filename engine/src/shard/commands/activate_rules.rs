@@ -6,13 +6,13 @@ use crate::types::command::ActivateRules;
 use crate::types::{Field, Refusal};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ActivateRules) -> HandlerResult {
-    ctx.check_operator_key_limit()?;
+    ctx.check_operator_idempotency_key_limit()?;
     // A replica that does not support the version would refuse here and diverge from the others. To prevent
     // that, such a replica exits before applying the batch.
     if !(ctx.shard.rules_version..=ctx.shard.max_rules_version).contains(&command.version) {
         return Err(Refusal::Invalid(Field::Rules));
     }
-    ctx.check_key_unused()?;
+    ctx.check_idempotency_key_unused()?;
     if !ctx.has_rules_2() && command.version >= 2 {
         migrate_to_rules_2(ctx.shard);
     }

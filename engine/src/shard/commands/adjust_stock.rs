@@ -21,7 +21,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &AdjustStock) -> HandlerR
 }
 
 pub(super) fn change_stock(ctx: &mut ApplyContext<'_>, command: &ChangeStock) -> HandlerResult {
-    ctx.check_operator_key_limit()?;
+    ctx.check_operator_idempotency_key_limit()?;
     if matches!(command.change, StockChange::Delta(delta) if delta == 0 || delta.unsigned_abs() > STOCK_MAX) {
         return Err(Refusal::Invalid(Field::Delta));
     }
@@ -30,7 +30,7 @@ pub(super) fn change_stock(ctx: &mut ApplyContext<'_>, command: &ChangeStock) ->
     let (before, is_read_only) = (product.stock, product.archived || product.frozen);
     let whole = product.whole_view(ctx.now()).stock;
     let delta = resolve_delta(command.change, &whole)?;
-    ctx.check_key_unused()?;
+    ctx.check_idempotency_key_unused()?;
     product_edit::check_revision(ctx, slot, command.if_revision)?;
     if command.expected_sold.is_some_and(|sold| sold != whole.sold) {
         return Err(Refusal::SoldMismatch { sold: whole.sold });
@@ -43,7 +43,7 @@ pub(super) fn change_stock(ctx: &mut ApplyContext<'_>, command: &ChangeStock) ->
     }
     let available = before.available.checked_add_signed(delta);
     let available = available.ok_or(Refusal::StockCommitted { held: whole.held, sold: whole.sold })?;
-    ctx.or_freeze(slot, stock::check(&before))?;
+    ctx.freeze_on_violation(slot, stock::check(&before))?;
 
     let mut adjustment = Box::new(Adjustment {
         id: command.id,

@@ -18,8 +18,8 @@ use crate::types::{ConflictState, OrderId, Refusal};
 const STALE: Refusal = Refusal::Conflict(ConflictState::ArchiveChanged);
 
 pub(super) fn archive_orders(ctx: &mut ApplyContext<'_>, command: &ArchiveOrders) -> HandlerResult {
-    ctx.check_operator_key_limit()?;
-    ctx.check_key_unused()?;
+    ctx.check_operator_idempotency_key_limit()?;
+    ctx.check_idempotency_key_unused()?;
     let shard = &mut *ctx.shard;
     let generation = shard.archive.generation();
     if (command.file.number, command.file.version) != (generation, generation)
@@ -104,8 +104,8 @@ fn release_unused_memory(shard: &mut Shard) {
 }
 
 pub(super) fn restore_order(ctx: &mut ApplyContext<'_>, command: &RestoreOrder) -> HandlerResult {
-    ctx.check_operator_key_limit()?;
-    ctx.check_key_unused()?;
+    ctx.check_operator_idempotency_key_limit()?;
+    ctx.check_idempotency_key_unused()?;
     let shard = &mut *ctx.shard;
     let secret = shard.secret.ok_or(Refusal::NotReady)?;
     let mut order = command.order.clone();
@@ -158,8 +158,8 @@ fn add_order(shard: &mut Shard, secret: &[u8; 16], product: Slot, archived: &Arc
 /// Replaces a file with a new version that omits the orders that were restored to memory. Their positions are
 /// left empty.
 pub(super) fn rewrite_file(ctx: &mut ApplyContext<'_>, id: ArchiveFileId) -> HandlerResult {
-    ctx.check_operator_key_limit()?;
-    ctx.check_key_unused()?;
+    ctx.check_operator_idempotency_key_limit()?;
+    ctx.check_idempotency_key_unused()?;
     let shard = &mut *ctx.shard;
     let old =
         shard.archive.file(id.number).filter(|_| id.version == shard.archive.generation()).ok_or(STALE)?;

@@ -8,7 +8,7 @@ use crate::types::{Done, Refusal};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Cancel) -> HandlerResult {
     let slot = ctx.shard.find_reservation(command.reservation, command.buyer.as_ref())?;
-    ctx.check_key_unused()?;
+    ctx.check_idempotency_key_unused()?;
     if ctx.shard.reservations.at(slot).status != ReservationStatus::Cancelled {
         cancel_hold(ctx, slot)?;
     }
@@ -23,7 +23,7 @@ pub(in crate::shard) fn cancel_hold(ctx: &mut ApplyContext<'_>, slot: Slot) -> R
         // No invariant check catches this if other units of the product are held.
         let _freed_again = ctx.free_units(slot);
     }
-    ctx.or_freeze(ctx.shard.reservations.at(slot).product, freed)?;
+    ctx.freeze_on_violation(ctx.shard.reservations.at(slot).product, freed)?;
     ctx.end_hold(slot, ReservationStatus::Cancelled);
     Ok(())
 }

@@ -8,7 +8,7 @@ use crate::types::view::GroupSummary;
 use crate::types::{Done, Field, Refusal};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ChangeGroup) -> HandlerResult {
-    ctx.check_operator_key_limit()?;
+    ctx.check_operator_idempotency_key_limit()?;
     let GroupChange { paused, opens_at, closes_at } = command.change;
     let mut summary = GroupSummary::default();
     // Validate every product before changing the first.
@@ -35,7 +35,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ChangeGroup) -> HandlerR
     if summary.products == 0 {
         return Err(Refusal::NotFound);
     }
-    ctx.check_key_unused()?;
+    ctx.check_idempotency_key_unused()?;
     for (slot, terms) in edits {
         summary.changed += u32::from(product_edit::edit(ctx, slot, &terms, None, paused));
     }

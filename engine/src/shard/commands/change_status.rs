@@ -11,9 +11,9 @@ pub(super) fn run(
     change: StatusChange,
     if_revision: Option<u64>,
 ) -> HandlerResult {
-    ctx.check_operator_key_limit()?;
+    ctx.check_operator_idempotency_key_limit()?;
     let slot = product_edit::find(ctx, product)?;
-    ctx.check_key_unused()?;
+    ctx.check_idempotency_key_unused()?;
     product_edit::check_revision(ctx, slot, if_revision)?;
     let product = ctx.shard.products.at(slot);
     let paused = change == StatusChange::Pause;

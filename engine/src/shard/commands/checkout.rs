@@ -12,11 +12,11 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Checkout) -> HandlerResu
     let reservation = ctx.shard.reservations.at(slot);
     let (product, pay_by) = (reservation.product, reservation.confirm_by());
     ctx.check_buyer_key_limit(Some(reservation.buyer))?;
-    ctx.check_key_unused()?;
+    ctx.check_idempotency_key_unused()?;
     ctx.check_status(slot, &[ReservationStatus::Held])?;
     order::check_external_payment(ctx.shard, slot)?;
     order::check_charges_set(ctx.shard, slot)?;
-    ctx.or_freeze(product, ctx.check_hold(slot))?;
+    ctx.freeze_on_violation(product, ctx.check_hold(slot))?;
     ctx.set_live_status(slot, ReservationStatus::Paying);
     let reservation = command.reservation;
     Ok(ctx.live_hold_result(slot, Done::CheckedOut { reservation, pay_by }))

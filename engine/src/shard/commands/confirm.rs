@@ -17,7 +17,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Confirm) -> HandlerResul
     if command.paid.currency != price.currency {
         return Err(Refusal::Invalid(Field::Currency));
     }
-    ctx.check_key_unused()?;
+    ctx.check_idempotency_key_unused()?;
     let success = (Done::Confirmed(command.reservation), CommandTarget::Reservation(slot));
     if status == ReservationStatus::Paid && is_paid_by(ctx, slot, command) {
         return Ok(success);
@@ -27,7 +27,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Confirm) -> HandlerResul
     order::check_charges_set(ctx.shard, slot)?;
     order::check_id_unused(ctx.shard, command.order)?;
     let sold = ctx.check_hold(slot).and_then(|()| ctx.sell_units(slot));
-    ctx.or_freeze(product, sold)?;
+    ctx.freeze_on_violation(product, sold)?;
     order::create(ctx, slot, command.order, OrderPayment::External(command.payment.clone()));
     Ok(success)
 }

@@ -8,12 +8,12 @@ use crate::types::{ConsumerName, Field, Refusal};
 
 /// Registers a consumer, which receives all later events. An existing consumer keeps its cursor.
 pub(super) fn subscribe(ctx: &mut ApplyContext<'_>, consumer: &ConsumerName) -> HandlerResult {
-    ctx.check_operator_key_limit()?;
+    ctx.check_operator_idempotency_key_limit()?;
     let is_new = ctx.shard.consumer_cursor(consumer).is_none();
     if is_new && ctx.shard.consumers().count() >= CONSUMERS_MAX {
         return Err(Refusal::Invalid(Field::Consumers));
     }
-    ctx.check_key_unused()?;
+    ctx.check_idempotency_key_unused()?;
     if is_new {
         let sequence = ctx.shard.event_sequence;
         if ctx.has_rules_2() && !ctx.shard.outbox.has_consumers() {
@@ -26,12 +26,12 @@ pub(super) fn subscribe(ctx: &mut ApplyContext<'_>, consumer: &ConsumerName) -> 
 
 /// Advances a consumer's cursor. It never moves back, so acknowledged events are not redelivered.
 pub(super) fn acknowledge(ctx: &mut ApplyContext<'_>, command: &Acknowledge) -> HandlerResult {
-    ctx.check_operator_key_limit()?;
+    ctx.check_operator_idempotency_key_limit()?;
     if command.sequence > ctx.shard.event_sequence {
         return Err(Refusal::Invalid(Field::Sequence));
     }
     let cursor = ctx.shard.consumer_cursor(&command.consumer).ok_or(Refusal::NotFound)?;
-    ctx.check_key_unused()?;
+    ctx.check_idempotency_key_unused()?;
     if command.sequence > cursor && *command.replay_count == ctx.shard.replay_count(&command.consumer) {
         ctx.shard.set_cursor(&command.consumer, command.sequence);
     }
@@ -40,12 +40,12 @@ pub(super) fn acknowledge(ctx: &mut ApplyContext<'_>, command: &Acknowledge) -> 
 
 /// Moves a consumer's cursor in either direction, and invalidates the acknowledgements that are in flight.
 pub(super) fn replay(ctx: &mut ApplyContext<'_>, Replay { consumer, sequence }: &Replay) -> HandlerResult {
-    ctx.check_operator_key_limit()?;
+    ctx.check_operator_idempotency_key_limit()?;
     if *sequence > ctx.shard.event_sequence {
         return Err(Refusal::Invalid(Field::Sequence));
     }
     ctx.shard.consumer_cursor(consumer).ok_or(Refusal::NotFound)?;
-    ctx.check_key_unused()?;
+    ctx.check_idempotency_key_unused()?;
     ctx.shard.set_cursor(consumer, *sequence);
     ctx.shard.outbox.change_journal(&mut ctx.shard.digest, |journal| {
         let count = journal.replay_counts.entry(consumer.clone()).or_default();
@@ -56,9 +56,9 @@ pub(super) fn replay(ctx: &mut ApplyContext<'_>, Replay { consumer, sequence }: 
 
 /// Removes a consumer, so that events are no longer retained for it.
 pub(super) fn unsubscribe(ctx: &mut ApplyContext<'_>, consumer: &ConsumerName) -> HandlerResult {
-    ctx.check_operator_key_limit()?;
+    ctx.check_operator_idempotency_key_limit()?;
     ctx.shard.consumer_cursor(consumer).ok_or(Refusal::NotFound)?;
-    ctx.check_key_unused()?;
+    ctx.check_idempotency_key_unused()?;
     ctx.shard.outbox.remove_consumer(consumer, &mut ctx.shard.digest);
     OK_NO_RESPONSE
 }

@@ -27,7 +27,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &EditReservation) -> Hand
     if command.is_from_buyer && needs_shop {
         return Err(Refusal::EditForbidden);
     }
-    ctx.check_key_unused()?;
+    ctx.check_idempotency_key_unused()?;
     ctx.check_status(slot, &[ReservationStatus::Held])?;
     // The shop computed the charges from the current quantity and address.
     if command.is_from_buyer && hold.annotations.charges().is_some() {
@@ -47,7 +47,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &EditReservation) -> Hand
     }
     if has_changes(hold, &edited) {
         let moved = ctx.check_hold(slot).and_then(|()| resize(ctx.shard, slot, edited.quantity));
-        ctx.or_freeze(product, moved)?;
+        ctx.freeze_on_violation(product, moved)?;
         replace(ctx.shard, slot, edited);
         ctx.emit_reservation(slot);
     }

@@ -17,9 +17,9 @@ use crate::types::{BuyerId, ConflictState, EventPayload, Field, LogTime, Refusal
 /// stored for idempotency keys. If the shard knows the buyer, it also scans the reservations and the
 /// idempotency records.
 pub(super) fn run(ctx: &mut ApplyContext<'_>, buyer: &BuyerId) -> HandlerResult {
-    ctx.check_operator_key_limit()?;
+    ctx.check_operator_idempotency_key_limit()?;
     validate(ctx.shard, buyer)?;
-    ctx.check_key_unused()?;
+    ctx.check_idempotency_key_unused()?;
     check_unused(ctx.shard, buyer)?;
     let shard = &mut *ctx.shard;
     let secret = shard.secret.ok_or(Refusal::NotReady)?;

@@ -12,7 +12,7 @@ use crate::types::{Field, ProductId, Refusal, Stock};
 /// Creates or updates a lane other than lane 0. The shard's limit on products does not apply: lane 0 has
 /// accepted the product, and its buyers need every lane.
 pub(super) fn sync(ctx: &mut ApplyContext<'_>, SyncLane { lane, source }: &SyncLane) -> HandlerResult {
-    ctx.check_operator_key_limit()?;
+    ctx.check_operator_idempotency_key_limit()?;
     put_product::validate(&source.terms)?;
     let secret = ctx.shard.secret.ok_or(Refusal::NotReady)?;
     let slot = ctx.shard.products.find(&secret, &source.product);
@@ -22,7 +22,7 @@ pub(super) fn sync(ctx: &mut ApplyContext<'_>, SyncLane { lane, source }: &SyncL
     if !(1..source.terms.lanes).contains(lane) || stored.is_some_and(is_different_lane) {
         return Err(Refusal::Invalid(Field::Lanes));
     }
-    ctx.check_key_unused()?;
+    ctx.check_idempotency_key_unused()?;
     if stored.and_then(|stored| stored.lane.as_ref()).is_some_and(|lane| lane.terms_version >= source.version)
     {
         return OK_NO_RESPONSE;
@@ -57,13 +57,13 @@ pub(super) fn report(
     product: &ProductId,
     reports: &[LaneUsage],
 ) -> HandlerResult {
-    ctx.check_operator_key_limit()?;
+    ctx.check_operator_idempotency_key_limit()?;
     let slot = product_edit::find(ctx, product)?;
     let lane_count = ctx.shard.products.at(slot).terms.lanes;
     if lane_count == 1 || reports.iter().any(|report| report.lane >= lane_count) {
         return Err(Refusal::Invalid(Field::Lanes));
     }
-    ctx.check_key_unused()?;
+    ctx.check_idempotency_key_unused()?;
     if let Some(lane) = &mut ctx.shard.products.change_silently(slot).lane {
         reports.iter().filter(|report| report.lane > 0).for_each(|report| lane.record(*report));
     }

@@ -16,7 +16,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Pay) -> HandlerResult {
     let reservation = ctx.shard.reservations.at(slot);
     let product = reservation.product;
     ctx.check_buyer_key_limit(Some(reservation.buyer))?;
-    ctx.check_key_unused()?;
+    ctx.check_idempotency_key_unused()?;
     if let Some(expected) = command.params.options.expected_amount {
         attempt::check_amount(expected, reservation.amount)?;
     }
@@ -30,7 +30,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Pay) -> HandlerResult {
     }
     order::check_charges_set(ctx.shard, slot)?;
     order::check_id_unused(ctx.shard, command.order)?;
-    ctx.or_freeze(product, ctx.check_hold(slot))?;
+    ctx.freeze_on_violation(product, ctx.check_hold(slot))?;
     Ok(start(ctx, slot, command.order, &command.params))
 }
 

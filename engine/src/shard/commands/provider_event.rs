@@ -7,7 +7,7 @@ use crate::types::Refusal;
 use crate::types::command::ProviderEvent;
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ProviderEvent) -> HandlerResult {
-    ctx.check_operator_key_limit()?;
+    ctx.check_operator_idempotency_key_limit()?;
     let secret = ctx.shard.secret.ok_or(Refusal::NotReady)?;
     let event_hash = hashing::of_text(&secret, &command.event);
     if let Some(refund) = command.refund {
@@ -17,12 +17,12 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ProviderEvent) -> Handle
         if !matches_reservation || refund.provider.is_none() {
             return Err(Refusal::NotFound);
         }
-        ctx.check_key_unused()?;
+        ctx.check_idempotency_key_unused()?;
         record_for_refund(ctx, slot, event_hash);
     } else {
         let slot = ctx.shard.find_reservation(command.reservation, None)?;
         ctx.shard.sagas.find(command.reservation).ok_or(Refusal::NotFound)?;
-        ctx.check_key_unused()?;
+        ctx.check_idempotency_key_unused()?;
         record_for_payment(ctx, slot, event_hash, command);
     }
     OK_NO_RESPONSE

@@ -28,7 +28,7 @@ pub(super) fn save(ctx: &mut ApplyContext<'_>, command: &SaveProduct) -> Handler
 }
 
 fn put(ctx: &mut ApplyContext<'_>, command: &PutProduct, options: Options<'_>) -> HandlerResult {
-    ctx.check_operator_key_limit()?;
+    ctx.check_operator_idempotency_key_limit()?;
     validate(&command.terms)?;
     let offer = options.details.and_then(|details| details.offer);
     if offer.is_some_and(|offer| !(HOLD_MIN..=command.terms.payment.hold_max()).contains(&offer)) {
@@ -45,7 +45,7 @@ fn create(ctx: &mut ApplyContext<'_>, command: &PutProduct, options: Options<'_>
     if ctx.shard.products.len() >= PRODUCTS_PER_SHARD {
         return Err(Refusal::Invalid(Field::Products));
     }
-    ctx.check_key_unused()?;
+    ctx.check_idempotency_key_unused()?;
     if command.if_revision.is_some_and(|revision| revision != 0) {
         return Err(Refusal::RevisionMismatch { revision: 0 });
     }
@@ -69,7 +69,7 @@ fn update(
     options: Options<'_>,
     slot: Slot,
 ) -> HandlerResult {
-    ctx.check_key_unused()?;
+    ctx.check_idempotency_key_unused()?;
     let product = ctx.shard.products.at(slot);
     let (old, new) = (&product.terms, &command.terms);
     product_edit::check_revision(ctx, slot, command.if_revision)?;

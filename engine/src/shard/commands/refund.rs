@@ -15,7 +15,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Refund) -> HandlerResult
     let (status, product, is_unrefundable) = (order.status, order.product, has_nothing_to_refund(order));
     ctx.check_buyer_key_limit(Some(order.buyer))?;
     let amount = validated_amount(order, command)?;
-    ctx.check_key_unused()?;
+    ctx.check_idempotency_key_unused()?;
     if command.restock {
         ctx.check_not_frozen(product)?;
     }
@@ -29,7 +29,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Refund) -> HandlerResult
     }
     if command.restock {
         let restocked = ctx.restock_remaining_units(slot);
-        ctx.or_freeze(product, restocked)?;
+        ctx.freeze_on_violation(product, restocked)?;
     }
     let refund = record_external_refund(ctx, command, slot, amount);
     Ok((Done::Refunded(command.id), CommandTarget::Refund(refund)))

@@ -12,16 +12,16 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Release) -> HandlerResul
     let reservation = ctx.shard.reservations.at(slot);
     let product = reservation.product;
     let is_unexpired = ctx.now() < reservation.expires_at();
-    ctx.check_key_unused()?;
+    ctx.check_idempotency_key_unused()?;
     ctx.check_status(slot, &[ReservationStatus::Paying])?;
     order::check_external_payment(ctx.shard, slot)?;
-    ctx.or_freeze(product, ctx.check_hold(slot))?;
+    ctx.freeze_on_violation(product, ctx.check_hold(slot))?;
     if is_unexpired {
         ctx.set_live_status(slot, ReservationStatus::Held);
         return Ok(ctx.live_hold_result(slot, Done::Released(command.reservation)));
     }
     let freed = ctx.free_units(slot);
-    ctx.or_freeze(product, freed)?;
+    ctx.freeze_on_violation(product, freed)?;
     ctx.end_hold(slot, ReservationStatus::Expired);
     Ok((Done::ReleasedToExpired(command.reservation), CommandTarget::Reservation(slot)))
 }

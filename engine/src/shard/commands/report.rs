@@ -8,7 +8,7 @@ use crate::types::view::OrderStatus;
 use crate::types::{ConflictState, RefundId, Refusal};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &TaskReport) -> HandlerResult {
-    ctx.check_operator_key_limit()?;
+    ctx.check_operator_idempotency_key_limit()?;
     if let ProviderResult::Synced(payment) = &command.result {
         return report_sync(ctx, command, payment);
     }
@@ -22,7 +22,7 @@ fn report_payment(ctx: &mut ApplyContext<'_>, command: &TaskReport) -> HandlerRe
     let slot = ctx.shard.find_reservation(command.reservation, None)?;
     let saga = ctx.shard.sagas.find(command.reservation).ok_or(Refusal::NotFound)?;
     saga.get(command.attempt).ok_or(Refusal::NotFound)?;
-    ctx.check_key_unused()?;
+    ctx.check_idempotency_key_unused()?;
     let status = ctx.shard.reservations.at(slot).status;
     let transition = ctx.apply_report(slot, command);
     transition.map_err(|_| Refusal::Conflict(ConflictState::Reservation(status)))?;
@@ -52,7 +52,7 @@ fn check_order(ctx: &ApplyContext<'_>, command: &TaskReport, order: Slot) -> Res
     if charge.is_none() || order.reservation != command.reservation {
         return Err(Refusal::NotFound);
     }
-    ctx.check_key_unused()?;
+    ctx.check_idempotency_key_unused()?;
     Ok(order.status)
 }
 

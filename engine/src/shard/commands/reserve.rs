@@ -31,7 +31,7 @@ pub(super) fn admit(ctx: &ApplyContext<'_>, attempt: &Attempt<'_>) -> Result<(Sl
     let buyer = attempt::find_buyer(ctx.shard, &secret, attempt.reserve, ctx.buyer_hash);
     ctx.check_buyer_key_limit(buyer.slot)?;
     let product = attempt::find_product(ctx.shard, &secret, attempt)?;
-    ctx.check_key_unused()?;
+    ctx.check_idempotency_key_unused()?;
     attempt::admit(ctx.shard, attempt, product, buyer)?;
     Ok((product, buyer))
 }
@@ -100,7 +100,7 @@ pub(super) fn insert_reservation(
     pool: Pool,
 ) -> Result<Slot, Refusal> {
     let moved = ctx.shard.products.move_units(product, Pool::Available, pool, command.quantity);
-    ctx.or_freeze(product, moved)?;
+    ctx.freeze_on_violation(product, moved)?;
     let shard = &mut *ctx.shard;
     let buyer = buyer.slot.unwrap_or_else(|| shard.buyers.add(buyer.hash, &command.buyer));
     let terms = &shard.products.at(product).terms;

@@ -7,21 +7,21 @@ use crate::types::view::{CaptureStatus, ReturnView};
 use crate::types::{ConflictState, Done, EventPayload, Field, Refusal};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ReturnUnits) -> HandlerResult {
-    ctx.check_operator_key_limit()?;
+    ctx.check_operator_idempotency_key_limit()?;
     let slot = ctx.shard.orders.find(command.order).ok_or(Refusal::NotFound)?;
     let order = ctx.shard.orders.at(slot);
     let (product, returnable, quantity) = (order.product, order.sold_units(), command.quantity);
     if !(1..=returnable).contains(&quantity) {
         return Err(Refusal::Invalid(Field::ReturnQuantity { returnable }));
     }
-    ctx.check_key_unused()?;
+    ctx.check_idempotency_key_unused()?;
     ctx.check_not_frozen(product)?;
     // The order is not final yet: it is cancelled if the capture fails.
     if order.capture() == CaptureStatus::Pending {
         return Err(Refusal::Conflict(ConflictState::CapturePending(order.status)));
     }
     let restocked = ctx.restock_units(slot, quantity);
-    ctx.or_freeze(product, restocked)?;
+    ctx.freeze_on_violation(product, restocked)?;
     ctx.shard.change_order(slot, |order| order.returned += quantity);
     let view = Box::new(ReturnView {
         id: command.id,

@@ -7,11 +7,11 @@ use crate::types::limits::REGISTER_BYTES_MAX;
 use crate::types::{Field, Refusal};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, register: &Register) -> HandlerResult {
-    ctx.check_operator_key_limit()?;
+    ctx.check_operator_idempotency_key_limit()?;
     if register.value.len() > REGISTER_BYTES_MAX {
         return Err(Refusal::Invalid(Field::Register));
     }
-    ctx.check_key_unused()?;
+    ctx.check_idempotency_key_unused()?;
     let current = ctx.shard.register.version;
     if register.version.checked_sub(1) != Some(current) {
         return Err(Refusal::RevisionMismatch { revision: current });

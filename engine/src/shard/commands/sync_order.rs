@@ -11,9 +11,9 @@ use crate::types::{AccountName, ConflictState, Done, Field, LogTime, OrderId, Re
 
 /// Handles an operator's request.
 pub(super) fn run(ctx: &mut ApplyContext<'_>, order: OrderId) -> HandlerResult {
-    ctx.check_operator_key_limit()?;
+    ctx.check_operator_idempotency_key_limit()?;
     let slot = ctx.shard.orders.find(order).ok_or(Refusal::NotFound)?;
-    ctx.check_key_unused()?;
+    ctx.check_idempotency_key_unused()?;
     check_provider_payment(ctx.shard.orders.at(slot))?;
     ctx.request_sync(slot);
     Ok((Done::SyncRequested(Box::new(ctx.shard.order_view(slot))), CommandTarget::Admin))
@@ -21,11 +21,11 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, order: OrderId) -> HandlerResult {
 
 /// Handles an event from the provider. A duplicate of a recent event has no effect.
 pub(super) fn on_event(ctx: &mut ApplyContext<'_>, command: &PaymentChanged) -> HandlerResult {
-    ctx.check_operator_key_limit()?;
+    ctx.check_operator_idempotency_key_limit()?;
     let secret = ctx.shard.secret.ok_or(Refusal::NotReady)?;
     let slot =
         ctx.shard.orders.find_by_payment(command.reservation, &command.intent).ok_or(Refusal::NotFound)?;
-    ctx.check_key_unused()?;
+    ctx.check_idempotency_key_unused()?;
     check_provider_payment(ctx.shard.orders.at(slot))?;
     ctx.shard.change_charge(slot, |charge| {
         let outside = charge.outside_mut();
@@ -42,12 +42,12 @@ pub(super) fn advance_cursor(
     account: &AccountName,
     cursor: LogTime,
 ) -> HandlerResult {
-    ctx.check_operator_key_limit()?;
+    ctx.check_operator_idempotency_key_limit()?;
     let current = ctx.shard.provider_cursor(account);
     if current.is_none() && ctx.shard.provider_cursors.len() >= PROVIDER_CURSORS_MAX {
         return Err(Refusal::Invalid(Field::ProviderCursors));
     }
-    ctx.check_key_unused()?;
+    ctx.check_idempotency_key_unused()?;
     ctx.shard.set_provider_cursor(account.clone(), cursor.max(current.unwrap_or_default()));
     OK_NO_RESPONSE
 }

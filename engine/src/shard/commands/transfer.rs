@@ -83,7 +83,7 @@ fn find_neighbour(
     local: u16,
     peer: u16,
 ) -> Result<(Slot, Neighbour), Refusal> {
-    ctx.check_operator_key_limit()?;
+    ctx.check_operator_idempotency_key_limit()?;
     if !(1..=STOCK_MAX).contains(&transfer.units) {
         return Err(Refusal::Invalid(Field::Delta));
     }
@@ -91,7 +91,7 @@ fn find_neighbour(
     let product = ctx.shard.products.at(slot);
     let lane = product.lane.as_ref().filter(|lane| lane.index == local);
     let neighbour = lane.and_then(|lane| lane.neighbour(peer)).ok_or(Refusal::Invalid(Field::Lanes))?;
-    ctx.check_key_unused()?;
+    ctx.check_idempotency_key_unused()?;
     Ok((slot, *neighbour))
 }
 
@@ -103,7 +103,7 @@ fn update_lane(
     update: impl FnOnce(&mut Neighbour),
 ) -> HandlerResult {
     let stock_check = stock::check(&ctx.shard.products.at(slot).stock).and(stock::check(&stock));
-    ctx.or_freeze(slot, stock_check)?;
+    ctx.freeze_on_violation(slot, stock_check)?;
     let product = ctx.shard.products.change(slot);
     if let Some(lane) = &mut product.lane {
         let sent = product.stock.total.checked_signed_diff(stock.total).unwrap_or(0);

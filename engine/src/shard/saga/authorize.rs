@@ -61,7 +61,7 @@ impl ApplyContext<'_> {
             return false;
         }
         let sold = self.check_hold(slot).and_then(|()| self.sell_units(slot));
-        self.or_freeze(product, sold).is_ok()
+        self.freeze_on_violation(product, sold).is_ok()
     }
 
     fn order_id_and_charge(&self, slot: Slot, attempt: u8) -> Option<(OrderId, Charge)> {

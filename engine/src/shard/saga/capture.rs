@@ -75,7 +75,7 @@ impl ApplyContext<'_> {
         let (id, order, product) = (reservation.id, reservation.order, reservation.product);
         if order != NO_SLOT {
             let restocked = self.restock_remaining_units(order);
-            let is_restocked = self.or_freeze(product, restocked).is_ok();
+            let is_restocked = self.freeze_on_violation(product, restocked).is_ok();
             let mut refunds = self.shard.pending_tasks.refunds(id).collect::<Vec<_>>();
             // Sort by id: slots differ on a replica that was loaded from a snapshot.
             refunds.sort_unstable_by_key(|&refund| self.shard.refunds.at(refund).id);

@@ -179,7 +179,7 @@ impl ApplyContext<'_> {
         }
         let product = order.product;
         let result = self.restock_remaining_units(slot);
-        let is_restocked = self.or_freeze(product, result).is_ok();
+        let is_restocked = self.freeze_on_violation(product, result).is_ok();
         self.shard.change_order(slot, |order| order.restocked = is_restocked);
     }
 }

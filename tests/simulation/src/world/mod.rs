@@ -25,13 +25,16 @@ use crate::rng::SimRng;
 pub(crate) struct RunReport {
     pub(crate) seed: u64,
     /// Hash of all events, which is the same for the same seed and build.
-    pub(crate) trace: u64,
+    #[serde(rename = "trace")]
+    pub(crate) timeline_hash: u64,
     /// Virtual duration in milliseconds.
-    pub(crate) lasted: u64,
+    #[serde(rename = "lasted")]
+    pub(crate) duration_ms: u64,
     pub(crate) counts: BTreeMap<String, u64>,
     pub(crate) violations: Vec<String>,
     /// The last lines of the timeline if there was a violation.
-    pub(crate) story: Vec<String>,
+    #[serde(rename = "story")]
+    pub(crate) timeline_tail: Vec<String>,
 }
 
 /// Runs the fault injection phases and their final checks for `seed`. If `is_verbose`, the timeline is
@@ -99,10 +102,10 @@ fn report(world: &World, seed: u64) -> RunReport {
     counts.insert("holds checked for late expiry".to_owned(), checker.expiry.checked_count);
     RunReport {
         seed,
-        trace: world.timeline.hash(),
-        lasted: world.clock.now(),
+        timeline_hash: world.timeline.hash(),
+        duration_ms: world.clock.now(),
         counts,
         violations,
-        story: timeline_tail,
+        timeline_tail,
     }
 }
