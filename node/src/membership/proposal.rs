@@ -269,16 +269,15 @@ fn check_availability(
     if planned.to.is_subset(&planned.from) && target_responding * 2 > planned.to.len() {
         return Ok(());
     }
-    let can_also_remove = |node: NodeId| {
-        let leaving = removed.into_iter().chain([node]).collect();
-        current.storage_nodes(&leaving).len() >= usize::from(current.replicas)
-    };
+    let lost = current.nodes.keys().copied().filter(|&node| !survey.is_reachable(node));
+    let can_remove_all_lost =
+        current.storage_nodes(&lost.chain(removed).collect()).len() >= usize::from(current.replicas);
     // Removing a lost node is allowed even if a target voter is lost too. Otherwise, neither of two lost
-    // nodes could be removed. The move then waits for the second removal, which must also leave enough nodes.
-    let removes_lost_node = removed.is_some_and(|node| !survey.is_reachable(node));
-    match find_silent(&planned.to).filter(|&(node, _)| !(removes_lost_node && can_also_remove(node))) {
+    // nodes could be removed. The move then waits for the other removals, which must also leave enough nodes.
+    let may_wait = can_remove_all_lost && removed.is_some_and(|node| !survey.is_reachable(node));
+    match find_silent(&planned.to).filter(|_| !may_wait) {
         Some((node, reason)) => {
-            let remedy = if can_also_remove(node) {
+            let remedy = if can_remove_all_lost {
                 format!("remove it first with `flashsale cluster remove-node {node}`")
             } else {
                 replacement_remedy(node)

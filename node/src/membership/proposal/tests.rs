@@ -149,10 +149,15 @@ fn only_the_lost_node_can_be_removed_while_it_is_needed() {
 }
 
 #[test]
-fn two_lost_nodes_are_removed_only_after_two_are_added() {
+fn lost_nodes_are_removed_only_after_as_many_are_added() {
+    let mut cluster = Cluster::new(7, 7);
+    (5..=7).for_each(|node| cluster.stop(node));
+    cluster.start(&add(&[8, 9], None));
+    cluster.complete();
+    cluster.assert_refuses(&remove(7), "replace --old 5 --new ID");
+
     let mut cluster = Cluster::new(5, 5);
-    cluster.stop(4);
-    cluster.stop(5);
+    (4..=5).for_each(|node| cluster.stop(node));
     cluster.start(&add(&[6], None));
     cluster.complete();
     cluster.assert_refuses(&remove(5), "replace --old 4 --new ID");
