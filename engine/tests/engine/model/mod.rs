@@ -51,13 +51,13 @@ use runner::{Case, Runner, Setup};
 use crate::fixtures::env_number;
 
 /// The number of sequences in a full run and in a default run, and their average length.
-const FULL_CASES: u64 = 2_300;
+const FULL_CASES: u64 = 4_600;
 const SHORT_CASES: u64 = 200;
 const MOVES_PER_CASE: usize = 200;
 /// The minimum number of random commands in a full run.
 const COMMANDS_MIN: u64 = 200_000;
 /// The number of sequences that archive and erase, in a full run and in a default run.
-const FULL_ARCHIVE_CASES: u64 = 200;
+const FULL_ARCHIVE_CASES: u64 = 800;
 const SHORT_ARCHIVE_CASES: u64 = 25;
 /// The number of sequences with queues, waitlists and draws, in a full run and in a default run.
 const FULL_WAITING_LIST_CASES: u64 = 280;
