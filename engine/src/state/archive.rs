@@ -1,5 +1,5 @@
 //! The part of the order archive that stays in memory: the list of files, and each buyer's number of archived
-//! units. Per-buyer limits on a product group still count those units.
+//! units. Those numbers are kept only for products whose group has, or can still get, a per-buyer limit.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

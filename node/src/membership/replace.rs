@@ -283,7 +283,7 @@ impl Node {
 
     /// Sends a replacement update to `node`. Returns `Ok(Some(reason))` if it conflicts with that node's
     /// history, and `Err` if it was not persisted for another reason. `address` is needed only for the new
-    /// node, which is not a known peer yet.
+    /// node, and only until it has been accepted as a peer.
     async fn send_update(
         &self,
         node: NodeId,

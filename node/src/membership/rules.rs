@@ -29,13 +29,15 @@ const RETRY_MIN: Duration = Duration::from_millis(25);
 const RETRY_MAX: Duration = Duration::from_secs(2);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Upgrades every shard that this node leads as soon as possible, until `stop` is cancelled. `max_rules_version` is
-/// this node's newest rules version. No requests are sent for a shard that already runs it.
+/// Upgrades every shard that this node leads as soon as possible, until `stop` is cancelled.
+/// `max_rules_version` is this node's newest rules version. No requests are sent for a shard that already
+/// runs it.
 pub(crate) async fn run(replicas: Replicas, peers: Peers, max_rules_version: u16, stop: CancellationToken) {
     stop.run_until_cancelled(replicas.for_each(|replica| upgrade(replica, &peers, max_rules_version))).await;
 }
 
-/// Returns once the shard runs version `max_rules_version`. Tries to activate it whenever this node leads the shard.
+/// Returns once the shard runs version `max_rules_version`. Tries to activate it whenever this node leads the
+/// shard.
 async fn upgrade(replica: Arc<Replica>, peers: &Peers, max_rules_version: u16) {
     let (mut leader_info, mut backoff) = (replica.leader_info.clone(), RETRY_MIN);
     while leader_info.wait_for(Option::is_some).await.is_ok()

@@ -4,7 +4,8 @@ use std::collections::VecDeque;
 
 /// Number of most recent indexes whose hashes are all kept.
 const RECENT_MAX: usize = 1_024;
-/// Distance between the log indexes whose hashes are kept for longer, for comparison with a lagging replica.
+/// Hashes at log indexes that are multiples of this interval are kept for longer, for comparison with a
+/// lagging replica. Every replica therefore keeps the same indexes.
 const CHECKPOINT_INTERVAL: u64 = 64;
 const CHECKPOINTS_MAX: usize = 1_024;
 

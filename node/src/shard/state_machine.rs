@@ -360,7 +360,8 @@ pub(crate) fn write_chunks(
     Ok(Some(writer))
 }
 
-/// Reads and decodes the whole state in `snapshot`, on a node that supports rules versions up to `max_rules_version`.
+/// Reads and decodes the whole state in `snapshot`, on a node that supports rules versions up to
+/// `max_rules_version`.
 ///
 /// # Errors
 /// Fails if the file cannot be read, is not a snapshot of `shard`, or needs a newer rules version.

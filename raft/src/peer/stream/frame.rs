@@ -1,7 +1,13 @@
 //! Frame format.
 //!
-//! ```text u32  length of the rest of the frame u8   kind u16  shard u64  request id: chosen by the caller,
-//! echoed in the response u32  milliseconds until the deadline at send time; 0 if not a request ...  body ```
+//! ```text
+//! u32  length of the rest of the frame
+//! u8   kind
+//! u16  shard
+//! u64  request id: chosen by the caller, echoed in the response
+//! u32  milliseconds until the deadline at send time; 0 if not a request
+//! ...  body
+//! ```
 //! Integers are little endian. The first frame (`Hello`), which carries the protocol version, uses this
 //! layout too. The layout must therefore be the same in all protocol versions.
 

@@ -155,8 +155,8 @@ where
         let rejection = HelloRejection { reason: error.to_string(), is_permanent };
         write(&mut writer, Header::bare(FrameKind::Reject, 0), codec::encode(&rejection)).await?;
         writer.shutdown().await?;
-        // A rejected probe comes from another cluster. The original error would wrongly blame the node of
-        // this cluster that has the same id.
+        // A probe that the registry rejects permanently is treated as coming from another cluster. The
+        // original error would wrongly blame the node of this cluster that has the same id.
         return Err(if is_probe && is_permanent {
             HelloError::ForeignProbe { from: hello.from }
         } else {
