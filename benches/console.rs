@@ -14,8 +14,8 @@ use std::time::{Duration, Instant};
 
 use clap::Parser;
 use harness::{
-    HttpClients, HttpOptions, IN_STOCK_PRODUCT, REFUSED, Server, binary_under_test, http_client,
-    min_median_max, ratio,
+    HttpClients, HttpOptions, IN_STOCK_PRODUCT, STATUS_REFUSED, ServerProcess, binary_under_test,
+    http_client, min_median_max, ratio_min_median_max,
 };
 use reqwest::header::{COOKIE, SET_COOKIE};
 use serde_json::json;
@@ -23,7 +23,7 @@ use serde_json::json;
 /// The only request that the console's live page repeats, once a second.
 const POLL_PATH: &str = "/v1/stats";
 const SESSION_HEADER: &str = "flashsale-session";
-const RATIO_MAX: f64 = 1.03;
+const CPU_RATIO_MAX: f64 = 1.03;
 
 #[derive(Parser)]
 struct Options {
@@ -38,24 +38,24 @@ struct Options {
 }
 
 /// A browser tab that is signed in to the first node.
-struct Console {
+struct ConsoleSession {
     client: reqwest::blocking::Client,
     origin: String,
     cookie: String,
 }
 
-impl Console {
-    fn sign_in(cluster: &Server) -> Console {
+impl ConsoleSession {
+    fn sign_in(cluster: &ServerProcess) -> ConsoleSession {
         let (client, origin) = (http_client(), format!("http://{}", cluster.addresses[0]));
         let request = client.post(format!("{origin}/v1/session")).header(SESSION_HEADER, "1");
         let response = request.json(&json!({ "token": cluster.admin_token() })).send().unwrap();
         let response = response.error_for_status().unwrap();
         let cookie = response.headers()[SET_COOKIE].to_str().unwrap().split(';').next().unwrap().to_owned();
-        Console { client, origin, cookie }
+        ConsoleSession { client, origin, cookie }
     }
 
     /// Polls once a second for `seconds`.
-    fn watch(&self, seconds: u64) {
+    fn poll_live_page(&self, seconds: u64) {
         let started_at = Instant::now();
         for second in 0..seconds {
             std::thread::sleep(Duration::from_secs(second).saturating_sub(started_at.elapsed()));
@@ -67,26 +67,26 @@ impl Console {
 
 fn main() {
     let Options { http, rate, products } = Options::parse();
-    let cluster = Server::cluster(&binary_under_test(env!("CARGO_BIN_EXE_flashsale")), &[]);
+    let cluster = ServerProcess::start_cluster(&binary_under_test(env!("CARGO_BIN_EXE_flashsale")), &[]);
     let others = (0..products).map(|number| format!("product-{number}"));
     cluster.create_products(&others.chain([IN_STOCK_PRODUCT.to_owned()]).collect::<Vec<_>>());
     // Whole seconds, so that every round has the same number of polls.
     let seconds = http.run.round_duration().as_secs().max(1);
     let mut clients = HttpClients::connect(&cluster.addresses, http.connections);
     // Sell out the sample product.
-    while clients.run_closed_loop(Duration::from_secs(1), REFUSED).unexpected > 0 {}
-    let console = Console::sign_in(&cluster);
+    while clients.run_closed_loop(Duration::from_secs(1), STATUS_REFUSED).unexpected_count > 0 {}
+    let console = ConsoleSession::sign_in(&cluster);
 
     // Returns the nodes' CPU time in milliseconds per second of the sale.
-    let mut measure = |is_open: bool| {
+    let mut measure = |is_console_open: bool| {
         let cpu_before = cluster.cpu_nanos();
         let result = std::thread::scope(|scope| {
-            if is_open {
-                scope.spawn(|| console.watch(seconds));
+            if is_console_open {
+                scope.spawn(|| console.poll_live_page(seconds));
             }
             clients.run_open_loop(Duration::from_secs(seconds), rate.into())
         });
-        assert_eq!(result.unexpected, 0, "some responses had an unexpected status; lower --rate");
+        assert_eq!(result.unexpected_count, 0, "some responses had an unexpected status; lower --rate");
         (cluster.cpu_nanos() - cpu_before) as f64 / 1e6 / seconds as f64
     };
     // An unmeasured round starts the threads and connections that the console needs.
@@ -94,9 +94,9 @@ fn main() {
     let (mut closed, mut open) = (Vec::new(), Vec::new());
     for round in 0..http.run.rounds() {
         // Alternate the order, so that a drift in the machine's speed affects both cases alike.
-        for is_open in [round % 2 == 0, round % 2 == 1] {
-            let rounds = if is_open { &mut open } else { &mut closed };
-            rounds.push(measure(is_open));
+        for is_console_open in [round % 2 == 0, round % 2 == 1] {
+            let rounds = if is_console_open { &mut open } else { &mut closed };
+            rounds.push(measure(is_console_open));
         }
     }
     report(&closed, &open, http.run.json);
@@ -104,7 +104,7 @@ fn main() {
 
 fn report(closed: &[f64], open: &[f64], as_json: bool) {
     let [closed_ms, open_ms] = [closed, open].map(|rounds| min_median_max(rounds, |cpu| *cpu));
-    let ratios = ratio(open, closed, |cpu| *cpu);
+    let ratios = ratio_min_median_max(open, closed, |cpu| *cpu);
     // The sums include the rare, expensive polls that a median would leave out.
     let total_ratio = open.iter().sum::<f64>() / closed.iter().sum::<f64>();
     if as_json {
@@ -120,5 +120,5 @@ fn report(closed: &[f64], open: &[f64], as_json: bool) {
     ] {
         println!("{name:<26} {median:>9.3}   ({min:.3} to {max:.3})");
     }
-    println!("{:<26} {total_ratio:>9.3}   (target: at most {RATIO_MAX})", "open ÷ closed, all rounds");
+    println!("{:<26} {total_ratio:>9.3}   (target: at most {CPU_RATIO_MAX})", "open ÷ closed, all rounds");
 }

@@ -8,15 +8,15 @@
 #![allow(clippy::print_stdout, reason = "benchmarks print results")]
 
 use clap::Parser;
-use harness::{RunOptions, Server, binary_under_test, cpu_time, min_median_max};
+use harness::{RunOptions, ServerProcess, binary_under_test, cpu_time, min_median_max};
 use serde_json::json;
 
 fn main() {
     let options = RunOptions::parse();
-    let cluster = Server::cluster(&binary_under_test(env!("CARGO_BIN_EXE_flashsale")), &[]);
+    let cluster = ServerProcess::start_cluster(&binary_under_test(env!("CARGO_BIN_EXE_flashsale")), &[]);
     // Wait for startup work to finish.
     std::thread::sleep(options.round_duration());
-    let cpu_nanos = || cluster.pids.iter().map(|&pid| cpu_time::total(pid)).collect::<Vec<_>>();
+    let cpu_nanos = || cluster.pids.iter().map(|&pid| cpu_time::total_nanos(pid)).collect::<Vec<_>>();
     let mut rounds = Vec::new();
     for _ in 0..options.rounds() {
         let before = cpu_nanos();

@@ -11,7 +11,7 @@
 use std::time::Instant;
 
 use clap::Parser;
-use harness::{RunOptions, Server, binary_under_test, min_median_max};
+use harness::{RunOptions, ServerProcess, binary_under_test, min_median_max};
 use serde_json::json;
 
 /// For each phase, its label in the import's summary and the product price that it imports.
@@ -40,7 +40,7 @@ fn main() {
 /// Returns the duration of each phase in seconds.
 fn measure(rows: usize) -> [f64; 2] {
     let binary = binary_under_test(env!("CARGO_BIN_EXE_flashsale"));
-    let cluster = Server::cluster(&binary, &[]);
+    let cluster = ServerProcess::start_cluster(&binary, &[]);
     let file = tempfile::NamedTempFile::new().expect("failed to create a temporary file");
     PHASES.map(|(name, price)| {
         let mut csv =

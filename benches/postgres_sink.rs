@@ -13,18 +13,18 @@
 #[path = "../tests/sinks/postgres/server.rs"]
 mod server;
 #[allow(dead_code, reason = "shared with the tests")]
-#[path = "../tests/sinks/postgres/shop.rs"]
-mod shop;
+#[path = "../tests/sinks/postgres/test_shard.rs"]
+mod test_shard;
 
 use std::time::{Duration, Instant};
 
 use clap::Parser;
 use engine::{Event, EventPayload};
-use harness::{RunOptions, min_median_max, sync_micros};
+use harness::{RunOptions, measure_fdatasync_micros, min_median_max};
 use serde_json::{Value, json};
-use server::{Server, query};
-use shop::Shop;
+use server::{PostgresServer, query_as_text};
 use sinks::postgres::Sink;
+use test_shard::TestShard;
 use tokio_postgres::Client;
 
 const INSERT_RESERVATION: &str = "INSERT INTO flashsale.reservations (id, order_id, product_id, buyer_id, metadata,
@@ -44,27 +44,27 @@ const OPEN_HOLDS: usize = 5_000;
 async fn main() {
     let options = RunOptions::parse();
     let orders = if options.quick { 2_000 } else { 100_000 };
-    let server = Server::start().await;
-    let (admin, mut rounds) = (server.admin().await, Vec::new());
+    let server = PostgresServer::start().await;
+    let (admin, mut rounds) = (server.connect_as_admin().await, Vec::new());
     for _ in 0..options.rounds() {
         let sink = Sink::new(&server.url().parse().expect("a valid URL")).expect("no certificates to read");
-        let mut shop = Shop::new(0);
-        shop.put_product("shoe");
-        query(&admin, "DROP SCHEMA IF EXISTS flashsale CASCADE; CHECKPOINT").await;
-        shop.resume(&sink).await.expect("the schema is created");
-        sell(&mut shop, orders);
-        let baseline = insert_one_by_one(&admin, shop.pending_events(), options.round_duration()).await;
-        query(&admin, "TRUNCATE flashsale.reservations, flashsale.orders").await;
+        let mut shard = TestShard::new(0);
+        shard.put_product("shoe");
+        query_as_text(&admin, "DROP SCHEMA IF EXISTS flashsale CASCADE; CHECKPOINT").await;
+        shard.resume(&sink).await.expect("the schema is created");
+        place_orders(&mut shard, orders);
+        let baseline = insert_one_by_one(&admin, shard.pending_events(), options.round_duration()).await;
+        query_as_text(&admin, "TRUNCATE flashsale.reservations, flashsale.orders").await;
 
-        let (events, started_at) = (shop.pending_events().len(), Instant::now());
-        shop.deliver(&sink).await.expect("the events are written");
+        let (events, started_at) = (shard.pending_events().len(), Instant::now());
+        shard.deliver(&sink).await.expect("the events are written");
         rounds.push((events as f64 / started_at.elapsed().as_secs_f64(), baseline));
-        assert_eq!(query(&admin, "SELECT count(*) FROM flashsale.orders").await, orders.to_string());
+        assert_eq!(query_as_text(&admin, "SELECT count(*) FROM flashsale.orders").await, orders.to_string());
     }
     let [sink, baseline] =
         [min_median_max(&rounds, |round| round.0)[1], min_median_max(&rounds, |round| round.1)[1]];
     let (ratio @ [min, median, max], sync) =
-        (min_median_max(&rounds, |round| round.0 / round.1), sync_micros());
+        (min_median_max(&rounds, |round| round.0 / round.1), measure_fdatasync_micros());
     if options.json {
         let rates = json!({"sink": sink, "insert_per_transaction": baseline});
         println!(
@@ -77,11 +77,11 @@ async fn main() {
     }
 }
 
-fn sell(shop: &mut Shop, orders: usize) {
+fn place_orders(shard: &mut TestShard, orders: usize) {
     for first in (0..orders).step_by(OPEN_HOLDS) {
         let buyers = first..orders.min(first + OPEN_HOLDS);
-        let holds = Vec::from_iter(buyers.map(|buyer| shop.hold("shoe", &format!("buyer-{buyer}"), "gift")));
-        holds.into_iter().for_each(|hold| _ = shop.confirm(hold));
+        let holds = Vec::from_iter(buyers.map(|buyer| shard.hold("shoe", &format!("buyer-{buyer}"), "gift")));
+        holds.into_iter().for_each(|hold| _ = shard.confirm(hold));
     }
 }
 

@@ -12,27 +12,28 @@
 
 use clap::Parser;
 use harness::{
-    HttpClients, HttpOptions, IN_STOCK_PRODUCT, REFUSED, Server, binary_under_test, min_median_max,
+    HttpClients, HttpOptions, IN_STOCK_PRODUCT, STATUS_REFUSED, ServerProcess, binary_under_test,
+    min_median_max,
 };
 use serde_json::{Map, Value, json};
 
-/// The measurements of one round, in the order of [`METRICS`].
-type Round = [f64; 8];
-const METRICS: [&str; 8] =
+/// The measurements of one round, in the order of [`METRIC_LABELS`].
+type RoundMetrics = [f64; 8];
+const METRIC_LABELS: [&str; 8] =
     ["peak/s", "rate/s", "p50 ms", "p99 ms", "p99.9 ms", "most ms", "CPU µs", "the client's"];
 /// Open-loop rate as a fraction of the peak rate.
 const LOAD_FACTOR: f64 = 0.8;
 
 fn main() {
     let options = HttpOptions::parse();
-    let cluster = Server::cluster(&binary_under_test(env!("CARGO_BIN_EXE_flashsale")), &[]);
+    let cluster = ServerProcess::start_cluster(&binary_under_test(env!("CARGO_BIN_EXE_flashsale")), &[]);
     cluster.create_products(&[IN_STOCK_PRODUCT.to_owned()]);
     // Sell out the sample product.
     HttpClients::connect(&cluster.addresses, options.connections)
-        .run_closed_loop(options.run.round_duration(), REFUSED);
-    let rounds: Vec<Round> = (0..options.run.rounds()).map(|_| measure(&cluster, &options)).collect();
-    let summaries = (0..METRICS.len()).map(|index| min_median_max(&rounds, |round| round[index]));
-    let metrics = METRICS.into_iter().zip(summaries);
+        .run_closed_loop(options.run.round_duration(), STATUS_REFUSED);
+    let rounds: Vec<RoundMetrics> = (0..options.run.rounds()).map(|_| measure(&cluster, &options)).collect();
+    let summaries = (0..METRIC_LABELS.len()).map(|index| min_median_max(&rounds, |round| round[index]));
+    let metrics = METRIC_LABELS.into_iter().zip(summaries);
     if options.run.json {
         let metrics: Map<String, Value> =
             metrics.map(|(name, summary)| (name.to_owned(), json!(summary))).collect();
@@ -43,18 +44,18 @@ fn main() {
     }
 }
 
-fn measure(cluster: &Server, options: &HttpOptions) -> Round {
+fn measure(cluster: &ServerProcess, options: &HttpOptions) -> RoundMetrics {
     let mut clients = HttpClients::connect(&cluster.addresses, options.connections);
-    let peak = clients.run_closed_loop(options.run.round_duration() / 2, REFUSED).rate();
+    let peak = clients.run_closed_loop(options.run.round_duration() / 2, STATUS_REFUSED).rate();
     let cpu_before = cluster.cpu_nanos();
     let result = clients.run_open_loop(options.run.round_duration(), LOAD_FACTOR * peak);
     assert_eq!(
-        result.unexpected, 0,
+        result.unexpected_count, 0,
         "{} responses had the expected status, but others did not",
-        result.expected
+        result.expected_count
     );
     let [p50, p99, p999] = [0.5, 0.99, 0.999].map(|quantile| result.latency_ms(quantile));
     let cpu = result.micros_per_request(cluster.cpu_nanos() - cpu_before);
-    let client_cpu = result.micros_per_request(result.client_cpu);
-    [peak, result.rate(), p50, p99, p999, result.latency.max() as f64 / 1e3, cpu, client_cpu]
+    let client_cpu = result.micros_per_request(result.client_cpu_nanos);
+    [peak, result.rate(), p50, p99, p999, result.latency_us.max() as f64 / 1e3, cpu, client_cpu]
 }

@@ -23,7 +23,7 @@ pub(crate) struct CommandLine {
     command: Command,
     /// Log format. Logs go to stderr and are filtered by RUST_LOG, such as `info` or `node=debug`.
     #[arg(long, global = true, value_enum, default_value_t, value_name = "FORMAT", help_heading = "Logs")]
-    log_format: logging::Format,
+    log_format: logging::LogFormat,
 }
 
 // A doc comment on a variant would replace the help text of its `Args` type.
@@ -97,12 +97,12 @@ enum ConfigCommand {
 pub(crate) fn parse() -> Result<CommandLine, ExitCode> {
     CommandLine::try_parse().map_err(|error| {
         if !error.use_stderr() {
-            output::line(error.render().to_string().trim_end());
+            output::print_line(error.render().to_string().trim_end());
             return ExitCode::SUCCESS;
         }
         match error.kind() {
             ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
-                output::note(error.render().to_string().trim_end())
+                output::print_note(error.render().to_string().trim_end())
             }
             _ => output::print_error(&one_line_message(&error)),
         }
@@ -138,7 +138,7 @@ impl CommandLine {
             Command::Up(args) => block_on(up::run(&args)),
             Command::Serve(args) => run_node(&args),
             Command::Config(ConfigCommand::Check { config, node, json }) => {
-                output::report(&config::check::report(&config, node)?, json);
+                output::print_report(&config::check::build_report(&config, node)?, json);
                 Ok(())
             }
             Command::Certs(args) => Ok(certs::run(&args)?),
@@ -161,7 +161,7 @@ fn block_on(command: impl Future<Output = Result<(), impl Into<CliError>>>) -> R
 }
 
 fn run_node(args: &ServeArgs) -> Result<(), CliError> {
-    serve::memory::prepare_prefault(&args.config);
+    serve::memory::reexec_if_prefault_enabled(&args.config);
     let config = Config::load(&args.config)?;
     config.node(args.node)?;
     for warning in config.warnings(args.node) {

@@ -8,7 +8,9 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-use draw::{BeaconError, Chain, FormatError, Proof, VerifyError, VerifyOptions, format_time, parse_hex};
+use draw::{
+    BeaconChain, BeaconError, FormatError, Proof, VerifyError, VerifyOptions, format_time, parse_hex,
+};
 use encoding_rs::{UTF_8, UTF_16BE, UTF_16LE};
 use serde::Serialize;
 
@@ -79,9 +81,9 @@ impl Error {
 pub(crate) fn run(args: &VerifyArgs) -> Result<(), Error> {
     let result = verify(args);
     match &result {
-        Ok(report) => output::report(report, args.json),
+        Ok(report) => output::print_report(report, args.json),
         Err(error) if args.json => {
-            output::json(
+            output::print_json(
                 &serde_json::json!({ "ok": false, "code": error.code(), "message": error.to_string() }),
             );
         }
@@ -90,16 +92,16 @@ pub(crate) fn run(args: &VerifyArgs) -> Result<(), Error> {
     result.map(drop)
 }
 
-fn verify(args: &VerifyArgs) -> Result<Report, Error> {
+fn verify(args: &VerifyArgs) -> Result<DrawVerificationReport, Error> {
     let chain = match &args.chain {
-        Some(path) => Chain::from_info_json(&read_text(path, CHAIN_BYTES_MAX)?)
+        Some(path) => BeaconChain::from_info_json(&read_text(path, CHAIN_BYTES_MAX)?)
             .map_err(|source| Error::Chain { path: path.clone(), source })?,
-        None => Chain::quicknet(),
+        None => BeaconChain::quicknet(),
     };
     let proof = Proof::from_json(&read_text(&args.file, PROOF_BYTES_MAX)?)
         .map_err(|source| Error::Format { path: display_name(&args.file), source })?;
     match proof.verify(&chain, &VerifyOptions { ticket: args.ticket, commitment: args.commitment }) {
-        Ok(report) => Ok(Report::new(report, &chain)),
+        Ok(report) => Ok(DrawVerificationReport::new(report, &chain)),
         Err(error @ VerifyError::UnknownChain { .. }) => Err(Error::UnknownChain(error)),
         Err(error) => Err(Error::Invalid(error)),
     }
@@ -144,7 +146,7 @@ fn read(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
 /// The result of a successful verification. Its strings are safe to print without escaping, because
 /// verification accepts only ids of letters, digits and `_.-`.
 #[derive(Debug, Serialize)]
-struct Report {
+struct DrawVerificationReport {
     ok: bool,
     group: String,
     chain: String,
@@ -169,21 +171,21 @@ struct TicketReport {
     won: bool,
 }
 
-impl Report {
-    fn new(report: draw::Report, chain: &Chain) -> Report {
-        Report {
+impl DrawVerificationReport {
+    fn new(report: draw::VerifyReport, chain: &BeaconChain) -> DrawVerificationReport {
+        DrawVerificationReport {
             ok: true,
             group: report.manifest.group,
             chain: hex::encode(chain.hash),
-            quicknet: *chain == Chain::quicknet(),
+            quicknet: *chain == BeaconChain::quicknet(),
             round: report.manifest.round,
             closes_at: format_time(report.manifest.closes_at_ms),
             round_due_at: format_time(report.due_at_ms),
             commitment: hex::encode(report.commitment),
             timing_checked: report.timing_checked,
-            entries: report.entries,
-            winners: report.winners,
-            ticket: report.ticket.map(|result| TicketReport {
+            entries: report.entry_count,
+            winners: report.winner_count,
+            ticket: report.ticket_result.map(|result| TicketReport {
                 ticket: hex::encode(result.entry.ticket),
                 product_id: result.entry.product_id.into(),
                 quantity: result.entry.quantity,
@@ -194,9 +196,19 @@ impl Report {
     }
 }
 
-impl fmt::Display for Report {
+impl fmt::Display for DrawVerificationReport {
     fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
-        let Report { group, chain, round, closes_at, round_due_at, commitment, entries, winners, .. } = self;
+        let DrawVerificationReport {
+            group,
+            chain,
+            round,
+            closes_at,
+            round_due_at,
+            commitment,
+            entries,
+            winners,
+            ..
+        } = self;
         writeln!(f, "The proof of the draw for group {group} is valid.")?;
         writeln!(f, "entries     {entries}, closed at {closes_at}")?;
         writeln!(f, "winners     {winners}")?;

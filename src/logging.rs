@@ -17,7 +17,7 @@ use tracing_subscriber::{EnvFilter, Layer};
 
 /// The format of log lines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
-pub(crate) enum Format {
+pub(crate) enum LogFormat {
     /// Human-readable text.
     #[default]
     Text,
@@ -32,24 +32,24 @@ pub(crate) enum Format {
 const DEFAULT_FILTER: &str = "info,openraft=error,simulator=warn";
 
 /// Installs the global subscriber.
-pub(crate) fn init(format: Format) {
+pub(crate) fn init(format: LogFormat) {
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new(DEFAULT_FILTER));
     let is_terminal = std::io::IsTerminal::is_terminal(&std::io::stderr());
     // Fails only if a subscriber is already installed.
-    let _ = set_global_default(subscriber(std::io::stderr, filter, format, is_terminal));
+    let _ = set_global_default(build_subscriber(std::io::stderr, filter, format, is_terminal));
 }
 
-fn subscriber<W>(writer: W, filter: EnvFilter, format: Format, use_ansi: bool) -> Dispatch
+fn build_subscriber<W>(writer: W, filter: EnvFilter, format: LogFormat, use_ansi: bool) -> Dispatch
 where
     W: for<'a> MakeWriter<'a> + Send + Sync + 'static,
 {
     let (logs, inner) =
         (tracing_subscriber::fmt::layer().log_internal_errors(true).with_writer(writer), format::format());
     let logs = match format {
-        Format::Text => {
+        LogFormat::Text => {
             logs.event_format(WithRequestIds { inner: inner.with_ansi(use_ansi), format }).boxed()
         }
-        Format::Json => logs
+        LogFormat::Json => logs
             .fmt_fields(JsonFields::new())
             .event_format(WithRequestIds { inner: inner.json(), format })
             .boxed(),
@@ -87,7 +87,7 @@ impl Tracer for GlobalTracer {
 /// nothing.
 struct WithRequestIds<L> {
     inner: L,
-    format: Format,
+    format: LogFormat,
 }
 
 impl<S, N, L> FormatEvent<S, N> for WithRequestIds<L>
@@ -110,15 +110,15 @@ where
         let mut line = String::new();
         self.inner.format_event(context, Writer::new(&mut line), event)?;
         let (line, suffix) = match self.format {
-            Format::Text => (line.trim_end(), ""),
-            Format::Json => (line.trim_end().strip_suffix('}').unwrap_or_default(), "}"),
+            LogFormat::Text => (line.trim_end(), ""),
+            LogFormat::Json => (line.trim_end().strip_suffix('}').unwrap_or_default(), "}"),
         };
         write!(writer, "{line}")?;
         // Neither value needs escaping in either format.
         for (name, value) in request.into_iter().chain(trace) {
             match self.format {
-                Format::Text => write!(writer, " {name}={value}")?,
-                Format::Json => write!(writer, ",\"{name}\":\"{value}\"")?,
+                LogFormat::Text => write!(writer, " {name}={value}")?,
+                LogFormat::Json => write!(writer, ",\"{name}\":\"{value}\"")?,
             }
         }
         writeln!(writer, "{suffix}")
@@ -153,10 +153,10 @@ mod tests {
     }
 
     /// Runs `work` and returns the lines that it logs.
-    async fn capture(filter: &str, format: Format, work: impl Future<Output = ()>) -> Vec<String> {
+    async fn capture_logs(filter: &str, format: LogFormat, work: impl Future<Output = ()>) -> Vec<String> {
         let buffer = LogBuffer::default();
         let writer = buffer.clone();
-        let dispatch = subscriber(move || writer.clone(), EnvFilter::new(filter), format, false);
+        let dispatch = build_subscriber(move || writer.clone(), EnvFilter::new(filter), format, false);
         let _guard = tracing::dispatcher::set_default(&dispatch);
         work.await;
         let text = String::from_utf8(buffer.0.lock().expect("lock is not poisoned").clone()).expect("text");
@@ -173,10 +173,10 @@ mod tests {
 
     #[tokio::test]
     async fn log_lines_include_request_id() {
-        let text = capture("info", Format::Text, log_request()).await;
+        let text = capture_logs("info", LogFormat::Text, log_request()).await;
         assert!(text[0].contains("sold") && text[0].ends_with(" request_id=cart-7"), "{text:?}");
         assert!(text[1].ends_with("closed"), "{text:?}");
-        let json: Vec<serde_json::Value> = capture("info", Format::Json, log_request())
+        let json: Vec<serde_json::Value> = capture_logs("info", LogFormat::Json, log_request())
             .await
             .iter()
             .map(|line| serde_json::from_str(line).expect("an object"))
@@ -186,9 +186,9 @@ mod tests {
     }
 
     #[derive(Debug)]
-    struct Collector(std::sync::mpsc::Sender<Vec<SpanData>>);
+    struct ChannelSpanExporter(std::sync::mpsc::Sender<Vec<SpanData>>);
 
-    impl SpanExporter for Collector {
+    impl SpanExporter for ChannelSpanExporter {
         async fn export(&self, batch: Vec<SpanData>) -> OTelSdkResult {
             self.0.send(batch).expect("the test is running");
             Ok(())
@@ -199,7 +199,7 @@ mod tests {
     async fn spans_and_logs_are_independent() {
         let (sender, exported) = std::sync::mpsc::channel();
         global::set_tracer_provider(
-            SdkTracerProvider::builder().with_simple_exporter(Collector(sender)).build(),
+            SdkTracerProvider::builder().with_simple_exporter(ChannelSpanExporter(sender)).build(),
         );
         traces::set_sample_interval(1);
         let parent = TraceParent([7; 24]);
@@ -211,8 +211,8 @@ mod tests {
                 span.set_error();
                 tracing::info!("sold");
             };
-            let traced = async { traces::in_span(Span::for_forwarded(parent, "lead"), work).await };
-            let lines = capture(filter, Format::Text, traced).await;
+            let traced = async { traces::in_span(Span::for_forwarded_request(parent, "lead"), work).await };
+            let lines = capture_logs(filter, LogFormat::Text, traced).await;
             let expected_suffix = format!(" INFO {}: sold trace_id={}", module_path!(), parent.trace_id());
             assert!(
                 lines.len() == line_count && lines.iter().all(|line| line.ends_with(&expected_suffix)),

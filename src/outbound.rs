@@ -12,7 +12,7 @@ use rustls::{ClientConfig, RootCertStore};
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
     #[error("https:// needs the system's root certificates, but none were found; install ca-certificates")]
-    NoRoots,
+    NoRootCertificates,
     #[error(transparent)]
     Build(#[from] reqwest::Error),
 }
@@ -34,7 +34,7 @@ pub(crate) fn tls_config(roots: RootCertStore) -> ClientConfig {
 
 /// Returns a builder for a client that ignores proxy environment variables, follows no redirects and does not
 /// retry.
-pub(crate) fn base_builder(tls: ClientConfig) -> ClientBuilder {
+pub(crate) fn base_client_builder(tls: ClientConfig) -> ClientBuilder {
     ClientBuilder::new()
         .tls_backend_preconfigured(tls)
         .no_proxy()
@@ -44,14 +44,14 @@ pub(crate) fn base_builder(tls: ClientConfig) -> ClientBuilder {
 
 /// Returns a builder for calls to a service outside the cluster. The system's root certificates are loaded
 /// only if the service `uses_tls`, so that a host without root certificates can still use plain HTTP.
-fn external_builder(uses_tls: bool, proxy: Option<&Proxy>) -> Result<ClientBuilder, Error> {
+fn external_client_builder(uses_tls: bool, proxy: Option<&Proxy>) -> Result<ClientBuilder, Error> {
     let roots = match (uses_tls, proxy) {
-        (true, _) => system_roots().ok_or(Error::NoRoots)?,
+        (true, _) => system_roots().ok_or(Error::NoRootCertificates)?,
         // The proxy itself may use TLS.
         (false, Some(_)) => system_roots().unwrap_or_else(RootCertStore::empty),
         (false, None) => RootCertStore::empty(),
     };
-    Ok(proxy.into_iter().cloned().fold(base_builder(tls_config(roots)), ClientBuilder::proxy))
+    Ok(proxy.into_iter().cloned().fold(base_client_builder(tls_config(roots)), ClientBuilder::proxy))
 }
 
 /// Builds a client for the external services at `urls`.
@@ -59,17 +59,19 @@ pub(crate) fn client<'a>(
     urls: impl IntoIterator<Item = &'a Uri>,
     proxy: Option<&Proxy>,
 ) -> Result<reqwest::Client, Error> {
-    Ok(external_builder(urls.into_iter().any(|url| url.scheme_str() == Some("https")), proxy)?.build()?)
+    Ok(external_client_builder(urls.into_iter().any(|url| url.scheme_str() == Some("https")), proxy)?
+        .build()?)
 }
 
 /// Builds a client for `url` and for any URLs found in its responses. Those URLs may use TLS even if `url`
 /// does not.
 pub(crate) fn discovery_client(url: &Uri, proxy: Option<&Proxy>) -> Result<reqwest::Client, Error> {
-    Ok(external_builder(url.scheme_str() == Some("https") || system_roots().is_some(), proxy)?.build()?)
+    Ok(external_client_builder(url.scheme_str() == Some("https") || system_roots().is_some(), proxy)?
+        .build()?)
 }
 
 /// Sends `request` and reads a response of at most `bytes_max`. The error is the root cause, for the log.
-pub(crate) async fn send_bounded(
+pub(crate) async fn send_with_response_limit(
     request: RequestBuilder,
     bytes_max: usize,
 ) -> Result<(StatusCode, Bytes), String> {
@@ -83,5 +85,5 @@ pub(crate) fn provider_transport(
     config: &payment::config::Config,
     proxy: Option<&Proxy>,
 ) -> Result<Arc<dyn Transport>, Error> {
-    Ok(HttpTransport::build(external_builder(config.base_url.is_encrypted(), proxy)?, config)?)
+    Ok(HttpTransport::build(external_client_builder(config.base_url.is_encrypted(), proxy)?, config)?)
 }

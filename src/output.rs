@@ -9,7 +9,7 @@ use std::io::{ErrorKind, Write};
 use serde::Serialize;
 
 /// Prints a line to stdout. Exits with status 0 if the reader has closed the pipe, as `head` does.
-pub(crate) fn line(text: impl Display) {
+pub(crate) fn print_line(text: impl Display) {
     let text = escape_lines(&text.to_string());
     if let Err(error) = writeln!(std::io::stdout().lock(), "{text}")
         && error.kind() == ErrorKind::BrokenPipe
@@ -19,29 +19,29 @@ pub(crate) fn line(text: impl Display) {
 }
 
 /// Prints `value` to stdout as one line of JSON.
-pub(crate) fn json(value: &impl Serialize) {
-    line(serde_json::to_string(value).unwrap_or_else(|error| format!("{{\"error\":\"{error}\"}}")));
+pub(crate) fn print_json(value: &impl Serialize) {
+    print_line(serde_json::to_string(value).unwrap_or_else(|error| format!("{{\"error\":\"{error}\"}}")));
 }
 
 /// Prints `value` to stdout as JSON or as text.
-pub(crate) fn report(value: &(impl Serialize + Display), as_json: bool) {
-    if as_json { json(value) } else { line(value) }
+pub(crate) fn print_report(value: &(impl Serialize + Display), as_json: bool) {
+    if as_json { print_json(value) } else { print_line(value) }
 }
 
 /// Prints a progress message or warning to stderr.
-pub(crate) fn note(text: impl Display) {
+pub(crate) fn print_note(text: impl Display) {
     // A failure to write to stderr cannot be reported anywhere.
     let _ = writeln!(std::io::stderr().lock(), "{}", escape_lines(&text.to_string()));
 }
 
 /// Prints an error to stderr on one line.
 pub(crate) fn print_error(error: &dyn Display) {
-    note(format_args!("flashsale: {}", error.to_string().replace('\n', " ")));
+    print_note(format_args!("flashsale: {}", error.to_string().replace('\n', " ")));
 }
 
 /// Escapes control and bidirectional formatting characters in one value. Newlines are escaped too, so the
 /// value cannot forge a line of output.
-pub(crate) fn escape(value: &str) -> String {
+pub(crate) fn escape_for_terminal(value: &str) -> String {
     let mut escaped = String::with_capacity(value.len());
     for character in value.chars() {
         match character {
@@ -56,7 +56,7 @@ pub(crate) fn escape(value: &str) -> String {
 }
 
 fn escape_lines(text: &str) -> String {
-    text.split('\n').map(escape).collect::<Vec<_>>().join("\n")
+    text.split('\n').map(escape_for_terminal).collect::<Vec<_>>().join("\n")
 }
 
 /// Returns whether `character` is a C0 or C1 control, a Unicode `Bidi_Control`, or a line or paragraph
@@ -72,10 +72,10 @@ mod tests {
 
     #[test]
     fn controls_are_escaped_and_other_text_is_kept() {
-        assert_eq!(escape("a\x1b[2J\u{9b}\u{202e}\r\n"), r"a\u001b[2J\u009b\u202e\r\n");
+        assert_eq!(escape_for_terminal("a\x1b[2J\u{9b}\u{202e}\r\n"), r"a\u001b[2J\u009b\u202e\r\n");
         assert_eq!(escape_lines("a\x07\nb"), "a\\u0007\nb");
         let plain = "Größe שלום 👩\u{200d}🚀 C:\\shop";
-        assert_eq!(escape(plain), plain);
+        assert_eq!(escape_for_terminal(plain), plain);
     }
 
     #[test]

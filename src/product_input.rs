@@ -30,7 +30,7 @@ pub(crate) fn parse_decimal_separator(text: &str) -> Result<char, &'static str> 
 }
 
 /// Returns the amounts that the payment provider can charge, if it supports `currency`.
-pub(crate) fn charge_limits(currency: &str) -> Option<ChargeLimits> {
+pub(crate) fn provider_charge_limits(currency: &str) -> Option<ChargeLimits> {
     let amounts = payment::amount_limits(currency.parse().ok()?)?;
     Some(ChargeLimits { min: amounts.min, max: amounts.max, step: amounts.step })
 }

@@ -11,14 +11,14 @@ use tokio::signal::unix::{self, SignalKind, signal};
 pub(crate) struct Error(#[from] io::Error);
 
 /// Listeners for SIGINT (Ctrl-C) and SIGTERM.
-pub(crate) struct Signals {
+pub(crate) struct ShutdownSignals {
     interrupt: unix::Signal,
     terminate: unix::Signal,
 }
 
-impl Signals {
-    pub(crate) fn install() -> Result<Signals, Error> {
-        Ok(Signals {
+impl ShutdownSignals {
+    pub(crate) fn install() -> Result<ShutdownSignals, Error> {
+        Ok(ShutdownSignals {
             interrupt: signal(SignalKind::interrupt())?,
             terminate: signal(SignalKind::terminate())?,
         })
@@ -34,7 +34,7 @@ impl Signals {
 
 /// Installs the handlers immediately, and returns a future that completes on SIGTERM or SIGINT.
 pub(crate) fn shutdown_signal() -> Result<impl Future<Output = ()>, Error> {
-    let mut signals = Signals::install()?;
+    let mut signals = ShutdownSignals::install()?;
     Ok(async move { signals.recv().await })
 }
 

@@ -8,7 +8,7 @@ use simulator::{ClockMode, FaultScript, Options, ScriptError, Simulator};
 use tempfile::NamedTempFile;
 
 use crate::output;
-use crate::signals::{self, Signals};
+use crate::signals::{self, ShutdownSignals};
 use crate::tls::pem;
 
 /// Runs a payment provider simulator until Ctrl-C.
@@ -82,16 +82,17 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
 }
 
 async fn serve(args: &Args) -> Result<(), Error> {
-    let mut signals = Signals::install()?;
+    let mut signals = ShutdownSignals::install()?;
     let options = Options::new(&args.data);
     let mut listen = options.listen;
     listen.set_port(args.port);
-    let faults = args.faults.as_deref().map(read_script).transpose()?.unwrap_or_default();
+    let faults = args.faults.as_deref().map(read_fault_script).transpose()?.unwrap_or_default();
     let clock =
         args.virtual_clock.map_or(ClockMode::Real, |start| ClockMode::Virtual(start.map(unix_millis)));
-    let ca_file = args.ca.as_deref().map(normalized_ca).transpose()?;
+    let ca_file = args.ca.as_deref().map(write_ascii_ca_copy).transpose()?;
     let ca = ca_file.as_ref().map(|file| file.path().to_owned());
-    let running = Simulator::start(Options { listen, faults, seed: args.seed, clock, ca, ..options }).await?;
+    let running =
+        Simulator::start(Options { listen, faults, seed: args.seed, clock, ca_file: ca, ..options }).await?;
     print_ready(args, &running);
     signals.recv().await;
     running.shutdown().await;
@@ -104,16 +105,16 @@ fn parse_time(text: &str) -> Result<SystemTime, String> {
     Ok(UNIX_EPOCH + Duration::from_millis(millis))
 }
 
-fn read_script(path: &Path) -> Result<FaultScript, ScriptError> {
+fn read_fault_script(path: &Path) -> Result<FaultScript, ScriptError> {
     let read_error = |source| ScriptError::Read { path: path.to_owned(), source };
     FaultScript::parse(&catalog::text::read(path).map_err(read_error)?)
 }
 
 /// Copies the certificates in `path` to a temporary file as plain ASCII, the only encoding that the simulator
 /// reads.
-fn normalized_ca(path: &Path) -> Result<NamedTempFile, simulator::Error> {
+fn write_ascii_ca_copy(path: &Path) -> Result<NamedTempFile, simulator::Error> {
     let ca_error = |reason| simulator::Error::Ca { path: path.to_owned(), reason };
-    let text = pem::encode(&pem::certificates(path).map_err(|error| ca_error(error.to_string()))?);
+    let text = pem::encode(&pem::read_certificates(path).map_err(|error| ca_error(error.to_string()))?);
     let file = NamedTempFile::new().and_then(|file| std::fs::write(&file, text).map(|()| file));
     file.map_err(|error| ca_error(error.to_string()))
 }
@@ -133,18 +134,22 @@ fn print_ready(args: &Args, running: &simulator::RunningSimulator) {
         });
         let accounts: Vec<_> = accounts.collect();
         let clock = json!({"now_ms": running.now_ms(), "virtual": args.virtual_clock.is_some()});
-        output::json(&json!({"url": running.url(), "accounts": accounts, "clock": clock, "ready": true}));
+        output::print_json(
+            &json!({"url": running.url(), "accounts": accounts, "clock": clock, "ready": true}),
+        );
         return;
     }
     for account in running.accounts() {
         let (id, secret, publishable) = (&account.id, &account.secret_key, &account.publishable_key);
-        output::line(format_args!("{id}  {secret}  {publishable}"));
+        output::print_line(format_args!("{id}  {secret}  {publishable}"));
     }
     if args.virtual_clock.is_some() {
         let now = UNIX_EPOCH + Duration::from_millis(u64::try_from(running.now_ms()).unwrap_or(0));
         let now = humantime::format_rfc3339_millis(now);
-        output::line(format_args!("the clock is frozen at {now}; advance it with /_simulator/clock/advance"));
+        output::print_line(format_args!(
+            "the clock is frozen at {now}; advance it with /_simulator/clock/advance"
+        ));
     }
-    output::line(running.url());
-    output::line("ready");
+    output::print_line(running.url());
+    output::print_line("ready");
 }

@@ -13,7 +13,7 @@ mod probe;
 use std::time::Duration;
 
 use clap::Parser;
-use cluster::{Cluster, Product, Settings};
+use cluster::{Cluster, ClusterSettings, Product};
 use probe::OutageProbe;
 use serde_json::{Value, json};
 
@@ -32,7 +32,7 @@ struct Options {
 #[tokio::main(flavor = "current_thread")]
 async fn main() {
     let options = Options::parse();
-    let mut cluster = Cluster::start(Settings::exclusive()).await;
+    let mut cluster = Cluster::start(ClusterSettings::whole_machine()).await;
     let product = Product::new("shoe", 1_000_000_000);
     cluster.api.put_product(&product).await;
     let (mut kill_outages, mut shutdown_outages) = (Vec::new(), Vec::new());
@@ -59,7 +59,7 @@ async fn measure_outage(
     stop_leader: impl AsyncFnOnce(&mut Cluster, u64),
 ) -> Duration {
     let leader = cluster.leader_of(&product.id).await;
-    let probe = OutageProbe::start(cluster.api.clone(), cluster.others(leader), &product.id).await;
+    let probe = OutageProbe::start(cluster.api.clone(), cluster.other_nodes(leader), &product.id).await;
     stop_leader(cluster, leader).await;
     let longest_gap = probe.stop().await;
     cluster.start_node(leader);

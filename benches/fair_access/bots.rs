@@ -13,70 +13,70 @@ use std::future::ready;
 use std::ops::Range;
 use std::time::{Duration, Instant, SystemTime};
 
-use cluster::{TestRng, let_time_pass, until};
-use harness::GRANTED;
+use cluster::{TestRng, let_time_pass, wait_until};
+use harness::STATUS_GRANTED;
 use serde_json::{Value, json};
 
-use crate::connection::{Connection, Template, on_each, repeat};
-use crate::shop::{DISTANT_OPENING, Shop, number, rfc3339, time_until};
+use crate::connection::{Connection, RequestTemplate, distribute_requests, run_on_each_connection};
+use crate::fixture::{ClusterFixture, DISTANT_OPENING_DELAY, format_rfc3339, json_f64, time_until};
 
 /// Connections of all bots together. Each is always busy, so the bots send about 90% of the requests or more.
 const BOT_CONNECTIONS: usize = 800;
 const HUMAN_CONNECTIONS: usize = 24;
 /// Time from the last arrival to the opening.
-const LEAD_TIME: Duration = Duration::from_secs(2);
+const OPENING_DELAY: Duration = Duration::from_secs(2);
 /// The time that a human takes to react to the opening of an open sale.
 const REACTION_MS: Range<u64> = 200..2_000;
 /// How long a buyer who is admitted from the queue may reserve. The humans' poll interval is at most a third
 /// of this time.
 const ADMISSION_SECONDS: u64 = 60;
 /// How long a connection sleeps when no buyer is due.
-const IDLE_TIME: Duration = Duration::from_millis(10);
-const TIMEOUT: Duration = Duration::from_secs(600);
+const IDLE_SLEEP: Duration = Duration::from_millis(10);
+const SALE_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// What a buyer does after a turn on a connection.
-enum Next {
+enum TurnOutcome {
     Wait(Duration),
     GotUnit,
     GiveUp,
 }
 
 /// The bots or the humans. Buyers take turns on the connections, in the order in which they are due.
-struct Crowd {
+struct BuyerPool {
     /// Each buyer's next turn, as (due time, buyer, number of earlier turns).
-    due: RefCell<BinaryHeap<Reverse<(Instant, u64, u32)>>>,
+    next_turns: RefCell<BinaryHeap<Reverse<(Instant, u64, u32)>>>,
     /// The units that these buyers have got.
-    units: Cell<u64>,
+    units_won: Cell<u64>,
 }
 
-impl Crowd {
-    fn new(buyers: Range<u64>) -> Crowd {
+impl BuyerPool {
+    fn new(buyers: Range<u64>) -> BuyerPool {
         let now = Instant::now();
-        Crowd {
-            due: RefCell::new(buyers.map(|buyer| Reverse((now, buyer, 0))).collect()),
-            units: Cell::new(0),
+        BuyerPool {
+            next_turns: RefCell::new(buyers.map(|buyer| Reverse((now, buyer, 0))).collect()),
+            units_won: Cell::new(0),
         }
     }
 
-    /// Calls `act` with each buyer that is due and the number of that buyer's earlier turns.
+    /// Calls `take_turn` with each buyer that is due and the number of that buyer's earlier turns.
     async fn run(
         &self,
         connections: &mut [Connection],
         is_over: &dyn Fn() -> bool,
-        act: impl AsyncFn(&mut Connection, u64, u32) -> Next,
+        take_turn: impl AsyncFn(&mut Connection, u64, u32) -> TurnOutcome,
     ) {
-        on_each(connections, async |connection| {
+        run_on_each_connection(connections, async |connection| {
             while !is_over() {
                 let Some((buyer, turn)) = self.pop_due() else {
-                    let_time_pass(IDLE_TIME).await;
+                    let_time_pass(IDLE_SLEEP).await;
                     continue;
                 };
-                match act(connection, buyer, turn).await {
-                    Next::Wait(delay) => {
-                        self.due.borrow_mut().push(Reverse((Instant::now() + delay, buyer, turn + 1)))
+                match take_turn(connection, buyer, turn).await {
+                    TurnOutcome::Wait(delay) => {
+                        self.next_turns.borrow_mut().push(Reverse((Instant::now() + delay, buyer, turn + 1)))
                     }
-                    Next::GotUnit => self.units.set(self.units.get() + 1),
-                    Next::GiveUp => {}
+                    TurnOutcome::GotUnit => self.units_won.set(self.units_won.get() + 1),
+                    TurnOutcome::GiveUp => {}
                 }
             }
         })
@@ -84,33 +84,38 @@ impl Crowd {
     }
 
     fn pop_due(&self) -> Option<(u64, u32)> {
-        let mut due = self.due.borrow_mut();
+        let mut due = self.next_turns.borrow_mut();
         due.peek().filter(|Reverse((time, ..))| *time <= Instant::now())?;
         due.pop().map(|Reverse((_, buyer, turn))| (buyer, turn))
     }
 }
 
-/// A sale of `units` to `identities` buyers. The buyers with numbers below `bots` are the bots.
-struct Sale {
-    shop: Shop,
-    identities: u64,
-    bots: u64,
+/// A sale of `units` to `buyer_count` buyers. The buyers with numbers below `bots` are the bots.
+struct BotScenario {
+    fixture: ClusterFixture,
+    buyer_count: u64,
+    bot_count: u64,
     units: u64,
 }
 
-pub(crate) async fn run(identities: u64) -> Value {
-    let sale = Sale { shop: Shop::start().await, identities, bots: identities / 10, units: identities / 5 };
-    let open = Box::pin(sale.open()).await;
-    let (queue, arrival_time) = Box::pin(sale.queue()).await;
-    let draw = Box::pin(sale.draw(arrival_time)).await;
-    json!({ "identities": identities, "bots": sale.bots, "units": sale.units, "modes": [open, queue, draw] })
+pub(crate) async fn run(buyer_count: u64) -> Value {
+    let scenario = BotScenario {
+        fixture: ClusterFixture::start().await,
+        buyer_count,
+        bot_count: buyer_count / 10,
+        units: buyer_count / 5,
+    };
+    let open = Box::pin(scenario.run_open_sale()).await;
+    let (queue, arrival_time) = Box::pin(scenario.run_queue_sale()).await;
+    let draw = Box::pin(scenario.run_draw_sale(arrival_time)).await;
+    json!({ "identities": buyer_count, "bots": scenario.bot_count, "units": scenario.units, "modes": [open, queue, draw] })
 }
 
-impl Sale {
-    async fn open(&self) -> Value {
-        let opens_at = SystemTime::now() + LEAD_TIME;
-        let fields = json!({ "payment": "none", "opens_at": rfc3339(opens_at) });
-        let reserve = Template::reserve(&self.shop.add_product("open", self.units, fields).await);
+impl BotScenario {
+    async fn run_open_sale(&self) -> Value {
+        let opens_at = SystemTime::now() + OPENING_DELAY;
+        let fields = json!({ "payment": "none", "opens_at": format_rfc3339(opens_at) });
+        let reserve = RequestTemplate::reserve(&self.fixture.add_product("open", self.units, fields).await);
         let bot = async |connection: &mut Connection, buyer: u64, _: u32| {
             try_reserve(connection, &reserve, buyer).await
         };
@@ -118,94 +123,114 @@ impl Sale {
             if turn == 0 {
                 let reaction_ms =
                     REACTION_MS.start + TestRng::new(0, buyer).below(REACTION_MS.end - REACTION_MS.start);
-                return Next::Wait(time_until(opens_at) + Duration::from_millis(reaction_ms));
+                return TurnOutcome::Wait(time_until(opens_at) + Duration::from_millis(reaction_ms));
             }
-            if connection.call(&reserve, buyer).await == GRANTED { Next::GotUnit } else { Next::GiveUp }
+            if connection.call(&reserve, buyer).await == STATUS_GRANTED {
+                TurnOutcome::GotUnit
+            } else {
+                TurnOutcome::GiveUp
+            }
         };
-        self.sell("open", None, bot, human).await
+        self.run_until_sold_out("open", None, bot, human).await
     }
 
     /// Runs the sale with a queue. Returns the result, and the time that all buyers took to join.
-    async fn queue(&self) -> (Value, Duration) {
-        let group = &self.shop.add_product("queue", self.units, json!({ "payment": "none" })).await;
+    async fn run_queue_sale(&self) -> (Value, Duration) {
+        let group = &self.fixture.add_product("queue", self.units, json!({ "payment": "none" })).await;
         // The last buyers to be admitted race for the last units, so more simultaneous admissions favour the
         // bots.
-        let set_opening =
-            |delay| self.shop.set_queue(group, self.units / 10, ADMISSION_SECONDS, SystemTime::now() + delay);
-        set_opening(DISTANT_OPENING).await;
-        let (join, poll, reserve) =
-            (Template::join_queue(group), Template::poll_queue(group), Template::reserve(group));
+        let set_opening = |delay| {
+            self.fixture.set_queue(group, self.units / 10, ADMISSION_SECONDS, SystemTime::now() + delay)
+        };
+        set_opening(DISTANT_OPENING_DELAY).await;
+        let (join, poll, reserve) = (
+            RequestTemplate::join_queue(group),
+            RequestTemplate::poll_queue(group),
+            RequestTemplate::reserve(group),
+        );
         let bot = async |connection: &mut Connection, buyer: u64, turn: u32| {
             connection.call(if turn.is_multiple_of(4) { &join } else { &poll }, buyer).await;
             try_reserve(connection, &reserve, buyer).await
         };
-        let (started_at, joined) = (Instant::now(), Cell::new(self.bots));
+        let (started_at, joined) = (Instant::now(), Cell::new(self.bot_count));
         let human = async |connection: &mut Connection, buyer: u64, turn: u32| {
-            connection.expect(if turn == 0 { &join } else { &poll }, buyer, 200).await;
+            connection.call_expecting(if turn == 0 { &join } else { &poll }, buyer, 200).await;
             joined.set(joined.get() + u64::from(turn == 0));
             let place = connection.json();
-            if place["status"] == "admitted" && connection.call(&reserve, buyer).await == GRANTED {
-                return Next::GotUnit;
+            if place["status"] == "admitted" && connection.call(&reserve, buyer).await == STATUS_GRANTED {
+                return TurnOutcome::GotUnit;
             }
             place["poll_after_seconds"]
                 .as_u64()
-                .map_or(Next::GiveUp, |seconds| Next::Wait(Duration::from_secs(seconds)))
+                .map_or(TurnOutcome::GiveUp, |seconds| TurnOutcome::Wait(Duration::from_secs(seconds)))
         };
         let operator = async {
-            until("everyone has joined", TIMEOUT, || ready(joined.get() == self.identities)).await;
+            wait_until("everyone has joined", SALE_TIMEOUT, || ready(joined.get() == self.buyer_count)).await;
             let arrival_time = started_at.elapsed();
-            set_opening(LEAD_TIME).await;
+            set_opening(OPENING_DELAY).await;
             arrival_time
         };
-        tokio::join!(self.sell("queue", Some(&join), bot, human), operator)
+        tokio::join!(self.run_until_sold_out("queue", Some(&join), bot, human), operator)
     }
 
     /// Runs the sale as a draw. A draw's closing time cannot be moved, so it is estimated from the queue's
     /// `arrival_time`.
-    async fn draw(&self, arrival_time: Duration) -> Value {
-        let group = &self.shop.add_product("draw", self.units, json!({ "payment": "none" })).await;
-        let closes_at = SystemTime::now() + arrival_time.mul_f64(1.5) + LEAD_TIME;
-        let round_due_at = self.shop.set_draw(group, closes_at, 2).await;
-        let (enter, poll, reserve) =
-            (Template::enter_draw(group), Template::poll_draw(group), Template::reserve(group));
+    async fn run_draw_sale(&self, arrival_time: Duration) -> Value {
+        let group = &self.fixture.add_product("draw", self.units, json!({ "payment": "none" })).await;
+        let closes_at = SystemTime::now() + arrival_time.mul_f64(1.5) + OPENING_DELAY;
+        let round_due_at = self.fixture.start_draw(group, closes_at, 2).await;
+        let (enter, poll, reserve) = (
+            RequestTemplate::enter_draw(group),
+            RequestTemplate::poll_draw(group),
+            RequestTemplate::reserve(group),
+        );
         let has_won = |connection: &Connection| connection.body().contains(r#""status":"won""#);
         let bot = async |connection: &mut Connection, buyer: u64, turn: u32| {
             connection.call(if turn.is_multiple_of(4) { &enter } else { &poll }, buyer).await;
-            if has_won(connection) { Next::GotUnit } else { try_reserve(connection, &reserve, buyer).await }
+            if has_won(connection) {
+                TurnOutcome::GotUnit
+            } else {
+                try_reserve(connection, &reserve, buyer).await
+            }
         };
         let human = async |connection: &mut Connection, buyer: u64, turn: u32| {
             connection.call(if turn == 0 { &enter } else { &poll }, buyer).await;
             if connection.body().contains(r#""status":"entered""#) {
-                return Next::Wait(time_until(round_due_at) + Duration::from_secs(1));
+                return TurnOutcome::Wait(time_until(round_due_at) + Duration::from_secs(1));
             }
-            if has_won(connection) { Next::GotUnit } else { Next::GiveUp }
+            if has_won(connection) { TurnOutcome::GotUnit } else { TurnOutcome::GiveUp }
         };
-        let mut result = self.sell("draw", Some(&enter), bot, human).await;
-        result["present"] = self.shop.access(group).await["draw"]["entries"].take();
+        let mut result = self.run_until_sold_out("draw", Some(&enter), bot, human).await;
+        result["present"] = self.fixture.get_access(group).await["draw"]["entries"].take();
         result
     }
 
     /// Runs both crowds until they have all units. Every bot sends `join` before the first human arrives.
-    async fn sell(
+    async fn run_until_sold_out(
         &self,
         mode: &str,
-        join: Option<&Template>,
-        bot: impl AsyncFn(&mut Connection, u64, u32) -> Next,
-        human: impl AsyncFn(&mut Connection, u64, u32) -> Next,
+        join: Option<&RequestTemplate>,
+        bot: impl AsyncFn(&mut Connection, u64, u32) -> TurnOutcome,
+        human: impl AsyncFn(&mut Connection, u64, u32) -> TurnOutcome,
     ) -> Value {
         let started_at = Instant::now();
-        let mut bot_connections = self.shop.connect(BOT_CONNECTIONS).await;
-        let mut human_connections = self.shop.connect(HUMAN_CONNECTIONS).await;
+        let mut bot_connections = self.fixture.connect(BOT_CONNECTIONS).await;
+        let mut human_connections = self.fixture.connect(HUMAN_CONNECTIONS).await;
         if let Some(join) = join {
-            repeat(&mut bot_connections, self.bots, async |connection, buyer| {
-                connection.expect(join, buyer, 200).await
+            distribute_requests(&mut bot_connections, self.bot_count, async |connection, buyer| {
+                connection.call_expecting(join, buyer, 200).await
             })
             .await;
         }
-        let (bots, humans) = (Crowd::new(0..self.bots), Crowd::new(self.bots..self.identities));
-        let sold = || bots.units.get() + humans.units.get();
+        let (bots, humans) =
+            (BuyerPool::new(0..self.bot_count), BuyerPool::new(self.bot_count..self.buyer_count));
+        let sold = || bots.units_won.get() + humans.units_won.get();
         let is_over = || {
-            assert!(started_at.elapsed() < TIMEOUT, "{mode} mode sold only {} units in {TIMEOUT:?}", sold());
+            assert!(
+                started_at.elapsed() < SALE_TIMEOUT,
+                "{mode} mode sold only {} units in {SALE_TIMEOUT:?}",
+                sold()
+            );
             sold() >= self.units
         };
         tokio::join!(
@@ -214,18 +239,22 @@ impl Sale {
         );
         assert_eq!(sold(), self.units);
         let [bot_requests, human_requests] = [bot_connections, human_connections]
-            .map(|connections| connections.iter().map(|connection| connection.sends).sum::<u64>());
+            .map(|connections| connections.iter().map(|connection| connection.requests_sent).sum::<u64>());
         let requests = bot_requests + human_requests;
         json!({
-            "mode": mode, "present": self.identities, "seconds": started_at.elapsed().as_secs_f64(),
+            "mode": mode, "present": self.buyer_count, "seconds": started_at.elapsed().as_secs_f64(),
             "requests": requests, "bot_request_percent": 100.0 * bot_requests as f64 / requests as f64,
-            "bot_units": bots.units.get(), "bot_unit_percent": 100.0 * bots.units.get() as f64 / self.units as f64,
+            "bot_units": bots.units_won.get(), "bot_unit_percent": 100.0 * bots.units_won.get() as f64 / self.units as f64,
         })
     }
 }
 
-async fn try_reserve(connection: &mut Connection, reserve: &Template, buyer: u64) -> Next {
-    if connection.call(reserve, buyer).await == GRANTED { Next::GotUnit } else { Next::Wait(Duration::ZERO) }
+async fn try_reserve(connection: &mut Connection, reserve: &RequestTemplate, buyer: u64) -> TurnOutcome {
+    if connection.call(reserve, buyer).await == STATUS_GRANTED {
+        TurnOutcome::GotUnit
+    } else {
+        TurnOutcome::Wait(Duration::ZERO)
+    }
 }
 
 pub(crate) fn print(result: &Value) {
@@ -234,7 +263,7 @@ pub(crate) fn print(result: &Value) {
     for mode in result["modes"].as_array().unwrap() {
         let [present, seconds, requests, request_share, unit_share] =
             ["present", "seconds", "requests", "bot_request_percent", "bot_unit_percent"]
-                .map(|name| number(&mode[name]));
+                .map(|name| json_f64(&mode[name]));
         let name = mode["mode"].as_str().unwrap();
         println!(
             "{name:<6} {present:>8} {seconds:>8.1} {requests:>9} {request_share:>14.1}% {unit_share:>11.1}%"

@@ -11,20 +11,20 @@ use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 
 const RETRY_DELAY: Duration = Duration::from_millis(20);
-const SENDS_MAX: u32 = 1_000;
+const SENDS_PER_REQUEST_MAX: u32 = 1_000;
 
 /// A request that any buyer can send.
-pub(crate) struct Template {
+pub(crate) struct RequestTemplate {
     before_buyer: String,
     after_buyer: String,
 }
 
-impl Template {
-    fn new(method: &str, path: &str, headers: &str, body: &str) -> Template {
+impl RequestTemplate {
+    fn new(method: &str, path: &str, headers: &str, body: &str) -> RequestTemplate {
         let length = body.len();
         let content = format!("content-type: application/json\r\ncontent-length: {length}\r\n");
         let content = if method == "GET" { "" } else { &content };
-        Template {
+        RequestTemplate {
             before_buyer: format!("{method} {path} HTTP/1.1\r\nhost: shop\r\n{headers}{content}buyer-id: "),
             after_buyer: format!("\r\n\r\n{body}"),
         }
@@ -32,29 +32,29 @@ impl Template {
 
     /// Returns a request to reserve one unit. Idempotency keys are scoped to a buyer, so all buyers can use
     /// the same key.
-    pub(crate) fn reserve(product: &str) -> Template {
+    pub(crate) fn reserve(product: &str) -> RequestTemplate {
         let (path, key) =
             (format!("/v1/products/{product}/reservations"), format!("idempotency-key: {product}\r\n"));
-        Template::new("POST", &path, &key, r#"{"quantity":1}"#)
+        RequestTemplate::new("POST", &path, &key, r#"{"quantity":1}"#)
     }
 
-    pub(crate) fn join_queue(group: &str) -> Template {
-        Template::new("POST", &format!("/v1/groups/{group}/queue"), "", "{}")
+    pub(crate) fn join_queue(group: &str) -> RequestTemplate {
+        RequestTemplate::new("POST", &format!("/v1/groups/{group}/queue"), "", "{}")
     }
 
-    pub(crate) fn poll_queue(group: &str) -> Template {
-        Template::new("GET", &format!("/v1/groups/{group}/queue"), "", "")
+    pub(crate) fn poll_queue(group: &str) -> RequestTemplate {
+        RequestTemplate::new("GET", &format!("/v1/groups/{group}/queue"), "", "")
     }
 
     /// Returns a request to enter the product's draw (lottery). The product's id must also be the name of its
     /// group.
-    pub(crate) fn enter_draw(product: &str) -> Template {
+    pub(crate) fn enter_draw(product: &str) -> RequestTemplate {
         let body = format!(r#"{{"product_id":"{product}"}}"#);
-        Template::new("POST", &format!("/v1/groups/{product}/draw/entries"), "", &body)
+        RequestTemplate::new("POST", &format!("/v1/groups/{product}/draw/entries"), "", &body)
     }
 
-    pub(crate) fn poll_draw(group: &str) -> Template {
-        Template::new("GET", &format!("/v1/groups/{group}/draw/entries"), "", "")
+    pub(crate) fn poll_draw(group: &str) -> RequestTemplate {
+        RequestTemplate::new("GET", &format!("/v1/groups/{group}/draw/entries"), "", "")
     }
 }
 
@@ -63,22 +63,22 @@ pub(crate) struct Connection {
     response: Vec<u8>,
     body_start: usize,
     /// The number of requests sent, including retries.
-    pub(crate) sends: u64,
+    pub(crate) requests_sent: u64,
 }
 
 impl Connection {
     pub(crate) async fn open(address: SocketAddr) -> Connection {
         let stream = TcpStream::connect(address).await.unwrap();
         stream.set_nodelay(true).unwrap();
-        Connection { stream, response: Vec::with_capacity(4_096), body_start: 0, sends: 0 }
+        Connection { stream, response: Vec::with_capacity(4_096), body_start: 0, requests_sent: 0 }
     }
 
     /// Sends a request with a 16-byte buyer id that contains the number `buyer`. Retries after a 503 or 504,
     /// and returns the final status.
-    pub(crate) async fn call(&mut self, template: &Template, buyer: u64) -> u16 {
+    pub(crate) async fn call(&mut self, template: &RequestTemplate, buyer: u64) -> u16 {
         let request = format!("{}buyer-{buyer:010}{}", template.before_buyer, template.after_buyer);
-        for _ in 0..SENDS_MAX {
-            self.sends += 1;
+        for _ in 0..SENDS_PER_REQUEST_MAX {
+            self.requests_sent += 1;
             self.stream.write_all(request.as_bytes()).await.unwrap();
             self.body_start = harness::read_response(&mut self.stream, &mut self.response).await;
             let status = str::from_utf8(&self.response["HTTP/1.1 ".len()..][..3]).unwrap().parse().unwrap();
@@ -91,7 +91,7 @@ impl Connection {
     }
 
     /// Like [`Connection::call`], but panics unless the response has `status`.
-    pub(crate) async fn expect(&mut self, template: &Template, buyer: u64, status: u16) {
+    pub(crate) async fn call_expecting(&mut self, template: &RequestTemplate, buyer: u64, status: u16) {
         assert_eq!(self.call(template, buyer).await, status, "{}: {}", template.before_buyer, self.body());
     }
 
@@ -106,19 +106,22 @@ impl Connection {
 }
 
 /// Runs `client` on all connections concurrently.
-pub(crate) async fn on_each(connections: &mut [Connection], client: impl AsyncFn(&mut Connection)) {
+pub(crate) async fn run_on_each_connection(
+    connections: &mut [Connection],
+    client: impl AsyncFn(&mut Connection),
+) {
     let clients: FuturesUnordered<_> = connections.iter_mut().map(|connection| client(connection)).collect();
     clients.collect::<()>().await;
 }
 
 /// Calls `send` for each number below `count`, on whichever connection is free.
-pub(crate) async fn repeat(
+pub(crate) async fn distribute_requests(
     connections: &mut [Connection],
     count: u64,
     send: impl AsyncFn(&mut Connection, u64),
 ) {
     let next = Cell::new(0);
-    on_each(connections, async |connection| {
+    run_on_each_connection(connections, async |connection| {
         while next.get() < count {
             send(connection, next.replace(next.get() + 1)).await;
         }

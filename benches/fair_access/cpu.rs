@@ -7,11 +7,11 @@
 use std::time::{Duration, SystemTime};
 
 use cluster::let_time_pass;
-use harness::{GRANTED, REFUSED, min_median_max};
+use harness::{STATUS_GRANTED, STATUS_REFUSED, min_median_max};
 use serde_json::{Value, json};
 
-use crate::connection::{Template, repeat};
-use crate::shop::{Shop, number};
+use crate::connection::{RequestTemplate, distribute_requests};
+use crate::fixture::{ClusterFixture, json_f64};
 
 const CONNECTIONS: usize = 256;
 /// A round sends one request of each kind per this many waiting buyers.
@@ -25,7 +25,7 @@ const SETTLE_TIME: Duration = Duration::from_millis(100);
 const POLL_STRIDE: u64 = 7_368_787;
 
 /// Microseconds of CPU time per request.
-struct Round {
+struct CpuMicrosPerRequest {
     hold: f64,
     join: f64,
     refusal: f64,
@@ -33,29 +33,30 @@ struct Round {
 }
 
 pub(crate) async fn run(buyers: u64, rounds: u64) -> Value {
-    let shop = Shop::start().await;
-    let group = shop.add_product("queue", 1_000, json!({})).await;
+    let fixture = ClusterFixture::start().await;
+    let group = fixture.add_product("queue", 1_000, json!({})).await;
     // The admitted buyers never reserve, so all others keep waiting, and each poll computes an estimate.
-    shop.set_queue(&group, 100, 3_600, SystemTime::now()).await;
-    let hold = Template::reserve(&shop.add_product("plenty", 100_000_000, json!({})).await);
-    let refusal = Template::reserve(&shop.add_product("gone", 0, json!({})).await);
-    let (join, poll) = (Template::join_queue(&group), Template::poll_queue(&group));
+    fixture.set_queue(&group, 100, 3_600, SystemTime::now()).await;
+    let hold = RequestTemplate::reserve(&fixture.add_product("plenty", 100_000_000, json!({})).await);
+    let refusal = RequestTemplate::reserve(&fixture.add_product("gone", 0, json!({})).await);
+    let (join, poll) = (RequestTemplate::join_queue(&group), RequestTemplate::poll_queue(&group));
     let requests = (buyers / BUYERS_PER_REQUEST).max(REQUESTS_MIN);
 
-    let mut connections = shop.connect(CONNECTIONS).await;
-    let cpu_time = || shop.cluster.nodes.iter().map(|node| node.cpu_time()).sum::<Duration>();
-    let mut measure = async |template: &Template, status: u16, count: u64, buyer: &dyn Fn(u64) -> u64| {
-        let before = cpu_time();
-        repeat(&mut connections, count, async |connection, index| {
-            connection.expect(template, buyer(index), status).await;
-        })
-        .await;
-        let_time_pass(SETTLE_TIME).await;
-        (cpu_time() - before).as_secs_f64() * 1e6 / count as f64
-    };
+    let mut connections = fixture.connect(CONNECTIONS).await;
+    let cpu_time = || fixture.cluster.nodes.iter().map(|node| node.cpu_time()).sum::<Duration>();
+    let mut measure =
+        async |template: &RequestTemplate, status: u16, count: u64, buyer: &dyn Fn(u64) -> u64| {
+            let before = cpu_time();
+            distribute_requests(&mut connections, count, async |connection, index| {
+                connection.call_expecting(template, buyer(index), status).await;
+            })
+            .await;
+            let_time_pass(SETTLE_TIME).await;
+            (cpu_time() - before).as_secs_f64() * 1e6 / count as f64
+        };
 
     // The first joins allocate the buffers of the connections and the log, which do not grow with the queue.
-    let memory = || shop.cluster.nodes.iter().map(|node| node.memory_bytes() as f64).collect::<Vec<_>>();
+    let memory = || fixture.cluster.nodes.iter().map(|node| node.memory_bytes() as f64).collect::<Vec<_>>();
     let warm_up = buyers / 20;
     measure(&join, 200, warm_up, &|index| index).await;
     let before = memory();
@@ -67,17 +68,17 @@ pub(crate) async fn run(buyers: u64, rounds: u64) -> Value {
     for round in 0..=rounds {
         let new_buyer = |index| buyers + round * requests + index;
         let waiting_buyer = |index| new_buyer(index) * POLL_STRIDE % buyers;
-        results.push(Round {
-            hold: measure(&hold, GRANTED, requests, &new_buyer).await,
+        results.push(CpuMicrosPerRequest {
+            hold: measure(&hold, STATUS_GRANTED, requests, &new_buyer).await,
             join: measure(&join, 200, requests, &new_buyer).await,
-            refusal: measure(&refusal, REFUSED, requests, &new_buyer).await,
+            refusal: measure(&refusal, STATUS_REFUSED, requests, &new_buyer).await,
             poll: measure(&poll, 200, requests, &waiting_buyer).await,
         });
     }
-    let summary = |metric: fn(&Round) -> f64| min_median_max(&results[1..], metric);
+    let summary = |metric: fn(&CpuMicrosPerRequest) -> f64| min_median_max(&results[1..], metric);
     json!({
         "buyers": buyers, "rounds": rounds, "requests_per_round": requests,
-        "waiting_at_end": shop.access(&group).await["queue"]["waiting"],
+        "waiting_at_end": fixture.get_access(&group).await["queue"]["waiting"],
         "hold_us": summary(|round| round.hold), "join_us": summary(|round| round.join),
         "refusal_us": summary(|round| round.refusal), "poll_us": summary(|round| round.poll),
         "join_per_hold": summary(|round| round.join / round.hold),
@@ -99,7 +100,7 @@ pub(crate) fn print(result: &Value) {
         ("poll ÷ refusal", "poll_per_refusal"),
         ("resident bytes per buyer and node", "resident_bytes_per_buyer"),
     ] {
-        let [min, median, max] = [0, 1, 2].map(|index| number(&result[field][index]));
+        let [min, median, max] = [0, 1, 2].map(|index| json_f64(&result[field][index]));
         println!("{label:<34} {min:>8.2} {median:>8.2} {max:>8.2}");
     }
 }

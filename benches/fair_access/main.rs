@@ -9,7 +9,7 @@
 mod bots;
 mod connection;
 mod cpu;
-mod shop;
+mod fixture;
 mod stall;
 
 use clap::{Parser, ValueEnum, value_parser};

@@ -10,24 +10,24 @@
 
 #![allow(clippy::print_stdout, reason = "benchmarks print results")]
 
+mod fixture;
 mod past_sales;
 #[path = "../shared/product_id.rs"]
 mod product_id;
-mod shop;
 
 use std::time::{Duration, Instant};
 
 use clap::{Parser, value_parser};
+use fixture::NodeFixture;
 use harness::{RunOptions, min_median_max};
 use serde_json::json;
-use shop::Shop;
 
 /// The highest acceptable ratios of the larger node's median to the smaller node's.
-const MEMORY_TARGET: Option<f64> = Some(1.5);
-const RESTART_TARGET: Option<f64> = Some(1.5);
-const LIST_TARGET: Option<f64> = Some(2.0);
+const MEMORY_RATIO_MAX: Option<f64> = Some(1.5);
+const RESTART_RATIO_MAX: Option<f64> = Some(1.5);
+const LIST_RATIO_MAX: Option<f64> = Some(2.0);
 /// How many times the benchmark lists orders after each start of a node, each time for a different buyer.
-const LISTS: u64 = 200;
+const LIST_REQUESTS_PER_START: u64 = 200;
 /// Limits the rounds with live (not yet archived) orders, because each start loads all of them.
 const LIVE_ROUNDS_MAX: usize = 3;
 /// Time for the allocator to return freed memory to the system.
@@ -50,19 +50,19 @@ struct Options {
 struct Series {
     name: &'static str,
     /// The highest acceptable ratio of the larger node's median to the smaller node's.
-    target: Option<f64>,
+    ratio_max: Option<f64>,
     samples: Vec<f64>,
 }
 
 /// One node's measurements, in the order in which they were first taken.
 #[derive(Default)]
-struct Results(Vec<Series>);
+struct NodeMeasurements(Vec<Series>);
 
-impl Results {
-    fn record(&mut self, name: &'static str, target: Option<f64>, sample: f64) {
+impl NodeMeasurements {
+    fn record(&mut self, name: &'static str, ratio_max: Option<f64>, sample: f64) {
         match self.0.iter_mut().find(|series| series.name == name) {
             Some(series) => series.samples.push(sample),
-            None => self.0.push(Series { name, target, samples: vec![sample] }),
+            None => self.0.push(Series { name, ratio_max, samples: vec![sample] }),
         }
     }
 }
@@ -75,78 +75,94 @@ async fn main() {
     let log = |step: &str| eprintln!("{:>4} s  {step}", started_at.elapsed().as_secs());
 
     log("writing the snapshots");
-    let mut nodes = sizes.map(|orders| (Shop::prepare(orders), Results::default()));
+    let mut nodes = sizes.map(|orders| (NodeFixture::prepare(orders), NodeMeasurements::default()));
     log("listing live orders");
     for _ in 0..options.run.rounds().min(LIVE_ROUNDS_MAX) {
-        for (shop, results) in &mut nodes {
-            measure_live(shop, results).await;
+        for (fixture, results) in &mut nodes {
+            measure_live(fixture, results).await;
         }
     }
-    for (shop, results) in &mut nodes {
-        log(&format!("archiving {} orders", shop.orders));
-        measure_archiving(shop, results).await;
+    for (fixture, results) in &mut nodes {
+        log(&format!("archiving {} orders", fixture.order_count));
+        measure_archiving(fixture, results).await;
     }
     log("restarting");
     for _ in 0..options.run.rounds() {
-        for (shop, results) in &mut nodes {
-            measure_restart(shop, results).await;
+        for (fixture, results) in &mut nodes {
+            measure_restart(fixture, results).await;
         }
     }
     log("done");
     report(sizes, &nodes.map(|(_, results)| results), options.run.json);
 }
 
-async fn measure_live(shop: &mut Shop, results: &mut Results) {
-    results.record("live: start until ready, ms", None, millis(shop.start("off").await));
-    results.record("live: first order list, ms", LIST_TARGET, millis(shop.list_next_buyer().await));
-    results.record("live: memory, MiB", None, shop.memory_mib());
-    for _ in 0..LISTS {
-        results.record("live: median order list, ms", LIST_TARGET, millis(shop.list_next_buyer().await));
+async fn measure_live(fixture: &mut NodeFixture, results: &mut NodeMeasurements) {
+    results.record("live: start until ready, ms", None, millis(fixture.start("off").await));
+    results.record(
+        "live: first order list, ms",
+        LIST_RATIO_MAX,
+        millis(fixture.time_next_order_list().await),
+    );
+    results.record("live: memory, MiB", None, fixture.memory_mib());
+    for _ in 0..LIST_REQUESTS_PER_START {
+        results.record(
+            "live: median order list, ms",
+            LIST_RATIO_MAX,
+            millis(fixture.time_next_order_list().await),
+        );
     }
-    shop.stop().await;
+    fixture.stop().await;
 }
 
-async fn measure_archiving(shop: &mut Shop, results: &mut Results) {
-    shop.start("0s").await;
+async fn measure_archiving(fixture: &mut NodeFixture, results: &mut NodeMeasurements) {
+    fixture.start("0s").await;
     let ready_at = Instant::now();
-    shop.wait_until_archived().await;
+    fixture.wait_until_archived().await;
     results.record("archiving: until all orders are in files, ms", None, millis(ready_at.elapsed()));
     // Listing orders fails until the index covers every archive file.
-    shop.list_next_buyer().await;
+    fixture.time_next_order_list().await;
     results.record("archiving: until they are indexed, ms", None, millis(ready_at.elapsed()));
-    shop.wait_for_snapshots().await;
+    fixture.wait_for_snapshots().await;
     results.record("archiving: until they left the snapshots, ms", None, millis(ready_at.elapsed()));
-    results.record("archived: memory right after archiving, MiB", MEMORY_TARGET, shop.memory_mib());
+    results.record("archived: memory right after archiving, MiB", MEMORY_RATIO_MAX, fixture.memory_mib());
     cluster::let_time_pass(IDLE_TIME).await;
-    results.record("archived: memory 5 s later, MiB", MEMORY_TARGET, shop.memory_mib());
-    shop.stop().await;
+    results.record("archived: memory 5 s later, MiB", MEMORY_RATIO_MAX, fixture.memory_mib());
+    fixture.stop().await;
 }
 
-async fn measure_restart(shop: &mut Shop, results: &mut Results) {
-    let (ready, list) = (shop.start("0s").await, shop.list_next_buyer().await);
-    results.record("archived: memory after restart and a read, MiB", MEMORY_TARGET, shop.memory_mib());
-    results.record("archived: restart until ready, ms", RESTART_TARGET, millis(ready));
-    results.record("archived: restart until first read, ms", RESTART_TARGET, millis(ready + list));
-    results.record("archived: first order list, ms", LIST_TARGET, millis(list));
-    for _ in 0..LISTS {
-        results.record("archived: median order list, ms", LIST_TARGET, millis(shop.list_next_buyer().await));
+async fn measure_restart(fixture: &mut NodeFixture, results: &mut NodeMeasurements) {
+    let (ready, list) = (fixture.start("0s").await, fixture.time_next_order_list().await);
+    results.record("archived: memory after restart and a read, MiB", MEMORY_RATIO_MAX, fixture.memory_mib());
+    results.record("archived: restart until ready, ms", RESTART_RATIO_MAX, millis(ready));
+    results.record("archived: restart until first read, ms", RESTART_RATIO_MAX, millis(ready + list));
+    results.record("archived: first order list, ms", LIST_RATIO_MAX, millis(list));
+    for _ in 0..LIST_REQUESTS_PER_START {
+        results.record(
+            "archived: median order list, ms",
+            LIST_RATIO_MAX,
+            millis(fixture.time_next_order_list().await),
+        );
     }
     // After a crash, the index may need a repair.
-    shop.kill();
-    let (ready, list) = (shop.start("0s").await, shop.list_next_buyer().await);
-    results.record("archived: SIGKILL, restart until ready, ms", RESTART_TARGET, millis(ready));
-    results.record("archived: SIGKILL, restart until first read, ms", RESTART_TARGET, millis(ready + list));
-    shop.stop().await;
+    fixture.kill();
+    let (ready, list) = (fixture.start("0s").await, fixture.time_next_order_list().await);
+    results.record("archived: SIGKILL, restart until ready, ms", RESTART_RATIO_MAX, millis(ready));
+    results.record(
+        "archived: SIGKILL, restart until first read, ms",
+        RESTART_RATIO_MAX,
+        millis(ready + list),
+    );
+    fixture.stop().await;
 }
 
 fn millis(duration: Duration) -> f64 {
     duration.as_secs_f64() * 1e3
 }
 
-fn report(sizes: [u64; 2], [baseline, large]: &[Results; 2], is_json: bool) {
+fn report(sizes: [u64; 2], [baseline, large]: &[NodeMeasurements; 2], is_json: bool) {
     let rows = baseline.0.iter().zip(&large.0).map(|(baseline, large)| {
         let medians = [baseline, large].map(|series| min_median_max(&series.samples, |&sample| sample)[1]);
-        (large.name, medians, medians[1] / medians[0], large.target)
+        (large.name, medians, medians[1] / medians[0], large.ratio_max)
     });
     if is_json {
         let rows = rows.map(|(name, medians, ratio, target)| {

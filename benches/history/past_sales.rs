@@ -8,18 +8,18 @@ use std::time::SystemTime;
 
 use engine::command::{ActivateRules, Confirm, InitShard, PutProduct, Reserve};
 use engine::{
-    Batch, Command, Fingerprint, LogDuration, LogTime, MAX_RULES_VERSION, Money, OrderId, Outcome,
+    Batch, Command, IdempotencyFingerprint, LogDuration, LogTime, MAX_RULES_VERSION, Money, OrderId, Outcome,
     PaymentMode, ProductId, Proposal, ReservationId, SaleTerms, Shard, ShardId,
 };
 use openraft::{BasicNode, Membership};
-use raft::data_dir::{DataDir, Owner};
+use raft::data_dir::{DataDir, DataDirOwner};
 use raft::disk::{Disk, RealDisk};
 use raft::snapshot::SnapshotStore;
 use raft::types::{LeaderId, LogId, SnapshotMeta, StoredMembership};
 
 const DAY_MS: u64 = 86_400_000;
 /// Orders per batch. Batches are a millisecond apart.
-const BATCH_ORDERS: usize = 100;
+const ORDERS_PER_BATCH: usize = 100;
 
 pub(crate) fn buyer_id(number: u64) -> String {
     format!("buyer-{number:012}")
@@ -27,7 +27,7 @@ pub(crate) fn buyer_id(number: u64) -> String {
 
 /// Creates the directory of a single node with one archived product per shard, and `orders` paid orders in
 /// total. Their reservations and idempotency keys have expired.
-pub(crate) fn write(path: &Path, owner: &Owner, peer_address: &str, orders: u64) {
+pub(crate) fn write_data_dir(path: &Path, owner: &DataDirOwner, peer_address: &str, orders: u64) {
     let disk: Arc<dyn Disk> = Arc::new(RealDisk);
     let data_dir = DataDir::open(&disk, path, owner).expect("the data directory is created");
     let store = SnapshotStore::open(disk, &data_dir.snapshot_dir()).expect("the snapshot store opens");
@@ -54,8 +54,8 @@ pub(crate) fn write(path: &Path, owner: &Owner, peer_address: &str, orders: u64)
 }
 
 fn run_sale(id: ShardId, shards: u16, buyers: &[u64]) -> Shard {
-    let today = SystemTime::UNIX_EPOCH.elapsed().expect("the clock is set").as_secs() * 1_000;
-    let (mut shard, opens_at) = (Shard::new(id), today - 5 * DAY_MS);
+    let now_ms = SystemTime::UNIX_EPOCH.elapsed().expect("the clock is set").as_secs() * 1_000;
+    let (mut shard, opens_at) = (Shard::new(id), now_ms - 5 * DAY_MS);
     let product: ProductId =
         crate::product_id::product_id_on_shard(id.0, shards, 0).parse().expect("a product id");
     let price = Money { amount: 1_999, currency: "usd".parse().expect("a currency") };
@@ -65,33 +65,43 @@ fn run_sale(id: ShardId, shards: u16, buyers: &[u64]) -> Shard {
         stock: buyers.len() as u64,
         max_per_buyer: 1,
         max_per_buyer_in_group: None,
-        hold: LogDuration::from_secs(600),
+        hold_duration: LogDuration::from_secs(600),
         opens_at: LogTime::default(),
         closes_at: None,
-        payment: PaymentMode::External,
-        lanes: 1,
+        payment_mode: PaymentMode::External,
+        lane_count: 1,
     };
     for command in [
-        Command::InitShard(InitShard { secret: scatter(id.0.into()).to_le_bytes() }),
+        Command::InitShard(InitShard { secret: pseudo_random_bits(id.0.into()).to_le_bytes() }),
         Command::ActivateRules(ActivateRules { version: MAX_RULES_VERSION }),
         Command::PutProduct(Box::new(PutProduct { product: product.clone(), terms, if_revision: None })),
     ] {
         apply(&mut shard, opens_at, vec![Proposal::new(command)]);
     }
-    for (now, buyers) in (opens_at..).zip(buyers.chunks(BATCH_ORDERS)) {
-        let purchases = buyers.iter().flat_map(|&buyer| purchase(id, now, &product, price, buyer));
+    for (now, buyers) in (opens_at..).zip(buyers.chunks(ORDERS_PER_BATCH)) {
+        let purchases = buyers.iter().flat_map(|&buyer| purchase_proposals(id, now, &product, price, buyer));
         apply(&mut shard, now, purchases.collect());
     }
-    apply(&mut shard, today - 4 * DAY_MS, vec![Proposal::new(Command::ArchiveProduct(product))]);
-    apply(&mut shard, today - DAY_MS, Vec::new());
-    assert_eq!((shard.order_count(), shard.next_purge()), (buyers.len(), None), "only the orders are left");
+    apply(&mut shard, now_ms - 4 * DAY_MS, vec![Proposal::new(Command::ArchiveProduct(product))]);
+    apply(&mut shard, now_ms - DAY_MS, Vec::new());
+    assert_eq!(
+        (shard.order_count(), shard.next_purge_time()),
+        (buyers.len(), None),
+        "only the orders are left"
+    );
     shard
 }
 
 /// Returns the two commands of a purchase: a reservation with an idempotency key, and the confirmation of its
 /// payment.
-fn purchase(shard: ShardId, now: u64, product: &ProductId, paid: Money, buyer: u64) -> [Proposal; 2] {
-    let bits = scatter(buyer);
+fn purchase_proposals(
+    shard: ShardId,
+    now: u64,
+    product: &ProductId,
+    paid: Money,
+    buyer: u64,
+) -> [Proposal; 2] {
+    let bits = pseudo_random_bits(buyer);
     let [high, low] =
         [bits >> 64, bits & u128::from(u64::MAX)].map(|half| u64::try_from(half).expect("64 bits"));
     let (reservation, order) = (ReservationId::new(shard, now, high), OrderId::new(shard, now, low));
@@ -105,15 +115,16 @@ fn purchase(shard: ShardId, now: u64, product: &ProductId, paid: Money, buyer: u
         reference: None,
         order_immediately: false,
     });
-    let key = Some(Fingerprint { scope: bits.to_le_bytes(), request: bits.to_be_bytes() });
+    let key_fingerprint =
+        Some(IdempotencyFingerprint { scope_hash: bits.to_le_bytes(), request_hash: bits.to_be_bytes() });
     let payment = format!("payment-{buyer}").parse().expect("a payment reference");
     let confirm = Command::Confirm(Confirm { reservation, buyer: None, order, payment, paid });
-    [Proposal { key, ..Proposal::new(reserve) }, Proposal::new(confirm)]
+    [Proposal { key_fingerprint, ..Proposal::new(reserve) }, Proposal::new(confirm)]
 }
 
 /// Spreads consecutive numbers over 128 bits. Consecutive ids would make the archive's index cheaper to write
 /// than random ones do.
-fn scatter(number: u64) -> u128 {
+fn pseudo_random_bits(number: u64) -> u128 {
     (u128::from(number) + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835)
 }
 

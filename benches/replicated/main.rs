@@ -20,9 +20,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use clap::Parser;
-use harness::{AnalysisOptions, Profile, RunOptions, Server, binary_under_test, cpu_time};
+use harness::{AnalysisOptions, CpuProfile, RunOptions, ServerProcess, binary_under_test, cpu_time};
 use peer_client::{AfterHold, PeerClient};
-use table::{Round, Row};
+use table::{CaseResults, RoundResult};
 
 /// The same allocator as the server, because the client plays the part of a node that forwards requests.
 #[global_allocator]
@@ -52,50 +52,62 @@ const LOG_COUNTERS: [&str; 3] = [
 ];
 
 /// A running cluster of one flashsale build, and its client.
-struct Build {
+struct RunningBuild {
     client: PeerClient,
-    cluster: Server,
+    cluster: ServerProcess,
 }
 
 fn main() {
     let options = Options::parse();
-    let sync_micros = harness::sync_micros();
-    let rows = options
-        .callers
-        .iter()
-        .flat_map(|&callers| options.chunks.iter().map(move |&chunk_size| Row::new(callers, chunk_size)));
-    let rows: Vec<Row> = rows.map(|row| measure_row(row, &options)).collect();
+    let sync_micros = harness::measure_fdatasync_micros();
+    let rows = options.callers.iter().flat_map(|&callers| {
+        options.chunks.iter().map(move |&chunk_size| CaseResults::new(callers, chunk_size))
+    });
+    let rows: Vec<CaseResults> = rows.map(|row| measure_row(row, &options)).collect();
     table::print(&rows, sync_micros, options.run.json);
 }
 
 /// Measures a row on new clusters, so that holds from earlier rows do not affect it.
-fn measure_row(mut row: Row, options: &Options) -> Row {
-    let build = start(&binary_under_test(env!("CARGO_BIN_EXE_flashsale")));
-    let baseline = options.analysis.against.as_deref().map(start);
+fn measure_row(mut row: CaseResults, options: &Options) -> CaseResults {
+    let build = start_build(&binary_under_test(env!("CARGO_BIN_EXE_flashsale")));
+    let baseline = options.analysis.against.as_deref().map(start_build);
     let duration = options.run.round_duration();
     for _ in 0..options.run.rounds() {
         row.rounds.push(measure(&build, &row, duration));
         row.baseline_rounds.extend(baseline.as_ref().map(|baseline| measure(baseline, &row, duration)));
     }
-    row.profile = options.analysis.sample_duration().map(|duration| record_profile(&build, &row, duration));
+    row.profile = options.analysis.profile_duration().map(|duration| record_profile(&build, &row, duration));
     row
 }
 
-fn start(binary: &Path) -> Build {
-    let cluster = Server::cluster(binary, &[]);
-    cluster.add_stock(binary);
+fn start_build(binary: &Path) -> RunningBuild {
+    let cluster = ServerProcess::start_cluster(binary, &[]);
+    cluster.add_sample_stock(binary);
     let client = PeerClient::connect(&cluster, &["sample"], 3);
     client.run_closed_loop(8, 100, WARM_UP, AfterHold::Keep);
-    Build { client, cluster }
+    RunningBuild { client, cluster }
 }
 
-fn record_profile(Build { client, cluster }: &Build, row: &Row, duration: Duration) -> Profile {
+fn record_profile(
+    RunningBuild { client, cluster }: &RunningBuild,
+    row: &CaseResults,
+    duration: Duration,
+) -> CpuProfile {
     let run_load = || drop(client.run_closed_loop(row.callers, row.chunk_size, duration, AfterHold::Keep));
-    Profile::record(&cluster.pids, row.median(|round| round.cpu - round.client_cpu), duration, run_load)
+    CpuProfile::record(
+        &cluster.pids,
+        row.median(|round| round.cpu_us - round.client_cpu_us),
+        duration,
+        run_load,
+    )
 }
 
-fn measure(Build { client, cluster }: &Build, row: &Row, duration: Duration) -> Round {
-    let cpu_nanos = || [cluster.cpu_nanos(), cpu_time::total(std::process::id().try_into().unwrap())];
+fn measure(
+    RunningBuild { client, cluster }: &RunningBuild,
+    row: &CaseResults,
+    duration: Duration,
+) -> RoundResult {
+    let cpu_nanos = || [cluster.cpu_nanos(), cpu_time::total_nanos(std::process::id().try_into().unwrap())];
     let (counters_before, cpu_before) = (cluster.read_counters(LOG_COUNTERS), cpu_nanos());
     let result = client.run_closed_loop(row.callers, row.chunk_size, duration, AfterHold::Keep);
     let cpu_after = cpu_nanos();
@@ -103,17 +115,17 @@ fn measure(Build { client, cluster }: &Build, row: &Row, duration: Duration) -> 
         [0, 1].map(|index| (cpu_after[index] as f64 - cpu_before[index] as f64) / 1e3);
     let counters_after = cluster.read_counters(LOG_COUNTERS);
     let [bytes, syncs, entries] = std::array::from_fn(|index| counters_after[index] - counters_before[index]);
-    assert!(result.expected > 0, "no hold was granted and {} were rejected", result.unexpected);
-    let (held, seconds) = (result.expected as f64, result.elapsed.as_secs_f64());
-    Round {
-        rate: result.rate(),
-        rejected_fraction: result.unexpected as f64 / (held + result.unexpected as f64),
-        p50: result.latency_ms(0.5),
-        p99: result.latency_ms(0.99),
-        cpu: (nodes_cpu + client_cpu) / held,
-        client_cpu: client_cpu / held,
-        log_bytes: bytes / held,
-        entry_rate: entries / seconds,
-        sync_rate: syncs / seconds,
+    assert!(result.expected_count > 0, "no hold was granted and {} were rejected", result.unexpected_count);
+    let (held, seconds) = (result.expected_count as f64, result.elapsed.as_secs_f64());
+    RoundResult {
+        holds_per_second: result.rate(),
+        rejected_fraction: result.unexpected_count as f64 / (held + result.unexpected_count as f64),
+        p50_ms: result.latency_ms(0.5),
+        p99_ms: result.latency_ms(0.99),
+        cpu_us: (nodes_cpu + client_cpu) / held,
+        client_cpu_us: client_cpu / held,
+        log_bytes_per_hold: bytes / held,
+        entries_per_second: entries / seconds,
+        syncs_per_second: syncs / seconds,
     }
 }

@@ -2,59 +2,62 @@
 //!
 //! A hold is a granted reservation, and a chunk is the holds that one call sends.
 
-use harness::Profile;
+use harness::CpuProfile;
 use serde_json::{Value, json};
 
 /// The measurements for one combination of caller count and chunk size.
-pub(crate) struct Row {
+pub(crate) struct CaseResults {
     pub(crate) callers: usize,
     pub(crate) chunk_size: usize,
-    pub(crate) rounds: Vec<Round>,
+    pub(crate) rounds: Vec<RoundResult>,
     /// Rounds of the `--against` build, interleaved with `rounds`. Empty without that option.
-    pub(crate) baseline_rounds: Vec<Round>,
-    pub(crate) profile: Option<Profile>,
+    pub(crate) baseline_rounds: Vec<RoundResult>,
+    pub(crate) profile: Option<CpuProfile>,
 }
 
 /// The results of one round.
 ///
 /// Rates are per second. Latencies are in milliseconds per chunk. `cpu` (in microseconds, for the nodes and
-/// the client) and `log_bytes` (written by all nodes) are per hold.
-pub(crate) struct Round {
-    pub(crate) rate: f64,
+/// the client) and `log_bytes_per_hold` (written by all nodes) are per hold.
+pub(crate) struct RoundResult {
+    pub(crate) holds_per_second: f64,
     pub(crate) rejected_fraction: f64,
-    pub(crate) p50: f64,
-    pub(crate) p99: f64,
-    pub(crate) cpu: f64,
+    pub(crate) p50_ms: f64,
+    pub(crate) p99_ms: f64,
+    pub(crate) cpu_us: f64,
     /// The client's share of `cpu`.
-    pub(crate) client_cpu: f64,
-    pub(crate) log_bytes: f64,
-    pub(crate) entry_rate: f64,
-    pub(crate) sync_rate: f64,
+    pub(crate) client_cpu_us: f64,
+    pub(crate) log_bytes_per_hold: f64,
+    pub(crate) entries_per_second: f64,
+    pub(crate) syncs_per_second: f64,
 }
 
-impl Row {
-    pub(crate) fn new(callers: usize, chunk_size: usize) -> Row {
-        Row { callers, chunk_size, rounds: Vec::new(), baseline_rounds: Vec::new(), profile: None }
+impl CaseResults {
+    pub(crate) fn new(callers: usize, chunk_size: usize) -> CaseResults {
+        CaseResults { callers, chunk_size, rounds: Vec::new(), baseline_rounds: Vec::new(), profile: None }
     }
 
-    fn min_median_max(&self, metric: impl Fn(&Round) -> f64) -> [f64; 3] {
+    fn min_median_max(&self, metric: impl Fn(&RoundResult) -> f64) -> [f64; 3] {
         harness::min_median_max(&self.rounds, metric)
     }
 
-    pub(crate) fn median(&self, metric: impl Fn(&Round) -> f64) -> f64 {
+    pub(crate) fn median(&self, metric: impl Fn(&RoundResult) -> f64) -> f64 {
         self.min_median_max(metric)[1]
     }
 
     /// Returns the median ratios of throughput, CPU time and p99 latency to those of the `--against` build.
     fn baseline_ratios(&self) -> Option<[f64; 3]> {
-        let metrics: [fn(&Round) -> f64; 3] = [|round| round.rate, |round| round.cpu, |round| round.p99];
-        (!self.baseline_rounds.is_empty())
-            .then(|| metrics.map(|metric| harness::ratio(&self.rounds, &self.baseline_rounds, metric)[1]))
+        let metrics: [fn(&RoundResult) -> f64; 3] =
+            [|round| round.holds_per_second, |round| round.cpu_us, |round| round.p99_ms];
+        (!self.baseline_rounds.is_empty()).then(|| {
+            metrics
+                .map(|metric| harness::ratio_min_median_max(&self.rounds, &self.baseline_rounds, metric)[1])
+        })
     }
 
     fn print_details(&self) {
-        let Row { callers, chunk_size, .. } = self;
-        println!("{callers} × {chunk_size}: client {:.2} µs", self.median(|round| round.client_cpu));
+        let CaseResults { callers, chunk_size, .. } = self;
+        println!("{callers} × {chunk_size}: client {:.2} µs", self.median(|round| round.client_cpu_us));
         if let Some([holds, cpu, p99]) = self.baseline_ratios() {
             println!("{callers} × {chunk_size}: ÷ against: holds/s {holds:.2}, CPU {cpu:.2}, p99 {p99:.2}");
         }
@@ -65,24 +68,24 @@ impl Row {
         json!({
             "callers": self.callers,
             "chunk": self.chunk_size,
-            "holds_per_second": self.min_median_max(|round| round.rate),
+            "holds_per_second": self.min_median_max(|round| round.holds_per_second),
             "turned_away": self.median(|round| round.rejected_fraction),
-            "p50_ms": self.min_median_max(|round| round.p50),
-            "p99_ms": self.min_median_max(|round| round.p99),
-            "cpu_us": self.min_median_max(|round| round.cpu),
-            "client_cpu_us": self.median(|round| round.client_cpu),
+            "p50_ms": self.min_median_max(|round| round.p50_ms),
+            "p99_ms": self.min_median_max(|round| round.p99_ms),
+            "cpu_us": self.min_median_max(|round| round.cpu_us),
+            "client_cpu_us": self.median(|round| round.client_cpu_us),
             "against": self.baseline_ratios().map(|[holds, cpu, p99]| json!({"holds": holds, "cpu": cpu, "p99": p99})),
-            "profile": self.profile.as_ref().map(Profile::to_json),
-            "bytes": self.median(|round| round.log_bytes),
-            "entries_per_second": self.median(|round| round.entry_rate),
-            "syncs_per_second": self.median(|round| round.sync_rate),
+            "profile": self.profile.as_ref().map(CpuProfile::to_json),
+            "bytes": self.median(|round| round.log_bytes_per_hold),
+            "entries_per_second": self.median(|round| round.entries_per_second),
+            "syncs_per_second": self.median(|round| round.syncs_per_second),
         })
     }
 }
 
-pub(crate) fn print(rows: &[Row], sync_micros: f64, as_json: bool) {
+pub(crate) fn print(rows: &[CaseResults], sync_micros: f64, as_json: bool) {
     if as_json {
-        let rows: Vec<Value> = rows.iter().map(Row::to_json).collect();
+        let rows: Vec<Value> = rows.iter().map(CaseResults::to_json).collect();
         return println!("{}", json!({ "replicated": rows, "fdatasync_us": sync_micros }));
     }
     println!(
@@ -102,22 +105,22 @@ pub(crate) fn print(rows: &[Row], sync_micros: f64, as_json: bool) {
     );
     for row in rows {
         let ([min, rate, max], cpu) =
-            (row.min_median_max(|round| round.rate), row.min_median_max(|round| round.cpu));
+            (row.min_median_max(|round| round.holds_per_second), row.min_median_max(|round| round.cpu_us));
         println!(
             "{:>7} {:>6} {rate:>10.0} {:>20} {:>8.2} {:>8.2} {:>7.2} {:>15} {:>7.0} {:>9.0} {:>8.0} {:>7.1}%",
             row.callers,
             row.chunk_size,
             format!("{min:.0} to {max:.0}"),
-            row.median(|round| round.p50),
-            row.median(|round| round.p99),
+            row.median(|round| round.p50_ms),
+            row.median(|round| round.p99_ms),
             cpu[1],
             format!("{:.2} to {:.2}", cpu[0], cpu[2]),
-            row.median(|round| round.log_bytes),
-            row.median(|round| round.entry_rate),
-            row.median(|round| round.sync_rate),
+            row.median(|round| round.log_bytes_per_hold),
+            row.median(|round| round.entries_per_second),
+            row.median(|round| round.syncs_per_second),
             row.median(|round| round.rejected_fraction) * 100.0,
         );
     }
-    rows.iter().for_each(Row::print_details);
+    rows.iter().for_each(CaseResults::print_details);
     println!("fdatasync of 4 KiB: {sync_micros:.0} µs");
 }

@@ -1,7 +1,7 @@
 //! The scaling dimensions and how each is measured.
 
 use clap::ValueEnum;
-use harness::{HttpClients, LoadResult, REFUSED, RunOptions, Server, binary_under_test};
+use harness::{HttpClients, LoadResult, RunOptions, STATUS_REFUSED, ServerProcess, binary_under_test};
 
 use crate::peer_client::{AfterHold, PeerClient};
 use crate::product_id::product_id_on_shard;
@@ -26,15 +26,15 @@ const HOLDS_PER_CALL: usize = 100;
 /// Holds per call when creating the initial live holds.
 const PRELOAD_HOLDS_PER_CALL: usize = 8_189;
 /// Shard count when another dimension is scaled.
-const SHARDS: u16 = 3;
+const DEFAULT_SHARD_COUNT: u16 = 3;
 
 /// The results of one round: responses per second, latencies in milliseconds, and node CPU microseconds per
 /// response.
-pub(crate) struct Round {
-    pub(crate) rate: f64,
-    pub(crate) p50: f64,
-    pub(crate) p99: f64,
-    pub(crate) cpu: f64,
+pub(crate) struct RoundResult {
+    pub(crate) responses_per_second: f64,
+    pub(crate) p50_ms: f64,
+    pub(crate) p99_ms: f64,
+    pub(crate) cpu_us: f64,
 }
 
 impl Dimension {
@@ -49,16 +49,18 @@ impl Dimension {
     }
 
     /// Starts a cluster and measures it at `size`.
-    pub(crate) fn measure(self, size: usize, options: &RunOptions) -> Vec<Round> {
+    pub(crate) fn measure(self, size: usize, options: &RunOptions) -> Vec<RoundResult> {
         let binary = binary_under_test(env!("CARGO_BIN_EXE_flashsale"));
-        let shards = if self == Dimension::Shards { u16::try_from(size).unwrap() } else { SHARDS };
-        let cluster = Server::cluster(&binary, &[("FLASHSALE__CLUSTER__SHARDS", &shards.to_string())]);
+        let shards =
+            if self == Dimension::Shards { u16::try_from(size).unwrap() } else { DEFAULT_SHARD_COUNT };
+        let cluster =
+            ServerProcess::start_cluster(&binary, &[("FLASHSALE__CLUSTER__SHARDS", &shards.to_string())]);
         let duration = options.round_duration();
         if self == Dimension::Connections {
             let mut clients = HttpClients::connect(&cluster.addresses, size);
             // Sell out the sample product.
-            clients.run_closed_loop(duration, REFUSED);
-            return measure_rounds(&cluster, options, || clients.run_closed_loop(duration, REFUSED));
+            clients.run_closed_loop(duration, STATUS_REFUSED);
+            return measure_rounds(&cluster, options, || clients.run_closed_loop(duration, STATUS_REFUSED));
         }
         let products: Vec<String> = match self {
             Dimension::Products => (0..size).map(|number| product_id_on_shard(0, shards, number)).collect(),
@@ -77,20 +79,25 @@ impl Dimension {
 }
 
 fn measure_rounds(
-    cluster: &Server,
+    cluster: &ServerProcess,
     options: &RunOptions,
     mut run_load: impl FnMut() -> LoadResult,
-) -> Vec<Round> {
+) -> Vec<RoundResult> {
     let round = |_| {
         let cpu_before = cluster.cpu_nanos();
         let result = run_load();
         assert_eq!(
-            result.unexpected, 0,
+            result.unexpected_count, 0,
             "{} requests had the expected result, but others did not",
-            result.expected
+            result.expected_count
         );
-        let cpu = result.micros_per_request(cluster.cpu_nanos() - cpu_before);
-        Round { rate: result.rate(), p50: result.latency_ms(0.5), p99: result.latency_ms(0.99), cpu }
+        let cpu_us = result.micros_per_request(cluster.cpu_nanos() - cpu_before);
+        RoundResult {
+            responses_per_second: result.rate(),
+            p50_ms: result.latency_ms(0.5),
+            p99_ms: result.latency_ms(0.99),
+            cpu_us,
+        }
     };
     (0..options.rounds()).map(round).collect()
 }

@@ -19,7 +19,7 @@ mod peer_client;
 mod product_id;
 
 use clap::{Parser, ValueEnum};
-use dimension::{Dimension, Round};
+use dimension::{Dimension, RoundResult};
 use harness::RunOptions;
 use serde_json::{Value, json};
 
@@ -52,7 +52,7 @@ fn main() {
 struct Row {
     dimension: Dimension,
     size: usize,
-    rounds: Vec<Round>,
+    rounds: Vec<RoundResult>,
 }
 
 impl Row {
@@ -60,7 +60,7 @@ impl Row {
         self.dimension.to_possible_value().unwrap().get_name().to_owned()
     }
 
-    fn min_median_max(&self, metric: impl Fn(&Round) -> f64) -> [f64; 3] {
+    fn min_median_max(&self, metric: impl Fn(&RoundResult) -> f64) -> [f64; 3] {
         harness::min_median_max(&self.rounds, metric)
     }
 
@@ -68,10 +68,10 @@ impl Row {
         json!({
             "grows": self.name(),
             "size": self.size,
-            "answers_per_second": self.min_median_max(|round| round.rate),
-            "p50_ms": self.min_median_max(|round| round.p50),
-            "p99_ms": self.min_median_max(|round| round.p99),
-            "cpu_us": self.min_median_max(|round| round.cpu),
+            "answers_per_second": self.min_median_max(|round| round.responses_per_second),
+            "p50_ms": self.min_median_max(|round| round.p50_ms),
+            "p99_ms": self.min_median_max(|round| round.p99_ms),
+            "cpu_us": self.min_median_max(|round| round.cpu_us),
         })
     }
 }
@@ -86,15 +86,15 @@ fn print(rows: &[Row], as_json: bool) {
         "dimension", "size", "ops/s", "(min to max)", "p50 ms", "p99 ms", "CPU µs"
     );
     for row in rows {
-        let [min, rate, max] = row.min_median_max(|round| round.rate);
+        let [min, rate, max] = row.min_median_max(|round| round.responses_per_second);
         println!(
             "{:<12} {:>10} {rate:>10.0} {:>20} {:>8.1} {:>8.1} {:>8.2}",
             row.name(),
             row.size,
             format!("{min:.0} to {max:.0}"),
-            row.min_median_max(|round| round.p50)[1],
-            row.min_median_max(|round| round.p99)[1],
-            row.min_median_max(|round| round.cpu)[1],
+            row.min_median_max(|round| round.p50_ms)[1],
+            row.min_median_max(|round| round.p99_ms)[1],
+            row.min_median_max(|round| round.cpu_us)[1],
         );
     }
 }

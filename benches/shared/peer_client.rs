@@ -9,21 +9,22 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use engine::command::{Cancel, Reserve};
 use engine::{
-    Command, Fingerprint, IdempotencyScope, LogTime, OrderId, ProductId, ReservationId, ShardId, codec,
+    Command, IdempotencyFingerprint, IdempotencyScope, LogTime, OrderId, ProductId, ReservationId, ShardId,
+    codec,
 };
-use harness::{LoadResult, Server, digits};
+use harness::{LoadResult, ServerProcess, zero_padded_digits};
 use node::call;
 use node::route::{ForwardRequest, ForwardResponse};
 use node::shard::leader_info::LeaderInfoResponse;
-use node::shard::request::{Reply, Request, ShardOp};
-use raft::peer::{self, Peers};
+use node::shard::request::{LeaderReply, LeaderRequest, ShardOp};
+use raft::peer::{self, PeerPool};
 use tokio::runtime::Runtime;
 use tokio::task::{JoinSet, LocalSet};
 
 /// The client's node id, which no real node uses.
 const NODE_ID: u64 = 1_000;
 /// The cluster name that `flashsale up` uses.
-const CLUSTER: &str = "local";
+const CLUSTER_NAME: &str = "local";
 /// Fixed timestamp for generated ids, which differ only in their sequence number.
 const ID_TIMESTAMP_MS: u64 = 1_767_225_600_000;
 /// Timeout of a call, including the wait for capacity on the connection.
@@ -38,7 +39,7 @@ pub(crate) struct PeerClient {
 
 /// State shared by all tasks that call one shard's leader.
 struct ShardCaller {
-    peers: Peers,
+    peers: PeerPool,
     shard: ShardId,
     /// The products, each with an idempotency scope that every request overwrites in place to avoid
     /// allocating.
@@ -59,12 +60,12 @@ pub(crate) enum AfterHold {
 
 impl PeerClient {
     /// Connects to the leaders of the shards that own `products`. `shards` is the cluster's shard count.
-    pub(crate) fn connect(cluster: &Server, products: &[&str], shards: u16) -> PeerClient {
+    pub(crate) fn connect(cluster: &ServerProcess, products: &[&str], shards: u16) -> PeerClient {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let peers = {
             let _in_runtime = runtime.enter();
             let addresses = (1..).zip(cluster.peer_addresses());
-            Peers::new(peer::Options::new(CLUSTER, NODE_ID), addresses)
+            PeerPool::new(peer::Options::new(CLUSTER_NAME, NODE_ID), addresses)
         };
         let mut by_shard = BTreeMap::<ShardId, Vec<_>>::new();
         for id in products {
@@ -158,11 +159,11 @@ impl ShardCaller {
     }
 
     /// Sends `ops` to the leader and returns how many succeeded.
-    async fn forward(&self, ops: impl Iterator<Item = ShardOp<Fingerprint>>) -> usize {
+    async fn forward(&self, ops: impl Iterator<Item = ShardOp<IdempotencyFingerprint>>) -> usize {
         let LeaderInfoResponse { leader_term, now, .. } = self.leader_info.get();
         let not_after = LogTime(now.0 + 10_000);
-        let request = |op| Request { op, leader_term, sent_at: now, not_after };
-        let requests: Vec<Request> = ops.map(request).collect();
+        let request = |op| LeaderRequest { op, leader_term, sent_at: now, not_after };
+        let requests: Vec<LeaderRequest> = ops.map(request).collect();
         let body = ForwardRequest { requests, traces: Vec::new(), sender_votes_for_leader: false }.to_bytes();
         let response = call(&self.peers, leader_term.node, self.shard, call::FORWARD, body).await;
         let ForwardResponse { leader_info, replies } = codec::decode(&response).unwrap();
@@ -173,12 +174,12 @@ impl ShardCaller {
         };
         self.leader_info
             .set(LeaderInfoResponse { now: leader_info.now.max(self.leader_info.get().now), ..leader_info });
-        replies.iter().filter(|reply| matches!(reply, Reply::Done { .. })).count()
+        replies.iter().filter(|reply| matches!(reply, LeaderReply::Done { .. })).count()
     }
 
-    fn reserve_op(&self, number: u64) -> ShardOp<Fingerprint> {
+    fn reserve_op(&self, number: u64) -> ShardOp<IdempotencyFingerprint> {
         let (product, scope) = &self.products[usize::try_from(number).unwrap() % self.products.len()];
-        let (mut scope, digits) = (scope.borrow_mut(), digits(number));
+        let (mut scope, digits) = (scope.borrow_mut(), zero_padded_digits(number));
         let IdempotencyScope { principal, key, .. } = &mut *scope;
         let digits = str::from_utf8(&digits).unwrap();
         for text in [principal, key] {
@@ -196,7 +197,7 @@ impl ShardCaller {
             order_immediately: false,
         };
         let command = Command::Reserve(reserve);
-        let key = Fingerprint::new(&self.leader_info.get().secret.0, &scope, &command);
+        let key = IdempotencyFingerprint::new(&self.leader_info.get().secret.0, &scope, &command);
         ShardOp::Command(command, Some(key))
     }
 }
@@ -209,7 +210,7 @@ fn scope_template(product: &str) -> IdempotencyScope {
 }
 
 /// Polls the nodes until one responds as the leader of `shard`.
-async fn find_leader(peers: &Peers, shard: ShardId) -> LeaderInfoResponse {
+async fn find_leader(peers: &PeerPool, shard: ShardId) -> LeaderInfoResponse {
     loop {
         for node in 1..=3 {
             let response = call(peers, node, shard, call::LEADER_INFO, Bytes::new()).await;
@@ -220,7 +221,7 @@ async fn find_leader(peers: &Peers, shard: ShardId) -> LeaderInfoResponse {
     }
 }
 
-async fn call(peers: &Peers, node: u64, shard: ShardId, kind: peer::CallKind, body: Bytes) -> Bytes {
+async fn call(peers: &PeerPool, node: u64, shard: ShardId, kind: peer::CallKind, body: Bytes) -> Bytes {
     let deadline = tokio::time::Instant::now() + CALL_TIMEOUT;
     peers.call(node, shard.0, kind, body, deadline).await.unwrap()
 }

@@ -3,13 +3,13 @@
 use std::collections::HashSet;
 
 use engine::BuyerId;
-use engine::limits::LIST_ENTRIES_MAX;
+use engine::limits::WAITING_LIST_ENTRIES_MAX;
 
 use crate::sheet::{self, HEADER_SEARCH_ROWS, delimited};
 use crate::{FILE_BYTES_MAX, layout, record, text};
 
 /// Normalized headers that identify the column of buyer ids, even in a file with several columns.
-const HEADERS: [&str; 4] = ["buyerid", "buyerids", "buyer", "buyers"];
+const BUYER_ID_HEADERS: [&str; 4] = ["buyerid", "buyerids", "buyer", "buyers"];
 /// Normalized headers that are accepted only if the file has a single column. With several columns, two of
 /// these headers could appear, such as `id` and `email`.
 const SINGLE_COLUMN_HEADERS: [&str; 12] = [
@@ -30,7 +30,7 @@ const SINGLE_COLUMN_HEADERS: [&str; 12] = [
 /// Why a list was rejected.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    #[error("the file has more than {} MiB or {LIST_ENTRIES_MAX} ids; split it", FILE_BYTES_MAX >> 20)]
+    #[error("the file has more than {} MiB or {WAITING_LIST_ENTRIES_MAX} ids; split it", FILE_BYTES_MAX >> 20)]
     TooLarge,
     #[error("the file is not a list or a CSV file in a known encoding; save it as CSV (UTF-8)")]
     Format,
@@ -48,7 +48,7 @@ pub fn parse_file(bytes: &[u8], column: Option<&str>) -> Result<Vec<String>, Err
     if bytes.len() > FILE_BYTES_MAX {
         return Err(Error::TooLarge);
     }
-    let (text, _) = sheet::decode(bytes, None).map_err(|_| Error::Format)?;
+    let (text, _) = sheet::decode_text(bytes, None).map_err(|_| Error::Format)?;
     // Read as a list, the brackets of a JSON document would be valid ids.
     if text.trim_start().starts_with(['[', '{']) {
         return Err(Error::Format);
@@ -63,14 +63,14 @@ pub fn parse_file(bytes: &[u8], column: Option<&str>) -> Result<Vec<String>, Err
         return Err(Error::NoColumn(column.to_owned()));
     }
     let mut ids = Vec::new();
-    for row in rows(&bytes, separator) {
+    for row in non_blank_rows(&bytes, separator) {
         let id = match &header {
-            Some(header) => header.read(&row),
-            None => row.only_cell().map(Some).ok_or(SEVERAL_VALUES),
+            Some(header) => header.read_id(&row),
+            None => row.only_cell().map(Some).ok_or(SEVERAL_VALUES_MESSAGE),
         };
         let id = id.map_err(str::to_owned).and_then(|id| id.map(parse_cell).transpose());
         ids.extend(id.map_err(|message| Error::Row(row.number, message))?);
-        if ids.len() > LIST_ENTRIES_MAX as usize {
+        if ids.len() > WAITING_LIST_ENTRIES_MAX as usize {
             return Err(Error::TooLarge);
         }
     }
@@ -102,7 +102,7 @@ fn parse_cell(text: &str) -> Result<String, String> {
     parse_id(record::without_text_marker(text))
 }
 
-const SEVERAL_VALUES: &str = "expected one id, found several values; name the column of ids buyer_id or pass \
+const SEVERAL_VALUES_MESSAGE: &str = "expected one id, found several values; name the column of ids buyer_id or pass \
     --column, or put quotes around an id that contains the separator";
 
 /// A row that is not blank.
@@ -122,7 +122,7 @@ impl Row {
     }
 }
 
-fn rows(bytes: &[u8], separator: u8) -> impl Iterator<Item = Row> {
+fn non_blank_rows(bytes: &[u8], separator: u8) -> impl Iterator<Item = Row> {
     // Reading cannot fail: the input is in memory and valid UTF-8, and rows may differ in length.
     let records = delimited::reader(bytes, separator).into_records().map_while(Result::ok);
     let rows = (1..).zip(records).map(|(number, record)| Row {
@@ -142,22 +142,22 @@ struct Header {
 }
 
 impl Header {
-    fn find(row: Row, wanted: Option<&str>) -> Option<Header> {
-        let is_wanted = |cell: &String| {
-            let name = layout::normalize(cell);
-            match wanted {
-                Some(wanted) => !name.is_empty() && name == layout::normalize(wanted),
+    fn find(row: Row, column_name: Option<&str>) -> Option<Header> {
+        let is_id_header = |cell: &String| {
+            let name = layout::normalize_header(cell);
+            match column_name {
+                Some(wanted) => !name.is_empty() && name == layout::normalize_header(wanted),
                 None => {
-                    HEADERS.contains(&&*name)
+                    BUYER_ID_HEADERS.contains(&&*name)
                         || (row.only_cell().is_some() && SINGLE_COLUMN_HEADERS.contains(&&*name))
                 }
             }
         };
-        Some(Header { column: row.cells.iter().position(is_wanted)?, row })
+        Some(Header { column: row.cells.iter().position(is_id_header)?, row })
     }
 
     /// Returns the id in `row`, or `None` for a title or a header.
-    fn read<'r>(&self, row: &'r Row) -> Result<Option<&'r str>, &'static str> {
+    fn read_id<'r>(&self, row: &'r Row) -> Result<Option<&'r str>, &'static str> {
         if row.number < self.row.number {
             // In a single-column list, the row that looks like a header (such as `user`) could be a buyer's
             // id, and so could the rows above it.
@@ -185,7 +185,7 @@ impl Header {
 fn detect_layout(text: &str, column: Option<&str>) -> (u8, Option<Header>) {
     let candidates = b"|\t;,".iter().filter_map(|&separator| {
         let (bytes, _) = delimited::normalize(text, separator);
-        let first_rows = || rows(&bytes, separator).take(HEADER_SEARCH_ROWS);
+        let first_rows = || non_blank_rows(&bytes, separator).take(HEADER_SEARCH_ROWS);
         let header = first_rows().find_map(|row| Header::find(row, column));
         let header_width = header.as_ref().map_or(0, |header| header.row.cells.len());
         let width = first_rows().map(|row| row.cells.len()).max();
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn common_forms_give_the_same_ids() {
+    fn common_list_and_csv_formats_parse_to_the_same_ids() {
         for text in [
             "auth0|1\n007\n",
             "\u{feff}\r\n auth0|1 \r\n\r\n\"007\"\r\nauth0|1",
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn doubtful_files_are_rejected() {
+    fn ambiguous_or_damaged_files_are_rejected() {
         for (text, expected) in [
             ("id,email\n1,a@b.c", "row 1: expected one id"),
             ("a\nb;Jo", "row 2: expected one id"),

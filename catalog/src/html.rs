@@ -39,6 +39,6 @@ pub(crate) fn to_text(html: &str) -> String {
             _ => {}
         }
     }
-    let lines = text.lines().map(crate::text::single_line).filter(|line| !line.is_empty());
+    let lines = text.lines().map(crate::text::to_single_line).filter(|line| !line.is_empty());
     lines.collect::<Vec<_>>().join("\n").replace("\n-\n", "\n- ")
 }

@@ -12,21 +12,21 @@ const GROUP_LEN_MAX: usize = 44;
 pub(crate) fn derive(article: &str, variant: &[&str]) -> String {
     // The group's hash is longer because it must be unique in the whole catalog. The variant's hash must be
     // unique only within its group.
-    let group = segment(&[article], GROUP_LEN_MAX, 6);
+    let group = encode_segment(&[article], GROUP_LEN_MAX, 6);
     if variant.is_empty() {
         return group;
     }
-    format!("{group}.{}", segment(variant, ID_LEN_MAX - 1 - group.len(), 4))
+    format!("{group}.{}", encode_segment(variant, ID_LEN_MAX - 1 - group.len(), 4))
 }
 
 /// Returns the product's group: the part of its id before the first dot.
-pub(crate) fn group(id: &str) -> &str {
+pub(crate) fn group_of(id: &str) -> &str {
     id.split_once('.').map_or(id, |(group, _)| group)
 }
 
 /// Joins `parts` into one segment of an id. Short URL-safe text is kept as it is. Other text becomes a slug
 /// plus a hash, so that different texts get different ids.
-fn segment(parts: &[&str], length_max: usize, hash_bytes: usize) -> String {
+fn encode_segment(parts: &[&str], length_max: usize, hash_bytes: usize) -> String {
     let is_safe = |c: char| c.is_ascii_alphanumeric() || c == '-' || (c == '_' && parts.len() == 1);
     let joined = parts.join("_");
     if joined.len() <= length_max

@@ -25,12 +25,12 @@ impl Layout {
     /// Iterates over the layout's fields, each with the headers accepted for it.
     pub(crate) fn aliases(self) -> impl Iterator<Item = &'static (&'static str, &'static [&'static str])> {
         let specific = match self {
-            Layout::Plain => PLAIN,
-            Layout::Shopify => SHOPIFY,
-            Layout::WooCommerce => WOOCOMMERCE,
-            Layout::Vendure => VENDURE,
+            Layout::Plain => PLAIN_ALIASES,
+            Layout::Shopify => SHOPIFY_ALIASES,
+            Layout::WooCommerce => WOOCOMMERCE_ALIASES,
+            Layout::Vendure => VENDURE_ALIASES,
         };
-        SHARED.iter().chain(specific)
+        SHARED_ALIASES.iter().chain(specific)
     }
 }
 
@@ -40,7 +40,7 @@ type Aliases = &'static [(&'static str, &'static [&'static str])];
 
 /// Aliases that are valid in every layout, so that a merchant can add columns such as `opens_at` to a shop's
 /// export.
-const SHARED: Aliases = &[
+const SHARED_ALIASES: Aliases = &[
     ("sku", &["variantsku", "sku", "productsku", "itemnumber", "articlenumber"]),
     ("name", &["name", "title", "productname"]),
     ("price", &["variantprice", "regularprice", "price", "unitprice"]),
@@ -77,8 +77,8 @@ const SHARED: Aliases = &[
     ("expected_sold", &["expectedsold"]),
     ("metadata", &["metadata"]),
 ];
-const PLAIN: Aliases = &[("id", &["id"]), ("group", &["group"])];
-const SHOPIFY: Aliases = &[
+const PLAIN_ALIASES: Aliases = &[("id", &["id"]), ("group", &["group"])];
+const SHOPIFY_ALIASES: Aliases = &[
     ("group", &["handle", "urlhandle"]),
     ("option1", &["option1value"]),
     ("option2", &["option2value"]),
@@ -86,7 +86,7 @@ const SHOPIFY: Aliases = &[
     ("variant_image", &["variantimage", "variantimageurl"]),
     ("tracker", &["variantinventorytracker", "inventorytracker"]),
 ];
-const WOOCOMMERCE: Aliases = &[
+const WOOCOMMERCE_ALIASES: Aliases = &[
     ("post_id", &["id"]),
     ("type", &["type"]),
     ("group", &["parent"]),
@@ -96,19 +96,20 @@ const WOOCOMMERCE: Aliases = &[
     ("sale_starts", &["datesalepricestarts"]),
     ("sale_ends", &["datesalepriceends"]),
 ];
-const VENDURE: Aliases =
+const VENDURE_ALIASES: Aliases =
     &[("group", &["slug"]), ("options", &["optionvalues"]), ("variant_image", &["variantassets"])];
 
 /// Lowercases `header` and removes spaces and punctuation.
-pub(crate) fn normalize(header: &str) -> String {
+pub(crate) fn normalize_header(header: &str) -> String {
     header.chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_lowercase).collect()
 }
 
 /// Splits a header into its name and its unit or language suffix, as in `Price (EUR)`, `Price €` or
 /// `name:en`.
 pub(crate) fn split_suffix(header: &str) -> (&str, &str) {
-    let split_currency =
-        || header.rsplit_once([' ', '_']).filter(|(_, last)| crate::money::currency_of(last).is_some());
+    let split_currency = || {
+        header.rsplit_once([' ', '_']).filter(|(_, last)| crate::money::currency_for_symbol(last).is_some())
+    };
     let split_language = || {
         header.split_once(':').filter(|(_, code)| code.chars().all(|c| c.is_ascii_alphabetic() || c == '_'))
     };
@@ -118,9 +119,10 @@ pub(crate) fn split_suffix(header: &str) -> (&str, &str) {
 }
 
 /// Returns the layout if `row` is the header row of a supported one.
-pub(crate) fn detect(row: &Row) -> Option<Layout> {
-    let names: HashSet<_> = row.cells.iter().map(|cell| normalize(split_suffix(&cell.text).0)).collect();
-    let has_any = |wanted: &[&str]| wanted.iter().any(|name| names.contains(*name));
+pub(crate) fn detect_layout(row: &Row) -> Option<Layout> {
+    let names: HashSet<_> =
+        row.cells.iter().map(|cell| normalize_header(split_suffix(&cell.text).0)).collect();
+    let has_any = |candidates: &[&str]| candidates.iter().any(|name| names.contains(*name));
     if has_any(&["handle", "urlhandle"]) && has_any(&["title", "variantsku", "variantprice", "option1value"])
     {
         Some(Layout::Shopify)

@@ -11,17 +11,17 @@
 pub mod buyers;
 mod html;
 mod id;
-mod item;
 mod layout;
 pub mod money;
 mod number;
+mod parsed_product;
 mod plan;
 pub mod product;
+mod product_rows;
 mod record;
 mod report;
 mod row;
 mod sheet;
-mod shops;
 #[cfg(test)]
 mod tests;
 pub mod text;
@@ -30,15 +30,15 @@ pub mod time;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 pub use layout::Layout;
-pub use plan::{ChargeLimits, Cluster};
-pub use report::{Action, Error, Issue, Plan, Report, Step};
+pub use plan::{ChargeLimits, ClusterState};
+pub use report::{Error, ImportAction, ImportPlan, ImportReport, PlannedProduct, RowError};
 
 /// The largest file accepted.
 pub const FILE_BYTES_MAX: usize = 128 << 20;
 
 /// Size limits on the input, which bound the memory that parsing uses.
 #[derive(Clone, Copy, Debug)]
-pub struct Limits {
+pub struct SizeLimits {
     pub file_bytes: usize,
     /// The size of a file once it is decompressed and shared text is copied to every cell that uses it.
     pub expanded_bytes: usize,
@@ -48,9 +48,9 @@ pub struct Limits {
     pub cells: usize,
 }
 
-impl Default for Limits {
-    fn default() -> Limits {
-        Limits { file_bytes: FILE_BYTES_MAX, expanded_bytes: 512 << 20, rows: 250_000, cells: 10_000_000 }
+impl Default for SizeLimits {
+    fn default() -> SizeLimits {
+        SizeLimits { file_bytes: FILE_BYTES_MAX, expanded_bytes: 512 << 20, rows: 250_000, cells: 10_000_000 }
     }
 }
 
@@ -66,7 +66,7 @@ pub enum StockMeaning {
 
 /// Settings for reading a file, and defaults for missing values.
 #[derive(Clone, Debug, Default)]
-pub struct Options {
+pub struct ParseOptions {
     /// The currency of rows that have none.
     pub currency: Option<String>,
     /// The default payment mode of new products.
@@ -85,21 +85,21 @@ pub struct Options {
     pub encoding: Option<String>,
     /// The worksheet to read; needed only if several worksheets contain products.
     pub sheet: Option<String>,
-    pub limits: Limits,
+    pub limits: SizeLimits,
 }
 
 /// A parsed file.
 #[derive(Debug)]
 pub struct Catalog {
-    items: Vec<item::Item>,
-    report: Report,
-    options: Options,
+    parsed_products: Vec<parsed_product::ParsedProduct>,
+    report: ImportReport,
+    options: ParseOptions,
     now: Timestamp,
 }
 
 impl Catalog {
     /// Parses CSV, XLSX or JSON Lines. Invalid rows do not fail the parse; the plan's report lists them.
-    pub fn parse(bytes: &[u8], mut options: Options, now: Timestamp) -> Result<Catalog, Error> {
+    pub fn parse(bytes: &[u8], mut options: ParseOptions, now: Timestamp) -> Result<Catalog, Error> {
         options.currency = options
             .currency
             .as_deref()
@@ -109,12 +109,12 @@ impl Catalog {
         options.payment = options
             .payment
             .as_deref()
-            .map(item::parse_payment_mode)
+            .map(parsed_product::parse_payment_mode)
             .transpose()
             .map_err(Error::InvalidOption)?;
-        let mut report = Report::default();
+        let mut report = ImportReport::default();
         let sheet = sheet::read(bytes, &options, &mut report)?;
-        let items = shops::read(&sheet, &options, now, &mut report)?;
-        Ok(Catalog { items, report, options, now })
+        let parsed_products = product_rows::read(&sheet, &options, now, &mut report)?;
+        Ok(Catalog { parsed_products, report, options, now })
     }
 }

@@ -8,7 +8,7 @@ fn find_iso(currency: &str) -> Option<iso_currency::Currency> {
 ///
 /// Amounts go to Stripe unchanged, so Stripe's exceptions override ISO 4217:
 /// <https://docs.stripe.com/currencies#special-cases>.
-pub fn exponent(currency: &str) -> Option<usize> {
+pub fn decimal_places(currency: &str) -> Option<usize> {
     match find_iso(currency)? {
         iso_currency::Currency::ISK | iso_currency::Currency::UGX => Some(2),
         iso_currency::Currency::MGA => Some(0),
@@ -17,8 +17,8 @@ pub fn exponent(currency: &str) -> Option<usize> {
 }
 
 /// Formats an amount in major units: `0.99`. An unknown currency has two decimals, which is Stripe's default.
-pub fn major_units(amount: u64, currency: &str) -> String {
-    let decimals = exponent(currency).unwrap_or(2);
+pub fn format_major_units(amount: u64, currency: &str) -> String {
+    let decimals = decimal_places(currency).unwrap_or(2);
     let mut digits = format!("{amount:0width$}", width = decimals + 1);
     if decimals > 0 {
         digits.insert(digits.len() - decimals, '.');
@@ -27,18 +27,18 @@ pub fn major_units(amount: u64, currency: &str) -> String {
 }
 
 /// Formats an amount with its currency: `0.99 EUR`.
-pub fn display(amount: u64, currency: &str) -> String {
-    format!("{} {}", major_units(amount, currency), currency.to_ascii_uppercase())
+pub fn format_with_currency(amount: u64, currency: &str) -> String {
+    format!("{} {}", format_major_units(amount, currency), currency.to_ascii_uppercase())
 }
 
 /// Validates an ISO 4217 code and returns it in lowercase.
 pub(crate) fn parse_currency(code: &str) -> Result<String, String> {
-    currency_of(code)
+    currency_for_symbol(code)
         .ok_or_else(|| format!("{code:?} is not an ISO 4217 currency; use a code such as EUR or USD"))
 }
 
 /// The currency that a code or an unambiguous symbol stands for.
-pub(crate) fn currency_of(symbol: &str) -> Option<String> {
+pub(crate) fn currency_for_symbol(symbol: &str) -> Option<String> {
     let code = match symbol {
         "€" => "eur",
         "£" => "gbp",
@@ -51,14 +51,14 @@ pub(crate) fn currency_of(symbol: &str) -> Option<String> {
         "R$" => "brl",
         code => code,
     };
-    exponent(code).map(|_| code.to_ascii_lowercase())
+    decimal_places(code).map(|_| code.to_ascii_lowercase())
 }
 
 /// Whether a price in `currency` can be written with `symbol`.
 pub(crate) fn accepts_symbol(currency: &str, symbol: &str) -> bool {
     let symbol = symbol.trim_end_matches('.');
     let iso_symbol = find_iso(currency).map(|currency| currency.symbol().symbol).unwrap_or_default();
-    currency_of(symbol).as_deref() == Some(currency)
+    currency_for_symbol(symbol).as_deref() == Some(currency)
         || iso_symbol.trim_end_matches('.').eq_ignore_ascii_case(symbol)
         || (symbol == "$" && iso_symbol.contains('$'))
         || matches!(
@@ -73,14 +73,14 @@ pub(crate) fn accepts_symbol(currency: &str, symbol: &str) -> bool {
 }
 
 /// Splits a price into its number and the currency symbols before and after it, which may be empty.
-pub(crate) fn split(price: &str) -> (&str, [&str; 2]) {
+pub(crate) fn split_number_and_symbols(price: &str) -> (&str, [&str; 2]) {
     let is_numeric = |c: char| c.is_ascii_digit() || ".,+-−–()".contains(c);
     if !price.contains(|c: char| c.is_ascii_digit()) {
         return (price, ["", ""]);
     }
     let (before, mut rest) = price.split_at(price.find(is_numeric).unwrap_or(0));
     // The point in `Rs.50` ends an abbreviation; the point in `$.50` starts the decimals.
-    if before.ends_with(char::is_alphabetic) && exponent(before).is_none() {
+    if before.ends_with(char::is_alphabetic) && decimal_places(before).is_none() {
         rest = rest.strip_prefix('.').unwrap_or(rest);
     }
     let (number, after) = rest.split_at(rest.rfind(|c: char| c.is_ascii_digit()).map_or(0, |last| last + 1));
@@ -94,15 +94,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn amounts_use_stripes_exponents() {
-        assert_eq!(display(99, "eur"), "0.99 EUR");
+    fn amounts_use_stripes_decimal_places() {
+        assert_eq!(format_with_currency(99, "eur"), "0.99 EUR");
         for (codes, expected) in [
             ("bif clp djf gnf jpy kmf krw mga pyg rwf vnd vuv xaf xof xpf", "500"),
             ("usd isk ugx huf twd eru", "5.00"),
             ("bhd jod kwd omr tnd", "0.500"),
         ] {
             for code in codes.split(' ') {
-                assert_eq!(major_units(500, code), expected, "{code}");
+                assert_eq!(format_major_units(500, code), expected, "{code}");
             }
         }
     }

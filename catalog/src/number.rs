@@ -2,7 +2,7 @@
 
 /// What is known about a file's decimal separator.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Separator {
+pub(crate) enum DecimalSeparator {
     Unknown,
     /// The separator that all unambiguous prices in the file use. Consulted only for ambiguous numbers such
     /// as `1,299`.
@@ -12,7 +12,7 @@ pub(crate) enum Separator {
 }
 
 /// Parses a non-negative number and multiplies it by 10^`decimals`. Never rounds.
-pub(crate) fn parse(text: &str, decimals: usize, separator: Separator) -> Result<u64, String> {
+pub(crate) fn parse(text: &str, decimals: usize, separator: DecimalSeparator) -> Result<u64, String> {
     let invalid = || {
         format!("{text:?} is not a number; write it like {}", if decimals == 0 { "1299" } else { "1299.50" })
     };
@@ -21,9 +21,9 @@ pub(crate) fn parse(text: &str, decimals: usize, separator: Separator) -> Result
     }
     let digits = text.strip_prefix('+').unwrap_or(text);
     let point = match (separator, ambiguous_mark(digits)) {
-        (Separator::Fixed(point), _) => Some(point),
+        (DecimalSeparator::Fixed(point), _) => Some(point),
         (_, None) => decimal_mark(digits),
-        (Separator::Inferred(point), Some(mark)) if point != mark => None,
+        (DecimalSeparator::Inferred(point), Some(mark)) if point != mark => None,
         (_, Some(mark)) => {
             return Err(format!(
                 "{text:?} is ambiguous: {mark:?} could separate thousands or decimals; pass --decimal-separator point or comma"
@@ -57,11 +57,11 @@ pub(crate) fn parse(text: &str, decimals: usize, separator: Separator) -> Result
 
 /// Infers the decimal separator from the unambiguous `numbers`. It is unknown if there are none or they
 /// disagree.
-pub(crate) fn infer<'a>(numbers: impl Iterator<Item = &'a str>) -> Separator {
+pub(crate) fn infer_separator<'a>(numbers: impl Iterator<Item = &'a str>) -> DecimalSeparator {
     let mut marks = numbers.filter(|text| ambiguous_mark(text).is_none()).filter_map(decimal_mark);
     match marks.next() {
-        Some(first) if marks.all(|mark| mark == first) => Separator::Inferred(first),
-        _ => Separator::Unknown,
+        Some(first) if marks.all(|mark| mark == first) => DecimalSeparator::Inferred(first),
+        _ => DecimalSeparator::Unknown,
     }
 }
 

@@ -8,14 +8,14 @@ use std::num::NonZeroU16;
 use engine::{ShardId, limits};
 use serde_json::{Value, json};
 
-use crate::item::{self, Item};
-use crate::product::{self, Change, Price, Product};
+use crate::parsed_product::{self, ParsedProduct};
+use crate::product::{self, FieldChange, Price, Product};
 use crate::report::FieldError;
-use crate::{Action, Catalog, Options, Plan, Step, StockMeaning, id, money, text};
+use crate::{Catalog, ImportAction, ImportPlan, ParseOptions, PlannedProduct, StockMeaning, id, money, text};
 
 /// The state that an import is planned against.
 #[derive(Clone, Copy, Debug)]
-pub struct Cluster<'a> {
+pub struct ClusterState<'a> {
     /// All products, including archived ones.
     pub products: &'a [Product],
     /// The number of shards, which limits the number of products.
@@ -36,46 +36,47 @@ pub struct ChargeLimits {
 
 impl Catalog {
     /// Computes the requests that make `cluster` match the file.
-    pub fn plan(self, cluster: Cluster<'_>) -> Plan {
-        let Catalog { items, mut report, options, now } = self;
+    pub fn plan(self, cluster: ClusterState<'_>) -> ImportPlan {
+        let Catalog { parsed_products, mut report, options, now } = self;
         let mut planner = Planner::new(cluster, &options, format!("{now:.3}"));
-        let matches: Vec<_> = items.iter().map(|item| planner.find_existing(item)).collect();
+        let matches: Vec<_> = parsed_products.iter().map(|parsed| planner.find_existing(parsed)).collect();
         let mut rows_per_id: HashMap<String, usize> = HashMap::new();
-        for (item, matched) in items.iter().zip(&matches) {
-            if let Ok(existing) = matched {
-                *rows_per_id.entry(existing.map_or(&item.id, |product| &product.id).clone()).or_default() +=
-                    1;
+        for (parsed, match_result) in parsed_products.iter().zip(&matches) {
+            if let Ok(existing) = match_result {
+                *rows_per_id
+                    .entry(existing.map_or(&parsed.id, |product| &product.id).clone())
+                    .or_default() += 1;
             }
         }
         let mut steps = Vec::new();
-        for (mut item, matched) in items.into_iter().zip(matches) {
-            let step = matched.and_then(|existing| {
-                let id = existing.map_or(&item.id, |product| &product.id).clone();
+        for (mut parsed, match_result) in parsed_products.into_iter().zip(matches) {
+            let step = match_result.and_then(|existing| {
+                let id = existing.map_or(&parsed.id, |product| &product.id).clone();
                 if rows_per_id[&id] > 1 {
                     return Err(("id", format!("several rows describe the product {id}; remove the repeats or give them different options")));
                 }
                 let action = match existing {
-                    Some(product) => planner.update(&mut item, product)?,
-                    None => planner.create(&mut item)?,
+                    Some(product) => planner.plan_update(&mut parsed, product)?,
+                    None => planner.plan_create(&mut parsed)?,
                 };
-                Ok(Step { row: item.row, id, sku: item.sku.take(), action })
+                Ok(PlannedProduct { row: parsed.row_number, id, sku: parsed.sku.take(), action })
             });
             match step {
                 Ok(step) => {
-                    item.warnings.iter().for_each(|warning| report.warn(item.row, warning));
+                    parsed.warnings.iter().for_each(|warning| report.warn(parsed.row_number, warning));
                     steps.push(step);
                 }
-                Err(error) => report.reject(item.row, error),
+                Err(error) => report.reject(parsed.row_number, error),
             }
         }
         report.invalid.sort_by_key(|issue| issue.row);
-        Plan { report, products: steps }
+        ImportPlan { report, products: steps }
     }
 }
 
 struct Planner<'a> {
-    cluster: Cluster<'a>,
-    options: &'a Options,
+    cluster: ClusterState<'a>,
+    options: &'a ParseOptions,
     /// The current time in the API's format, which sorts chronologically.
     now: String,
     by_id: HashMap<&'a str, &'a Product>,
@@ -87,7 +88,7 @@ struct Planner<'a> {
 }
 
 impl<'a> Planner<'a> {
-    fn new(cluster: Cluster<'a>, options: &'a Options, now: String) -> Planner<'a> {
+    fn new(cluster: ClusterState<'a>, options: &'a ParseOptions, now: String) -> Planner<'a> {
         let by_id = cluster.products.iter().map(|product| (product.id.as_str(), product)).collect();
         let mut planner = Planner {
             cluster,
@@ -101,9 +102,9 @@ impl<'a> Planner<'a> {
         for product in cluster.products {
             planner.add_to_shard(&product.id);
             if let Some(sku) = &product.sku {
-                planner.by_sku.entry(text::nfc(sku)).or_default().push(product);
+                planner.by_sku.entry(text::to_nfc(sku)).or_default().push(product);
             }
-            *planner.is_group_on_sale.entry(id::group(&product.id)).or_default() |=
+            *planner.is_group_on_sale.entry(id::group_of(&product.id)).or_default() |=
                 matches!(product.status.as_str(), "open" | "sold_out");
         }
         planner
@@ -119,14 +120,15 @@ impl<'a> Planner<'a> {
 
     /// Finds the existing product that an item refers to: by its `id` column, else by SKU, else by its
     /// derived id.
-    fn find_existing(&self, item: &Item) -> Result<Option<&'a Product>, FieldError> {
-        let by_id = self.by_id.get(item.id.as_str()).copied();
-        let by_sku = item.sku.as_deref().and_then(|sku| self.by_sku.get(sku)).map_or(&[][..], Vec::as_slice);
+    fn find_existing(&self, parsed: &ParsedProduct) -> Result<Option<&'a Product>, FieldError> {
+        let by_id = self.by_id.get(parsed.id.as_str()).copied();
+        let by_sku =
+            parsed.sku.as_deref().and_then(|sku| self.by_sku.get(sku)).map_or(&[][..], Vec::as_slice);
         let unarchived: Vec<_> =
             by_sku.iter().copied().filter(|product| product.status != "archived").collect();
         match unarchived[..] {
-            _ if item.id_is_explicit && by_id.is_some_and(|product| product.sku == item.sku) => Ok(by_id),
-            [product, ..] if item.id_is_explicit => {
+            _ if parsed.id_is_explicit && by_id.is_some_and(|product| product.sku == parsed.sku) => Ok(by_id),
+            [product, ..] if parsed.id_is_explicit => {
                 Err(("id", format!("the product {} already has this SKU; use that id or none", product.id)))
             }
             [product] => Ok(Some(product)),
@@ -139,7 +141,7 @@ impl<'a> Planner<'a> {
             )),
             [] => match by_id {
                 Some(Product { id, sku: Some(sku), .. })
-                    if item.sku.as_ref().is_some_and(|new_sku| new_sku != sku) =>
+                    if parsed.sku.as_ref().is_some_and(|new_sku| new_sku != sku) =>
                 {
                     let message = format!(
                         "the product {id} has the SKU {sku:?}; if it is the same product, run `product update {id} --sku` first"
@@ -148,9 +150,9 @@ impl<'a> Planner<'a> {
                 }
                 // The id derived from the SKU collides with the id of an unrelated product.
                 Some(Product { id, sku: None, name, .. })
-                    if !item.id_is_explicit
-                        && item.sku.is_some()
-                        && item.fields.get("name").is_some_and(|new_name| new_name != name) =>
+                    if !parsed.id_is_explicit
+                        && parsed.sku.is_some()
+                        && parsed.fields.get("name").is_some_and(|new_name| new_name != name) =>
                 {
                     let message = format!(
                         "its id {id} belongs to {name:?}; if it is the same product, run `product update {id} --sku` first, otherwise change the SKU or give an id"
@@ -159,84 +161,90 @@ impl<'a> Planner<'a> {
                 }
                 // Match an archived product with this SKU, so that the import does not put it on sale again
                 // under a new id.
-                None if !item.id_is_explicit => Ok(by_sku.first().copied()),
+                None if !parsed.id_is_explicit => Ok(by_sku.first().copied()),
                 _ => Ok(by_id),
             },
         }
     }
 
-    fn create(&mut self, item: &mut Item) -> Result<Action, FieldError> {
+    fn plan_create(&mut self, parsed: &mut ParsedProduct) -> Result<ImportAction, FieldError> {
         let missing =
             |field, remedy| (field, format!("missing, and a new product needs it; fill it in{remedy}"));
-        if item.fields.get("name").is_none() {
+        if parsed.fields.get("name").is_none() {
             return Err(missing("name", ", or check the SKU if the product should exist"));
         }
-        let mut product = self.build_body(item, None)?;
+        let mut product = self.build_body(parsed, None)?;
         product.get("price").ok_or_else(|| missing("price", ""))?;
-        let stock = item.stock.or(self.options.stock).ok_or_else(|| missing("stock", " or pass --stock"))?;
-        product["stock"] =
-            item::check_range(stock, 0..=limits::STOCK_MAX).map_err(|error| ("stock", error))?.into();
+        let stock =
+            parsed.stock.or(self.options.stock).ok_or_else(|| missing("stock", " or pass --stock"))?;
+        product["stock"] = parsed_product::check_range(stock, 0..=limits::STOCK_MAX)
+            .map_err(|error| ("stock", error))?
+            .into();
         if product.get("payment").is_none() {
             product["payment"] = self.options.payment.as_deref().unwrap_or("provider").into();
         }
         if let Some(time) = self.options.opens_at.filter(|_| product["opens_at"].is_null()) {
-            product["opens_at"] = item::api_time(time).map_err(|error| ("opens_at", error))?.into();
+            product["opens_at"] =
+                parsed_product::format_api_time(time).map_err(|error| ("opens_at", error))?.into();
         }
-        if item.paused == Some(true) {
+        if parsed.paused == Some(true) {
             product["paused"] = true.into();
-            item.warnings.push("created paused because the file marks it as unpublished");
-        } else if self.is_open(&product) && self.is_group_on_sale.get(id::group(&item.id)) == Some(&false) {
+            parsed.warnings.push("created paused because the file marks it as unpublished");
+        } else if self.is_open(&product)
+            && self.is_group_on_sale.get(id::group_of(&parsed.id)) == Some(&false)
+        {
             product["paused"] = true.into();
-            item.warnings.push(
+            parsed.warnings.push(
                 "created paused because no other variant of its group is on sale; schedule and resume it",
             );
         } else if self.is_open(&product) {
-            item.warnings
+            parsed
+                .warnings
                 .push("on sale immediately, because neither the file nor --opens-at gives a later time");
         }
         self.validate(&product)?;
-        if self.add_to_shard(&item.id) > limits::PRODUCTS_PER_SHARD {
+        if self.add_to_shard(&parsed.id) > limits::PRODUCTS_PER_SHARD {
             let message = format!(
                 "its shard is full ({} products); use a cluster with more shards",
                 limits::PRODUCTS_PER_SHARD
             );
             return Err(("id", message));
         }
-        Ok(Action::Create { product })
+        Ok(ImportAction::Create { product })
     }
 
-    fn update(&self, item: &mut Item, product: &Product) -> Result<Action, FieldError> {
+    fn plan_update(&self, parsed: &mut ParsedProduct, product: &Product) -> Result<ImportAction, FieldError> {
         let old = json!(product);
-        let mut body = self.build_body(item, Some(product))?;
+        let mut body = self.build_body(parsed, Some(product))?;
         if body.get("lanes").is_some_and(|lanes| *lanes != product.lanes) {
             let message =
                 format!("cannot be changed after creation; use {} or leave it empty", product.lanes);
             return Err(("lanes", message));
         }
         let is_read_only = matches!(product.status.as_str(), "archived" | "frozen");
-        match (item.paused, product.status == "paused") {
+        match (parsed.paused, product.status == "paused") {
             (Some(true), false) if !is_read_only => {
                 body["paused"] = true.into();
-                item.warnings.push("paused because the file marks it as unpublished");
+                parsed.warnings.push("paused because the file marks it as unpublished");
             }
-            (Some(false), true) => item
+            (Some(false), true) => parsed
                 .warnings
                 .push("stays paused although the file marks it as published; use `product resume`"),
             _ => {}
         }
-        if product.sku.is_none() && item.sku.is_some() && !item.id_is_explicit {
-            item.warnings.push("matched by its derived id to an existing product, which gets this SKU");
+        if product.sku.is_none() && parsed.sku.is_some() && !parsed.id_is_explicit {
+            parsed.warnings.push("matched by its derived id to an existing product, which gets this SKU");
         }
-        self.warn_about_unused_options(item, &body, product);
+        self.warn_about_unused_options(parsed, &body, product);
         let mut changes = product::diff(&old, &body);
         let patch = (!changes.is_empty()).then(|| {
             changes.iter().map(|change| (change.field.clone(), change.to.clone())).collect::<Value>()
         });
         let mut new = old.clone();
         changes.iter().for_each(|change| new[&change.field] = change.to.clone());
-        let adjustment = self.stock_adjustment(item, product, &mut changes)?;
+        let adjustment = self.stock_adjustment(parsed, product, &mut changes)?;
         if changes.is_empty() {
-            return Ok(Action::Unchanged);
+            return Ok(ImportAction::Unchanged);
         }
         if is_read_only {
             let message = format!(
@@ -256,50 +264,60 @@ impl<'a> Planner<'a> {
                         .to_owned();
                 return Err((field, message));
             }
-            item.warnings.push("rescheduled to the times in the file");
+            parsed.warnings.push("rescheduled to the times in the file");
         }
-        Ok(Action::Update { changes, revision: product.revision, patch, adjustment })
+        Ok(ImportAction::Update { changes, revision: product.revision, patch, adjustment })
     }
 
-    fn warn_about_unused_options(&self, item: &mut Item, body: &Value, product: &Product) {
-        let Options { opens_at, payment, .. } = self.options;
+    fn warn_about_unused_options(&self, parsed: &mut ParsedProduct, body: &Value, product: &Product) {
+        let ParseOptions { opens_at, payment, .. } = self.options;
         if body.get("opens_at").is_none()
-            && opens_at.is_some_and(|time| item::api_time(time).ok() != product.opens_at)
+            && opens_at.is_some_and(|time| parsed_product::format_api_time(time).ok() != product.opens_at)
         {
-            item.warnings
+            parsed
+                .warnings
                 .push("--opens-at applies only to new products; use `product schedule` for existing ones");
         }
         if body.get("payment").is_none() && payment.as_ref().is_some_and(|mode| *mode != product.payment) {
-            item.warnings
+            parsed
+                .warnings
                 .push("--payment applies only to new products; add a payment column to change existing ones");
         }
     }
 
     /// Builds the request body from the item's fields, converting the price and merging the metadata.
-    fn build_body(&self, item: &mut Item, existing: Option<&Product>) -> Result<Value, FieldError> {
-        let mut body = item.fields.take();
-        if let Some(price) = self.resolve_price(item, existing.map(|product| &product.price.currency))? {
+    fn build_body(
+        &self,
+        parsed: &mut ParsedProduct,
+        existing: Option<&Product>,
+    ) -> Result<Value, FieldError> {
+        let mut body = parsed.fields.take();
+        if let Some(price) = self.resolve_price(parsed, existing.map(|product| &product.price.currency))? {
             body["price"] = json!(price);
         }
-        if !item.metadata.is_empty() {
+        if !parsed.metadata.is_empty() {
             let mut metadata = existing.map(|product| product.metadata.clone()).unwrap_or_default();
-            metadata.append(&mut item.metadata);
+            metadata.append(&mut parsed.metadata);
             body["metadata"] = json!(metadata);
             engine::Metadata::new(metadata).map_err(|error| ("metadata", format!("is invalid: {error}")))?;
         }
         Ok(body)
     }
 
-    fn resolve_price(&self, item: &Item, current: Option<&String>) -> Result<Option<Price>, FieldError> {
-        let Some(price) = &item.price else {
-            return match (&item.currency, current) {
+    fn resolve_price(
+        &self,
+        parsed: &ParsedProduct,
+        current: Option<&String>,
+    ) -> Result<Option<Price>, FieldError> {
+        let Some(price) = &parsed.price_text else {
+            return match (&parsed.currency, current) {
                 (Some(new), Some(old)) if new != old => {
                     Err(("price", "missing; a new currency needs a new price".to_owned()))
                 }
                 _ => Ok(None),
             };
         };
-        let currency = item
+        let currency = parsed
             .currency
             .as_ref()
             .or(self.options.currency.as_ref())
@@ -308,7 +326,7 @@ impl<'a> Planner<'a> {
             .or_else(|| price.currency());
         let currency = currency
             .ok_or_else(|| ("currency", "missing; pass --currency or add a currency column".to_owned()))?;
-        if let Some(current) = current.filter(|&current| item.currency.is_none() && *current != currency) {
+        if let Some(current) = current.filter(|&current| parsed.currency.is_none() && *current != currency) {
             let current = current.to_ascii_uppercase();
             let message = format!(
                 "the product is priced in {current}; correct --currency, or add a currency column to change it"
@@ -325,25 +343,25 @@ impl<'a> Planner<'a> {
     /// change of the total to `changes`.
     fn stock_adjustment(
         &self,
-        item: &mut Item,
+        parsed: &mut ParsedProduct,
         product: &Product,
-        changes: &mut Vec<Change>,
+        changes: &mut Vec<FieldChange>,
     ) -> Result<Option<Value>, FieldError> {
         let stock = &product.current_stock;
-        let (Some(units), Some(meaning)) = (item.stock, self.options.stock_meaning) else {
-            if item.stock.is_some() {
-                item.warnings.push(
+        let (Some(units), Some(meaning)) = (parsed.stock, self.options.stock_meaning) else {
+            if parsed.stock.is_some() {
+                parsed.warnings.push(
                     "existing stock is left unchanged; pass --stock-is total or --stock-is on-hand to set it",
                 );
             } else if self.options.stock.is_some() || self.options.stock_meaning.is_some() {
-                item.warnings.push("existing stock is left unchanged because the file gives no quantity");
+                parsed.warnings.push("existing stock is left unchanged because the file gives no quantity");
             }
             return Ok(None);
         };
         let (field, total, expected_sold) = match meaning {
-            StockMeaning::Total => ("total", units, item.expected_sold),
+            StockMeaning::Total => ("total", units, parsed.expected_sold),
             StockMeaning::OnHand => {
-                let sold = item.expected_sold.unwrap_or(stock.sold);
+                let sold = parsed.expected_sold.unwrap_or(stock.sold);
                 ("on_hand", units + sold, Some(sold))
             }
         };
@@ -351,7 +369,7 @@ impl<'a> Planner<'a> {
         if total == stock.total {
             // Not an error, so that an interrupted import can be run again during a sale.
             if is_outdated {
-                item.warnings.push("expected_sold is outdated, but the stock needs no change");
+                parsed.warnings.push("expected_sold is outdated, but the stock needs no change");
             }
             return Ok(None);
         }
@@ -360,10 +378,10 @@ impl<'a> Planner<'a> {
             return Err(("expected_sold", message));
         }
         let (held, sold) = (stock.held, stock.sold);
-        item::check_range(total, held + sold..=limits::STOCK_MAX).map_err(|error| {
+        parsed_product::check_range(total, held + sold..=limits::STOCK_MAX).map_err(|error| {
             ("stock", format!("with {held} held and {sold} sold, the total ({total}) {error}"))
         })?;
-        changes.push(Change { field: "total".to_owned(), from: stock.total.into(), to: total.into() });
+        changes.push(FieldChange { field: "total".to_owned(), from: stock.total.into(), to: total.into() });
         let mut body = json!({field: units, "reason": "catalog import"});
         if let Some(sold) = expected_sold {
             body["expected_sold"] = sold.into();
@@ -393,7 +411,7 @@ impl<'a> Planner<'a> {
             let message = "a product with lanes cannot have a waitlist or a group limit; remove one of them";
             return Err(("lanes", message.to_owned()));
         }
-        let hold_max = limits::HOLD_MAX.0 / 1_000;
+        let hold_max = limits::HOLD_DURATION_MAX.0 / 1_000;
         for field in ["hold_seconds", "offer_seconds"] {
             if product["payment"] != "external" && product[field].as_u64() > Some(hold_max) {
                 return Err((field, format!("must be at most {hold_max} unless the payment is external")));
@@ -411,7 +429,7 @@ impl<'a> Planner<'a> {
         let ChargeLimits { min, max, step } = charge_limits(currency).ok_or_else(|| {
             ("currency", "the payment provider does not support it; use --payment external".to_owned())
         })?;
-        let format_amount = |amount| money::display(amount, currency);
+        let format_amount = |amount| money::format_with_currency(amount, currency);
         if !(min..=max).contains(&amount) || !amount.is_multiple_of(step) {
             let [amount, min, max, step] = [amount, min, max, step].map(format_amount);
             let message = format!(

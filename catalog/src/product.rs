@@ -54,7 +54,7 @@ pub struct Price {
 
 impl fmt::Display for Price {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&money::display(self.amount, &self.currency))
+        f.write_str(&money::format_with_currency(self.amount, &self.currency))
     }
 }
 
@@ -69,14 +69,14 @@ pub struct Stock {
 
 /// A field that differs between two versions of a product.
 #[derive(Debug, Serialize)]
-pub struct Change {
+pub struct FieldChange {
     /// The field's name in the API.
     pub field: String,
     pub from: Value,
     pub to: Value,
 }
 
-impl fmt::Display for Change {
+impl fmt::Display for FieldChange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let format_value = |value: &Value| match Price::deserialize(value) {
             Ok(price) => price.to_string(),
@@ -89,14 +89,14 @@ impl fmt::Display for Change {
 
 /// Returns the writable fields of `new` that differ from the product `old`. `new` is a product or a request
 /// body.
-pub fn diff(old: &Value, new: &Value) -> Vec<Change> {
+pub fn diff(old: &Value, new: &Value) -> Vec<FieldChange> {
     let paused = Value::Bool(old["status"] == "paused");
     let fields = new.as_object().into_iter().flatten();
     fields
         .filter(|(field, _)| !READ_ONLY_FIELDS.contains(&field.as_str()))
         .map(|(field, to)| (field, if field == "paused" { &paused } else { &old[field] }, to))
         .filter(|(_, from, to)| from != to)
-        .map(|(field, from, to)| Change { field: field.clone(), from: from.clone(), to: to.clone() })
+        .map(|(field, from, to)| FieldChange { field: field.clone(), from: from.clone(), to: to.clone() })
         .collect()
 }
 

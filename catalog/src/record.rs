@@ -2,32 +2,33 @@
 
 use std::collections::BTreeMap;
 
-use crate::layout::{detect, metadata_key, normalize, split_suffix};
-use crate::number::Separator;
+use crate::layout::{detect_layout, metadata_key, normalize_header, split_suffix};
+use crate::number::DecimalSeparator;
 use crate::report::FieldError;
 use crate::row::{Cell, CellKind, Row, Sheet};
-use crate::{Error, Layout, Options, Report};
+use crate::{Error, ImportReport, Layout, ParseOptions};
 
 /// The column of each field in a sheet.
 #[derive(Default)]
-pub(crate) struct Columns<'a> {
+pub(crate) struct ColumnMap<'a> {
     pub(crate) headers: BTreeMap<&'static str, &'a Cell>,
     /// The `KEY` of each `metadata.KEY` column, by column index.
     metadata_keys: BTreeMap<usize, &'a str>,
 }
 
-impl<'a> Columns<'a> {
+impl<'a> ColumnMap<'a> {
     /// Maps the header, and records the layout and the ignored columns in `report`.
-    pub(crate) fn new(sheet: &'a Sheet, report: &mut Report) -> Result<Columns<'a>, Error> {
-        report.layout = detect(&sheet.header).ok_or(Error::NoHeader)?;
-        let mut columns = Columns::default();
+    pub(crate) fn new(sheet: &'a Sheet, report: &mut ImportReport) -> Result<ColumnMap<'a>, Error> {
+        report.layout = detect_layout(&sheet.header).ok_or(Error::NoHeader)?;
+        let mut columns = ColumnMap::default();
         let mut candidates = Vec::new();
         for cell in &sheet.header.cells {
             match metadata_key(&cell.text) {
                 Some(key) => drop(columns.metadata_keys.insert(cell.column, key)),
-                None => {
-                    candidates.push((cell, [normalize(&cell.text), normalize(split_suffix(&cell.text).0)]))
-                }
+                None => candidates.push((
+                    cell,
+                    [normalize_header(&cell.text), normalize_header(split_suffix(&cell.text).0)],
+                )),
             }
         }
         for &(field, aliases) in report.layout.aliases() {
@@ -120,24 +121,24 @@ const INHERITED_FIELDS: [&str; 16] = [
 
 /// A row, accessed by field name.
 #[derive(Clone, Copy)]
-pub(crate) struct Record<'a> {
+pub(crate) struct ProductRecord<'a> {
     pub(crate) row: &'a Row,
-    pub(crate) options: &'a Options,
+    pub(crate) options: &'a ParseOptions,
     pub(crate) layout: Layout,
     /// The row of this variant's article (parent product), if it has one.
-    pub(crate) article: Option<&'a Row>,
-    pub(crate) columns: &'a Columns<'a>,
-    pub(crate) separator: Separator,
+    pub(crate) article_row: Option<&'a Row>,
+    pub(crate) columns: &'a ColumnMap<'a>,
+    pub(crate) separator: DecimalSeparator,
 }
 
-impl<'a> Record<'a> {
+impl<'a> ProductRecord<'a> {
     /// Returns the record of this variant's article (parent product), or this record if it has none.
-    pub(crate) fn article(&self) -> Record<'a> {
-        Record { row: self.article.unwrap_or(self.row), ..*self }
+    pub(crate) fn article_record(&self) -> ProductRecord<'a> {
+        ProductRecord { row: self.article_row.unwrap_or(self.row), ..*self }
     }
 
     fn source_row(&self, field: &str) -> &'a Row {
-        self.article
+        self.article_row
             .filter(|_| INHERITED_FIELDS.contains(&field) && self.columns.text(self.row, field).is_none())
             .unwrap_or(self.row)
     }
@@ -146,7 +147,7 @@ impl<'a> Record<'a> {
         self.columns.text(self.source_row(field), field)
     }
 
-    pub(crate) fn kind(&self, field: &str) -> Option<CellKind> {
+    pub(crate) fn cell_kind(&self, field: &str) -> Option<CellKind> {
         self.columns.cell(self.source_row(field), field).map(|cell| cell.kind)
     }
 
@@ -158,12 +159,16 @@ impl<'a> Record<'a> {
         self.text(field).map(parse).transpose().map_err(|error| (field, error.to_string()))
     }
 
-    pub(crate) fn separator(&self, field: &str) -> Separator {
-        if self.kind(field) == Some(CellKind::Number) { Separator::Fixed('.') } else { self.separator }
+    pub(crate) fn separator(&self, field: &str) -> DecimalSeparator {
+        if self.cell_kind(field) == Some(CellKind::Number) {
+            DecimalSeparator::Fixed('.')
+        } else {
+            self.separator
+        }
     }
 
     /// The unit in a header such as `Price (EUR)`, or an empty string.
-    pub(crate) fn unit(&self, field: &str) -> &'a str {
+    pub(crate) fn header_unit(&self, field: &str) -> &'a str {
         self.columns.headers.get(field).map_or("", |header| split_suffix(&header.text).1)
     }
 

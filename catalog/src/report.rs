@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::product::Change;
-use crate::{Layout, Limits};
+use crate::product::FieldChange;
+use crate::{Layout, SizeLimits};
 
 /// Why a whole file was rejected.
 #[derive(Debug, thiserror::Error)]
@@ -15,7 +15,7 @@ pub enum Error {
         "the file exceeds a limit ({} MiB, {} MiB when expanded, {} rows, {} filled cells); split it",
         .0.file_bytes >> 20, .0.expanded_bytes >> 20, .0.rows, .0.cells
     )]
-    TooLarge(Limits),
+    TooLarge(SizeLimits),
     #[error(
         "no header row found; expected a Shopify, WooCommerce or Vendure export with English headers, or the columns sku, name, price and stock"
     )]
@@ -34,7 +34,7 @@ pub enum Error {
 
 /// Why a row is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Issue {
+pub struct RowError {
     /// The row number shown in a spreadsheet, or the line number in a JSON Lines file.
     pub row: usize,
     /// The column's header, or the field's name if the file has no such column.
@@ -45,14 +45,14 @@ pub struct Issue {
 
 /// The detected format of a file, its invalid rows and its warnings.
 #[derive(Debug, Default, Serialize)]
-pub struct Report {
+pub struct ImportReport {
     pub layout: Layout,
     /// The detected text encoding; `None` for XLSX.
     pub encoding: Option<&'static str>,
     /// Columns that have values but are not imported.
     pub ignored_columns: Vec<String>,
     /// One entry per invalid row, in row order.
-    pub invalid: Vec<Issue>,
+    pub invalid: Vec<RowError>,
     /// Each warning with the rows it applies to.
     pub warnings: BTreeMap<&'static str, Vec<usize>>,
     /// The file's header for each product field.
@@ -60,14 +60,14 @@ pub struct Report {
     pub(crate) headers: BTreeMap<&'static str, String>,
 }
 
-impl Report {
+impl ImportReport {
     pub(crate) fn warn(&mut self, row: usize, message: &'static str) {
         self.warnings.entry(message).or_default().push(row);
     }
 
     pub(crate) fn reject(&mut self, row: usize, (field, message): FieldError) {
         let column = self.headers.get(field).map_or(field, String::as_str).to_owned();
-        self.invalid.push(Issue { row, column: Some(column), message });
+        self.invalid.push(RowError { row, column: Some(column), message });
     }
 }
 
@@ -76,30 +76,30 @@ pub(crate) type FieldError = (&'static str, String);
 
 /// The writes that import a file's valid rows.
 #[derive(Debug, Serialize)]
-pub struct Plan {
+pub struct ImportPlan {
     /// Invalid rows and warnings.
     #[serde(flatten)]
-    pub report: Report,
+    pub report: ImportReport,
     /// One step per valid row. Steps are independent and may run in any order.
-    pub products: Vec<Step>,
+    pub products: Vec<PlannedProduct>,
 }
 
 /// The planned action for one row.
 #[derive(Debug, Serialize)]
-pub struct Step {
+pub struct PlannedProduct {
     /// The row in the file.
     pub row: usize,
     pub id: String,
     pub sku: Option<String>,
     /// The requests to send.
     #[serde(flatten)]
-    pub action: Action,
+    pub action: ImportAction,
 }
 
 /// The requests for one product.
 #[derive(Debug, Serialize)]
 #[serde(tag = "action", rename_all = "snake_case")]
-pub enum Action {
+pub enum ImportAction {
     /// The product is new.
     Create {
         /// The body of a `PUT` with `If-None-Match: *`.
@@ -108,7 +108,7 @@ pub enum Action {
     /// The product differs from the row.
     Update {
         /// Old and new values, for display.
-        changes: Vec<Change>,
+        changes: Vec<FieldChange>,
         /// The product revision that the plan was validated against, sent as `If-Match`.
         revision: u64,
         /// The body of a `PATCH`.

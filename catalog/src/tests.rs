@@ -9,32 +9,40 @@ use std::num::NonZeroU16;
 use serde_json::{Value, json};
 
 use crate::product::Product;
-use crate::{Catalog, ChargeLimits, Cluster, Error, Options};
+use crate::{Catalog, ChargeLimits, ClusterState, Error, ParseOptions};
 
-const SHOPIFY: &str = include_str!("../../examples/shopify-products.csv");
+const SHOPIFY_CSV: &str = include_str!("../../examples/shopify-products.csv");
 
-fn euro_options() -> Options {
-    Options {
+fn euro_options() -> ParseOptions {
+    ParseOptions {
         currency: Some("EUR".to_owned()),
         timezone: crate::time::parse_zone("Europe/Berlin").ok(),
-        ..Options::default()
+        ..ParseOptions::default()
     }
 }
 
 /// Returns the plan as JSON, with the current time fixed at 2030-06-15.
-fn try_plan(file: impl AsRef<[u8]>, options: Options, products: &[Product]) -> Result<Value, Error> {
+fn try_plan_import(
+    file: impl AsRef<[u8]>,
+    options: ParseOptions,
+    products: &[Product],
+) -> Result<Value, Error> {
     let charge_limits =
         |currency: &str| (currency != "kpw").then_some(ChargeLimits { min: 50, max: 99_999_999, step: 1 });
     let catalog = Catalog::parse(file.as_ref(), options, "2030-06-15T12:00:00Z".parse().expect("a time"))?;
-    Ok(json!(catalog.plan(Cluster { products, shards: NonZeroU16::MIN, charge_limits: Some(charge_limits) })))
+    Ok(json!(catalog.plan(ClusterState {
+        products,
+        shards: NonZeroU16::MIN,
+        charge_limits: Some(charge_limits)
+    })))
 }
 
-fn plan(file: impl AsRef<[u8]>) -> Value {
-    try_plan(file, euro_options(), &[]).expect("a readable file")
+fn plan_import(file: impl AsRef<[u8]>) -> Value {
+    try_plan_import(file, euro_options(), &[]).expect("a readable file")
 }
 
 /// Collects the value at the JSON `pointer` from each step of the plan.
-fn pluck(plan: &Value, pointer: &str) -> Value {
+fn planned_values(plan: &Value, pointer: &str) -> Value {
     plan["products"].as_array().expect("steps").iter().map(|step| json!(step.pointer(pointer))).collect()
 }
 
@@ -47,7 +55,7 @@ fn assert_invalid(plan: &Value, row: usize, column: &str, fragment: &str) {
 
 /// Builds an XLSX file with the worksheets `S0`, `S1`, and so on. Each entry of `sheets` is the XML of one
 /// worksheet's rows. Cell style 1 is a date.
-pub(crate) fn workbook(sheets: &[&str]) -> Vec<u8> {
+pub(crate) fn build_workbook(sheets: &[&str]) -> Vec<u8> {
     const RELATIONS: &str = "http://schemas.openxmlformats.org/officeDocument/2006/relationships";
     let mut archive = zip::ZipWriter::new(Cursor::new(Vec::new()));
     let mut add = |name: &str, xml: &str| {

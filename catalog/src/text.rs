@@ -18,12 +18,12 @@ pub fn read(path: &Path) -> io::Result<String> {
 }
 
 /// Normalizes to NFC, so that `ö` is the same SKU whether it was saved as one code point or two.
-pub fn nfc(text: &str) -> Cow<'_, str> {
+pub fn to_nfc(text: &str) -> Cow<'_, str> {
     icu_normalizer::ComposingNormalizerBorrowed::new_nfc().normalize(text)
 }
 
 /// Replaces each run of whitespace and control characters with one space.
-pub(crate) fn single_line(text: &str) -> String {
+pub(crate) fn to_single_line(text: &str) -> String {
     let words = text.split(|c: char| c.is_whitespace() || c.is_control()).filter(|word| !word.is_empty());
     words.collect::<Vec<_>>().join(" ")
 }

@@ -21,7 +21,7 @@ pub const DEFAULT_RELAYS: [&str; 4] = [
 /// The only supported scheme: signatures in G1 that depend on nothing but the round number.
 pub(crate) const SCHEME: &str = "bls-unchained-g1-rfc9380";
 /// The scheme's domain separation tag for hashing to the curve.
-pub(crate) const DST: &[u8] = b"BLS_SIG_BLS12381G1_XMD:SHA-256_SSWU_RO_NUL_";
+pub(crate) const DOMAIN_SEPARATION_TAG: &[u8] = b"BLS_SIG_BLS12381G1_XMD:SHA-256_SSWU_RO_NUL_";
 
 const QUICKNET_HASH: &str = "52db9ba70e0cc0f6eaf7803dd07447a1f5477735fd3f661792ba94600c84e971";
 const QUICKNET_PUBLIC_KEY: &str = "83cf0f2896adee7eb8b5f01fcad3912212c437e0073e911fb90022d3e760183c\
@@ -30,7 +30,7 @@ const QUICKNET_PUBLIC_KEY: &str = "83cf0f2896adee7eb8b5f01fcad3912212c437e0073e9
 
 /// The parameters of a drand chain.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Chain {
+pub struct BeaconChain {
     /// Identifies the chain in manifests and relay URLs.
     pub hash: [u8; 32],
     /// A compressed point in G2.
@@ -59,10 +59,10 @@ pub enum BeaconError {
     Signature { round: u64 },
 }
 
-impl Chain {
+impl BeaconChain {
     /// The League of Entropy's public chain with a round every 3 seconds.
-    pub fn quicknet() -> Chain {
-        Chain {
+    pub fn quicknet() -> BeaconChain {
+        BeaconChain {
             hash: parse_hex(QUICKNET_HASH).expect("a valid constant"),
             public_key: parse_hex(QUICKNET_PUBLIC_KEY).expect("a valid constant"),
             genesis_seconds: 1_692_803_367,
@@ -70,20 +70,20 @@ impl Chain {
         }
     }
 
-    /// Validates the key and the period of a custom chain. Only [`Chain::from_info_json`] has enough
+    /// Validates the key and the period of a custom chain. Only [`BeaconChain::from_info_json`] has enough
     /// information to check the hash of a chain other than quicknet.
     pub fn new(
         hash: [u8; 32],
         public_key: [u8; 96],
         genesis_seconds: u64,
         period_seconds: u32,
-    ) -> Result<Chain, BeaconError> {
+    ) -> Result<BeaconChain, BeaconError> {
         PublicKey::key_validate(&public_key).map_err(|_| BeaconError::PublicKey)?;
         if period_seconds == 0 {
             return Err(BeaconError::Period);
         }
         let (chain, quicknet) =
-            (Chain { hash, public_key, genesis_seconds, period_seconds }, Chain::quicknet());
+            (BeaconChain { hash, public_key, genesis_seconds, period_seconds }, BeaconChain::quicknet());
         if chain.hash == quicknet.hash && chain != quicknet {
             return Err(BeaconError::Hash);
         }
@@ -91,18 +91,18 @@ impl Chain {
     }
 
     /// Parses a relay's `/info` document, and checks that its hash matches its contents.
-    pub fn from_info_json(json: &[u8]) -> Result<Chain, BeaconError> {
+    pub fn from_info_json(json: &[u8]) -> Result<BeaconChain, BeaconError> {
         // Other schemes have keys of other lengths, so check the scheme first: its error is the more useful
         // one.
-        let scheme: InfoScheme = from_json(json).map_err(BeaconError::Info)?;
+        let scheme: ChainInfoScheme = from_json(json).map_err(BeaconError::Info)?;
         if scheme.name != SCHEME {
             return Err(BeaconError::Scheme);
         }
-        let info: Info = from_json(json).map_err(BeaconError::Info)?;
+        let info: ChainInfo = from_json(json).map_err(BeaconError::Info)?;
         if info.hash.0 != info.computed_hash() {
             return Err(BeaconError::Hash);
         }
-        Chain::new(info.hash.0, info.public_key.0, info.genesis_time, info.period)
+        BeaconChain::new(info.hash.0, info.public_key.0, info.genesis_time, info.period)
     }
 
     /// Returns the first round that is due at or after `unix_ms`.
@@ -123,7 +123,7 @@ impl Chain {
     pub fn verify(&self, round: u64, signature: &Signature) -> Result<(), BeaconError> {
         let key = PublicKey::key_validate(&self.public_key).map_err(|_| BeaconError::PublicKey)?;
         let result = blst::min_sig::Signature::sig_validate(signature, true)
-            .map(|point| point.verify(false, &message(round), DST, &[], &key, false));
+            .map(|point| point.verify(false, &round_message(round), DOMAIN_SEPARATION_TAG, &[], &key, false));
         if result == Ok(BLST_ERROR::BLST_SUCCESS) { Ok(()) } else { Err(BeaconError::Signature { round }) }
     }
 
@@ -139,27 +139,27 @@ impl Chain {
 }
 
 /// Returns the message that the beacon signs in `round`.
-pub(crate) fn message(round: u64) -> [u8; 32] {
+pub(crate) fn round_message(round: u64) -> [u8; 32] {
     sha256(&[&round.to_be_bytes()])
 }
 
-/// A relay's answer for one round. It is unverified: pass the signature to [`Chain::verify`].
+/// A relay's answer for one round. It is unverified: pass the signature to [`BeaconChain::verify`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Beacon {
+pub struct SignedRound {
     pub round: u64,
     pub signature: Signature,
 }
 
-impl Beacon {
-    pub fn from_json(json: &[u8]) -> Result<Beacon, BeaconError> {
+impl SignedRound {
+    pub fn from_json(json: &[u8]) -> Result<SignedRound, BeaconError> {
         #[derive(Deserialize)]
         #[serde(expecting = "an object")]
-        struct Document {
+        struct RoundDocument {
             round: u64,
             signature: Hex<48>,
         }
-        let document: Document = from_json(json).map_err(BeaconError::Round)?;
-        Ok(Beacon { round: document.round, signature: document.signature.0 })
+        let document: RoundDocument = from_json(json).map_err(BeaconError::Round)?;
+        Ok(SignedRound { round: document.round, signature: document.signature.0 })
     }
 
     pub fn to_json(&self) -> String {
@@ -171,7 +171,7 @@ impl Beacon {
 
 #[derive(Deserialize)]
 #[serde(expecting = "an object")]
-struct InfoScheme {
+struct ChainInfoScheme {
     #[serde(rename = "schemeID", alias = "scheme")]
     name: String,
 }
@@ -179,7 +179,7 @@ struct InfoScheme {
 /// A relay's `/info` document. The serde aliases and `beacon_id` are the field names in version 2 of the
 /// relay API.
 #[derive(Deserialize, Serialize)]
-pub(crate) struct Info {
+pub(crate) struct ChainInfo {
     pub(crate) public_key: Hex<96>,
     pub(crate) period: u32,
     pub(crate) genesis_time: u64,
@@ -190,18 +190,18 @@ pub(crate) struct Info {
     #[serde(rename = "schemeID", alias = "scheme")]
     pub(crate) scheme: String,
     #[serde(default)]
-    pub(crate) metadata: Metadata,
+    pub(crate) metadata: ChainMetadata,
     #[serde(skip_serializing)]
     pub(crate) beacon_id: Option<String>,
 }
 
 #[derive(Default, Deserialize, Serialize)]
-pub(crate) struct Metadata {
+pub(crate) struct ChainMetadata {
     #[serde(rename = "beaconID")]
     pub(crate) beacon_id: String,
 }
 
-impl Info {
+impl ChainInfo {
     /// Computes the chain hash as drand does.
     pub(crate) fn computed_hash(&self) -> [u8; 32] {
         let id = self.beacon_id.as_ref().unwrap_or(&self.metadata.beacon_id);

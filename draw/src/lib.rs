@@ -13,7 +13,7 @@
 //! ```
 //!
 //! In ranking order, an entry wins if its quantity fits in the remaining stock of its product. The
-//! [`Manifest`] names a round of a [`Chain`]. The commitment is published before that round is due, so the
+//! [`Manifest`] names a round of a [`BeaconChain`]. The commitment is published before that round is due, so the
 //! operator cannot know the seed while the entries can still change.
 //!
 //! Only [`local`] reads a clock or opens a socket.
@@ -26,13 +26,13 @@ mod proof;
 mod ranking;
 mod verify;
 
-pub use chain::{Beacon, BeaconError, Chain, DEFAULT_RELAYS};
+pub use chain::{BeaconChain, BeaconError, DEFAULT_RELAYS, SignedRound};
 pub use encoding::{FormatError, format_time, parse_hex};
 pub use local::{LocalBeacon, LocalRelay};
 pub use manifest::Manifest;
 pub use proof::Proof;
-pub use ranking::{Entry, commitment, ranking, seed, winners};
-pub use verify::{Report, TicketResult, VerifyError, VerifyOptions};
+pub use ranking::{Entry, compute_commitment, compute_seed, rank_tickets, select_winners};
+pub use verify::{TicketResult, VerifyError, VerifyOptions, VerifyReport};
 
 /// An entry's public identifier. It reveals nothing about the buyer.
 pub type Ticket = [u8; 32];

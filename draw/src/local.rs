@@ -20,15 +20,15 @@ use axum::routing::get;
 use blst::min_sig::SecretKey;
 use tokio::sync::oneshot;
 
-use crate::chain::{DST, Info, Metadata, SCHEME, message};
+use crate::chain::{ChainInfo, ChainMetadata, DOMAIN_SEPARATION_TAG, SCHEME, round_message};
 use crate::encoding::Hex;
-use crate::{Beacon, Chain, Signature, sha256};
+use crate::{BeaconChain, Signature, SignedRound, sha256};
 
 /// Signs rounds as drand's quicknet chain does. Equal arguments give an equal chain and equal signatures.
 #[derive(Clone)]
 pub struct LocalBeacon {
     key: SecretKey,
-    chain: Chain,
+    chain: BeaconChain,
     info_json: String,
 }
 
@@ -39,7 +39,7 @@ impl LocalBeacon {
     pub fn new(key_seed: [u8; 32], genesis_seconds: u64, period_seconds: u32) -> LocalBeacon {
         let key = SecretKey::key_gen(&key_seed, &[]).expect("32 bytes are enough key material");
         let public_key = key.sk_to_pk().compress();
-        let mut info = Info {
+        let mut info = ChainInfo {
             public_key: Hex(public_key),
             period: period_seconds,
             genesis_time: genesis_seconds,
@@ -47,27 +47,27 @@ impl LocalBeacon {
             // drand hashes the group of signers here. This beacon has one signer.
             group_hash: Hex(sha256(&[&public_key])),
             scheme: SCHEME.to_owned(),
-            metadata: Metadata { beacon_id: "flashsale-local".to_owned() },
+            metadata: ChainMetadata { beacon_id: "flashsale-local".to_owned() },
             beacon_id: None,
         };
         info.hash = Hex(info.computed_hash());
-        let chain = Chain::new(info.hash.0, public_key, genesis_seconds, period_seconds);
+        let chain = BeaconChain::new(info.hash.0, public_key, genesis_seconds, period_seconds);
         let info_json = serde_json::to_string(&info).expect("a chain description serializes");
         LocalBeacon { key, chain: chain.expect("the period is not 0"), info_json }
     }
 
-    pub fn chain(&self) -> Chain {
+    pub fn chain(&self) -> BeaconChain {
         self.chain.clone()
     }
 
-    /// Returns the relay's `/info` document, which [`Chain::from_info_json`] reads.
+    /// Returns the relay's `/info` document, which [`BeaconChain::from_info_json`] reads.
     pub fn to_info_json(&self) -> String {
         self.info_json.clone()
     }
 
     /// Signs `round`, whether or not it is due.
     pub fn sign(&self, round: u64) -> Signature {
-        self.key.sign(&message(round), DST, &[]).compress()
+        self.key.sign(&round_message(round), DOMAIN_SEPARATION_TAG, &[]).compress()
     }
 
     /// Starts a relay (an HTTP server for the rounds) on `port` of the loopback interface. Port 0 selects a
@@ -83,18 +83,18 @@ impl LocalBeacon {
             let _context = runtime.enter();
             tokio::net::TcpListener::from_std(listener)?
         };
-        let relay = Arc::new(Relay { beacon: self.clone(), available: AtomicBool::new(true) });
+        let state = Arc::new(RelayState { beacon: self.clone(), available: AtomicBool::new(true) });
         let routes = Router::new()
-            .route(&self.chain.info_path(), get(info))
-            .route(&format!("/{}/public/{{round}}", hex::encode(self.chain.hash)), get(round))
-            .with_state(Arc::clone(&relay));
+            .route(&self.chain.info_path(), get(serve_info))
+            .route(&format!("/{}/public/{{round}}", hex::encode(self.chain.hash)), get(serve_round))
+            .with_state(Arc::clone(&state));
         let (stop, stopped) = oneshot::channel();
         let thread = std::thread::Builder::new().name("local-beacon".to_owned()).spawn(move || {
             runtime.spawn(axum::serve(listener, routes).into_future());
             // Dropping the runtime afterwards closes the listener and all connections.
             let _ = runtime.block_on(stopped);
         })?;
-        Ok(LocalRelay { address, relay, running: Some((stop, thread)) })
+        Ok(LocalRelay { address, state, server_thread: Some((stop, thread)) })
     }
 }
 
@@ -109,8 +109,8 @@ impl std::fmt::Debug for LocalBeacon {
 #[derive(Debug)]
 pub struct LocalRelay {
     address: SocketAddr,
-    relay: Arc<Relay>,
-    running: Option<(oneshot::Sender<()>, JoinHandle<()>)>,
+    state: Arc<RelayState>,
+    server_thread: Option<(oneshot::Sender<()>, JoinHandle<()>)>,
 }
 
 impl LocalRelay {
@@ -125,13 +125,13 @@ impl LocalRelay {
 
     /// Switches the relay on or off. While it is off, its routes answer 503.
     pub fn set_available(&self, available: bool) {
-        self.relay.available.store(available, Ordering::SeqCst);
+        self.state.available.store(available, Ordering::SeqCst);
     }
 }
 
 impl Drop for LocalRelay {
     fn drop(&mut self) {
-        if let Some((stop, thread)) = self.running.take() {
+        if let Some((stop, thread)) = self.server_thread.take() {
             drop(stop);
             let _ = thread.join();
         }
@@ -139,12 +139,12 @@ impl Drop for LocalRelay {
 }
 
 #[derive(Debug)]
-struct Relay {
+struct RelayState {
     beacon: LocalBeacon,
     available: AtomicBool,
 }
 
-impl Relay {
+impl RelayState {
     fn respond(&self, json: Option<String>) -> Response {
         match json {
             _ if !self.available.load(Ordering::SeqCst) => StatusCode::SERVICE_UNAVAILABLE.into_response(),
@@ -154,13 +154,13 @@ impl Relay {
     }
 }
 
-async fn info(State(relay): State<Arc<Relay>>) -> Response {
-    relay.respond(Some(relay.beacon.to_info_json()))
+async fn serve_info(State(state): State<Arc<RelayState>>) -> Response {
+    state.respond(Some(state.beacon.to_info_json()))
 }
 
 /// Answers 404 for a round that is not due yet, as drand's relay does.
-async fn round(State(relay): State<Arc<Relay>>, Path(round): Path<u64>) -> Response {
-    let due_at = Duration::from_millis(relay.beacon.chain.due_at_ms(round));
+async fn serve_round(State(state): State<Arc<RelayState>>, Path(round): Path<u64>) -> Response {
+    let due_at = Duration::from_millis(state.beacon.chain.due_at_ms(round));
     let is_due = round > 0 && UNIX_EPOCH.elapsed().is_ok_and(|now| now >= due_at);
-    relay.respond(is_due.then(|| Beacon { round, signature: relay.beacon.sign(round) }.to_json()))
+    state.respond(is_due.then(|| SignedRound { round, signature: state.beacon.sign(round) }.to_json()))
 }

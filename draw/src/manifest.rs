@@ -25,19 +25,19 @@ pub struct Manifest {
 /// A manifest as JSON. The commitment hashes this text, so the order of the fields must not change.
 #[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields, expecting = "an object")]
-struct Document {
+struct ManifestDocument {
     group: String,
     chain: Hex<32>,
     round: u64,
     closes_at: String,
-    #[serde(deserialize_with = "unique_keys")]
+    #[serde(deserialize_with = "deserialize_stock")]
     stock: BTreeMap<String, u64>,
 }
 
 impl Manifest {
     /// Returns the exact text that the commitment covers.
     pub fn to_json(&self) -> String {
-        let document = Document {
+        let document = ManifestDocument {
             group: self.group.clone(),
             chain: Hex(self.chain),
             round: self.round,
@@ -49,7 +49,7 @@ impl Manifest {
 
     /// Parses a manifest, and rejects any text that two verifiers could read differently.
     pub fn from_json(json: &str) -> Result<Manifest, FormatError> {
-        let Document { group, chain, round, closes_at, stock } = from_json(json.as_bytes())?;
+        let ManifestDocument { group, chain, round, closes_at, stock } = from_json(json.as_bytes())?;
         // With a comma or a newline in a product id, different lists of entries could produce the same hashed
         // text, and so the same commitment.
         if let Some(id) = stock.keys().chain([&group]).find(|id| !is_valid_id(id)) {
@@ -76,10 +76,10 @@ fn is_valid_id(id: &str) -> bool {
 
 /// Deserializes the stock, and rejects a repeated product id. JSON parsers disagree on which of two equal
 /// keys counts, so a repeated product would give one commitment two possible stocks.
-fn unique_keys<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<String, u64>, D::Error> {
-    struct Stock;
+fn deserialize_stock<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<String, u64>, D::Error> {
+    struct StockVisitor;
 
-    impl<'de> Visitor<'de> for Stock {
+    impl<'de> Visitor<'de> for StockVisitor {
         type Value = BTreeMap<String, u64>;
 
         fn expecting(&self, formatter: &mut fmt::Formatter) -> fmt::Result {
@@ -98,5 +98,5 @@ fn unique_keys<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<St
         }
     }
 
-    deserializer.deserialize_map(Stock)
+    deserializer.deserialize_map(StockVisitor)
 }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use crate::encoding::{FormatError, Hex, from_json};
 use crate::{Entry, Manifest, Signature, Ticket};
 
-const VERSION: u64 = 1;
+const PROOF_FORMAT_VERSION: u64 = 1;
 
 /// Everything that is needed to repeat a draw. Until the randomness beacon's round is due, the proof has no
 /// signature and no winners.
@@ -24,7 +24,7 @@ pub struct Proof {
     /// The winning tickets, in ranking order.
     pub winners: Option<Vec<Ticket>>,
     /// Whether the commitment was made after the round was due.
-    pub late: bool,
+    pub committed_late: bool,
 }
 
 impl Proof {
@@ -32,13 +32,13 @@ impl Proof {
     pub fn commit(manifest: &Manifest, mut entries: Vec<Entry>) -> Proof {
         entries.sort_unstable_by_key(|entry| entry.ticket);
         let manifest = manifest.to_json();
-        let commitment = crate::commitment(&manifest, &entries);
-        Proof { manifest, entries, commitment, signature: None, winners: None, late: false }
+        let commitment = crate::compute_commitment(&manifest, &entries);
+        Proof { manifest, entries, commitment, signature: None, winners: None, committed_late: false }
     }
 
     /// Adds a verified `signature` and the winners that follow from it. Returns the ranking, as indexes of
     /// `entries`. Fails if the manifest is invalid.
-    pub fn draw(&mut self, signature: Signature) -> Result<Vec<u32>, FormatError> {
+    pub fn draw_winners(&mut self, signature: Signature) -> Result<Vec<u32>, FormatError> {
         let (ranking, winners) = self.rank(&Manifest::from_json(&self.manifest)?, &signature);
         self.signature = Some(signature);
         self.winners = Some(winners);
@@ -47,35 +47,35 @@ impl Proof {
 
     /// Computes the ranking and the winning tickets.
     pub(crate) fn rank(&self, manifest: &Manifest, signature: &Signature) -> (Vec<u32>, Vec<Ticket>) {
-        let seed = crate::seed(&self.commitment, signature);
-        let ranking = crate::ranking(&seed, self.entries.iter().map(|entry| &entry.ticket));
-        let winners = crate::winners(&manifest.stock, &self.entries, &ranking);
+        let seed = crate::compute_seed(&self.commitment, signature);
+        let ranking = crate::rank_tickets(&seed, self.entries.iter().map(|entry| &entry.ticket));
+        let winners = crate::select_winners(&manifest.stock, &self.entries, &ranking);
         (ranking, winners.iter().map(|&index| self.entries[index as usize].ticket).collect())
     }
 
     /// Parses a proof without verifying it. Unknown fields are ignored.
     pub fn from_json(json: &[u8]) -> Result<Proof, FormatError> {
-        let document: Document = from_json(json)?;
+        let document: ProofDocument = from_json(json)?;
         Ok(Proof {
             manifest: document.manifest.into_owned(),
             entries: document.entries.into_owned(),
             commitment: document.commitment.0,
             signature: document.signature.map(|signature| signature.0),
             winners: document.winners.map(|winners| winners.into_iter().map(|ticket| ticket.0).collect()),
-            late: document.late,
+            committed_late: document.late,
         })
     }
 
     /// Writes the proof as one line of JSON. `writer` need not be buffered.
     pub fn write_json(&self, writer: impl Write) -> io::Result<()> {
-        let document = Document {
-            version: VERSION,
+        let document = ProofDocument {
+            version: PROOF_FORMAT_VERSION,
             manifest: Cow::Borrowed(&self.manifest),
             entries: Cow::Borrowed(&self.entries),
             commitment: Hex(self.commitment),
             signature: self.signature.map(Hex),
             winners: self.winners.as_ref().map(|winners| winners.iter().copied().map(Hex).collect()),
-            late: self.late,
+            late: self.committed_late,
         };
         let mut writer = BufWriter::new(writer);
         serde_json::to_writer(&mut writer, &document)?;
@@ -91,7 +91,7 @@ impl Proof {
 
 #[derive(Deserialize, Serialize)]
 #[serde(expecting = "an object")]
-struct Document<'a> {
+struct ProofDocument<'a> {
     #[serde(deserialize_with = "supported_version")]
     version: u64,
     manifest: Cow<'a, str>,
@@ -109,8 +109,10 @@ struct Document<'a> {
 /// error.
 fn supported_version<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
     match u64::deserialize(deserializer)? {
-        VERSION => Ok(VERSION),
-        other => Err(de::Error::custom(format_args!("this verifier reads version {VERSION}, found {other}"))),
+        PROOF_FORMAT_VERSION => Ok(PROOF_FORMAT_VERSION),
+        other => Err(de::Error::custom(format_args!(
+            "this verifier reads version {PROOF_FORMAT_VERSION}, found {other}"
+        ))),
     }
 }
 

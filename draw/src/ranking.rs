@@ -17,7 +17,7 @@ pub struct Entry {
 }
 
 /// Returns the commitment to a manifest and its entries, which must be sorted by ticket.
-pub fn commitment<'a>(manifest_json: &str, entries: impl IntoIterator<Item = &'a Entry>) -> [u8; 32] {
+pub fn compute_commitment<'a>(manifest_json: &str, entries: impl IntoIterator<Item = &'a Entry>) -> [u8; 32] {
     let mut hasher = Sha256::new();
     hasher.update(b"flashsale-draw-v1");
     hasher.update(&sha256(&[manifest_json.as_bytes()]));
@@ -32,12 +32,12 @@ pub fn commitment<'a>(manifest_json: &str, entries: impl IntoIterator<Item = &'a
 }
 
 /// Returns the seed of the ranking. The signature must have passed [`Chain::verify`](crate::Chain::verify).
-pub fn seed(commitment: &[u8; 32], signature: &Signature) -> [u8; 32] {
+pub fn compute_seed(commitment: &[u8; 32], signature: &Signature) -> [u8; 32] {
     sha256(&[commitment, &sha256(&[signature])])
 }
 
 /// Returns the indexes of `tickets` in ranking order, best first.
-pub fn ranking<'a>(seed: &[u8; 32], tickets: impl IntoIterator<Item = &'a Ticket>) -> Vec<u32> {
+pub fn rank_tickets<'a>(seed: &[u8; 32], tickets: impl IntoIterator<Item = &'a Ticket>) -> Vec<u32> {
     let keys = tickets.into_iter().map(|ticket| sha256(&[seed, ticket]));
     let mut keys: Vec<([u8; 32], u32)> = keys.zip(0..).collect();
     keys.sort_unstable();
@@ -47,7 +47,7 @@ pub fn ranking<'a>(seed: &[u8; 32], tickets: impl IntoIterator<Item = &'a Ticket
 /// Returns the indexes of the winning `entries`, in the order of `ranking`.
 ///
 /// An entry loses if its quantity exceeds the remaining stock, but a later, smaller entry can still win.
-pub fn winners(stock: &BTreeMap<String, u64>, entries: &[Entry], ranking: &[u32]) -> Vec<u32> {
+pub fn select_winners(stock: &BTreeMap<String, u64>, entries: &[Entry], ranking: &[u32]) -> Vec<u32> {
     let mut remaining = stock.clone();
     let wins = |index: &u32| {
         let entry = &entries[*index as usize];

@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use hex::encode as hex;
 
 use crate::encoding::{FormatError, format_time};
-use crate::{BeaconError, Chain, Entry, Manifest, Proof, Ticket};
+use crate::{BeaconChain, BeaconError, Entry, Manifest, Proof, Ticket};
 
 /// What an entrant knows independently of the proof.
 #[derive(Clone, Copy, Debug, Default)]
@@ -19,17 +19,17 @@ pub struct VerifyOptions {
 
 /// A summary of a valid proof.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Report {
+pub struct VerifyReport {
     pub manifest: Manifest,
     /// The Unix time at which the round was due.
     pub due_at_ms: u64,
     pub commitment: [u8; 32],
-    pub entries: usize,
-    pub winners: usize,
+    pub entry_count: usize,
+    pub winner_count: usize,
     /// Whether the commitment was compared with [`VerifyOptions::commitment`].
     pub timing_checked: bool,
     /// The result of [`VerifyOptions::ticket`].
-    pub ticket: Option<TicketResult>,
+    pub ticket_result: Option<TicketResult>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -128,7 +128,7 @@ impl VerifyError {
 
 impl Proof {
     /// Repeats the draw with the beacon of `chain`, and returns the first thing that is wrong.
-    pub fn verify(&self, chain: &Chain, options: &VerifyOptions) -> Result<Report, VerifyError> {
+    pub fn verify(&self, chain: &BeaconChain, options: &VerifyOptions) -> Result<VerifyReport, VerifyError> {
         let manifest = Manifest::from_json(&self.manifest).map_err(VerifyError::Manifest)?;
         let Manifest { round, closes_at_ms, .. } = manifest;
         if manifest.chain != chain.hash {
@@ -149,38 +149,38 @@ impl Proof {
         };
         let own_index = options.ticket.map(find).transpose()?;
 
-        let (signature, listed) = match (&self.signature, &self.winners) {
-            (Some(signature), Some(listed)) => (signature, listed),
+        let (signature, listed_winners) = match (&self.signature, &self.winners) {
+            (Some(signature), Some(listed_winners)) => (signature, listed_winners),
             (Some(_), None) => {
                 return Err(VerifyError::Incomplete { present: "signature", missing: "winners" });
             }
             (None, Some(_)) => {
                 return Err(VerifyError::Incomplete { present: "winners", missing: "signature" });
             }
-            (None, None) if self.late => return Err(VerifyError::Late { round }),
+            (None, None) if self.committed_late => return Err(VerifyError::Late { round }),
             (None, None) => return Err(VerifyError::NotDrawn { commitment, round, due_at_ms }),
         };
         chain.verify(round, signature).map_err(VerifyError::Signature)?;
         let (ranking, winners) = self.rank(&manifest, signature);
-        compare_winners(listed, &winners)?;
+        compare_winners(listed_winners, &winners)?;
         // Checked last, so that a late proof that is also wrong is reported as wrong.
-        if self.late {
+        if self.committed_late {
             return Err(VerifyError::Late { round });
         }
 
-        let ticket = own_index.map(|own| TicketResult {
+        let ticket_result = own_index.map(|own| TicketResult {
             entry: self.entries[own].clone(),
             rank: 1 + ranking.iter().take_while(|&&index| index as usize != own).count(),
             won: winners.contains(&self.entries[own].ticket),
         });
-        Ok(Report {
+        Ok(VerifyReport {
             manifest,
             due_at_ms,
             commitment,
-            entries: self.entries.len(),
-            winners: winners.len(),
+            entry_count: self.entries.len(),
+            winner_count: winners.len(),
             timing_checked: options.commitment.is_some(),
-            ticket,
+            ticket_result,
         })
     }
 
@@ -200,7 +200,7 @@ impl Proof {
                 return Err(VerifyError::ZeroQuantity(*ticket));
             }
         }
-        let computed = crate::commitment(&self.manifest, sorted);
+        let computed = crate::compute_commitment(&self.manifest, sorted);
         if computed != self.commitment {
             return Err(VerifyError::CommitmentMismatch { stated: self.commitment, computed });
         }
@@ -208,13 +208,13 @@ impl Proof {
     }
 }
 
-fn compare_winners(listed: &[Ticket], winners: &[Ticket]) -> Result<(), VerifyError> {
-    if listed == winners {
+fn compare_winners(listed_winners: &[Ticket], winners: &[Ticket]) -> Result<(), VerifyError> {
+    if listed_winners == winners {
         return Ok(());
     }
     let won: HashSet<&Ticket> = winners.iter().collect();
     let mut seen = HashSet::new();
-    for ticket in listed {
+    for ticket in listed_winners {
         if !won.contains(ticket) {
             return Err(VerifyError::ExtraWinner(*ticket));
         }
@@ -226,6 +226,6 @@ fn compare_winners(listed: &[Ticket], winners: &[Ticket]) -> Result<(), VerifyEr
         return Err(VerifyError::MissingWinner(*ticket));
     }
     // The lists differ but have the same tickets, so some position differs.
-    let index = listed.iter().zip(winners).take_while(|(listed, winner)| listed == winner).count();
+    let index = listed_winners.iter().zip(winners).take_while(|(listed, winner)| listed == winner).count();
     Err(VerifyError::WinnerOrder { position: index + 1, expected: winners[index] })
 }

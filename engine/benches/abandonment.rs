@@ -9,12 +9,12 @@ mod harness;
 
 use std::collections::{BTreeSet, VecDeque};
 
-use engine::access::{EntryStatus, EntryView, JoinRequest, ListName, Mode, QueueSettings};
 use engine::command::{Confirm, Reserve};
-use engine::{Command, Done, EventPayload, LogDuration, LogTime, Outcome, PaymentMode, Proposal};
-use harness::queue::{GROUP, PRODUCT, buyer, join, queue_settings, set_mode};
-use harness::shop::{order, price, reservation, scatter, text};
-use harness::{Options, Report, Shop};
+use engine::waiting_lists::{EntryStatus, EntryView, JoinRequest, QueueSettings, SaleMode, WaitingListName};
+use engine::{Command, CommandSuccess, EventPayload, LogDuration, LogTime, Outcome, PaymentMode, Proposal};
+use harness::fixture::{order_id, parse_text, reservation_id, splitmix64, usd};
+use harness::queue::{GROUP, PRODUCT, buyer_id, join_command, queue_settings, set_mode_command};
+use harness::{Options, Reporter, ShardFixture};
 
 const SLOTS: u32 = 500;
 /// The rate of admissions counts as steady after this many admission periods.
@@ -23,130 +23,148 @@ const SAMPLE_INTERVAL: LogDuration = LogDuration::from_secs(7);
 
 fn main() {
     let options = Options::from_args();
-    let report = Report::new("abandonment", options);
+    let report = Reporter::new("abandonment", options);
     let units = if options.quick { 2_000 } else { 10_000 };
     // The slots allow about 125 admissions per minute, so only the limit of 100 per minute reduces the
     // throughput.
     for (case, rate) in
         [("no rate limit", None), ("300 per minute", Some(300)), ("100 per minute", Some(100))]
     {
-        let mut sale = Sale::new(units, QueueSettings { admit_per_minute: rate, ..queue_settings(SLOTS) });
-        while sale.sold() < units && sale.step() {}
-        let steady_from = sale.opened_at.after(LogDuration(WARM_UP_PERIODS * sale.admission.0));
+        let mut simulation =
+            QueueSimulation::new(units, QueueSettings { admit_per_minute: rate, ..queue_settings(SLOTS) });
+        while simulation.units_sold() < units && simulation.step() {}
+        let steady_from =
+            simulation.opened_at.after(LogDuration(WARM_UP_PERIODS * simulation.admission_duration.0));
         let figures = [
-            ("sold_percent", 100.0 * sale.sold() as f64 / units as f64),
-            ("minutes", sale.shop.now.since(sale.opened_at).0 as f64 / 60_000.0),
-            ("no_show_to_admission_ratio", sale.longest_no_show.0 as f64 / sale.admission.0 as f64),
-            ("error_percent", sale.median_error(|estimate| estimate.at >= steady_from)),
+            ("sold_percent", 100.0 * simulation.units_sold() as f64 / units as f64),
+            ("minutes", simulation.fixture.now.since(simulation.opened_at).0 as f64 / 60_000.0),
+            (
+                "no_show_to_admission_ratio",
+                simulation.longest_no_show.0 as f64 / simulation.admission_duration.0 as f64,
+            ),
+            ("error_percent", simulation.median_error(|estimate| estimate.sampled_at >= steady_from)),
             (
                 "front_error_percent",
-                sale.median_error(|estimate| estimate.at >= steady_from && estimate.ahead < SLOTS),
+                simulation.median_error(|estimate| {
+                    estimate.sampled_at >= steady_from && estimate.buyers_ahead < SLOTS
+                }),
             ),
-            ("warm_up_error_percent", sale.median_error(|estimate| estimate.at < steady_from)),
+            ("warm_up_error_percent", simulation.median_error(|estimate| estimate.sampled_at < steady_from)),
         ];
-        report.figures(case, &figures);
+        report.print_figures(case, &figures);
     }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Action {
+enum ScheduledAction {
     Reserve(u64),
     Pay(u64),
     SampleEstimates,
 }
 
-struct Estimate {
+struct WaitEstimate {
     buyer: u64,
-    at: LogTime,
-    ahead: u32,
+    sampled_at: LogTime,
+    buyers_ahead: u32,
     wait: LogDuration,
 }
 
-struct Sale {
-    shop: Shop,
-    buyers: u64,
+struct QueueSimulation {
+    fixture: ShardFixture,
+    buyer_count: u64,
     opened_at: LogTime,
-    admission: LogDuration,
-    actions: BTreeSet<(LogTime, Action)>,
+    admission_duration: LogDuration,
+    actions: BTreeSet<(LogTime, ScheduledAction)>,
     /// The buyer and time of each admission. A buyer can be admitted twice, if no unit was free at the end of
     /// the first admission.
     admissions: BTreeSet<(u64, LogTime)>,
     /// The no-shows that still have a slot, oldest first.
     no_shows: VecDeque<(u64, LogTime)>,
     longest_no_show: LogDuration,
-    estimates: Vec<Estimate>,
+    estimates: Vec<WaitEstimate>,
 }
 
-impl Sale {
-    fn new(units: u64, settings: QueueSettings) -> Sale {
-        let mut shop =
-            Shop::with(units, LogDuration::from_secs(600), PaymentMode::External).with_latest_rules();
-        let (buyers, admission, opened_at) = (5 * units, settings.admission, shop.now);
-        let joins = (0..buyers).map(|number| join(number, JoinRequest::Queue(text(GROUP))));
-        shop.execute([set_mode(Mode::Queue(settings))].into_iter().chain(joins));
-        let mut sale = Sale {
-            shop,
-            buyers,
+impl QueueSimulation {
+    fn new(units: u64, settings: QueueSettings) -> QueueSimulation {
+        let mut fixture = ShardFixture::with_terms(units, LogDuration::from_secs(600), PaymentMode::External)
+            .with_latest_rules();
+        let (buyer_count, admission_duration, opened_at) =
+            (5 * units, settings.admission_duration, fixture.now);
+        let joins =
+            (0..buyer_count).map(|number| join_command(number, JoinRequest::Queue(parse_text(GROUP))));
+        fixture.execute([set_mode_command(SaleMode::Queue(settings))].into_iter().chain(joins));
+        let mut simulation = QueueSimulation {
+            fixture,
+            buyer_count,
             opened_at,
-            admission,
-            actions: [(opened_at, Action::SampleEstimates)].into(),
+            admission_duration,
+            actions: [(opened_at, ScheduledAction::SampleEstimates)].into(),
             admissions: BTreeSet::new(),
             no_shows: VecDeque::new(),
             longest_no_show: LogDuration(0),
             estimates: Vec::new(),
         };
-        sale.observe();
-        sale
+        simulation.record_admissions_and_no_shows();
+        simulation
     }
 
-    fn sold(&self) -> u64 {
-        self.shop.shard.product(&text(PRODUCT)).map_or(0, |view| view.stock.sold)
+    fn units_sold(&self) -> u64 {
+        self.fixture.shard.product(&parse_text(PRODUCT)).map_or(0, |view| view.stock.sold)
     }
 
-    fn place(&self, number: u64) -> Option<EntryView> {
-        self.shop.shard.entry(&ListName::Queue(text(GROUP)), &buyer(number)).ok()
+    fn queue_entry(&self, number: u64) -> Option<EntryView> {
+        self.fixture.shard.buyer_entry(&WaitingListName::Queue(parse_text(GROUP)), &buyer_id(number)).ok()
     }
 
     /// Applies a batch at the next action or deadline. Returns false if the shard has nothing left to wait
     /// for.
     fn step(&mut self) -> bool {
-        let (Some(deadline), Some(&(time, action))) = (self.shop.shard.next_deadline(), self.actions.first())
+        let (Some(deadline), Some(&(time, action))) =
+            (self.fixture.shard.next_deadline(), self.actions.first())
         else {
             return false;
         };
-        self.shop.now = self.shop.now.max(deadline.min(time));
-        let command = self.actions.remove(&(self.shop.now, action)).then(|| self.command(action)).flatten();
-        let batch = self.shop.batch(command.map(Proposal::new).into_iter().collect());
-        self.shop.apply(&batch);
-        if let (Action::Reserve(number), [Outcome::Done(Done::Reserved(_))]) =
-            (action, &self.shop.outcomes[..])
-            && random(number, 2, 10) > 0
+        self.fixture.now = self.fixture.now.max(deadline.min(time));
+        let command =
+            self.actions.remove(&(self.fixture.now, action)).then(|| self.perform_action(action)).flatten();
+        let batch = self.fixture.build_batch(command.map(Proposal::new).into_iter().collect());
+        self.fixture.apply(&batch);
+        if let (ScheduledAction::Reserve(number), [Outcome::Done(CommandSuccess::Reserved(_))]) =
+            (action, &self.fixture.outcomes[..])
+            && deterministic_random(number, 2, 10) > 0
         {
             // Multiplying uniform random factors gives the long tail of real checkout times.
-            let millis = 15_000 + (3..6).map(|factor| 1 + random(number, factor, 80)).product::<u64>();
-            self.actions.insert((self.shop.now.after(LogDuration(millis)), Action::Pay(number)));
+            let millis =
+                15_000 + (3..6).map(|factor| 1 + deterministic_random(number, factor, 80)).product::<u64>();
+            self.actions.insert((self.fixture.now.after(LogDuration(millis)), ScheduledAction::Pay(number)));
         }
-        self.observe();
+        self.record_admissions_and_no_shows();
         true
     }
 
-    fn command(&mut self, action: Action) -> Option<Command> {
+    fn perform_action(&mut self, action: ScheduledAction) -> Option<Command> {
         match action {
-            Action::Reserve(number) => {
-                let Command::Reserve(reserve) = self.shop.attempt(number, number) else { return None };
-                Some(Command::Reserve(Reserve { product: text(PRODUCT), buyer: buyer(number), ..reserve }))
+            ScheduledAction::Reserve(number) => {
+                let Command::Reserve(reserve) = self.fixture.reserve_command(number, number) else {
+                    return None;
+                };
+                Some(Command::Reserve(Reserve {
+                    product: parse_text(PRODUCT),
+                    buyer: buyer_id(number),
+                    ..reserve
+                }))
             }
-            Action::Pay(number) => {
-                let (reservation, order) = (reservation(number), order(number));
+            ScheduledAction::Pay(number) => {
+                let (reservation, order) = (reservation_id(number), order_id(number));
                 Some(Command::Confirm(Confirm {
                     reservation,
                     buyer: None,
                     order,
-                    payment: text("pay-1"),
-                    paid: price(100),
+                    payment: parse_text("pay-1"),
+                    paid: usd(100),
                 }))
             }
-            Action::SampleEstimates => {
+            ScheduledAction::SampleEstimates => {
                 self.sample_estimates();
                 None
             }
@@ -155,39 +173,43 @@ impl Sale {
 
     /// Records the estimates of a random 0.5% of the buyers.
     fn sample_estimates(&mut self) {
-        let at = self.shop.now;
-        for buyer in (0..self.buyers / 200).map(|sample| random(at.0, sample, self.buyers)) {
-            if let Some(EntryView { ahead: Some(ahead), queue: Some(queue), .. }) = self.place(buyer) {
-                self.estimates.extend(queue.estimated_wait(ahead).map(|wait| Estimate {
+        let sampled_at = self.fixture.now;
+        for buyer in (0..self.buyer_count / 200)
+            .map(|sample| deterministic_random(sampled_at.0, sample, self.buyer_count))
+        {
+            if let Some(EntryView { entries_ahead: Some(buyers_ahead), queue: Some(queue), .. }) =
+                self.queue_entry(buyer)
+            {
+                self.estimates.extend(queue.estimated_wait(buyers_ahead).map(|wait| WaitEstimate {
                     buyer,
-                    at,
-                    ahead,
+                    sampled_at,
+                    buyers_ahead,
                     wait,
                 }));
             }
         }
-        self.actions.insert((at.after(SAMPLE_INTERVAL), Action::SampleEstimates));
+        self.actions.insert((sampled_at.after(SAMPLE_INTERVAL), ScheduledAction::SampleEstimates));
     }
 
     /// Notes the last batch's admissions, and the no-shows that lost their slot.
-    fn observe(&mut self) {
-        let now = self.shop.now;
-        for event in &self.shop.events {
-            let EventPayload::Access(admission) = &event.payload else { continue };
-            let number = text(&admission.buyer);
+    fn record_admissions_and_no_shows(&mut self) {
+        let now = self.fixture.now;
+        for event in &self.fixture.events {
+            let EventPayload::WaitingList(admission) = &event.payload else { continue };
+            let number = parse_text(&admission.buyer);
             self.admissions.insert((number, now));
-            if random(number, 0, 10) < 7 {
+            if deterministic_random(number, 0, 10) < 7 {
                 self.no_shows.push_back((number, now));
             } else {
                 self.actions.insert((
-                    now.after(LogDuration(2_000 + random(number, 1, 28_000))),
-                    Action::Reserve(number),
+                    now.after(LogDuration(2_000 + deterministic_random(number, 1, 28_000))),
+                    ScheduledAction::Reserve(number),
                 ));
             }
         }
         while let Some(&(oldest, admitted_at)) = self.no_shows.front() {
             self.longest_no_show = self.longest_no_show.max(now.since(admitted_at));
-            if self.place(oldest).is_some_and(|place| place.status == EntryStatus::Admitted) {
+            if self.queue_entry(oldest).is_some_and(|place| place.status == EntryStatus::Admitted) {
                 return;
             }
             self.no_shows.pop_front();
@@ -196,10 +218,10 @@ impl Sale {
 
     /// Returns the median error of the selected estimates, in percent of the actual wait. Ignores buyers who
     /// were never admitted.
-    fn median_error(&self, select: impl Fn(&Estimate) -> bool) -> f64 {
-        let error = |estimate: &Estimate| {
-            let later = (estimate.buyer, estimate.at)..(estimate.buyer, LogTime::NEVER);
-            let actual = self.admissions.range(later).next()?.1.since(estimate.at).0.max(1);
+    fn median_error(&self, select: impl Fn(&WaitEstimate) -> bool) -> f64 {
+        let error = |estimate: &WaitEstimate| {
+            let later = (estimate.buyer, estimate.sampled_at)..(estimate.buyer, LogTime::NEVER);
+            let actual = self.admissions.range(later).next()?.1.since(estimate.sampled_at).0.max(1);
             Some(100.0 * estimate.wait.0.abs_diff(actual) as f64 / actual as f64)
         };
         let mut errors: Vec<f64> =
@@ -210,6 +232,6 @@ impl Sale {
 }
 
 /// Returns a number below `bound` that depends only on the other arguments.
-fn random(subject: u64, purpose: u64, bound: u64) -> u64 {
-    scatter(scatter(subject) ^ purpose) % bound
+fn deterministic_random(subject: u64, purpose: u64, bound: u64) -> u64 {
+    splitmix64(splitmix64(subject) ^ purpose) % bound
 }

@@ -6,11 +6,11 @@
 
 mod harness;
 
-use engine::command::{AdjustStock, Cancel, Checkout, Confirm, Pay, ProviderEvent, Refund, Release};
-use engine::saga::{PaymentParams, ProviderResult, TaskReport};
+use engine::command::{AbandonCheckout, AdjustStock, Cancel, Checkout, Confirm, Pay, ProviderEvent, Refund};
+use engine::saga::{PaymentParams, PaymentTaskReport, ProviderResult};
 use engine::{AdjustmentId, Command, Outcome, PaymentMode, Proposal, RefundId};
-use harness::shop::{fingerprint, order, price, reservation, scatter, text};
-use harness::{BATCH, DAY, Options, ROUNDS, Report, SHARD, Shop, Timing};
+use harness::fixture::{fingerprint, order_id, parse_text, reservation_id, splitmix64, usd};
+use harness::{BATCH_SIZE, DAY, Options, ROUNDS, Reporter, SHARD, ShardFixture, Timing};
 
 /// The same allocator as the server.
 #[global_allocator]
@@ -19,142 +19,155 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// A kind of command, built from a reservation number.
 struct CommandKind {
     name: &'static str,
-    command: fn(&Shop, u64) -> Command,
+    build: fn(&ShardFixture, u64) -> Command,
     /// Whether the command is expected to be executed, rather than refused or replayed.
     succeeds: bool,
 }
 
-const fn succeeding(name: &'static str, command: fn(&Shop, u64) -> Command) -> CommandKind {
-    CommandKind { name, command, succeeds: true }
+const fn succeeding_kind(name: &'static str, build: fn(&ShardFixture, u64) -> Command) -> CommandKind {
+    CommandKind { name, build, succeeds: true }
 }
 
 /// The commands measured for a product whose payment the shop collects itself.
-const EXTERNAL_PAYMENT: [CommandKind; 9] = [
-    succeeding("reserve", |shop, number| shop.attempt(number, number)),
-    succeeding("checkout", |_, number| {
-        Command::Checkout(Checkout { reservation: reservation(number), buyer: None })
+const EXTERNAL_PAYMENT_COMMANDS: [CommandKind; 9] = [
+    succeeding_kind("reserve", |fixture, number| fixture.reserve_command(number, number)),
+    succeeding_kind("checkout", |_, number| {
+        Command::Checkout(Checkout { reservation: reservation_id(number), buyer: None })
     }),
-    succeeding("release", |_, number| {
-        Command::Release(Release { reservation: reservation(number), buyer: None })
+    succeeding_kind("release", |_, number| {
+        Command::AbandonCheckout(AbandonCheckout { reservation: reservation_id(number), buyer: None })
     }),
-    succeeding("confirm", |_, number| confirm(number)),
-    succeeding("refund", |_, number| refund(number)),
-    CommandKind { name: "cancel, refused", command: |_, number| cancel(number), succeeds: false },
-    succeeding("reserve to cancel", |shop, number| shop.attempt(BATCH + number, number)),
-    succeeding("cancel", |_, number| cancel(BATCH + number)),
-    succeeding("adjust stock", adjust),
+    succeeding_kind("confirm", |_, number| confirm_command(number)),
+    succeeding_kind("refund", |_, number| refund_command(number)),
+    CommandKind { name: "cancel, refused", build: |_, number| cancel_command(number), succeeds: false },
+    succeeding_kind("reserve to cancel", |fixture, number| {
+        fixture.reserve_command(BATCH_SIZE + number, number)
+    }),
+    succeeding_kind("cancel", |_, number| cancel_command(BATCH_SIZE + number)),
+    succeeding_kind("adjust stock", adjust_stock_command),
 ];
 
 /// The commands of a successful provider payment, in order.
-const PROVIDER_PAYMENT: [CommandKind; 7] = [
-    succeeding("reserve, provider mode", |shop, number| shop.attempt(number, number)),
-    succeeding("pay", |_, number| pay(number)),
-    succeeding("report started", |_, number| report(number, ProviderResult::Started)),
-    succeeding("report created", |_, number| {
-        report(number, ProviderResult::Created(text(&format!("pi_{number:024}"))))
+const PROVIDER_PAYMENT_COMMANDS: [CommandKind; 7] = [
+    succeeding_kind("reserve, provider mode", |fixture, number| fixture.reserve_command(number, number)),
+    succeeding_kind("pay", |_, number| pay_command(number)),
+    succeeding_kind("report started", |_, number| task_report_command(number, ProviderResult::Started)),
+    succeeding_kind("report created", |_, number| {
+        task_report_command(number, ProviderResult::Created(parse_text(&format!("pi_{number:024}"))))
     }),
-    succeeding("report authorized", |_, number| {
-        report(number, ProviderResult::Authorized { capture_before: None })
+    succeeding_kind("report authorized", |_, number| {
+        task_report_command(number, ProviderResult::Authorized { capture_before: None })
     }),
-    succeeding("provider event", |_, number| provider_event(number)),
-    succeeding("report captured", |_, number| report(number, ProviderResult::Captured)),
+    succeeding_kind("provider event", |_, number| provider_event_command(number)),
+    succeeding_kind("report captured", |_, number| task_report_command(number, ProviderResult::Captured)),
 ];
 
-const NO_PAYMENT: [CommandKind; 1] =
-    [succeeding("reserve, immediate order", |shop, number| shop.attempt(number, number))];
+const NO_PAYMENT_COMMANDS: [CommandKind; 1] =
+    [succeeding_kind("reserve, immediate order", |fixture, number| fixture.reserve_command(number, number))];
 
 fn main() {
     let options = Options::from_args();
-    let report = Report::new("commands", options);
+    let report = Reporter::new("commands", options);
     for with_keys in [false, true] {
-        measure(&report, options, PaymentMode::External, &EXTERNAL_PAYMENT, with_keys);
-        measure(&report, options, PaymentMode::None, &NO_PAYMENT, with_keys);
+        measure(&report, options, PaymentMode::External, &EXTERNAL_PAYMENT_COMMANDS, with_keys);
+        measure(&report, options, PaymentMode::None, &NO_PAYMENT_COMMANDS, with_keys);
     }
-    measure(&report, options, PaymentMode::Provider, &PROVIDER_PAYMENT, false);
+    measure(&report, options, PaymentMode::Provider, &PROVIDER_PAYMENT_COMMANDS, false);
 }
 
-fn measure(report: &Report, options: Options, payment: PaymentMode, kinds: &[CommandKind], with_keys: bool) {
+fn measure(
+    report: &Reporter,
+    options: Options,
+    payment: PaymentMode,
+    kinds: &[CommandKind],
+    with_keys: bool,
+) {
     let live_holds = options.scaled(100_000);
-    let mut shop = Shop::with(engine::limits::STOCK_MAX / 2, DAY, payment);
-    shop.fill(live_holds, false);
+    let mut fixture = ShardFixture::with_terms(engine::limits::STOCK_MAX / 2, DAY, payment);
+    fixture.fill_with_holds(live_holds, false);
     let mut timings = kinds.iter().map(|_| Vec::new()).collect::<Vec<_>>();
     for round in 0..ROUNDS as u64 {
         for (index, (kind, samples)) in (0_u64..).zip(kinds.iter().zip(&mut timings)) {
             let key_salt = with_keys.then_some(index << 32);
-            samples.push(run(&mut shop, kind, live_holds + round * 2 * BATCH, key_salt));
+            samples.push(time_batch(&mut fixture, kind, live_holds + round * 2 * BATCH_SIZE, key_salt));
         }
     }
     let key_label = if with_keys { "with keys" } else { "without keys" };
     for (kind, samples) in kinds.iter().zip(&timings) {
-        report.median_per_item(&format!("{}, {key_label}", kind.name), samples, BATCH);
+        report.print_median_per_item(&format!("{}, {key_label}", kind.name), samples, BATCH_SIZE);
     }
 }
 
 /// Applies one batch of `kind`, starting at reservation `first`. `key_salt` keeps the idempotency keys of
 /// different kinds distinct.
-fn run(shop: &mut Shop, kind: &CommandKind, first: u64, key_salt: Option<u64>) -> Timing {
-    shop.now.0 += 1;
-    let proposals = (first..first + BATCH).map(|number| Proposal {
-        key: key_salt.map(|key_salt| fingerprint(key_salt | number)),
-        ..Proposal::new((kind.command)(shop, number))
+fn time_batch(fixture: &mut ShardFixture, kind: &CommandKind, first: u64, key_salt: Option<u64>) -> Timing {
+    fixture.now.0 += 1;
+    let proposals = (first..first + BATCH_SIZE).map(|number| Proposal {
+        key_fingerprint: key_salt.map(|key_salt| fingerprint(key_salt | number)),
+        ..Proposal::new((kind.build)(fixture, number))
     });
-    let batch = shop.batch(proposals.collect());
-    let timing = shop.apply(&batch);
+    let batch = fixture.build_batch(proposals.collect());
+    let timing = fixture.apply(&batch);
     let is_done = |outcome: &Outcome| matches!(outcome, Outcome::Done(_));
-    let unexpected = shop.outcomes.iter().find(|outcome| is_done(outcome) != kind.succeeds);
+    let unexpected = fixture.outcomes.iter().find(|outcome| is_done(outcome) != kind.succeeds);
     assert!(unexpected.is_none(), "{}: {unexpected:?}", kind.name);
     timing
 }
 
-fn cancel(number: u64) -> Command {
-    Command::Cancel(Cancel { reservation: reservation(number), buyer: None })
+fn cancel_command(number: u64) -> Command {
+    Command::Cancel(Cancel { reservation: reservation_id(number), buyer: None })
 }
 
-fn confirm(number: u64) -> Command {
+fn confirm_command(number: u64) -> Command {
     Command::Confirm(Confirm {
-        reservation: reservation(number),
+        reservation: reservation_id(number),
         buyer: None,
-        order: order(number),
-        payment: text(&format!("payment-{number:08}")),
-        paid: price(100),
+        order: order_id(number),
+        payment: parse_text(&format!("payment-{number:08}")),
+        paid: usd(100),
     })
 }
 
-fn pay(number: u64) -> Command {
+fn pay_command(number: u64) -> Command {
     let params = PaymentParams {
-        account: text("main"),
+        account: parse_text("main"),
         options: Default::default(),
-        method: text("pm_card_visa"),
+        method: parse_text("pm_card_visa"),
         return_url: None,
     };
     Command::Pay(Box::new(Pay {
-        reservation: reservation(number),
+        reservation: reservation_id(number),
         buyer: None,
-        order: order(number),
+        order: order_id(number),
         params,
     }))
 }
 
-fn report(number: u64, result: ProviderResult) -> Command {
-    Command::Report(TaskReport { reservation: reservation(number), attempt: 1, last_seen_event: 0, result })
+fn task_report_command(number: u64, result: ProviderResult) -> Command {
+    Command::ReportTask(PaymentTaskReport {
+        reservation: reservation_id(number),
+        attempt: 1,
+        last_seen_event: 0,
+        result,
+    })
 }
 
-fn provider_event(number: u64) -> Command {
-    let event = text(&format!("evt_{number:024}"));
+fn provider_event_command(number: u64) -> Command {
+    let event = parse_text(&format!("evt_{number:024}"));
     Command::ProviderEvent(ProviderEvent {
         event,
-        reservation: reservation(number),
+        reservation: reservation_id(number),
         intent: None,
         refund: None,
     })
 }
 
-fn refund(number: u64) -> Command {
-    let id = RefundId::new(SHARD, 0, scatter(number));
-    Command::Refund(Refund { id, order: order(number), amount: None, restock: true })
+fn refund_command(number: u64) -> Command {
+    let id = RefundId::new(SHARD, 0, splitmix64(number));
+    Command::Refund(Refund { id, order: order_id(number), amount: None, restock: true })
 }
 
-fn adjust(shop: &Shop, number: u64) -> Command {
-    let (id, product) = (AdjustmentId::new(SHARD, 0, scatter(number)), shop.product(number).clone());
-    Command::AdjustStock(AdjustStock { id, product, delta: 1, reason: text("counted") })
+fn adjust_stock_command(fixture: &ShardFixture, number: u64) -> Command {
+    let (id, product) = (AdjustmentId::new(SHARD, 0, splitmix64(number)), fixture.product_id(number).clone());
+    Command::AdjustStock(AdjustStock { id, product, delta: 1, reason: parse_text("counted") })
 }

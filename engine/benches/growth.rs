@@ -6,7 +6,7 @@
 
 mod harness;
 
-use harness::{BATCH, Buyers, DAY, Options, Report, Shop, Timing};
+use harness::{BATCH_SIZE, BuyerMix, DAY, Options, Reporter, ShardFixture, Timing};
 
 /// The same allocator as the server.
 #[global_allocator]
@@ -14,19 +14,19 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() {
     let options = Options::from_args();
-    let report = Report::new("growth", options);
+    let report = Reporter::new("growth", options);
     for with_keys in [false, true] {
         let key_label = if with_keys { "with keys" } else { "without keys" };
-        let mut shop = Shop::new(DAY);
+        let mut fixture = ShardFixture::new(DAY);
         let mut timings = Vec::new();
-        for _ in 0..options.scaled(10_000_000) / BATCH {
-            timings.push(shop.reserve(BATCH, Buyers::New, with_keys));
+        for _ in 0..options.scaled(10_000_000) / BATCH_SIZE {
+            timings.push(fixture.reserve(BATCH_SIZE, BuyerMix::New, with_keys));
         }
-        report.duration(&format!("median, {key_label}"), Timing::median(&timings));
-        timings.sort_by_key(|timing| std::cmp::Reverse(timing.cpu));
-        report.duration(&format!("tenth slowest, {key_label}"), timings[timings.len().min(10) - 1]);
-        report.duration(&format!("slowest, {key_label}"), timings[0]);
+        report.print_duration(&format!("median, {key_label}"), Timing::median(&timings));
+        timings.sort_by_key(|timing| std::cmp::Reverse(timing.cpu_nanos));
+        report.print_duration(&format!("tenth slowest, {key_label}"), timings[timings.len().min(10) - 1]);
+        report.print_duration(&format!("slowest, {key_label}"), timings[0]);
         // Freeing gigabytes of memory would disturb the measurement of the next case.
-        std::mem::forget(shop);
+        std::mem::forget(fixture);
     }
 }

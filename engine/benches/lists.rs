@@ -6,9 +6,9 @@
 
 mod harness;
 
-use engine::lists::{self, Filter, ShardLists};
+use engine::lists::{self, ListFilter, ShardLists};
 use engine::view::ReservationStatus;
-use harness::{BATCH, Buyers, DAY, Options, ROUNDS, Report, Shop, Timing};
+use harness::{BATCH_SIZE, BuyerMix, DAY, Options, ROUNDS, Reporter, ShardFixture, Timing};
 
 /// The same allocator as the server.
 #[global_allocator]
@@ -16,46 +16,55 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const BATCHES_PER_UPDATE: u64 = 20;
 /// The number of page reads per measurement.
-const PAGES: u64 = 100;
+const PAGE_READS: u64 = 100;
 
 fn main() {
     let options = Options::from_args();
-    let report = Report::new("lists", options);
-    for live in [100_000, 1_000_000, 10_000_000].map(|live| options.scaled(live)) {
-        let mut shop = Shop::new(DAY);
-        shop.fill(live, true);
-        let (build_time, mut index) = Timing::measure(|| ShardLists::new(shop.shard.snapshot()));
-        report.per_item(&format!("index {live}, each"), build_time, live);
+    let report = Reporter::new("lists", options);
+    for live_holds in [100_000, 1_000_000, 10_000_000].map(|live| options.scaled(live)) {
+        let mut fixture = ShardFixture::new(DAY);
+        fixture.fill_with_holds(live_holds, true);
+        let (build_time, mut index) = Timing::measure(|| ShardLists::new(fixture.shard.snapshot()));
+        report.print_per_item(&format!("index {live_holds}, each"), build_time, live_holds);
         let (mut update_times, mut reserve_times) = (Vec::new(), Vec::new());
         for _ in 0..ROUNDS {
             reserve_times.push(
-                (0..BATCHES_PER_UPDATE).map(|_| shop.reserve(BATCH, Buyers::New, false)).sum::<Timing>(),
+                (0..BATCHES_PER_UPDATE)
+                    .map(|_| fixture.reserve(BATCH_SIZE, BuyerMix::New, false))
+                    .sum::<Timing>(),
             );
-            update_times.push(Timing::measure(|| index.update(shop.shard.snapshot())).0);
+            update_times.push(Timing::measure(|| index.update(fixture.shard.snapshot())).0);
         }
-        report.median_per_item(
-            &format!("reserve beside lists of {live}"),
+        report.print_median_per_item(
+            &format!("reserve beside lists of {live_holds}"),
             &reserve_times,
-            BATCHES_PER_UPDATE * BATCH,
+            BATCHES_PER_UPDATE * BATCH_SIZE,
         );
-        report.median_per_item(
-            &format!("update lists of {live}, each new"),
+        report.print_median_per_item(
+            &format!("update lists of {live_holds}, each new"),
             &update_times,
-            BATCHES_PER_UPDATE * BATCH,
+            BATCHES_PER_UPDATE * BATCH_SIZE,
         );
         let held = Some(ReservationStatus::Held);
-        let by_product = Filter { product: Some(shop.product(3).clone()), status: held, ..Filter::default() };
+        let by_product = ListFilter {
+            product: Some(fixture.product_id(3).clone()),
+            status: held,
+            ..ListFilter::default()
+        };
         let buyer = Some("buyer-00000077".parse().expect("well formed"));
-        report_pages(&report, &format!("page of 100 by product, {live}"), &index, &by_product);
-        let by_buyer = Filter { buyer, ..Filter::default() };
-        report_pages(&report, &format!("page by buyer, {live}"), &index, &by_buyer);
+        report_pages(&report, &format!("page of 100 by product, {live_holds}"), &index, &by_product);
+        let by_buyer = ListFilter { buyer, ..ListFilter::default() };
+        report_pages(&report, &format!("page by buyer, {live_holds}"), &index, &by_buyer);
     }
 }
 
-fn report_pages(report: &Report, case: &str, index: &ShardLists, filter: &Filter<ReservationStatus>) {
-    let read =
-        || (0..PAGES).map(|_| lists::reservations([index], filter, None, 100).items.len()).sum::<usize>();
+fn report_pages(report: &Reporter, case: &str, index: &ShardLists, filter: &ListFilter<ReservationStatus>) {
+    let read = || {
+        (0..PAGE_READS)
+            .map(|_| lists::list_reservations([index], filter, None, 100).items.len())
+            .sum::<usize>()
+    };
     let (read_time, items) = Timing::measure(read);
     assert!(items > 0, "the page should not be empty");
-    report.per_item(case, read_time, PAGES);
+    report.print_per_item(case, read_time, PAGE_READS);
 }

@@ -8,7 +8,7 @@
 mod harness;
 
 use engine::{Command, PREFETCH_WINDOW, PaymentMode, Refusal};
-use harness::{BATCH, Buyers, DAY, Options, ROUNDS, Report, Shop, Timing};
+use harness::{BATCH_SIZE, BuyerMix, DAY, Options, ROUNDS, Reporter, ShardFixture, Timing};
 
 /// The same allocator as the server.
 #[global_allocator]
@@ -16,47 +16,58 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() {
     let options = Options::from_args();
-    let report = Report::new("refusal", options);
-    for live in [1_000, options.scaled(1_000_000)] {
-        let mut shop = sold_out_shop(live);
+    let report = Reporter::new("refusal", options);
+    for live_holds in [1_000, options.scaled(1_000_000)] {
+        let mut fixture = sold_out_fixture(live_holds);
         let batches = options.scaled(1_000);
-        for (name, buyers) in [("new", Buyers::New), ("known", Buyers::Known(live))] {
+        for (name, buyers) in [("new", BuyerMix::New), ("known", BuyerMix::Existing(live_holds))] {
             let rounds = (0..ROUNDS).map(|_| {
-                let batches = (0..batches).map(|_| time_batch(&mut shop, buyers));
+                let batches = (0..batches).map(|_| time_batch(&mut fixture, buyers));
                 batches.sum::<Timing>()
             });
             let timing = Timing::median(&rounds.collect::<Vec<_>>());
-            report.per_item(&format!("checked, {name} buyers, {live} live"), timing, batches * BATCH);
+            report.print_per_item(
+                &format!("checked, {name} buyers, {live_holds} live"),
+                timing,
+                batches * BATCH_SIZE,
+            );
         }
         let rounds = (0..ROUNDS).map(|_| {
-            let batch = shop.attempts(BATCH, Buyers::New, true);
-            shop.apply(&batch)
+            let batch = fixture.next_reserve_batch(BATCH_SIZE, BuyerMix::New, true);
+            fixture.apply(&batch)
         });
         let timing = Timing::median(&rounds.collect::<Vec<_>>());
-        report.per_item(&format!("applied, new buyers, {live} live"), timing, BATCH);
+        report.print_per_item(&format!("applied, new buyers, {live_holds} live"), timing, BATCH_SIZE);
     }
 }
 
-/// Returns a shop whose entire stock is in `live` holds.
-fn sold_out_shop(live: u64) -> Shop {
-    let mut shop = Shop::with(live / 8, DAY, PaymentMode::External);
-    shop.fill(live / 8 * 8, false);
-    shop
+/// Returns a shop whose entire stock is in `live_holds` holds.
+fn sold_out_fixture(live_holds: u64) -> ShardFixture {
+    let mut fixture = ShardFixture::with_terms(live_holds / 8, DAY, PaymentMode::External);
+    fixture.fill_with_holds(live_holds / 8 * 8, false);
+    fixture
 }
 
 /// Times the check of one batch. The batch is built just before, so it is in the CPU cache, as a freshly
 /// decoded batch would be.
-fn time_batch(shop: &mut Shop, buyers: Buyers) -> Timing {
-    let commands = shop.attempts(BATCH, buyers, false).proposals.into_iter().map(|proposal| proposal.command);
+fn time_batch(fixture: &mut ShardFixture, buyers: BuyerMix) -> Timing {
+    let commands = fixture
+        .next_reserve_batch(BATCH_SIZE, buyers, false)
+        .proposals
+        .into_iter()
+        .map(|proposal| proposal.command);
     let commands: Vec<Command> = commands.collect();
-    Timing::measure(|| commands.chunks(PREFETCH_WINDOW).for_each(|attempts| check(shop, attempts))).0
+    Timing::measure(|| {
+        commands.chunks(PREFETCH_WINDOW).for_each(|attempts| check_attempts(fixture, attempts))
+    })
+    .0
 }
 
 /// Prefetches and checks the reservation requests, as the leader does with its queue.
-fn check(shop: &Shop, attempts: &[Command]) {
-    shop.shard.prefetch(attempts.iter().map(|command| (command, None)));
-    for attempt in attempts.iter().filter_map(Command::attempt) {
-        let refused = matches!(shop.shard.check_attempt(attempt, false), Err(Refusal::SoldOut { .. }));
+fn check_attempts(fixture: &ShardFixture, attempts: &[Command]) {
+    fixture.shard.prefetch(attempts.iter().map(|command| (command, None)));
+    for attempt in attempts.iter().filter_map(Command::reservation_attempt) {
+        let refused = matches!(fixture.shard.check_attempt(attempt, false), Err(Refusal::SoldOut { .. }));
         assert!(refused, "the product should be sold out");
     }
 }

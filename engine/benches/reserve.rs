@@ -6,7 +6,7 @@
 
 mod harness;
 
-use harness::{BATCH, Buyers, DAY, Options, ROUNDS, Report, Shop, Timing};
+use harness::{BATCH_SIZE, BuyerMix, DAY, Options, ROUNDS, Reporter, ShardFixture, Timing};
 
 /// The same allocator as the server.
 #[global_allocator]
@@ -17,56 +17,56 @@ const REBUILD_HOLDS_MAX: u64 = 100_000;
 
 fn main() {
     let options = Options::from_args();
-    let report = Report::new("reserve", options);
+    let report = Reporter::new("reserve", options);
     let largest = if options.quick { 200_000 } else { 10_000_000 };
-    for live in [1_000, 100_000, largest] {
-        let mut shop = None;
+    for live_holds in [1_000, 100_000, largest] {
+        let mut fixture = None;
         for (buyers, with_keys) in [
-            (Buyers::New, false),
-            (Buyers::New, true),
-            (Buyers::Known(live), false),
-            (Buyers::Known(live), true),
+            (BuyerMix::New, false),
+            (BuyerMix::New, true),
+            (BuyerMix::Existing(live_holds), false),
+            (BuyerMix::Existing(live_holds), true),
         ] {
-            let case = format!("{live} live, {}, {}", buyers_label(buyers), key_label(with_keys));
-            let batches = (live / (20 * BATCH)).clamp(1, 100);
+            let case = format!("{live_holds} live, {}, {}", buyers_label(buyers), key_label(with_keys));
+            let batches = (live_holds / (20 * BATCH_SIZE)).clamp(1, 100);
             let rounds = (0..ROUNDS).map(|_| {
-                let shop = filled_shop(&mut shop, live);
-                (0..batches).map(|_| shop.reserve(BATCH, buyers, with_keys)).sum::<Timing>()
+                let fixture = filled_fixture(&mut fixture, live_holds);
+                (0..batches).map(|_| fixture.reserve(BATCH_SIZE, buyers, with_keys)).sum::<Timing>()
             });
-            report.median_per_item(&case, &rounds.collect::<Vec<_>>(), batches * BATCH);
+            report.print_median_per_item(&case, &rounds.collect::<Vec<_>>(), batches * BATCH_SIZE);
         }
     }
     for has_consumer in [false, true] {
         let rounds = (0..ROUNDS).map(|_| {
-            let mut shop = Shop::new(DAY);
-            shop.fill(REBUILD_HOLDS_MAX, false);
+            let mut fixture = ShardFixture::new(DAY);
+            fixture.fill_with_holds(REBUILD_HOLDS_MAX, false);
             if has_consumer {
-                shop.subscribe();
+                fixture.subscribe_idle_consumer();
             }
-            (0..20).map(|_| shop.reserve(BATCH, Buyers::New, false)).sum::<Timing>()
+            (0..20).map(|_| fixture.reserve(BATCH_SIZE, BuyerMix::New, false)).sum::<Timing>()
         });
         let case =
             format!("{REBUILD_HOLDS_MAX} live, events {}", if has_consumer { "kept" } else { "not kept" });
-        report.median_per_item(&case, &rounds.collect::<Vec<_>>(), 20 * BATCH);
+        report.print_median_per_item(&case, &rounds.collect::<Vec<_>>(), 20 * BATCH_SIZE);
     }
 }
 
-/// Returns a shop with `live` holds. Large shops are reused.
-fn filled_shop(shop: &mut Option<Shop>, live: u64) -> &mut Shop {
-    if live <= REBUILD_HOLDS_MAX {
-        *shop = None;
+/// Returns a shop with `live_holds` holds. Large shops are reused.
+fn filled_fixture(fixture: &mut Option<ShardFixture>, live_holds: u64) -> &mut ShardFixture {
+    if live_holds <= REBUILD_HOLDS_MAX {
+        *fixture = None;
     }
-    shop.get_or_insert_with(|| {
-        let mut shop = Shop::new(DAY);
-        shop.fill(live, false);
-        shop
+    fixture.get_or_insert_with(|| {
+        let mut fixture = ShardFixture::new(DAY);
+        fixture.fill_with_holds(live_holds, false);
+        fixture
     })
 }
 
-fn buyers_label(buyers: Buyers) -> &'static str {
+fn buyers_label(buyers: BuyerMix) -> &'static str {
     match buyers {
-        Buyers::New => "new buyers",
-        Buyers::Known(_) => "known buyers",
+        BuyerMix::New => "new buyers",
+        BuyerMix::Existing(_) => "known buyers",
     }
 }
 

@@ -8,8 +8,8 @@
 
 mod harness;
 
-use engine::Loader;
-use harness::{BATCH, Buyers, DAY, Options, ROUNDS, Report, SHARD, Shop, Timing};
+use engine::SnapshotLoader;
+use harness::{BATCH_SIZE, BuyerMix, DAY, Options, ROUNDS, Reporter, SHARD, ShardFixture, Timing};
 
 /// The same allocator as the server.
 #[global_allocator]
@@ -19,61 +19,61 @@ const WRITE_BATCHES: u64 = 50;
 
 fn main() {
     let options = Options::from_args();
-    let report = Report::new("snapshot", options);
-    for live in [1_000_000, 10_000_000].map(|live| options.scaled(live)) {
-        let mut shop = Shop::new(DAY);
-        shop.fill(live, true);
+    let report = Reporter::new("snapshot", options);
+    for live_holds in [1_000_000, 10_000_000].map(|live| options.scaled(live)) {
+        let mut fixture = ShardFixture::new(DAY);
+        fixture.fill_with_holds(live_holds, true);
         let (mut pauses, mut with_snapshot, mut baseline) = (Vec::new(), Vec::new(), Vec::new());
         let mut slowest = Timing::default();
         for _ in 0..ROUNDS {
-            baseline.push(time_writes(&mut shop, live).0);
-            let (pause, snapshot) = Timing::measure(|| shop.shard.snapshot());
+            baseline.push(time_writes(&mut fixture, live_holds).0);
+            let (pause, snapshot) = Timing::measure(|| fixture.shard.snapshot());
             pauses.push(pause);
-            let (total, max) = time_writes(&mut shop, live);
+            let (total, max) = time_writes(&mut fixture, live_holds);
             with_snapshot.push(total);
             slowest = slowest.max(max);
             drop(snapshot);
         }
-        report.duration(&format!("snapshot of {live}"), Timing::median(&pauses));
-        report.median_per_item(
-            &format!("reserve without a snapshot, {live}"),
+        report.print_duration(&format!("snapshot of {live_holds}"), Timing::median(&pauses));
+        report.print_median_per_item(
+            &format!("reserve without a snapshot, {live_holds}"),
             &baseline,
-            WRITE_BATCHES * BATCH,
+            WRITE_BATCHES * BATCH_SIZE,
         );
-        report.median_per_item(
-            &format!("reserve during a snapshot, {live}"),
+        report.print_median_per_item(
+            &format!("reserve during a snapshot, {live_holds}"),
             &with_snapshot,
-            WRITE_BATCHES * BATCH,
+            WRITE_BATCHES * BATCH_SIZE,
         );
-        report.duration(&format!("slowest batch during a snapshot, {live}"), slowest);
-        encode_and_load(&report, shop, live);
+        report.print_duration(&format!("slowest batch during a snapshot, {live_holds}"), slowest);
+        encode_and_load(&report, fixture, live_holds);
     }
 }
 
 /// Applies batches from random known buyers. Returns the total time and the time of the slowest batch.
-fn time_writes(shop: &mut Shop, live: u64) -> (Timing, Timing) {
-    let time_batch = |_| shop.reserve(BATCH, Buyers::Known(live), false);
+fn time_writes(fixture: &mut ShardFixture, live_holds: u64) -> (Timing, Timing) {
+    let time_batch = |_| fixture.reserve(BATCH_SIZE, BuyerMix::Existing(live_holds), false);
     let add = |(sum, max): (Timing, Timing), timing: Timing| (sum + timing, max.max(timing));
     (0..WRITE_BATCHES).map(time_batch).fold((Timing::default(), Timing::default()), add)
 }
 
-fn encode_and_load(report: &Report, shop: Shop, live: u64) {
-    let (hash, snapshot) = (shop.shard.hash(), shop.shard.snapshot());
-    drop(shop);
+fn encode_and_load(report: &Reporter, fixture: ShardFixture, live_holds: u64) {
+    let (hash, snapshot) = (fixture.shard.state_hash(), fixture.shard.snapshot());
+    drop(fixture);
     let (encode_time, chunks) = Timing::measure(|| snapshot.chunks().collect::<Vec<_>>());
     let bytes = chunks.iter().map(|chunk| chunk.len() as u64).sum::<u64>();
-    report_throughput(report, &format!("encode {live}"), encode_time, bytes);
-    let mut loader = Loader::new(SHARD);
+    report_throughput(report, &format!("encode {live_holds}"), encode_time, bytes);
+    let mut loader = SnapshotLoader::new(SHARD);
     let (feed_time, ()) = Timing::measure(|| {
         chunks.iter().for_each(|chunk| loader.feed(chunk).expect("a fresh snapshot should load"));
     });
     let (finish_time, loaded) = Timing::measure(|| loader.finish().expect("a fresh snapshot should load"));
-    assert_eq!(loaded.hash(), hash);
-    report_throughput(report, &format!("load {live}"), feed_time + finish_time, bytes);
-    report.duration(&format!("of which after the last chunk {live}"), finish_time);
+    assert_eq!(loaded.state_hash(), hash);
+    report_throughput(report, &format!("load {live_holds}"), feed_time + finish_time, bytes);
+    report.print_duration(&format!("of which after the last chunk {live_holds}"), finish_time);
 }
 
-fn report_throughput(report: &Report, case: &str, timing: Timing, bytes: u64) {
-    let (millis, mib) = (timing.cpu as f64 / 1e6, bytes as f64 / f64::from(1 << 20));
-    report.figures(case, &[("ms_cpu", millis), ("mib", mib), ("mib_per_s", mib / millis * 1e3)]);
+fn report_throughput(report: &Reporter, case: &str, timing: Timing, bytes: u64) {
+    let (millis, mib) = (timing.cpu_nanos as f64 / 1e6, bytes as f64 / f64::from(1 << 20));
+    report.print_figures(case, &[("ms_cpu", millis), ("mib", mib), ("mib_per_s", mib / millis * 1e3)]);
 }

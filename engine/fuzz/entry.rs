@@ -5,8 +5,8 @@
 use engine::archive::{ArchiveTotals, ArchivedOrder};
 use engine::command::{ActivateRules, InitShard};
 use engine::{
-    Batch, Command, EventBlock, INITIAL_RULES_VERSION, Loader, LogTime, MAX_RULES_VERSION, Proposal, Shard,
-    ShardId, codec,
+    Batch, Command, EventBlock, INITIAL_RULES_VERSION, LogTime, MAX_RULES_VERSION, Proposal, Shard, ShardId,
+    SnapshotLoader, codec,
 };
 
 /// The shard id that snapshots are loaded for.
@@ -33,9 +33,9 @@ pub(crate) fn decode_event_block(bytes: &[u8]) -> Option<EventBlock> {
     let (count, whole) = (block.events_after(0).count(), block.slice(&(0..=u64::MAX)));
     let (rest, tail) = (block.events_after(first).count(), block.slice(&(last..=u64::MAX)));
     if block.is_well_formed() {
-        assert_eq!((count, rest), (block.count as usize, block.count as usize - 1));
+        assert_eq!((count, rest), (block.event_count as usize, block.event_count as usize - 1));
         assert_eq!(whole.as_ref(), Some(&block));
-        assert!(tail.is_some_and(|tail| tail.is_well_formed() && tail.count == 1));
+        assert!(tail.is_some_and(|tail| tail.is_well_formed() && tail.event_count == 1));
     }
     Some(block)
 }
@@ -43,14 +43,14 @@ pub(crate) fn decode_event_block(bytes: &[u8]) -> Option<EventBlock> {
 /// Decodes an archived order, reads it as a node does, and checks that it round-trips.
 pub(crate) fn decode_archived_order(bytes: &[u8]) -> Option<ArchivedOrder> {
     let order = codec::decode::<ArchivedOrder>(bytes).ok()?;
-    assert_eq!(ArchiveTotals::of([&order]).order_count(Some(order.view().status)), 1);
+    assert_eq!(ArchiveTotals::from_orders([&order]).order_count(Some(order.view().status)), 1);
     assert_eq!(order.refund_views().len(), order.refund_ids().count());
     assert_eq!(codec::decode(&codec::encode(&order)).as_ref(), Ok(&order));
     Some(order)
 }
 
 /// Applies an arbitrary batch to a new shard and checks the resulting state.
-pub(crate) fn apply(batch: &Batch) {
+pub(crate) fn apply_to_new_shard(batch: &Batch) {
     let mut shard = Shard::new(SHARD);
     let init = Proposal::new(Command::InitShard(InitShard { secret: [5; 16] }));
     let activate = Proposal::new(Command::ActivateRules(ActivateRules { version: MAX_RULES_VERSION }));
@@ -65,7 +65,7 @@ pub(crate) fn apply(batch: &Batch) {
 
 /// Loads a shard from snapshot chunks, each prefixed with a two-byte length.
 pub(crate) fn load_snapshot(bytes: &[u8]) -> Option<Shard> {
-    let (mut loader, mut rest) = (Loader::new(SHARD), bytes);
+    let (mut loader, mut rest) = (SnapshotLoader::new(SHARD), bytes);
     while let Some((len, body)) = rest.split_first_chunk::<2>() {
         let len = usize::from(u16::from_le_bytes(*len)).min(body.len());
         let (chunk, next) = body.split_at(len);
@@ -78,14 +78,14 @@ pub(crate) fn load_snapshot(bytes: &[u8]) -> Option<Shard> {
 
 /// Checks that the incremental state hash is correct and survives a snapshot round trip.
 pub(crate) fn check_hash(shard: &Shard) {
-    assert_eq!(shard.hash(), shard.recomputed_hash());
-    let mut loader = Loader::new(SHARD);
+    assert_eq!(shard.state_hash(), shard.recompute_state_hash());
+    let mut loader = SnapshotLoader::new(SHARD);
     shard.snapshot().chunks().for_each(|chunk| loader.feed(&chunk).expect("a fresh snapshot should load"));
-    assert_eq!(loader.finish().expect("a fresh snapshot should load").hash(), shard.hash());
+    assert_eq!(loader.finish().expect("a fresh snapshot should load").state_hash(), shard.state_hash());
 }
 
 /// Encodes chunks in the format that [`load_snapshot`] reads.
-pub(crate) fn framed(chunks: &[Vec<u8>]) -> Vec<u8> {
+pub(crate) fn frame_chunks(chunks: &[Vec<u8>]) -> Vec<u8> {
     let frame = |chunk: &Vec<u8>| {
         let len = u16::try_from(chunk.len()).unwrap_or(u16::MAX);
         [&len.to_le_bytes()[..], chunk].concat()

@@ -15,18 +15,19 @@ pub use codec::Extension;
 pub use primitives::codec;
 #[cfg(feature = "injected-bugs")]
 pub use primitives::injected_bugs;
-pub use shard::{Availability, Claim, DrawSnapshot, PREFETCH_WINDOW, Shard};
-pub use snapshot::{Loader, PaymentAudit, PaymentTotals, ProductAudit, StateSnapshot};
+pub use shard::{Availability, DrawSnapshot, PREFETCH_WINDOW, Shard, StockClaim};
+pub use snapshot::{PaymentAudit, PaymentTotals, ProductAudit, SnapshotLoader, StateSnapshot};
 pub use state::archive::ArchiveManifest;
-pub use state::erasures::Erasures;
+pub use state::erasures::ErasedBuyers;
 pub use types::{
-    AccountName, AdjustmentId, AmountLimits, Batch, BuyerId, ChargeKind, ChargeLine, Command, CommandResult,
-    ConflictState, ConsumerName, Currency, CustomerId, DeclineCode, Details, DisputeCode, DisputeId, Done,
-    EditReservation, EmailAddress, Event, EventBlock, EventId, EventPayload, Field, Fingerprint, GroupId,
-    INITIAL_RULES_VERSION, IdempotencyScope, ImageUrl, IntentId, InvalidMetadata, LogDuration, LogTime,
-    LongText, MAX_RULES_VERSION, Message, Metadata, MetadataPatch, Money, Name, NextAction, OrderId, Outcome,
-    PaymentMethod, PaymentMode, PaymentReference, ProductFilter, ProductId, ProductStatus, Proposal,
-    ProviderEventId, ProviderRefundId, Query, Reason, Reference, RefundId, Refusal, ReservationId, ReturnId,
-    ReturnUrl, Revenue, SaleTerms, SalesStats, ShardId, ShardResponse, Sku, Stock, SubmitError, access,
-    archive, command, lane, limits, policy, saga, view,
+    AccountName, AdjustmentId, AdjustmentReason, AmountLimits, Batch, BuyerId, ChargeKind, ChargeLine,
+    Command, CommandResult, CommandSuccess, ConflictState, ConsumerName, Currency, CustomerId, DeclineCode,
+    DisputeCode, DisputeId, EditReservation, EmailAddress, Event, EventBlock, EventId, EventPayload, GroupId,
+    INITIAL_RULES_VERSION, IdempotencyFingerprint, IdempotencyScope, ImageUrl, IntentId, InvalidField,
+    InvalidMetadata, LogDuration, LogTime, LongText, MAX_RULES_VERSION, Metadata, MetadataPatch, Money,
+    NextAction, OperatorMessage, OrderId, Outcome, PaymentMethod, PaymentMode, PaymentReference,
+    ProductDetails, ProductFilter, ProductId, ProductName, ProductStatus, Proposal, ProviderEventId,
+    ProviderRefundId, Query, RefundId, Refusal, ReservationId, ReturnId, ReturnUrl, Revenue, SaleTerms,
+    SalesStats, ShardId, ShardResponse, ShopReference, Sku, Stock, SubmitError, archive, command, lane,
+    limits, policy, saga, view, waiting_lists,
 };

@@ -3,33 +3,32 @@
 //! A batch is the commands of one log entry, and log time is the leader's timestamp on it. The rules version
 //! fixes how commands are applied, so that replicas agree during a rolling upgrade.
 
-mod access;
 mod admission;
 mod advance;
 mod apply;
+mod archive_reads;
 mod commands;
 mod context;
-mod history;
 mod holds;
-mod objects;
 mod outbox;
 mod prefetch;
+mod records;
 mod responses;
 mod saga;
 #[cfg(test)]
 mod tests;
 mod views;
+mod waiting_lists;
 
 use std::collections::BTreeMap;
 
-pub use access::DrawSnapshot;
-pub use commands::attempt::{Availability, Claim};
+pub use commands::attempt::{Availability, StockClaim};
 pub use prefetch::PREFETCH_WINDOW;
+pub use waiting_lists::DrawSnapshot;
 
-use crate::state::access::Access;
 use crate::state::archive::{ArchiveManifest, ArchivedUnitsTable};
 use crate::state::buyer::Buyers;
-use crate::state::digest::{DigestSum, Kind, Mixer};
+use crate::state::digest::{DigestKind, DigestMixer, DigestSum};
 use crate::state::erasures::Tombstones;
 use crate::state::idempotency::IdempotencyStore;
 use crate::state::order::Orders;
@@ -40,8 +39,9 @@ use crate::state::refund::Refunds;
 use crate::state::reservation::Reservations;
 use crate::state::saga::Sagas;
 use crate::state::stats::StatsByProduct;
-use crate::state::timers::Timers;
-use crate::types::command::Register;
+use crate::state::timers::ReservationTimers;
+use crate::state::waiting_lists::WaitingLists;
+use crate::types::command::NodeRegister;
 use crate::types::view::ProductView;
 use crate::types::{
     AccountName, EventBlock, INITIAL_RULES_VERSION, LogTime, MAX_RULES_VERSION, ProductId, SalesStats,
@@ -51,7 +51,7 @@ use crate::types::{
 /// The state of one shard. An unpaid reservation takes about 200 bytes with its indexes, timer and buyer, and
 /// an idempotency record about 64 bytes.
 ///
-/// Only [`Shard::apply`] changes it. Equal batches produce equal states, which [`Shard::hash`] can verify.
+/// Only [`Shard::apply`] changes it. Equal batches produce equal states, which [`Shard::state_hash`] can verify.
 pub struct Shard {
     pub(crate) id: ShardId,
     pub(crate) now: LogTime,
@@ -68,7 +68,7 @@ pub struct Shard {
     pub(crate) orders: Orders,
     pub(crate) refunds: Refunds,
     pub(crate) idempotency: IdempotencyStore,
-    pub(crate) timers: Timers,
+    pub(crate) timers: ReservationTimers,
     pub(crate) pending_tasks: PendingTaskIndex,
     /// The event consumers and their positions in the event stream.
     pub(crate) outbox: Outbox,
@@ -85,11 +85,11 @@ pub struct Shard {
     /// Records of the buyers whose personal data was erased.
     pub(crate) tombstones: Tombstones,
     /// The queues (waiting rooms), waitlists and draws (lotteries), which decide who may reserve.
-    pub(crate) access: Access,
+    pub(crate) waiting_lists: WaitingLists,
     /// For each payment provider account, the time up to which its events have been handled.
     pub(crate) provider_cursors: BTreeMap<AccountName, LogTime>,
     /// A compare-and-set value that the shard stores for the node and does not interpret.
-    pub(crate) register: Register,
+    pub(crate) cas_value: NodeRegister,
     pub(crate) stats: StatsByProduct,
     /// The sum of all object digests. A changed product's digest is updated at the end of the batch.
     pub(crate) digest: DigestSum,
@@ -112,7 +112,7 @@ impl Shard {
             orders: Orders::default(),
             refunds: Refunds::default(),
             idempotency: IdempotencyStore::default(),
-            timers: Timers::default(),
+            timers: ReservationTimers::default(),
             pending_tasks: PendingTaskIndex::default(),
             outbox: Outbox::default(),
             event_blocks: Vec::new(),
@@ -120,9 +120,9 @@ impl Shard {
             archive: ArchiveManifest::default(),
             archived_units: ArchivedUnitsTable::default(),
             tombstones: Tombstones::default(),
-            access: Access::default(),
+            waiting_lists: WaitingLists::default(),
             provider_cursors: BTreeMap::new(),
-            register: Register::default(),
+            cas_value: NodeRegister::default(),
             stats: StatsByProduct::default(),
             digest: DigestSum::default(),
         }
@@ -163,24 +163,24 @@ impl Shard {
         self.provider_cursors.get(account).copied()
     }
 
-    pub fn register(&self) -> &Register {
-        &self.register
+    pub fn cas_value(&self) -> &NodeRegister {
+        &self.cas_value
     }
 
     /// Returns the state hash in O(1). It depends only on the content and is maintained incrementally.
-    pub fn hash(&self) -> u64 {
+    pub fn state_hash(&self) -> u64 {
         scalars_digest(self.now, self.rules_version, self.secret, self.event_sequence)
             .wrapping_add(self.digest.sum())
     }
 
     /// Recomputes the state hash from every object, for tests and audits. Cost: O(state size).
-    pub fn recomputed_hash(&self) -> u64 {
-        self.snapshot().recomputed_hash()
+    pub fn recompute_state_hash(&self) -> u64 {
+        self.snapshot().recompute_state_hash()
     }
 
     /// Iterates over all products in id order.
     pub fn products(&self) -> impl Iterator<Item = ProductView> {
-        self.products.in_id_order().map(|product| product.view(self.now))
+        self.products.iter_by_id().map(|product| product.view(self.now))
     }
 
     pub fn product(&self, id: &ProductId) -> Option<ProductView> {
@@ -211,6 +211,9 @@ pub(crate) fn scalars_digest(
     secret: Option<[u8; 16]>,
     event_sequence: u64,
 ) -> u64 {
-    let mix = Mixer::new(Kind::Scalars).word(now.0).word(u64::from(rules_version)).word(event_sequence);
-    secret.map_or(mix, |secret| mix.id(secret)).finish()
+    let mix = DigestMixer::new(DigestKind::Scalars)
+        .mix_u64(now.0)
+        .mix_u64(u64::from(rules_version))
+        .mix_u64(event_sequence);
+    secret.map_or(mix, |secret| mix.mix_id(secret)).finish()
 }

@@ -12,7 +12,7 @@ mod script;
 
 use std::path::{Path, PathBuf};
 
-use script::World;
+use script::ScriptSession;
 
 #[test]
 fn scripts_match_expected_output() {
@@ -20,7 +20,7 @@ fn scripts_match_expected_output() {
     let mut mismatches = Vec::new();
     for path in script_paths() {
         let text = std::fs::read_to_string(&path).expect("failed to read the script");
-        let actual = script::run(&path, &text, World::new());
+        let actual = script::run(&path, &text, ScriptSession::new());
         if actual == text {
             continue;
         }
@@ -43,16 +43,16 @@ fn scripts_match_expected_output() {
 fn snapshot_reloads_do_not_change_script_output() {
     for path in script_paths() {
         let text = std::fs::read_to_string(&path).expect("failed to read the script");
-        let plain = script::run(&path, &text, World::new());
-        let reloaded = script::run(&path, &text, World::with_reloads());
+        let plain = script::run(&path, &text, ScriptSession::new());
+        let reloaded = script::run(&path, &text, ScriptSession::with_reloads());
         assert!(plain == reloaded, "{}\n{}", path.display(), script::diff(&plain, &reloaded));
     }
 }
 
 /// Prefixes of the refusals that the scripts must cover. Invariant violations and the limits on products and
-/// provider cursors are impractical to script, so `engine/bounds.rs` and the unit tests of `shard` cover
+/// provider cursors are impractical to script, so `engine/limits.rs` and the unit tests of `shard` cover
 /// them.
-const REFUSALS: [&str; 101] = [
+const REQUIRED_REFUSALS: [&str; 101] = [
     "not ready",
     "too late",
     "too many keys",
@@ -162,7 +162,7 @@ fn scripts_cover_every_refusal() {
         .iter()
         .map(|path| std::fs::read_to_string(path).expect("failed to read the script"))
         .collect();
-    let missing = REFUSALS.iter().filter(|refusal| !texts.contains(&format!("refused: {refusal}")));
+    let missing = REQUIRED_REFUSALS.iter().filter(|refusal| !texts.contains(&format!("refused: {refusal}")));
     let missing: Vec<&&str> = missing.collect();
     assert!(missing.is_empty(), "{missing:#?}");
 }

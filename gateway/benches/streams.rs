@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use axum::body::Body;
 use axum::http::{Method, Request};
-use gateway::{App, BuyerAuth, Config, ConnectionConfig, Role, Tokens, serve};
+use gateway::{ApiTokens, App, BuyerAuth, Config, ConnectionConfig, Role, serve};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use rustix::time::ClockId;
 use subscribers::{clock_ms, now_ms};
@@ -31,8 +31,8 @@ use tower::ServiceExt;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// File descriptors reserved for uses other than streams.
-const RESERVED_FILES: u64 = 50;
-const CHANGES: u64 = 20;
+const RESERVED_FILE_DESCRIPTORS: u64 = 50;
+const STOCK_CHANGE_COUNT: u64 = 20;
 /// Idle period that covers one heartbeat on every stream.
 const IDLE_PERIOD: Duration = Duration::from_secs(15);
 
@@ -45,7 +45,7 @@ fn main() {
         return subscribers::run(&arguments[flag_index + 1], arguments[flag_index + 2].parse().unwrap());
     }
     let requested = arguments.iter().filter_map(|argument| argument.parse().ok()).next().unwrap_or(20_000);
-    let count = requested.min(files_max - RESERVED_FILES);
+    let count = requested.min(files_max - RESERVED_FILE_DESCRIPTORS);
     tokio::runtime::Runtime::new().unwrap().block_on(run(count));
 }
 
@@ -58,7 +58,7 @@ fn raise_open_file_limit() -> u64 {
 }
 
 async fn run(count: u64) {
-    let app = app();
+    let app = build_app();
     send(&app, Method::PUT, "/v1/products/phone", "", PRODUCT_BODY).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
@@ -81,13 +81,13 @@ async fn run(count: u64) {
     println!("per stream: {:.1} KiB", (kib_after - kib_before) as f64 / count as f64);
 
     let (mut latencies, cpu_before) = (Vec::new(), cpu_ms());
-    for change in 1..=CHANGES {
+    for change in 1..=STOCK_CHANGE_COUNT {
         let started_at = now_ms();
         send(&app, Method::POST, "/v1/products/phone/reservations", &format!("b-{change}"), RESERVATION_BODY)
             .await;
         latencies.push(lines.next().unwrap().parse::<f64>().unwrap() - started_at);
     }
-    let cpu = (cpu_ms() - cpu_before) / CHANGES as f64;
+    let cpu = (cpu_ms() - cpu_before) / STOCK_CHANGE_COUNT as f64;
     latencies.sort_by(f64::total_cmp);
     let (median, max) = (latencies[latencies.len() / 2], latencies[latencies.len() - 1]);
     println!("fan-out latency: median {median:.0} ms, max {max:.0} ms; {cpu:.0} ms of CPU time per change");
@@ -105,8 +105,8 @@ const PRODUCT_BODY: &str =
     r#"{"name":"Phone","price":{"amount":1,"currency":"usd"},"stock":1000,"payment":"external"}"#;
 const RESERVATION_BODY: &str = r#"{"quantity":1}"#;
 
-fn app() -> App {
-    let mut tokens = Tokens::default();
+fn build_app() -> App {
+    let mut tokens = ApiTokens::default();
     tokens.add(Role::Admin, "admin").unwrap();
     let connection_config = ConnectionConfig { connections_max: 1 << 20, ..ConnectionConfig::default() };
     let config = Config {
@@ -116,7 +116,7 @@ fn app() -> App {
         streams_max: 1 << 20,
         ..Config::default()
     };
-    backend::FakeBackend::new().gateway(config).app()
+    backend::FakeBackend::new().into_gateway(config).public_app()
 }
 
 async fn send(app: &App, method: Method, path: &str, buyer: &str, body: &'static str) {

@@ -1,10 +1,10 @@
 //! The API names of engine enums.
 
-use engine::access::{DrawPhase, ModeKind, QueueState};
 use engine::view::{CaptureStatus, OrderStatus, PaymentStatus, RefundStatus, ReservationStatus};
+use engine::waiting_lists::{DrawPhase, QueueState, SaleModeKind};
 use engine::{ChargeKind, PaymentMode, ProductStatus};
 
-use crate::shop::PaymentForm;
+use crate::sale_page::PaymentFormKind;
 
 /// An enum whose variants appear as strings in the API.
 pub(crate) trait ApiEnum: Copy + 'static {
@@ -20,7 +20,7 @@ pub(crate) trait ApiEnum: Copy + 'static {
     }
 
     /// Describes the valid names, for error messages.
-    fn expected() -> String {
+    fn describe_valid_names() -> String {
         let names: Vec<String> =
             Self::ALL.iter().map(|variant| format!("\"{}\"", variant.api_name())).collect();
         format!("one of {}", names.join(", "))
@@ -96,7 +96,7 @@ api_enum!(PaymentMode {
     None => "none",
 });
 
-api_enum!(PaymentForm {
+api_enum!(PaymentFormKind {
     Stripe => "stripe",
     TestCards => "test_cards",
 });
@@ -108,7 +108,7 @@ api_enum!(ChargeKind {
     Discount => "discount",
 });
 
-api_enum!(ModeKind {
+api_enum!(SaleModeKind {
     Open => "open",
     Queue => "queue",
     Draw => "draw",

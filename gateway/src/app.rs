@@ -20,15 +20,17 @@ use prometheus_client::metrics::gauge::Gauge;
 use telemetry::traces::Span;
 use tower::{Service, ServiceExt};
 
-use crate::body::{RequestBody, UnreadBody};
+use crate::backend_api::SubmitError;
+use crate::body::{BodyDrainer, RequestBody};
 use crate::context::DrainFlag;
 use crate::cors::Cors;
-use crate::limits::{AdaptiveBackoff, Admitted, ClientAddr, ClientPermit, Limiter, payment_step};
+use crate::limits::{
+    AdaptiveBackoff, AdmittedRequest, ClientAddr, ClientPermit, Limiter, classify_payment_request,
+};
 use crate::metrics::Metrics;
-use crate::port::SubmitError;
 use crate::problem::Problem;
 use crate::request_id::RequestId;
-use crate::routes::{self, BoxResponseFuture, FastPath};
+use crate::routes::{self, BoxResponseFuture, FastPathHandler};
 use crate::server::ConnectionConfig;
 use crate::streams::StreamPublisher;
 
@@ -41,7 +43,7 @@ pub struct App(Arc<AppState>);
 pub(crate) struct AppState {
     pub(crate) router: Router,
     /// Handler that serves the most frequent requests without the router, if this listener accepts them.
-    pub(crate) fast_path: Option<FastPath>,
+    pub(crate) fast_path: Option<FastPathHandler>,
     /// `None` on a listener without rate limits.
     pub(crate) limiter: Option<Arc<Limiter>>,
     pub(crate) metrics: Metrics,
@@ -122,7 +124,7 @@ impl App {
         peer: Option<IpAddr>,
         request: http::Request<B>,
     ) -> impl Future<Output = Response> {
-        let (mut request, unread) = UnreadBody::wrap(request);
+        let (mut request, unread) = BodyDrainer::wrap(request);
         trim_trailing_slash(request.uri_mut());
         if self.0.ignores_cookies {
             request.headers_mut().remove(COOKIE);
@@ -130,10 +132,10 @@ impl App {
         let request_id = RequestId::from_headers(request.headers());
         let origin = self.0.cors.allowed_origin(request.headers());
         let early_response =
-            self.0.cors.preflight(&request).or_else(|| head_check.err().map(Problem::into_response));
+            self.0.cors.preflight_response(&request).or_else(|| head_check.err().map(Problem::into_response));
         let future = match early_response {
             Some(response) => Either::Left(ready(response)),
-            None => Either::Right(request_id.scope(self.clone().with_logging(peer, request))),
+            None => Either::Right(request_id.scope(self.clone().respond_with_logging(peer, request))),
         };
         future.then(async move |mut response| {
             unread.drain().await;
@@ -143,13 +145,13 @@ impl App {
         })
     }
 
-    fn with_logging(self, peer: Option<IpAddr>, request: Request) -> impl Future<Output = Response> {
+    fn respond_with_logging(self, peer: Option<IpAddr>, request: Request) -> impl Future<Output = Response> {
         if !tracing::enabled!(tracing::Level::DEBUG) {
-            return Either::Left(self.with_rate_limits(peer, request));
+            return Either::Left(self.respond_with_rate_limits(peer, request));
         }
         let (method, path) = (request.method().clone(), loggable_path(request.uri().path()).to_owned());
         let started_at = Instant::now();
-        Either::Right(Box::pin(self.with_rate_limits(peer, request)).map(move |response| {
+        Either::Right(Box::pin(self.respond_with_rate_limits(peer, request)).map(move |response| {
             let (status, micros) = (response.status().as_u16(), started_at.elapsed().as_micros());
             tracing::debug!(%method, path, status, made = created_location(&response), micros, "request answered");
             response
@@ -157,13 +159,17 @@ impl App {
     }
 
     #[expect(clippy::manual_async_fn, reason = "an `async fn` would store the request twice")]
-    fn with_rate_limits(self, peer: Option<IpAddr>, request: Request) -> impl Future<Output = Response> {
+    fn respond_with_rate_limits(
+        self,
+        peer: Option<IpAddr>,
+        request: Request,
+    ) -> impl Future<Output = Response> {
         async move {
             let path = request.uri().path();
-            let admitted = match self.0.limiter.as_ref().filter(|_| !is_monitoring(path)) {
+            let admitted = match self.0.limiter.as_ref().filter(|_| !is_monitoring_path(path)) {
                 // A monitoring endpoint or the admin listener. Letting the caller request tracing is safe
                 // here: monitoring is never traced, and only operators use the admin listener.
-                None => Ok(Admitted { may_request_trace: true, ..Admitted::default() }),
+                None => Ok(AdmittedRequest { may_request_trace: true, ..AdmittedRequest::default() }),
                 Some(limiter) if is_provider_webhook(path) => {
                     Ok(limiter.admit_webhook(peer, request.headers()))
                 }
@@ -171,22 +177,26 @@ impl App {
                 // A shared cache stores these responses, so they must not carry one client's rate limit
                 // headers.
                 Some(limiter) if routes::is_public_download(&request) => limiter
-                    .admit(peer, request.headers())
-                    .map(|admitted| Admitted { quota: None, ..admitted }),
-                Some(limiter) => match payment_step(&request) {
+                    .admit_request(peer, request.headers())
+                    .map(|admitted| AdmittedRequest { quota: None, ..admitted }),
+                Some(limiter) => match classify_payment_request(&request) {
                     Some(step) => limiter.admit_payment(step, peer, request.headers()),
-                    None => limiter.admit(peer, request.headers()),
+                    None => limiter.admit_request(peer, request.headers()),
                 },
             };
-            let Admitted { client, quota, may_request_trace } = match admitted {
+            let AdmittedRequest { client, quota, may_request_trace } = match admitted {
                 Ok(admitted) => admitted,
                 Err(problem) => return problem.into_response(),
             };
             let mut response = match start_span(&request, may_request_trace) {
-                None => self.with_load_shedding(client, request).await,
+                None => self.respond_with_load_shedding(client, request).await,
                 // Boxed so that it does not enlarge the future of untraced requests.
                 span => {
-                    Box::pin(telemetry::traces::in_span(span, self.with_load_shedding(client, request))).await
+                    Box::pin(telemetry::traces::in_span(
+                        span,
+                        self.respond_with_load_shedding(client, request),
+                    ))
+                    .await
                 }
             };
             if let Some(quota) = quota {
@@ -198,14 +208,18 @@ impl App {
 
     /// Routes the request, or sheds it if too many are in flight. Consumes the request before creating the
     /// future, so that each layer does not store its own copy.
-    fn with_load_shedding(&self, client: Option<IpAddr>, request: Request) -> impl Future<Output = Response> {
+    fn respond_with_load_shedding(
+        &self,
+        client: Option<IpAddr>,
+        request: Request,
+    ) -> impl Future<Output = Response> {
         let admitted =
             self.acquire_permit(client, &request).map(|permit| (permit, self.route(client, request)));
         async move {
             let Some((_permit, future)) = admitted else {
-                self.0.metrics.shed.inc();
+                self.0.metrics.requests_shed.inc();
                 let retry_secs = self.0.backoff.record_rejection();
-                return Problem::from(SubmitError::Overloaded).retry_after(retry_secs).into_response();
+                return Problem::from(SubmitError::Overloaded).with_retry_after(retry_secs).into_response();
             };
             let response = AssertUnwindSafe(future).catch_unwind().await.unwrap_or_else(|panic| {
                 self.report_panic(&*panic);
@@ -226,12 +240,17 @@ impl App {
             request.extensions_mut().insert(ClientAddr(client));
         }
         let payment =
-            self.0.limiter.as_ref().filter(|_| payment_step(&request).is_some()).and_then(|limiter| {
-                Some((limiter.payments.start(client, request.headers())?, Arc::clone(limiter)))
-            });
+            self.0.limiter.as_ref().filter(|_| classify_payment_request(&request).is_some()).and_then(
+                |limiter| {
+                    Some((
+                        limiter.payment_priority.take_client_token(client, request.headers())?,
+                        Arc::clone(limiter),
+                    ))
+                },
+            );
         Box::pin(self.0.router.clone().oneshot(request).map(|Ok(response)| {
             if let Some((token, limiter)) = payment {
-                limiter.payments.finish(&token, response.status());
+                limiter.payment_priority.return_client_token(&token, response.status());
             }
             response
         }))
@@ -248,23 +267,23 @@ impl App {
         let permit = InFlightPermit(self.0.in_flight.clone());
         let excess = permit.0.inc() - self.0.in_flight_max;
         let is_admitted = excess < 0
-            || is_monitoring(path)
+            || is_monitoring_path(path)
             || (excess < PAYMENT_HEADROOM && self.has_payment_priority(client, request))
             || (excess < OPERATOR_HEADROOM && self.is_operator(request));
         is_admitted.then_some(permit)
     }
 
     fn has_payment_priority(&self, client: Option<IpAddr>, request: &Request) -> bool {
-        payment_step(request).is_some()
+        classify_payment_request(request).is_some()
             && self
                 .0
                 .limiter
                 .as_ref()
-                .is_some_and(|limiter| limiter.payments.applies_to(client, request.headers()))
+                .is_some_and(|limiter| limiter.payment_priority.applies_to(client, request.headers()))
     }
 
     fn is_operator(&self, request: &Request) -> bool {
-        self.0.limiter.as_ref().is_some_and(|limiter| limiter.is_operator(request.headers()))
+        self.0.limiter.as_ref().is_some_and(|limiter| limiter.has_operator_token(request.headers()))
     }
 
     /// Counts and logs a handler panic.
@@ -301,7 +320,7 @@ fn loggable_path(path: &str) -> &str {
 }
 
 /// Returns whether `path` is a health probe or the metrics endpoint.
-fn is_monitoring(path: &str) -> bool {
+fn is_monitoring_path(path: &str) -> bool {
     matches!(path, "/healthz" | "/readyz" | "/metrics")
 }
 
@@ -314,7 +333,7 @@ fn is_provider_webhook(path: &str) -> bool {
 /// Starts the request's span if it is sampled. Runs after rate limiting, because a trusted caller can ask for
 /// all its requests to be traced.
 fn start_span(request: &Request, may_request_trace: bool) -> Option<Span> {
-    if is_monitoring(request.uri().path()) {
+    if is_monitoring_path(request.uri().path()) {
         return None;
     }
     let parent = || request.headers().get("traceparent").and_then(|parent| parent.to_str().ok());

@@ -19,7 +19,7 @@ pub(crate) struct Asset {
     pub(crate) gzipped: &'static [u8],
     /// A hash of the content. A URL that includes it can be cached forever.
     pub(crate) version: String,
-    inflated: OnceLock<Option<Bytes>>,
+    decompressed: OnceLock<Option<Bytes>>,
 }
 
 impl Assets {
@@ -29,7 +29,7 @@ impl Assets {
             name,
             gzipped,
             version: hex::encode(&digest(&SHA256, gzipped).as_ref()[..8]),
-            inflated: OnceLock::new(),
+            decompressed: OnceLock::new(),
         });
         Assets(assets.collect())
     }
@@ -66,11 +66,11 @@ impl Asset {
 
     /// Returns the uncompressed content, or `None` if the file is not valid gzip. Browsers accept gzip and
     /// never need this content, so it is computed on first use.
-    pub(crate) fn inflated(&self) -> Option<Bytes> {
+    pub(crate) fn decompressed(&self) -> Option<Bytes> {
         let inflate = || {
             let mut content = Vec::new();
             GzDecoder::new(self.gzipped).read_to_end(&mut content).ok().map(|_| content.into())
         };
-        self.inflated.get_or_init(inflate).clone()
+        self.decompressed.get_or_init(inflate).clone()
     }
 }

@@ -3,10 +3,10 @@
 
 use std::sync::LazyLock;
 
-use telemetry::metrics::Scale;
+use telemetry::metrics::BucketLayout;
 
+use crate::backend_api::AttemptCounts;
 use crate::metrics::Metrics;
-use crate::port::AttemptCounts;
 use crate::routes::ATTEMPT_PATHS;
 
 /// A handle to a gateway's counters. It does not keep the backend alive.
@@ -19,15 +19,15 @@ impl AttemptCounters {
         // Counts of requests that were refused before their route was known. During a sale, most such
         // requests are attempts.
         let before_routing = [
-            ("shed_before_routing", metrics.shed.get()),
+            ("shed_before_routing", metrics.requests_shed.get()),
             ("limited_before_routing", metrics.refusal_count("ip") + metrics.refusal_count("global")),
         ];
         let outcomes = metrics.attempt_outcomes().chain(before_routing).filter(|(_, count)| *count > 0);
         let outcomes = outcomes.map(|(outcome, count)| (outcome.to_owned(), count)).collect();
         let mut latency_buckets = vec![0; latency_bounds_ms().len() + 1];
-        for histogram in ATTEMPT_PATHS.iter().flat_map(|path| metrics.latencies("POST", path)) {
+        for histogram in ATTEMPT_PATHS.iter().flat_map(|path| metrics.latency_histograms("POST", path)) {
             let snapshot = histogram.snapshot();
-            latency_buckets.iter_mut().zip(snapshot.counts()).for_each(|(sum, count)| *sum += count);
+            latency_buckets.iter_mut().zip(snapshot.bucket_counts()).for_each(|(sum, count)| *sum += count);
         }
         AttemptCounts { started_at: metrics.started_at, outcomes, latency_buckets }
     }
@@ -36,6 +36,6 @@ impl AttemptCounters {
 /// Returns the upper bound of each latency bucket except the last, which has none.
 pub(crate) fn latency_bounds_ms() -> &'static [f64] {
     static BOUNDS: LazyLock<Vec<f64>> =
-        LazyLock::new(|| Scale::LATENCY.recorded_bounds().iter().map(|&us| us as f64 / 1e3).collect());
+        LazyLock::new(|| BucketLayout::LATENCY.recorded_bounds().iter().map(|&us| us as f64 / 1e3).collect());
     &BOUNDS
 }

@@ -2,23 +2,26 @@
 
 use std::sync::Arc;
 
-use crate::port::{ClusterAdmin, FairAccess, ImportPlanner, Inventory, Lists, Payments, Sinks, Statistics};
+use crate::backend_api::{
+    ClusterAdmin, ImportPlanner, Inventory, ListReader, PaymentProvider, SinkAdmin, StatsSource,
+    WaitingListBackend,
+};
 
 /// Access to each backend trait implementation.
-pub(crate) trait Ports: Send + Sync + 'static {
+pub(crate) trait BackendServices: Send + Sync + 'static {
     type Inventory: Inventory;
-    type Lists: Lists;
+    type Lists: ListReader;
     type ClusterAdmin: ClusterAdmin;
-    type Payments: Payments;
+    type Payments: PaymentProvider;
 
     fn inventory(&self) -> &Self::Inventory;
     fn lists(&self) -> &Self::Lists;
     fn cluster_admin(&self) -> &Self::ClusterAdmin;
     fn payments(&self) -> &Self::Payments;
-    fn sinks(&self) -> &dyn Sinks;
-    fn access(&self) -> &dyn FairAccess;
+    fn sinks(&self) -> &dyn SinkAdmin;
+    fn waiting_lists(&self) -> &dyn WaitingListBackend;
     fn imports(&self) -> &dyn ImportPlanner;
-    fn statistics(&self) -> &dyn Statistics;
+    fn statistics(&self) -> &dyn StatsSource;
 }
 
 /// The backend implementations that a gateway calls.
@@ -31,14 +34,16 @@ pub struct Backend<I, L, C, P> {
     /// The payment provider.
     pub payments: Arc<P>,
     /// Delivery of events to webhooks, PostgreSQL and Kafka.
-    pub sinks: Arc<dyn Sinks>,
+    pub sinks: Arc<dyn SinkAdmin>,
     /// Queues, waitlists and draws (lotteries).
-    pub access: Arc<dyn FairAccess>,
+    pub waiting_lists: Arc<dyn WaitingListBackend>,
     pub imports: Arc<dyn ImportPlanner>,
-    pub statistics: Arc<dyn Statistics>,
+    pub statistics: Arc<dyn StatsSource>,
 }
 
-impl<I: Inventory, L: Lists, C: ClusterAdmin, P: Payments> Ports for Backend<I, L, C, P> {
+impl<I: Inventory, L: ListReader, C: ClusterAdmin, P: PaymentProvider> BackendServices
+    for Backend<I, L, C, P>
+{
     type Inventory = I;
     type Lists = L;
     type ClusterAdmin = C;
@@ -60,19 +65,19 @@ impl<I: Inventory, L: Lists, C: ClusterAdmin, P: Payments> Ports for Backend<I, 
         &self.payments
     }
 
-    fn sinks(&self) -> &dyn Sinks {
+    fn sinks(&self) -> &dyn SinkAdmin {
         &*self.sinks
     }
 
-    fn access(&self) -> &dyn FairAccess {
-        &*self.access
+    fn waiting_lists(&self) -> &dyn WaitingListBackend {
+        &*self.waiting_lists
     }
 
     fn imports(&self) -> &dyn ImportPlanner {
         &*self.imports
     }
 
-    fn statistics(&self) -> &dyn Statistics {
+    fn statistics(&self) -> &dyn StatsSource {
         &*self.statistics
     }
 }

@@ -5,10 +5,10 @@ use std::time::Duration;
 use crate::assets::Assets;
 use crate::challenge::ChallengeConfig;
 use crate::cors::Cors;
-use crate::identity::{BuyerAuth, Tokens};
-use crate::limits::Limits;
+use crate::identity::{ApiTokens, BuyerAuth};
+use crate::limits::LimiterConfig;
+use crate::sale_page::SalePageConfig;
 use crate::server::ConnectionConfig;
-use crate::shop::ShopConfig;
 
 #[derive(Clone, Debug)]
 pub struct Config {
@@ -16,7 +16,7 @@ pub struct Config {
     pub cluster_name: String,
     pub buyer_auth: BuyerAuth,
     /// API tokens and their roles.
-    pub tokens: Tokens,
+    pub tokens: ApiTokens,
     /// Maximum time from receiving a request's headers to its response.
     pub request_timeout: Duration,
     /// Maximum number of concurrent requests. Further requests are shed.
@@ -25,17 +25,17 @@ pub struct Config {
     pub streams_max: usize,
     /// Maximum size of a request body.
     pub body_bytes_max: usize,
-    pub limits: Limits,
+    pub limits: LimiterConfig,
     /// Conditions under which a reservation request requires a solved anti-bot challenge.
     pub challenges: ChallengeConfig,
     /// Listener that serves the operator routes and metrics.
-    pub operator_routes: OperatorRoutes,
+    pub operator_listener: OperatorListener,
     /// Origins allowed to call the public listener from a browser.
     pub cors: Cors,
     /// Scripts, stylesheets and images of the web pages.
     pub assets: Assets,
     /// The hosted sale page, or `None` if it is off.
-    pub shop: Option<ShopConfig>,
+    pub sale_page: Option<SalePageConfig>,
     pub connection_config: ConnectionConfig,
 }
 
@@ -44,17 +44,17 @@ impl Default for Config {
         Config {
             cluster_name: String::new(),
             buyer_auth: BuyerAuth::Service,
-            tokens: Tokens::default(),
+            tokens: ApiTokens::default(),
             request_timeout: Duration::from_secs(5),
             in_flight_max: 20_000,
             streams_max: 10_000,
             body_bytes_max: 16 * 1024,
-            limits: Limits::default(),
+            limits: LimiterConfig::default(),
             challenges: ChallengeConfig::default(),
-            operator_routes: OperatorRoutes::PublicListener,
+            operator_listener: OperatorListener::PublicListener,
             cors: Cors::default(),
             assets: Assets::default(),
-            shop: None,
+            sale_page: None,
             connection_config: ConnectionConfig::default(),
         }
     }
@@ -62,7 +62,7 @@ impl Default for Config {
 
 /// Listener that serves the operator routes and metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum OperatorRoutes {
+pub enum OperatorListener {
     /// The listener that also serves buyers.
     PublicListener,
     /// Only a separate listener, which runs [`Gateway::admin_app`](crate::Gateway::admin_app).

@@ -14,48 +14,48 @@ use futures_util::future::try_join_all;
 use prometheus_client::registry::Registry;
 use tokio::sync::Semaphore;
 
-use crate::access_cache::AccessCache;
 use crate::assets::Assets;
-use crate::backend::Ports;
-use crate::challenge::Challenger;
+use crate::backend::BackendServices;
+use crate::backend_api::{BatchSubmission, CommandResult, CommandSubmission, Inventory, SubmitError};
+use crate::challenge::ChallengeEnforcer;
+use crate::group_status_cache::GroupStatusCache;
 use crate::identity::{Authenticator, Role};
 use crate::limits::{BatchCapacity, Limiter};
 use crate::metrics::Metrics;
-use crate::port::{BatchSubmission, CommandResult, Inventory, Submission, SubmitError};
 use crate::problem::Problem;
-use crate::shop::Shop;
+use crate::sale_page::SalePageState;
+use crate::stream_ticket::{StreamUrlKeys, StreamUrlSigner};
 use crate::streams::StreamHub;
-use crate::ticket::{TicketKeys, UrlSigner};
 use crate::time;
 
 /// Extra time that a backend call gets after its deadline. Backends enforce deadlines themselves; this
 /// catches one that hangs.
 const DEADLINE_GRACE: Duration = Duration::from_millis(250);
 
-/// A reference-counted handle to [`Shared`].
-pub(crate) struct Context<P>(Arc<Shared<P>>);
+/// A reference-counted handle to [`HandlerState`].
+pub(crate) struct HandlerContext<P>(Arc<HandlerState<P>>);
 
 /// State shared by all handlers.
-pub(crate) struct Shared<P> {
+pub(crate) struct HandlerState<P> {
     pub(crate) cluster_name: String,
-    pub(crate) ports: P,
+    pub(crate) backend: P,
     pub(crate) assets: Assets,
     /// Whether the listeners serve HTTPS.
     pub(crate) is_tls: bool,
     pub(crate) authenticator: Authenticator,
     pub(crate) limiter: Arc<Limiter>,
     pub(crate) batch_capacity: BatchCapacity,
-    pub(crate) challenger: Challenger,
+    pub(crate) challenge_enforcer: ChallengeEnforcer,
     pub(crate) metrics: Metrics,
     pub(crate) registry: Arc<Mutex<Registry>>,
     pub(crate) drain_flag: DrainFlag,
     pub(crate) streams: StreamHub,
     /// The public state of each group's queue or draw (lottery).
-    pub(crate) access_cache: AccessCache,
+    pub(crate) group_status_cache: GroupStatusCache,
     /// The hosted sale page.
-    pub(crate) shop: Shop,
+    pub(crate) sale_page: SalePageState,
     /// Each shard's key for signing stream URLs.
-    pub(crate) ticket_keys: TicketKeys,
+    pub(crate) stream_url_keys: StreamUrlKeys,
     pub(crate) request_timeout: Duration,
     pub(crate) body_bytes_max: usize,
     /// Limits concurrent payment provider webhooks, whose bodies are large and are read before the sender is
@@ -86,34 +86,34 @@ impl DrainFlag {
     }
 }
 
-impl<P> Context<P> {
-    pub(crate) fn new(shared: Shared<P>) -> Context<P> {
-        Context(Arc::new(shared))
+impl<P> HandlerContext<P> {
+    pub(crate) fn new(shared: HandlerState<P>) -> HandlerContext<P> {
+        HandlerContext(Arc::new(shared))
     }
 }
 
-impl<P> Clone for Context<P> {
-    fn clone(&self) -> Context<P> {
-        Context(Arc::clone(&self.0))
+impl<P> Clone for HandlerContext<P> {
+    fn clone(&self) -> HandlerContext<P> {
+        HandlerContext(Arc::clone(&self.0))
     }
 }
 
-impl<P> Deref for Context<P> {
-    type Target = Shared<P>;
+impl<P> Deref for HandlerContext<P> {
+    type Target = HandlerState<P>;
 
-    fn deref(&self) -> &Shared<P> {
+    fn deref(&self) -> &HandlerState<P> {
         &self.0
     }
 }
 
-impl<P: Ports> Context<P> {
+impl<P: BackendServices> HandlerContext<P> {
     pub(crate) fn shard_of(&self, product: &ProductId) -> ShardId {
-        product.shard(self.ports.inventory().shard_count())
+        product.shard(self.backend.inventory().shard_count())
     }
 
     /// Returns `shard` if it exists, and `not_found` otherwise. Use it for a shard number taken from an id.
-    pub(crate) fn check_shard(&self, shard: ShardId) -> Result<ShardId, Problem> {
-        if shard.0 < self.ports.inventory().shard_count() { Ok(shard) } else { Err(Problem::not_found()) }
+    pub(crate) fn check_shard_exists(&self, shard: ShardId) -> Result<ShardId, Problem> {
+        if shard.0 < self.backend.inventory().shard_count() { Ok(shard) } else { Err(Problem::not_found()) }
     }
 
     /// Submits a command and waits for its result.
@@ -126,11 +126,11 @@ impl<P: Ports> Context<P> {
         scope: Option<IdempotencyScope>,
         deadline: Instant,
     ) -> impl Future<Output = Result<CommandOutput, Problem>> {
-        let submission = self.submission(shard, command, scope, deadline);
-        self.command_output(shard, deadline, self.ports.inventory().submit(submission))
+        let submission = self.build_submission(shard, command, scope, deadline);
+        self.await_command_output(shard, deadline, self.backend.inventory().submit(submission))
     }
 
-    /// Like [`Context::submit`], but has no effect if the leader refused a request with the same idempotency
+    /// Like [`HandlerContext::submit`], but has no effect if the leader refused a request with the same idempotency
     /// key after `arrived_at`.
     pub(crate) fn submit_delayed(
         &self,
@@ -139,11 +139,12 @@ impl<P: Ports> Context<P> {
         arrived_at: Instant,
         deadline: Instant,
     ) -> impl Future<Output = Result<CommandOutput, Problem>> {
-        let submission = Submission { shard, command, scope: Some(scope), arrived_at, deadline };
-        self.command_output(shard, deadline, self.ports.inventory().submit_delayed(submission))
+        let submission =
+            CommandSubmission { shard, command, idempotency_scope: Some(scope), arrived_at, deadline };
+        self.await_command_output(shard, deadline, self.backend.inventory().submit_delayed(submission))
     }
 
-    /// Like [`Context::submit`], for several commands of one shard. Returns one result per command.
+    /// Like [`HandlerContext::submit`], for several commands of one shard. Returns one result per command.
     pub(crate) async fn submit_all(
         &self,
         shard: ShardId,
@@ -153,17 +154,17 @@ impl<P: Ports> Context<P> {
         let count = commands.len();
         let submission =
             BatchSubmission { shard, commands, arrived_at: self.arrival_time(deadline), deadline };
-        let results = with_deadline(deadline, self.ports.inventory().submit_all(submission)).await;
+        let results = with_deadline(deadline, self.backend.inventory().submit_batch(submission)).await;
         let results = results.unwrap_or_else(|| vec![Err(SubmitError::OutcomeUnknown); count]);
         for result in &results {
             if let Ok(CommandResult::Done { response, .. }) = result {
-                self.load_ticket_key(shard_of_response(response, shard)).await;
+                self.load_stream_url_key(shard_of_response(response, shard)).await;
             }
         }
         results.into_iter().map(move |result| self.to_output(shard, result))
     }
 
-    /// Like [`Context::submit`], for a command that changes an order, which may be archived.
+    /// Like [`HandlerContext::submit`], for a command that changes an order, which may be archived.
     pub(crate) fn submit_for_order(
         &self,
         shard: ShardId,
@@ -171,18 +172,24 @@ impl<P: Ports> Context<P> {
         scope: Option<IdempotencyScope>,
         deadline: Instant,
     ) -> impl Future<Output = Result<CommandOutput, Problem>> {
-        let submission = self.submission(shard, command, scope, deadline);
-        self.command_output(shard, deadline, self.ports.inventory().submit_for_order(submission))
+        let submission = self.build_submission(shard, command, scope, deadline);
+        self.await_command_output(shard, deadline, self.backend.inventory().submit_for_order(submission))
     }
 
-    fn submission(
+    fn build_submission(
         &self,
         shard: ShardId,
         command: Command,
-        scope: Option<IdempotencyScope>,
+        idempotency_scope: Option<IdempotencyScope>,
         deadline: Instant,
-    ) -> Submission {
-        Submission { shard, command, scope, arrived_at: self.arrival_time(deadline), deadline }
+    ) -> CommandSubmission {
+        CommandSubmission {
+            shard,
+            command,
+            idempotency_scope,
+            arrived_at: self.arrival_time(deadline),
+            deadline,
+        }
     }
 
     /// Returns the time at which a request arrived. Its deadline is that time plus `request_timeout`.
@@ -190,7 +197,7 @@ impl<P: Ports> Context<P> {
         deadline.checked_sub(self.request_timeout).unwrap_or(deadline)
     }
 
-    fn command_output(
+    fn await_command_output(
         &self,
         shard: ShardId,
         deadline: Instant,
@@ -198,7 +205,7 @@ impl<P: Ports> Context<P> {
     ) -> impl Future<Output = Result<CommandOutput, Problem>> {
         with_deadline(deadline, result).then(async move |result| {
             let output = self.to_output(shard, result.unwrap_or(Err(SubmitError::OutcomeUnknown)))?;
-            self.load_ticket_key(shard_of_response(&output.response, shard)).await;
+            self.load_stream_url_key(shard_of_response(&output.response, shard)).await;
             Ok(output)
         })
     }
@@ -211,7 +218,7 @@ impl<P: Ports> Context<P> {
         match result {
             Ok(CommandResult::Done { response, replayed }) => Ok(CommandOutput { response, replayed }),
             Ok(CommandResult::Refused(refusal)) => Err(refusal.into()),
-            Err(error) => Err(self.limiter.submit_error(shard, error)),
+            Err(error) => Err(self.limiter.submit_error_problem(shard, error)),
         }
     }
 
@@ -222,12 +229,12 @@ impl<P: Ports> Context<P> {
         query: Query,
         deadline: Instant,
     ) -> Result<ShardResponse, Problem> {
-        match with_deadline(deadline, self.ports.inventory().query(shard, query, deadline)).await {
+        match with_deadline(deadline, self.backend.inventory().query(shard, query, deadline)).await {
             None | Some(Err(SubmitError::OutcomeUnknown)) => Err(SubmitError::Unavailable.into()),
-            Some(Err(error)) => Err(self.limiter.submit_error(shard, error)),
+            Some(Err(error)) => Err(self.limiter.submit_error_problem(shard, error)),
             Some(Ok(Err(refusal))) => Err(refusal.into()),
             Some(Ok(Ok(response))) => {
-                self.load_ticket_key(shard).await;
+                self.load_stream_url_key(shard).await;
                 Ok(response)
             }
         }
@@ -242,8 +249,8 @@ impl<P: Ports> Context<P> {
         product: Option<ProductId>,
         deadline: Instant,
     ) -> Result<(), Problem> {
-        self.authenticator.authorize_operator(headers, Role::Viewer)?;
-        let shard_count = self.ports.inventory().shard_count();
+        self.authenticator.authorize_role(headers, Role::Viewer)?;
+        let shard_count = self.backend.inventory().shard_count();
         let Some(product) = product else {
             return self.catch_up_shards((0..shard_count).map(ShardId).collect(), deadline).await;
         };
@@ -251,8 +258,8 @@ impl<P: Ports> Context<P> {
         // The group's products are now known. A product's stock can be split over several shards (lanes). All
         // products of a group use the same consecutive shards, so the largest lane count covers them all.
         let group = ProductFilter { sku: None, group: product.group().parse().ok() };
-        let products = self.ports.inventory().products(&group, None, PRODUCTS_PER_SHARD);
-        let lanes = products.into_iter().map(|view| view.terms.lanes).max().unwrap_or(1);
+        let products = self.backend.inventory().cached_products(&group, None, PRODUCTS_PER_SHARD);
+        let lanes = products.into_iter().map(|view| view.terms.lane_count).max().unwrap_or(1);
         self.catch_up_shards(
             (1..lanes).map(|lane| lane_shard(&product, lane, shard_count)).collect(),
             deadline,
@@ -261,33 +268,34 @@ impl<P: Ports> Context<P> {
     }
 
     async fn catch_up_shards(&self, shards: Vec<ShardId>, deadline: Instant) -> Result<(), Problem> {
-        let inventory = self.ports.inventory();
+        let inventory = self.backend.inventory();
         let barriers = shards.into_iter().map(|shard| async move {
             let response = self.query(shard, Query::EventSequence, deadline).await?;
             let ShardResponse::EventSequence(sequence) = response else {
-                return Err(Problem::unexpected(&response));
+                return Err(Problem::unexpected_response(&response));
             };
-            let caught_up = with_deadline(deadline, inventory.catch_up(shard, sequence)).await.flatten();
+            let caught_up =
+                with_deadline(deadline, inventory.wait_for_event_sequence(shard, sequence)).await.flatten();
             caught_up.ok_or_else(|| SubmitError::Unavailable.into())
         });
         try_join_all(barriers).await.map(drop)
     }
 
-    pub(crate) fn signer(&self) -> UrlSigner<'_> {
-        self.ticket_keys.signer(time::now())
+    pub(crate) fn stream_url_signer(&self) -> StreamUrlSigner<'_> {
+        self.stream_url_keys.url_signer(time::now())
     }
 
     /// Caches the shard's key for signing stream URLs, and returns whether the key is available. Call this
     /// before rendering a product or reservation, or its `stream_url` may be null.
-    pub(crate) async fn load_ticket_key(&self, shard: ShardId) -> bool {
-        if self.ticket_keys.has_key(shard) {
+    pub(crate) async fn load_stream_url_key(&self, shard: ShardId) -> bool {
+        if self.stream_url_keys.has_key(shard) {
             return true;
         }
-        match with_deadline(Instant::now(), self.ports.inventory().ticket_key(shard)).await.flatten() {
-            Some(key) => self.ticket_keys.set_key(shard, &key),
+        match with_deadline(Instant::now(), self.backend.inventory().stream_url_key(shard)).await.flatten() {
+            Some(key) => self.stream_url_keys.set_key(shard, &key),
             None => return false,
         }
-        self.ticket_keys.has_key(shard)
+        self.stream_url_keys.has_key(shard)
     }
 }
 

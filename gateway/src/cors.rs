@@ -23,8 +23,8 @@ const EXPOSED_HEADERS: HeaderValue = HeaderValue::from_static(
     "ETag, Idempotent-Replayed, Location, RateLimit, RateLimit-Policy, Retry-After, X-Request-Id",
 );
 /// Preflight cache lifetime in seconds. No browser caches for more than a day.
-const MAX_AGE: HeaderValue = HeaderValue::from_static("86400");
-const ANY: HeaderValue = HeaderValue::from_static("*");
+const PREFLIGHT_MAX_AGE_SECS: HeaderValue = HeaderValue::from_static("86400");
+const ANY_ORIGIN: HeaderValue = HeaderValue::from_static("*");
 
 /// The origins allowed to call a listener. Empty by default.
 #[derive(Clone, Debug, Default)]
@@ -52,7 +52,7 @@ impl Cors {
 
     /// Returns the response to a preflight request from an allowed origin, or `None` for any other request.
     /// Preflights carry no credentials and are not authenticated.
-    pub(crate) fn preflight(&self, request: &Request<Body>) -> Option<Response> {
+    pub(crate) fn preflight_response(&self, request: &Request<Body>) -> Option<Response> {
         let is_preflight = request.method() == Method::OPTIONS
             && request.headers().contains_key(header::ACCESS_CONTROL_REQUEST_METHOD);
         if !is_preflight || !self.allows(request.headers().get(header::ORIGIN)?) {
@@ -63,7 +63,7 @@ impl Cors {
         let headers = response.headers_mut();
         headers.insert(header::ACCESS_CONTROL_ALLOW_METHODS, ALLOWED_METHODS);
         headers.insert(header::ACCESS_CONTROL_ALLOW_HEADERS, ALLOWED_HEADERS);
-        headers.insert(header::ACCESS_CONTROL_MAX_AGE, MAX_AGE);
+        headers.insert(header::ACCESS_CONTROL_MAX_AGE, PREFLIGHT_MAX_AGE_SECS);
         Some(response)
     }
 
@@ -89,7 +89,7 @@ impl Cors {
     }
 
     fn allows(&self, origin: &HeaderValue) -> bool {
-        self.0.iter().any(|allowed| allowed == origin || *allowed == ANY)
+        self.0.iter().any(|allowed| allowed == origin || *allowed == ANY_ORIGIN)
     }
 }
 

@@ -5,34 +5,34 @@ use std::sync::{Arc, Mutex, PoisonError};
 use prometheus_client::registry::Registry;
 use tokio::sync::Semaphore;
 
-use crate::access_cache::AccessCache;
 use crate::app::{App, AppState};
 use crate::attempt_counters::AttemptCounters;
 use crate::backend::Backend;
-use crate::challenge::Challenger;
-use crate::config::{Config, OperatorRoutes};
-use crate::context::{Context, DrainFlag, Shared};
+use crate::backend_api::{ClusterAdmin, Inventory, ListReader, PaymentProvider};
+use crate::challenge::ChallengeEnforcer;
+use crate::config::{Config, OperatorListener};
+use crate::context::{DrainFlag, HandlerContext, HandlerState};
 use crate::cors::Cors;
+use crate::group_status_cache::GroupStatusCache;
 use crate::identity::{Authenticator, BuyerAuth};
 use crate::limits::{AdaptiveBackoff, BatchCapacity, Limiter};
 use crate::metrics::Metrics;
-use crate::port::{ClusterAdmin, Inventory, Lists, Payments};
-use crate::routes::{CONCURRENT_WEBHOOKS_MAX, RouteSet, fast_path, router};
+use crate::routes::{CONCURRENT_WEBHOOKS_MAX, RouteSet, build_fast_path_handler, router};
+use crate::sale_page::SalePageState;
 use crate::server::ConnectionConfig;
-use crate::shop::Shop;
+use crate::stream_ticket::StreamUrlKeys;
 use crate::streams::StreamHub;
-use crate::ticket::TicketKeys;
 
 /// The HTTP API of a node.
 pub struct Gateway<I, L, C, P> {
-    context: Context<Backend<I, L, C, P>>,
-    operator_routes: OperatorRoutes,
+    context: HandlerContext<Backend<I, L, C, P>>,
+    operator_routes: OperatorListener,
     in_flight_max: usize,
     cors: Cors,
     connection_config: ConnectionConfig,
 }
 
-impl<I: Inventory, L: Lists, C: ClusterAdmin, P: Payments> Gateway<I, L, C, P> {
+impl<I: Inventory, L: ListReader, C: ClusterAdmin, P: PaymentProvider> Gateway<I, L, C, P> {
     /// Creates a gateway and registers its metrics. `/metrics` reads the registry on each request, so other
     /// components can register theirs before or after this call.
     pub fn new(
@@ -49,18 +49,18 @@ impl<I: Inventory, L: Lists, C: ClusterAdmin, P: Payments> Gateway<I, L, C, P> {
             backend.inventory.shard_count(),
             &metrics,
         ));
-        let context = Context::new(Shared {
+        let context = HandlerContext::new(HandlerState {
             cluster_name: config.cluster_name,
-            ticket_keys: TicketKeys::new(backend.inventory.shard_count()),
+            stream_url_keys: StreamUrlKeys::new(backend.inventory.shard_count()),
             streams: StreamHub::new(config.streams_max, metrics.streams.clone()),
-            access_cache: AccessCache::default(),
-            shop: Shop::new(config.shop, &config.assets),
-            ports: backend,
+            group_status_cache: GroupStatusCache::default(),
+            sale_page: SalePageState::new(config.sale_page, &config.assets),
+            backend,
             assets: config.assets,
             is_tls: config.connection_config.tls.is_some(),
             limiter,
             batch_capacity: BatchCapacity::new(config.in_flight_max, &metrics),
-            challenger: Challenger::new(config.challenges, metrics.clone()),
+            challenge_enforcer: ChallengeEnforcer::new(config.challenges, metrics.clone()),
             authenticator: Authenticator::new(config.buyer_auth, tokens),
             metrics,
             registry,
@@ -70,21 +70,21 @@ impl<I: Inventory, L: Lists, C: ClusterAdmin, P: Payments> Gateway<I, L, C, P> {
             webhook_permits: Semaphore::new(CONCURRENT_WEBHOOKS_MAX),
             import_permit: Arc::new(Semaphore::new(1)),
         });
-        let Config { operator_routes, in_flight_max, cors, connection_config, .. } = config;
-        Gateway { context, operator_routes, in_flight_max, cors, connection_config }
+        let Config { operator_listener, in_flight_max, cors, connection_config, .. } = config;
+        Gateway { context, operator_routes: operator_listener, in_flight_max, cors, connection_config }
     }
 
-    pub fn app(&self) -> App {
+    pub fn public_app(&self) -> App {
         match self.operator_routes {
-            OperatorRoutes::PublicListener => self.app_for(RouteSet::All, "public", self.cors.clone()),
-            OperatorRoutes::AdminListener => self.app_for(RouteSet::Public, "public", self.cors.clone()),
+            OperatorListener::PublicListener => self.build_app(RouteSet::All, "public", self.cors.clone()),
+            OperatorListener::AdminListener => self.build_app(RouteSet::Public, "public", self.cors.clone()),
         }
     }
 
     /// Returns the service for the admin listener. It has its own in-flight limit, so load on the public
     /// listener does not affect it. It has no rate limits and allows no cross-origin requests.
     pub fn admin_app(&self) -> App {
-        self.app_for(RouteSet::Admin, "admin", Cors::default())
+        self.build_app(RouteSet::Admin, "admin", Cors::default())
     }
 
     /// Returns the flag that makes `/readyz` fail. [`serve`](crate::serve) sets it on the shutdown signal.
@@ -103,14 +103,14 @@ impl<I: Inventory, L: Lists, C: ClusterAdmin, P: Payments> Gateway<I, L, C, P> {
         self.context.authenticator.buyer_auth()
     }
 
-    fn app_for(&self, route_set: RouteSet, listener: &'static str, cors: Cors) -> App {
+    fn build_app(&self, route_set: RouteSet, listener: &'static str, cors: Cors) -> App {
         let is_public = route_set != RouteSet::Admin;
         App::new(AppState {
             router: router(&self.context, route_set),
-            fast_path: is_public.then(|| fast_path(self.context.clone())),
+            fast_path: is_public.then(|| build_fast_path_handler(self.context.clone())),
             limiter: is_public.then(|| Arc::clone(&self.context.limiter)),
             metrics: self.context.metrics.clone(),
-            in_flight: self.context.metrics.in_flight(listener),
+            in_flight: self.context.metrics.in_flight_gauge(listener),
             in_flight_max: i64::try_from(self.in_flight_max).unwrap_or(i64::MAX),
             backoff: AdaptiveBackoff::strict(),
             drain_flag: self.context.drain_flag.clone(),

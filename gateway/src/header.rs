@@ -6,7 +6,7 @@ use crate::problem::Problem;
 
 /// Returns the header's value, if present. A repeated header is ambiguous and is rejected; `expected`
 /// describes a valid value for the error message.
-pub(crate) fn single<'a>(
+pub(crate) fn single_header_value<'a>(
     headers: &'a HeaderMap,
     name: &HeaderName,
     expected: &str,
@@ -15,7 +15,7 @@ pub(crate) fn single<'a>(
     let first = values.next();
     match values.next() {
         None => Ok(first),
-        Some(_) => Err(Problem::invalid(format!(
+        Some(_) => Err(Problem::invalid_request(format!(
             "the `{name}` header was sent twice; send it once, with {expected}"
         ))),
     }

@@ -11,18 +11,18 @@ use crate::assets::Assets;
 
 /// A rendered page. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Page {
+pub(crate) struct HtmlPage {
     html: Bytes,
     csp: HeaderValue,
 }
 
 /// A content security policy. The default allows only this node's own assets and API.
 #[derive(Clone)]
-pub(crate) struct Csp(Vec<(&'static str, Vec<&'static str>)>);
+pub(crate) struct ContentSecurityPolicy(Vec<(&'static str, Vec<&'static str>)>);
 
-impl Default for Csp {
-    fn default() -> Csp {
-        Csp(Vec::new())
+impl Default for ContentSecurityPolicy {
+    fn default() -> ContentSecurityPolicy {
+        ContentSecurityPolicy(Vec::new())
             .allow("default-src", &["'none'"])
             .allow("script-src", &["'self'"])
             .allow("style-src", &["'self'"])
@@ -34,9 +34,13 @@ impl Default for Csp {
     }
 }
 
-impl Csp {
+impl ContentSecurityPolicy {
     /// Adds `sources` to a directive, and the directive to the policy if it is new.
-    pub(crate) fn allow(mut self, directive: &'static str, sources: &[&'static str]) -> Csp {
+    pub(crate) fn allow(
+        mut self,
+        directive: &'static str,
+        sources: &[&'static str],
+    ) -> ContentSecurityPolicy {
         match self.0.iter_mut().find(|(name, _)| *name == directive) {
             Some((_, allowed)) => allowed.extend(sources),
             None => self.0.push((directive, sources.to_vec())),
@@ -45,12 +49,12 @@ impl Csp {
     }
 
     /// Allows images from any host, for pages that show product images.
-    pub(crate) fn allow_remote_images(self) -> Csp {
+    pub(crate) fn allow_remote_images(self) -> ContentSecurityPolicy {
         self.allow("img-src", &["https:", "http:"])
     }
 }
 
-impl fmt::Display for Csp {
+impl fmt::Display for ContentSecurityPolicy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let directives = self.0.iter().map(|(name, sources)| format!("{name} {}", sources.join(" ")));
         f.write_str(&directives.collect::<Vec<_>>().join("; "))
@@ -64,26 +68,38 @@ pub(crate) fn escape(text: &str) -> String {
 
 /// Renders the HTML shell of a single-page app. It loads the assets `{bundle}.css` and `{bundle}.js`, and the
 /// script renders into `#app`. `title` is plain text.
-pub(crate) fn shell(assets: &Assets, title: &str, bundle: &str, csp: &Csp) -> Page {
+pub(crate) fn render_app_shell(
+    assets: &Assets,
+    title: &str,
+    bundle: &str,
+    csp: &ContentSecurityPolicy,
+) -> HtmlPage {
     let script =
         format!("<script type=\"module\" src=\"{}\"></script>\n", assets.url(&format!("{bundle}.js")));
     let body = "<div id=\"app\"></div>\n<noscript>This page requires JavaScript. Enable it and reload the \
                 page.</noscript>\n";
-    render(assets, title, bundle, &script, body, csp)
+    render_document(assets, title, bundle, &script, body, csp)
 }
 
 /// Renders a page without scripts. `title` is plain text, and `content` is HTML.
-pub(crate) fn page(assets: &Assets, title: &str, content: &str) -> Page {
+pub(crate) fn render_static_page(assets: &Assets, title: &str, content: &str) -> HtmlPage {
     let body = format!(
         "<header>\n<a class=\"brand\" href=\"/\"><img src=\"{}\" alt=\"\" width=\"24\" \
          height=\"24\">flashsale</a>\n<nav aria-label=\"Documentation\"><a href=\"/docs\">API reference</a> <a \
          href=\"/problems\">Error codes</a></nav>\n</header>\n<main>\n{content}</main>\n",
         assets.url("icon.svg")
     );
-    render(assets, title, "page", "", &body, &Csp::default())
+    render_document(assets, title, "page", "", &body, &ContentSecurityPolicy::default())
 }
 
-fn render(assets: &Assets, title: &str, bundle: &str, script: &str, body: &str, csp: &Csp) -> Page {
+fn render_document(
+    assets: &Assets,
+    title: &str,
+    bundle: &str,
+    script: &str,
+    body: &str,
+    csp: &ContentSecurityPolicy,
+) -> HtmlPage {
     let html = format!(
         "<!DOCTYPE html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
          <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n<title>{}</title>\n\
@@ -94,10 +110,10 @@ fn render(assets: &Assets, title: &str, bundle: &str, script: &str, body: &str, 
         assets.url(&format!("{bundle}.css")),
     );
     let csp = csp.to_string().try_into().expect("a policy is built from ASCII constants");
-    Page { html: html.into(), csp }
+    HtmlPage { html: html.into(), csp }
 }
 
-impl IntoResponse for Page {
+impl IntoResponse for HtmlPage {
     fn into_response(self) -> Response {
         let headers = [
             (header::CONTENT_TYPE, HeaderValue::from_static("text/html; charset=utf-8")),

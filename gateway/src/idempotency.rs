@@ -3,11 +3,11 @@
 use axum::http::{HeaderMap, HeaderName};
 use engine::IdempotencyScope;
 
-use crate::header::single;
-use crate::problem::{Code, Problem};
+use crate::header::single_header_value;
+use crate::problem::{ErrorCode, Problem};
 
 const HEADER_NAME: HeaderName = HeaderName::from_static("idempotency-key");
-const LENGTH_MAX: usize = 255;
+const KEY_LENGTH_MAX: usize = 255;
 
 /// An idempotency key, with quoting removed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,39 +17,41 @@ impl IdempotencyKey {
     pub(crate) const EXPECTED: &str =
         "1 to 255 visible ASCII characters or spaces, optionally in double quotes";
 
-    pub(crate) fn required(headers: &HeaderMap) -> Result<IdempotencyKey, Problem> {
-        IdempotencyKey::optional(headers)?.ok_or_else(|| {
+    pub(crate) fn from_required_header(headers: &HeaderMap) -> Result<IdempotencyKey, Problem> {
+        IdempotencyKey::from_optional_header(headers)?.ok_or_else(|| {
             Problem::new(
-                Code::IdempotencyKeyMissing,
+                ErrorCode::IdempotencyKeyMissing,
                 format!("this request requires an `Idempotency-Key` header of {}", Self::EXPECTED),
             )
         })
     }
 
-    pub(crate) fn optional(headers: &HeaderMap) -> Result<Option<IdempotencyKey>, Problem> {
-        let Some(value) = single(headers, &HEADER_NAME, Self::EXPECTED)? else { return Ok(None) };
+    pub(crate) fn from_optional_header(headers: &HeaderMap) -> Result<Option<IdempotencyKey>, Problem> {
+        let Some(value) = single_header_value(headers, &HEADER_NAME, Self::EXPECTED)? else {
+            return Ok(None);
+        };
         let key = value.to_str().ok().and_then(IdempotencyKey::parse);
         key.map(Some).ok_or_else(|| Problem::invalid_field("Idempotency-Key", Self::EXPECTED))
     }
 
     /// Parses the `idempotency_key` field of one request in a batch. It is trimmed as HTTP trims a header
     /// value, so that the same text gives the same key in a batch and in the `Idempotency-Key` header.
-    pub(crate) fn from_field(text: Option<&str>) -> Result<IdempotencyKey, Problem> {
+    pub(crate) fn from_batch_field(text: Option<&str>) -> Result<IdempotencyKey, Problem> {
         let text = text.ok_or_else(|| {
             let detail = format!("an attempt requires an `idempotency_key` of {}", Self::EXPECTED);
-            Problem::new(Code::IdempotencyKeyMissing, detail)
+            Problem::new(ErrorCode::IdempotencyKeyMissing, detail)
         })?;
         IdempotencyKey::parse(text.trim_matches([' ', '\t']))
             .ok_or_else(|| Problem::invalid_field("idempotency_key", Self::EXPECTED))
     }
 
     fn parse(text: &str) -> Option<IdempotencyKey> {
-        unquote(text).filter(|key| (1..=LENGTH_MAX).contains(&key.len())).map(IdempotencyKey)
+        unquote(text).filter(|key| (1..=KEY_LENGTH_MAX).contains(&key.len())).map(IdempotencyKey)
     }
 
     /// Builds a key from `request`, a description of the request, and from the client's `key`, if the client
     /// sent a key. `request` must be a single line.
-    pub(crate) fn derived(request: &str, key: Option<&IdempotencyKey>) -> IdempotencyKey {
+    pub(crate) fn derive_for_request(request: &str, key: Option<&IdempotencyKey>) -> IdempotencyKey {
         IdempotencyKey(format!("{request} {}", key.map_or("", IdempotencyKey::as_str)))
     }
 
@@ -58,7 +60,7 @@ impl IdempotencyKey {
     }
 
     /// Scopes the key to a caller and a route. The same key in another scope identifies a different request.
-    pub(crate) fn scope(self, principal: &str, route: String) -> IdempotencyScope {
+    pub(crate) fn into_scope(self, principal: &str, route: String) -> IdempotencyScope {
         IdempotencyScope { principal: principal.to_owned(), route, key: self.0 }
     }
 }
@@ -91,10 +93,10 @@ fn unescape(text: &str) -> Option<String> {
 mod tests {
     use super::*;
 
-    fn parse(value: &str) -> Result<Option<IdempotencyKey>, Code> {
+    fn parse(value: &str) -> Result<Option<IdempotencyKey>, ErrorCode> {
         let mut headers = HeaderMap::new();
         headers.insert(HEADER_NAME, value.parse().expect("valid header value"));
-        IdempotencyKey::optional(&headers).map_err(|problem| problem.code())
+        IdempotencyKey::from_optional_header(&headers).map_err(|problem| problem.code())
     }
 
     #[test]
@@ -117,10 +119,14 @@ mod tests {
         for value in
             ["", "\"\"", "\"", "\"a", "\"a\"b\"", r#""a\b""#, "\"a\\\"", "\"a\";p=1", "ä", "a\tb", &long]
         {
-            assert_eq!(parse(value), Err(Code::InvalidRequest), "{value}");
+            assert_eq!(parse(value), Err(ErrorCode::InvalidRequest), "{value}");
         }
-        assert_eq!(IdempotencyKey::optional(&HeaderMap::new()).map_err(|problem| problem.code()), Ok(None));
-        let missing = IdempotencyKey::required(&HeaderMap::new()).map_err(|problem| problem.code());
-        assert_eq!(missing, Err(Code::IdempotencyKeyMissing));
+        assert_eq!(
+            IdempotencyKey::from_optional_header(&HeaderMap::new()).map_err(|problem| problem.code()),
+            Ok(None)
+        );
+        let missing =
+            IdempotencyKey::from_required_header(&HeaderMap::new()).map_err(|problem| problem.code());
+        assert_eq!(missing, Err(ErrorCode::IdempotencyKeyMissing));
     }
 }

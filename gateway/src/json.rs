@@ -8,9 +8,9 @@ use engine::{LogTime, Metadata};
 use serde::ser::{Serialize, Serializer};
 
 /// Serializes a value as a string, using its `Display` implementation.
-pub(crate) struct AsString<'a, T>(pub(crate) &'a T);
+pub(crate) struct SerializeAsString<'a, T>(pub(crate) &'a T);
 
-impl<T: fmt::Display> Serialize for AsString<'_, T> {
+impl<T: fmt::Display> Serialize for SerializeAsString<'_, T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(self.0)
     }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use axum::http::HeaderMap;
 use engine::command::StockChange;
 use engine::lane::LaneUsage;
-use engine::lanes::{home_lane, lane_shard, merge};
+use engine::lanes::{home_lane, lane_shard, merge_lane_views};
 use engine::view::ProductView;
 use engine::{
     BuyerId, Command, GroupId, IdempotencyScope, ProductFilter, ProductId, Query, Refusal, ShardId,
@@ -14,10 +14,10 @@ use engine::{
 };
 use futures_util::future::try_join_all;
 
-use crate::backend::Ports;
-use crate::context::{CommandOutput, Context, with_deadline};
-use crate::port::{Inventory, SubmitError};
-use crate::problem::{Code, Problem};
+use crate::backend::BackendServices;
+use crate::backend_api::{Inventory, SubmitError};
+use crate::context::{CommandOutput, HandlerContext, with_deadline};
+use crate::problem::{ErrorCode, Problem};
 use crate::responses;
 
 /// How long after its arrival a stock reduction is retried, if buyers take the units that were gathered for
@@ -29,13 +29,13 @@ const REDUCTION_RETRY_WINDOW: Duration = Duration::from_millis(100);
 /// after the last refusal of the same idempotency key, and it measures these times in milliseconds.
 const REDUCTION_RETRY_PAUSE: Duration = Duration::from_millis(25);
 /// The number of a group's products whose lanes are updated concurrently.
-const CONCURRENT_SYNCS: usize = 16;
+const CONCURRENT_SYNCS_MAX: usize = 16;
 
-impl<P: Ports> Context<P> {
+impl<P: BackendServices> HandlerContext<P> {
     /// Returns the shard for a buyer's reservation request: the shard of the one lane that this buyer always
     /// uses (the home lane). `buyer` is `None` if authentication failed.
     pub(crate) fn shard_of_attempt(&self, product: &ProductId, buyer: Option<&BuyerId>) -> ShardId {
-        let inventory = self.ports.inventory();
+        let inventory = self.backend.inventory();
         match (inventory.lane_count(product), buyer) {
             (lanes @ 2.., Some(buyer)) => {
                 lane_shard(product, home_lane(product, buyer, lanes), inventory.shard_count())
@@ -45,11 +45,11 @@ impl<P: Ports> Context<P> {
     }
 
     pub(crate) fn check_lane_count(&self, lanes: u16) -> Result<(), Problem> {
-        let shards = self.ports.inventory().shard_count();
+        let shards = self.backend.inventory().shard_count();
         if lanes <= shards {
             return Ok(());
         }
-        Err(Problem::invalid(format!(
+        Err(Problem::invalid_request(format!(
             "`lanes` must be at most {shards}, the cluster's number of shards, because each lane needs its own; use \
              fewer lanes, or a cluster with more shards"
         )))
@@ -63,9 +63,9 @@ impl<P: Ports> Context<P> {
         lane: u16,
         deadline: Instant,
     ) -> Result<Option<Box<ProductView>>, Problem> {
-        let shard = lane_shard(id, lane, self.ports.inventory().shard_count());
+        let shard = lane_shard(id, lane, self.backend.inventory().shard_count());
         match self.query(shard, Query::Product(id.clone()), deadline).await {
-            Err(problem) if problem.code() == Code::NotFound => Ok(None),
+            Err(problem) if problem.code() == ErrorCode::NotFound => Ok(None),
             response => responses::expect_product(response?).map(|(view, _)| Some(view)),
         }
     }
@@ -76,9 +76,9 @@ impl<P: Ports> Context<P> {
         id: &ProductId,
         deadline: Instant,
     ) -> Result<ProductView, Problem> {
-        let first = self.read_lane(id, 0, deadline).await?.ok_or_else(Problem::not_found)?;
-        let others = self.read_other_lanes(id, first.terms.lanes, deadline).await?;
-        merge(others.iter().chain([&*first])).ok_or_else(Problem::internal)
+        let first_lane = self.read_lane(id, 0, deadline).await?.ok_or_else(Problem::not_found)?;
+        let others = self.read_other_lanes(id, first_lane.terms.lane_count, deadline).await?;
+        merge_lane_views(others.iter().chain([&*first_lane])).ok_or_else(Problem::internal)
     }
 
     async fn read_other_lanes(
@@ -93,7 +93,7 @@ impl<P: Ports> Context<P> {
 
     /// Records the other lanes' current stock counts in lane 0, so that lane 0's next results and events show
     /// the whole product. Returns the views of the other lanes.
-    async fn report_lanes(
+    async fn report_lane_usage(
         &self,
         id: &ProductId,
         lanes: u16,
@@ -107,34 +107,34 @@ impl<P: Ports> Context<P> {
     }
 
     /// Submits a command that edits a product, and waits until all its lanes have the edit.
-    pub(crate) async fn submit_edit(
+    pub(crate) async fn submit_product_edit(
         &self,
         id: &ProductId,
         command: Command,
         scope: Option<IdempotencyScope>,
         deadline: Instant,
     ) -> Result<CommandOutput, Problem> {
-        let lanes = self.ports.inventory().lane_count(id);
+        let lanes = self.backend.inventory().lane_count(id);
         if lanes > 1 {
             // Errors are ignored, because an unreachable lane must not prevent an operator from pausing the
             // product. The result then has that lane's last known counts.
             let now = Instant::now();
-            _ = self.report_lanes(id, lanes, now + deadline.saturating_duration_since(now) / 4).await;
+            _ = self.report_lane_usage(id, lanes, now + deadline.saturating_duration_since(now) / 4).await;
         }
         let output = self.submit(self.shard_of(id), command, scope, deadline).await?;
-        if matches!(&output.response, ShardResponse::Product(product, _) if product.terms.lanes > 1) {
+        if matches!(&output.response, ShardResponse::Product(product, _) if product.terms.lane_count > 1) {
             self.sync_lanes(id, deadline).await?;
         }
         Ok(output)
     }
 
     async fn sync_lanes(&self, id: &ProductId, deadline: Instant) -> Result<(), Problem> {
-        let result = with_deadline(deadline, self.ports.inventory().sync_lanes(id, deadline)).await;
+        let result = with_deadline(deadline, self.backend.inventory().sync_lanes(id, deadline)).await;
         result.and_then(Result::ok).ok_or_else(lanes_behind_problem)
     }
 
     /// Waits until all lanes of a group's products have the group's last change.
-    pub(crate) async fn sync_group(
+    pub(crate) async fn sync_group_lanes(
         &self,
         headers: &HeaderMap,
         group: &GroupId,
@@ -145,9 +145,9 @@ impl<P: Ports> Context<P> {
             .await
             .map_err(|_| lanes_behind_problem())?;
         let filter = ProductFilter { sku: None, group: Some(group.clone()) };
-        let mut products = self.ports.inventory().products(&filter, None, usize::MAX);
-        products.retain(|product| product.terms.lanes > 1);
-        for products in products.chunks(CONCURRENT_SYNCS) {
+        let mut products = self.backend.inventory().cached_products(&filter, None, usize::MAX);
+        products.retain(|product| product.terms.lane_count > 1);
+        for products in products.chunks(CONCURRENT_SYNCS_MAX) {
             let syncs: Vec<_> =
                 products.iter().map(|product| self.sync_lanes(&product.id, deadline)).collect();
             try_join_all(syncs).await?;
@@ -156,17 +156,17 @@ impl<P: Ports> Context<P> {
     }
 
     /// Submits a command that applies `change` to a product's stock. Units to remove are first moved to lane 0.
-    pub(crate) async fn submit_adjustment(
+    pub(crate) async fn submit_stock_adjustment(
         &self,
         id: &ProductId,
         change: StockChange,
         (command, scope): (Command, IdempotencyScope),
         deadline: Instant,
     ) -> Result<CommandOutput, Problem> {
-        let (inventory, shard) = (self.ports.inventory(), self.shard_of(id));
-        let lanes = match inventory.product(id) {
-            Some(product) => product.terms.lanes,
-            None => self.read_lane(id, 0, deadline).await?.map_or(1, |first| first.terms.lanes),
+        let (inventory, shard) = (self.backend.inventory(), self.shard_of(id));
+        let lanes = match inventory.cached_product(id) {
+            Some(product) => product.terms.lane_count,
+            None => self.read_lane(id, 0, deadline).await?.map_or(1, |first| first.terms.lane_count),
         };
         if lanes == 1 {
             return self.submit(shard, command, Some(scope), deadline).await;
@@ -174,23 +174,25 @@ impl<P: Ports> Context<P> {
         let arrived_at = self.arrival_time(deadline);
         let mut claimed_arrival = arrived_at;
         loop {
-            let others = self.report_lanes(id, lanes, deadline).await?;
-            let first = self.read_lane(id, 0, deadline).await?;
-            let stock = merge(others.iter().chain(first.as_deref())).ok_or_else(Problem::internal)?.stock;
-            let removed = match change {
+            let others = self.report_lane_usage(id, lanes, deadline).await?;
+            let first_lane = self.read_lane(id, 0, deadline).await?;
+            let stock = merge_lane_views(others.iter().chain(first_lane.as_deref()))
+                .ok_or_else(Problem::internal)?
+                .stock;
+            let units_to_remove = match change {
                 StockChange::Delta(delta) => delta.min(0).unsigned_abs(),
                 StockChange::Total(total) => stock.total.saturating_sub(total),
                 StockChange::OnHand(units) => (stock.available + stock.held).saturating_sub(units),
             };
-            let is_possible = removed <= stock.available;
+            let has_enough_units = units_to_remove <= stock.available;
             if claimed_arrival > arrived_at + REDUCTION_RETRY_WINDOW {
                 let refusal = Refusal::StockCommitted { held: stock.held, sold: stock.sold };
-                return Err(if is_possible { units_taken_problem() } else { refusal.into() });
+                return Err(if has_enough_units { reduction_contended_problem() } else { refusal.into() });
             }
-            if is_possible && removed > 0 {
+            if has_enough_units && units_to_remove > 0 {
                 // Lane 0 also gets its share of the remaining units, because its buyers keep reserving in the
                 // meantime.
-                let units = removed + (stock.available - removed) / u64::from(lanes);
+                let units = units_to_remove + (stock.available - units_to_remove) / u64::from(lanes);
                 let gathered = with_deadline(deadline, inventory.gather_units(id, units, deadline)).await;
                 gathered.and_then(Result::ok).ok_or(SubmitError::Unavailable)?;
             }
@@ -198,11 +200,11 @@ impl<P: Ports> Context<P> {
                 .submit_delayed(shard, (command.clone(), scope.clone()), claimed_arrival, deadline)
                 .await
             {
-                Err(problem) if is_possible && problem.code() == Code::StockCommitted => {}
+                Err(problem) if has_enough_units && problem.code() == ErrorCode::StockCommitted => {}
                 // A node whose process was just suspended backdates requests to the start of the suspension.
                 // The leader then sees this retry as older than the refusal of the previous try, and rejects
                 // it.
-                Err(problem) if claimed_arrival > arrived_at && problem.code() == Code::Unavailable => {}
+                Err(problem) if claimed_arrival > arrived_at && problem.code() == ErrorCode::Unavailable => {}
                 result => return result,
             }
             tokio::time::sleep(REDUCTION_RETRY_PAUSE).await;
@@ -211,15 +213,15 @@ impl<P: Ports> Context<P> {
     }
 }
 
-fn units_taken_problem() -> Problem {
-    Problem::from(SubmitError::Unavailable).detail(
+fn reduction_contended_problem() -> Problem {
+    Problem::from(SubmitError::Unavailable).with_detail(
         "buyers took the units while they were collected from the product's lanes; the request had no effect, so \
          retry, or pause the product first",
     )
 }
 
 fn lanes_behind_problem() -> Problem {
-    Problem::from(SubmitError::OutcomeUnknown).detail(
+    Problem::from(SubmitError::OutcomeUnknown).with_detail(
         "the change is stored, but has not reached every lane yet; it will once their shards are available, and \
          repeating the request waits for that",
     )

@@ -1,23 +1,24 @@
 //! The HTTP API of flashsale: routing, authentication, error responses and metrics, built on axum.
 //!
-//! A [`Gateway`] connects the routes to the backend traits in [`port`]. Its [`App`] handles requests, and
+//! A [`Gateway`] connects the routes to the backend traits in [`backend_api`]. Its [`App`] handles requests, and
 //! [`serve`] runs an app on a listener. The gateway does not allocate stock; the replicated state machine
-//! (the `engine` crate) does, behind [`port::Inventory`].
+//! (the `engine` crate) does, behind [`backend_api::Inventory`].
 
-mod access_cache;
 mod api_enum;
+mod api_request;
 mod app;
 mod assets;
 mod attempt_counters;
 mod backend;
+pub mod backend_api;
 mod body;
-mod call;
 mod challenge;
 mod config;
 mod context;
 mod cors;
-mod events;
+mod event_cursor;
 mod gateway;
+mod group_status_cache;
 mod header;
 mod html;
 mod idempotency;
@@ -26,22 +27,21 @@ mod ids;
 mod json;
 mod lanes;
 mod limits;
-mod list;
+mod list_query;
 mod metrics;
 mod openapi;
 mod path_id;
-pub mod port;
 mod precondition;
 mod price_limits;
 mod problem;
 mod request_id;
 mod responses;
 mod routes;
+mod sale_page;
 mod schemas;
 mod server;
-mod shop;
+mod stream_ticket;
 mod streams;
-mod ticket;
 mod time;
 mod view;
 mod wake_filter;
@@ -51,14 +51,16 @@ pub use assets::Assets;
 pub use attempt_counters::AttemptCounters;
 pub use backend::Backend;
 pub use challenge::ChallengeConfig;
-pub use config::{Config, OperatorRoutes};
+pub use config::{Config, OperatorListener};
 pub use context::DrainFlag;
 pub use cors::{Cors, InvalidOrigin};
 pub use gateway::Gateway;
-pub use identity::{BuyerAuth, Role, TokenError, Tokens, jwt};
-pub use limits::{ForwardedHeader, Limits, ParseRateError, Rate, TrustedProxies};
-pub use problem::{Code, Explanation, UnknownCode};
+pub use identity::{ApiTokens, BuyerAuth, Role, TokenError, jwt};
+pub use limits::{ForwardedHeader, LimiterConfig, ParseRateError, Rate, TrustedProxies};
+pub use problem::{ErrorCode, ErrorExplanation, UnknownErrorCode};
 pub use request_id::RequestId;
+pub use sale_page::{
+    CaptchaService, CaptchaWidget, ContactDetails, PaymentFormKind, SalePageConfig, ShopProfile,
+};
 pub use server::{ConnectionConfig, DrainReport, HttpsAcceptor, serve};
-pub use shop::{CaptchaService, CaptchaWidget, ContactDetails, PaymentForm, ShopConfig, ShopProfile};
 pub use view::{EventType, UnknownEventType, event_body, webhook_body};

@@ -11,10 +11,10 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::{Metric, Registry, Unit};
-use telemetry::metrics::{Histogram, Scale};
+use telemetry::metrics::{BucketLayout, Histogram};
 use telemetry::traces::Span;
 
-use crate::problem::Code;
+use crate::problem::ErrorCode;
 use crate::streams::StreamMetrics;
 use crate::time;
 
@@ -27,12 +27,12 @@ const STATUS_CLASSES: [&str; 5] = ["1xx", "2xx", "3xx", "4xx", "5xx"];
 pub(crate) struct Metrics {
     /// When the metrics were created, which is the time that all counters count from.
     pub(crate) started_at: LogTime,
-    reservations: OutcomeCounters,
+    attempts: AttemptOutcomeCounters,
     webhooks: Family<OutcomeLabels, Counter>,
     challenges: Family<OutcomeLabels, Counter>,
     latency: LatencyFamily,
     in_flight: Family<ListenerLabels, Gauge>,
-    pub(crate) shed: Counter,
+    pub(crate) requests_shed: Counter,
     pub(crate) panics: Counter,
     pub(crate) connections: Gauge,
     pub(crate) connections_refused: Counter,
@@ -93,12 +93,12 @@ impl Metrics {
         );
         let challenges = register_new(registry, "challenges", "Challenges issued and verified, by outcome");
         let http = registry.sub_registry_with_prefix("http");
-        let latency: LatencyFamily = Family::new_with_constructor(|| Histogram::new(Scale::LATENCY));
+        let latency: LatencyFamily = Family::new_with_constructor(|| Histogram::new(BucketLayout::LATENCY));
         let help = "Time from receiving a request's headers to its response";
         http.register_with_unit("request_duration", help, Unit::Seconds, latency.clone());
         let metrics = Metrics {
             started_at: time::now(),
-            reservations: OutcomeCounters::new(&reservations),
+            attempts: AttemptOutcomeCounters::new(&reservations),
             webhooks,
             challenges,
             latency,
@@ -107,7 +107,7 @@ impl Metrics {
                 "requests_in_flight",
                 "Requests in flight, excluding payment provider webhooks",
             ),
-            shed: register_new(http, "requests_shed", "Requests shed before any work was done"),
+            requests_shed: register_new(http, "requests_shed", "Requests shed before any work was done"),
             panics: register_new(http, "request_panics", "Requests whose handler panicked"),
             connections: register_new(http, "connections", "Open connections"),
             connections_refused: register_new(
@@ -153,14 +153,14 @@ impl Metrics {
     }
 
     /// Counts a successful reservation request or its replay.
-    pub(crate) fn record_granted(&self, replayed: bool) {
-        let counter = if replayed { &self.reservations.replayed } else { &self.reservations.granted };
+    pub(crate) fn record_attempt_granted(&self, replayed: bool) {
+        let counter = if replayed { &self.attempts.replayed } else { &self.attempts.granted };
         counter.inc();
     }
 
     /// Counts a refused or failed reservation request.
-    pub(crate) fn record_refused(&self, code: Code) {
-        self.reservations.refused(code).inc();
+    pub(crate) fn record_attempt_refused(&self, code: ErrorCode) {
+        self.attempts.refused(code).inc();
     }
 
     pub(crate) fn record_handshake_failure(&self, reason: &'static str) {
@@ -181,7 +181,7 @@ impl Metrics {
     }
 
     /// Returns the counter of requests refused by `limit`.
-    pub(crate) fn refused_by(&self, limit: &'static str) -> Counter {
+    pub(crate) fn refusal_counter(&self, limit: &'static str) -> Counter {
         self.refused_by_limit.get_or_create_owned(&LimitLabels { limit })
     }
 
@@ -192,27 +192,27 @@ impl Metrics {
 
     /// Returns the number of reservation and purchase requests with each outcome.
     pub(crate) fn attempt_outcomes(&self) -> impl Iterator<Item = (&'static str, u64)> {
-        let counters = &self.reservations;
-        let refused = Code::ALL.into_iter().map(|code| (code.as_str(), counters.refused(code).get()));
+        let counters = &self.attempts;
+        let refused = ErrorCode::ALL.into_iter().map(|code| (code.as_str(), counters.refused(code).get()));
         [("granted", counters.granted.get()), ("replayed", counters.replayed.get())]
             .into_iter()
             .chain(refused)
     }
 
     /// Returns a route's latency histogram for each status class that has occurred.
-    pub(crate) fn latencies(&self, method: &'static str, route: &'static str) -> Vec<Histogram> {
+    pub(crate) fn latency_histograms(&self, method: &'static str, route: &'static str) -> Vec<Histogram> {
         let histogram =
             |status| self.latency.get(&RequestLabels { method, route, status }).as_deref().cloned();
         STATUS_CLASSES.into_iter().filter_map(histogram).collect()
     }
 
     /// Returns the gauge of requests in flight on `listener`.
-    pub(crate) fn in_flight(&self, listener: &'static str) -> Gauge {
+    pub(crate) fn in_flight_gauge(&self, listener: &'static str) -> Gauge {
         self.in_flight.get_or_create_owned(&ListenerLabels { listener })
     }
 
     /// Returns the latency histograms of one route.
-    pub(crate) fn route(&self, method: &'static str, route: &'static str) -> Arc<RouteMetrics> {
+    pub(crate) fn route_metrics(&self, method: &'static str, route: &'static str) -> Arc<RouteMetrics> {
         Arc::new(RouteMetrics {
             method,
             route,
@@ -267,26 +267,27 @@ impl RouteMetrics {
 /// One counter per outcome of a reservation request. Most requests in a sale are refused, so for speed the
 /// refusal counters are indexed by error code instead of looked up by label.
 #[derive(Clone, Debug)]
-struct OutcomeCounters {
+struct AttemptOutcomeCounters {
     granted: Counter,
     replayed: Counter,
-    refused: [Counter; Code::ALL.len()],
+    refused: [Counter; ErrorCode::ALL.len()],
 }
 
-impl OutcomeCounters {
+impl AttemptOutcomeCounters {
     /// Creates all series of `family` up front, because `rate()` needs an initial sample.
-    fn new(family: &Family<OutcomeLabels, Counter>) -> OutcomeCounters {
+    fn new(family: &Family<OutcomeLabels, Counter>) -> AttemptOutcomeCounters {
         let counter = |outcome| family.get_or_create_owned(&OutcomeLabels { outcome });
-        let refused =
-            |code: Code| if code.is_request_error() { counter(code.as_str()) } else { Counter::default() };
-        OutcomeCounters {
+        let refused = |code: ErrorCode| {
+            if code.is_request_error() { counter(code.as_str()) } else { Counter::default() }
+        };
+        AttemptOutcomeCounters {
             granted: counter("granted"),
             replayed: counter("replayed"),
-            refused: Code::ALL.map(refused),
+            refused: ErrorCode::ALL.map(refused),
         }
     }
 
-    fn refused(&self, code: Code) -> &Counter {
+    fn refused(&self, code: ErrorCode) -> &Counter {
         &self.refused[code as usize]
     }
 }
@@ -298,8 +299,8 @@ mod tests {
     #[test]
     fn each_code_has_its_own_counter() {
         let family = Family::default();
-        let outcomes = OutcomeCounters::new(&family);
-        for code in Code::ALL.into_iter().filter(|code| code.is_request_error()) {
+        let outcomes = AttemptOutcomeCounters::new(&family);
+        for code in ErrorCode::ALL.into_iter().filter(|code| code.is_request_error()) {
             outcomes.refused(code).inc();
             assert_eq!(family.get_or_create(&OutcomeLabels { outcome: code.as_str() }).get(), 1, "{code:?}");
         }

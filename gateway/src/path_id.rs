@@ -87,7 +87,7 @@ impl<A: PathParam, B: PathParam, S: Send + Sync> FromRequestParts<S> for PathIds
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<PathIds<A, B>, Problem> {
         let params = RawPathParams::from_request_parts(parts, state).await.map_err(|_| {
-            Problem::invalid(format!("`{}` and `{}` must be percent-encoded ASCII", A::NAME, B::NAME))
+            Problem::invalid_request(format!("`{}` and `{}` must be percent-encoded ASCII", A::NAME, B::NAME))
         })?;
         Ok(PathIds(parse_param(Some(&params), 0)?, parse_param(Some(&params), 1)?))
     }

@@ -2,24 +2,24 @@
 
 use axum::http::{HeaderMap, HeaderValue, header};
 
-use crate::header::single;
-use crate::problem::{Problem, revision_mismatch};
+use crate::header::single_header_value;
+use crate::problem::{Problem, revision_mismatch_problem};
 
-const MATCH_EXPECTED: &str = "* or a list of ETags in double quotes, like \"3\"";
-const NONE_MATCH_EXPECTED: &str = "*";
+const IF_MATCH_EXPECTED: &str = "* or a list of ETags in double quotes, like \"3\"";
+const IF_NONE_MATCH_EXPECTED: &str = "*";
 
 /// A condition on the product's revision.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Precondition {
     None,
     /// The product must not exist.
-    Absent,
+    MustNotExist,
     /// The product must exist.
-    Present,
+    MustExist,
     /// The product must have one of the listed revisions.
-    OneOf(Vec<u64>),
+    RevisionIn(Vec<u64>),
     /// Never satisfied: both headers were sent, or no ETag can match a revision.
-    Impossible,
+    Unsatisfiable,
 }
 
 impl Precondition {
@@ -27,40 +27,42 @@ impl Precondition {
     pub(crate) fn check(&self, revision: u64) -> Result<(), Problem> {
         let is_met = match self {
             Precondition::None => true,
-            Precondition::Absent => revision == 0,
-            Precondition::Present => revision != 0,
-            Precondition::OneOf(revisions) => revisions.contains(&revision),
-            Precondition::Impossible => false,
+            Precondition::MustNotExist => revision == 0,
+            Precondition::MustExist => revision != 0,
+            Precondition::RevisionIn(revisions) => revisions.contains(&revision),
+            Precondition::Unsatisfiable => false,
         };
-        if is_met { Ok(()) } else { Err(revision_mismatch(revision)) }
+        if is_met { Ok(()) } else { Err(revision_mismatch_problem(revision)) }
     }
 
     pub(crate) fn from_headers(headers: &HeaderMap) -> Result<Precondition, Problem> {
-        let if_match = single(headers, &header::IF_MATCH, MATCH_EXPECTED)?.map(parse_match).transpose()?;
-        let if_none_match = single(headers, &header::IF_NONE_MATCH, NONE_MATCH_EXPECTED)?
-            .map(parse_none_match)
+        let if_match = single_header_value(headers, &header::IF_MATCH, IF_MATCH_EXPECTED)?
+            .map(parse_if_match)
+            .transpose()?;
+        let if_none_match = single_header_value(headers, &header::IF_NONE_MATCH, IF_NONE_MATCH_EXPECTED)?
+            .map(parse_if_none_match)
             .transpose()?;
         Ok(match (if_match, if_none_match) {
             (None, None) => Precondition::None,
-            (None, Some(())) => Precondition::Absent,
+            (None, Some(())) => Precondition::MustNotExist,
             (Some(precondition), None) => precondition,
-            (Some(_), Some(())) => Precondition::Impossible,
+            (Some(_), Some(())) => Precondition::Unsatisfiable,
         })
     }
 }
 
-fn parse_none_match(value: &HeaderValue) -> Result<(), Problem> {
+fn parse_if_none_match(value: &HeaderValue) -> Result<(), Problem> {
     match value.as_bytes() {
         b"*" => Ok(()),
-        _ => Err(Problem::invalid_field("If-None-Match", NONE_MATCH_EXPECTED)),
+        _ => Err(Problem::invalid_field("If-None-Match", IF_NONE_MATCH_EXPECTED)),
     }
 }
 
-fn parse_match(value: &HeaderValue) -> Result<Precondition, Problem> {
-    let malformed = || Problem::invalid_field("If-Match", MATCH_EXPECTED);
+fn parse_if_match(value: &HeaderValue) -> Result<Precondition, Problem> {
+    let malformed = || Problem::invalid_field("If-Match", IF_MATCH_EXPECTED);
     let text = value.to_str().map_err(|_| malformed())?;
     if text.trim() == "*" {
-        return Ok(Precondition::Present);
+        return Ok(Precondition::MustExist);
     }
     let mut revisions = Vec::new();
     // An ETag may contain a comma (RFC 9110, section 8.8.3).
@@ -72,7 +74,7 @@ fn parse_match(value: &HeaderValue) -> Result<Precondition, Problem> {
     for tag in text.split(is_separator) {
         revisions.extend(parse_etag(tag.trim()).ok_or_else(malformed)?);
     }
-    Ok(if revisions.is_empty() { Precondition::Impossible } else { Precondition::OneOf(revisions) })
+    Ok(if revisions.is_empty() { Precondition::Unsatisfiable } else { Precondition::RevisionIn(revisions) })
 }
 
 /// Parses an ETag as a revision. Returns `None` if it is malformed, and `Some(None)` if it is weak or is not
@@ -99,12 +101,12 @@ mod tests {
 
     #[test]
     fn if_match_accepts_star_or_etags() {
-        assert_eq!(parse("if-match", "*"), Some(Precondition::Present));
-        assert_eq!(parse("if-match", "\"3\""), Some(Precondition::OneOf(vec![3])));
-        assert_eq!(parse("if-match", "\"3\", \"4\""), Some(Precondition::OneOf(vec![3, 4])));
-        assert_eq!(parse("if-match", "\"a,b\", \"4\""), Some(Precondition::OneOf(vec![4])));
+        assert_eq!(parse("if-match", "*"), Some(Precondition::MustExist));
+        assert_eq!(parse("if-match", "\"3\""), Some(Precondition::RevisionIn(vec![3])));
+        assert_eq!(parse("if-match", "\"3\", \"4\""), Some(Precondition::RevisionIn(vec![3, 4])));
+        assert_eq!(parse("if-match", "\"a,b\", \"4\""), Some(Precondition::RevisionIn(vec![4])));
         for unmatchable in ["\"x\"", "W/\"3\"", "\"0\""] {
-            assert_eq!(parse("if-match", unmatchable), Some(Precondition::Impossible), "{unmatchable}");
+            assert_eq!(parse("if-match", unmatchable), Some(Precondition::Unsatisfiable), "{unmatchable}");
         }
         for invalid in ["", "3", "\"3", "\"3\",", "\"3\" \"4\""] {
             assert_eq!(parse("if-match", invalid), None, "{invalid}");
@@ -113,7 +115,7 @@ mod tests {
 
     #[test]
     fn if_none_match_accepts_only_star() {
-        assert_eq!(parse("if-none-match", "*"), Some(Precondition::Absent));
+        assert_eq!(parse("if-none-match", "*"), Some(Precondition::MustNotExist));
         assert_eq!(parse("if-none-match", "\"3\""), None);
     }
 }

@@ -2,14 +2,14 @@
 
 use engine::{AmountLimits, PaymentMode, SaleTerms, limits};
 
-use crate::port::Payments;
+use crate::backend_api::PaymentProvider;
 use crate::problem::Problem;
 
 /// Checks that the provider can charge for every purchase that `terms` allows. The price of one unit must
 /// reach the provider's minimum charge, and the total of the largest allowed purchase must not exceed its
 /// maximum charge.
-pub(crate) fn check(payments: &impl Payments, terms: &SaleTerms) -> Result<(), Problem> {
-    if terms.payment != PaymentMode::Provider {
+pub(crate) fn check_chargeable(payments: &impl PaymentProvider, terms: &SaleTerms) -> Result<(), Problem> {
+    if terms.payment_mode != PaymentMode::Provider {
         return Ok(());
     }
     if !payments.is_configured() {

@@ -6,7 +6,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue};
 
 const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 /// Maximum length of a client-supplied id.
-const LENGTH_MAX: usize = 128;
+const CLIENT_ID_LENGTH_MAX: usize = 128;
 
 /// A request id, either supplied by the client in `X-Request-Id` or generated. Cheap to clone.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,34 +20,34 @@ enum Repr {
 }
 
 tokio::task_local! {
-    static CURRENT: RequestId;
+    static CURRENT_REQUEST_ID: RequestId;
 }
 
 impl RequestId {
     /// Returns the id of the request that the current task is handling, if any. Costs one thread-local read.
     pub fn current() -> Option<RequestId> {
-        CURRENT.try_with(Clone::clone).ok()
+        CURRENT_REQUEST_ID.try_with(Clone::clone).ok()
     }
 
     /// Returns the client's id if there is exactly one and it is safe to log. Otherwise generates one.
     pub fn from_headers(headers: &HeaderMap) -> RequestId {
         let mut values = headers.get_all(X_REQUEST_ID).iter();
         match (values.next(), values.next()) {
-            (Some(id), None) if is_safe(id.as_bytes()) => RequestId(Repr::FromClient(id.clone())),
+            (Some(id), None) if is_safe_to_log(id.as_bytes()) => RequestId(Repr::FromClient(id.clone())),
             _ => RequestId::generate(),
         }
     }
 
     /// Generates an id. It is random, so it does not reveal the request count.
     fn generate() -> RequestId {
-        RequestId(Repr::Generated(hex(rand::random())))
+        RequestId(Repr::Generated(hex_digits(rand::random())))
     }
 
     /// Runs `future` with this id as the current request id.
     ///
     /// Not an `async fn`: the generated future would hold two copies of `future`.
     pub fn scope<F: Future>(&self, future: F) -> impl Future<Output = F::Output> + use<F> {
-        CURRENT.scope(self.clone(), future)
+        CURRENT_REQUEST_ID.scope(self.clone(), future)
     }
 
     /// Sets the `X-Request-Id` response header.
@@ -74,12 +74,12 @@ impl fmt::Display for RequestId {
 }
 
 /// Returns whether `id` can appear unescaped in logs, JSON and shell commands.
-fn is_safe(id: &[u8]) -> bool {
+fn is_safe_to_log(id: &[u8]) -> bool {
     let is_safe_byte = |byte: &u8| byte.is_ascii_alphanumeric() || b"-_.:/+=@".contains(byte);
-    (1..=LENGTH_MAX).contains(&id.len()) && id.iter().all(is_safe_byte)
+    (1..=CLIENT_ID_LENGTH_MAX).contains(&id.len()) && id.iter().all(is_safe_byte)
 }
 
-fn hex(number: u128) -> [u8; 32] {
+fn hex_digits(number: u128) -> [u8; 32] {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
     let mut digits = [0; 32];
     for (pair, byte) in digits.chunks_exact_mut(2).zip(number.to_be_bytes()) {

@@ -5,13 +5,13 @@ use axum::http::{HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use engine::ShardResponse;
-use engine::access::{AccessView, EntryView};
 use engine::view::{ProductView, ReservationView};
+use engine::waiting_lists::{EntryView, WaitingListsView};
 use serde::Serialize;
 
 use crate::json::to_json_bytes;
 use crate::problem::Problem;
-use crate::ticket::{Audience, UrlSigner};
+use crate::stream_ticket::{ResponseAudience, StreamUrlSigner};
 use crate::view::{ProductJson, ReservationJson};
 
 const IDEMPOTENT_REPLAYED: HeaderName = HeaderName::from_static("idempotent-replayed");
@@ -19,7 +19,7 @@ const IDEMPOTENT_REPLAYED: HeaderName = HeaderName::from_static("idempotent-repl
 pub(crate) const CACHE_FOR_A_SECOND: HeaderValue = HeaderValue::from_static("public, max-age=1");
 
 /// Returns a JSON response. It is marked `no-store` because its content depends on the caller.
-pub(crate) fn json(status: StatusCode, value: &impl Serialize) -> Response {
+pub(crate) fn json_response(status: StatusCode, value: &impl Serialize) -> Response {
     let body = match to_json_bytes(value) {
         Ok(body) => body,
         Err(error) => {
@@ -36,7 +36,7 @@ pub(crate) fn json(status: StatusCode, value: &impl Serialize) -> Response {
 }
 
 /// Returns a JSON response that is the same for every caller, so that shared caches may store it.
-pub(crate) fn public_json(body: Bytes, cache_control: HeaderValue) -> Response {
+pub(crate) fn cacheable_json_response(body: Bytes, cache_control: HeaderValue) -> Response {
     let content_type = HeaderValue::from_static("application/json");
     ([(header::CONTENT_TYPE, content_type), (header::CACHE_CONTROL, cache_control)], Body::from(body))
         .into_response()
@@ -47,7 +47,7 @@ pub(crate) fn no_content() -> Response {
 }
 
 /// Sets `Idempotent-Replayed: true` if the response is a replay of a stored result.
-pub(crate) fn replayed(mut response: Response, replayed: bool) -> Response {
+pub(crate) fn with_replayed_header(mut response: Response, replayed: bool) -> Response {
     if replayed {
         response.headers_mut().insert(IDEMPOTENT_REPLAYED, HeaderValue::from_static("true"));
     }
@@ -63,8 +63,12 @@ pub(crate) fn with_location(mut response: Response, path: &str) -> Response {
 }
 
 /// Returns a product response, with the revision as its `ETag`.
-pub(crate) fn product(status: StatusCode, product: &ProductView, signer: &UrlSigner<'_>) -> Response {
-    let mut response = json(status, &ProductJson::new(product, signer));
+pub(crate) fn product_response(
+    status: StatusCode,
+    product: &ProductView,
+    signer: &StreamUrlSigner<'_>,
+) -> Response {
+    let mut response = json_response(status, &ProductJson::new(product, signer));
     if let Ok(tag) = HeaderValue::from_str(&format!("\"{}\"", product.revision)) {
         response.headers_mut().insert(header::ETAG, tag);
     }
@@ -72,36 +76,36 @@ pub(crate) fn product(status: StatusCode, product: &ProductView, signer: &UrlSig
 }
 
 /// Returns a reservation response with the fields that `audience` may see.
-pub(crate) fn reservation(
+pub(crate) fn reservation_response(
     status: StatusCode,
     reservation: &ReservationView,
-    audience: Audience,
-    signer: &UrlSigner<'_>,
+    audience: ResponseAudience,
+    signer: &StreamUrlSigner<'_>,
 ) -> Response {
-    json(status, &ReservationJson::new(reservation, audience, signer))
+    json_response(status, &ReservationJson::new(reservation, audience, signer))
 }
 
 /// Extracts the product and whether it was just created.
 pub(crate) fn expect_product(response: ShardResponse) -> Result<(Box<ProductView>, bool), Problem> {
     match response {
         ShardResponse::Product(product, created) => Ok((product, created)),
-        other => Err(Problem::unexpected(&other)),
+        other => Err(Problem::unexpected_response(&other)),
     }
 }
 
 pub(crate) fn expect_reservation(response: ShardResponse) -> Result<Box<ReservationView>, Problem> {
     match response {
         ShardResponse::Reservation(reservation) => Ok(reservation),
-        other => Err(Problem::unexpected(&other)),
+        other => Err(Problem::unexpected_response(&other)),
     }
 }
 
 /// Extracts the settings and state that determine how a product group is sold: openly, by queue or by
 /// lottery.
-pub(crate) fn expect_access(response: ShardResponse) -> Result<Box<AccessView>, Problem> {
+pub(crate) fn expect_access(response: ShardResponse) -> Result<Box<WaitingListsView>, Problem> {
     match response {
-        ShardResponse::Access(access) => Ok(access),
-        other => Err(Problem::unexpected(&other)),
+        ShardResponse::WaitingLists(access) => Ok(access),
+        other => Err(Problem::unexpected_response(&other)),
     }
 }
 
@@ -109,6 +113,6 @@ pub(crate) fn expect_access(response: ShardResponse) -> Result<Box<AccessView>, 
 pub(crate) fn expect_entry(response: ShardResponse) -> Result<Box<EntryView>, Problem> {
     match response {
         ShardResponse::Entry(entry) => Ok(entry),
-        other => Err(Problem::unexpected(&other)),
+        other => Err(Problem::unexpected_response(&other)),
     }
 }

@@ -8,15 +8,15 @@ use utoipa::openapi::schema::{
 use utoipa::openapi::{KnownFormat, Object};
 
 use crate::api_enum::ApiEnum;
-use crate::problem::Code;
+use crate::problem::ErrorCode;
 use crate::view::EventType;
 
 /// Text without control characters, as defined by [`char::is_control`].
-const NO_CONTROL_CHARACTERS: &str = r"^[^\x00-\x1f\x7f-\x9f]*$";
-/// Like [`NO_CONTROL_CHARACTERS`], but allows line breaks and tabs.
-const MULTILINE_TEXT: &str = r"^[^\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]*$";
+const SINGLE_LINE_PATTERN: &str = r"^[^\x00-\x1f\x7f-\x9f]*$";
+/// Like [`SINGLE_LINE_PATTERN`], but allows line breaks and tabs.
+const MULTILINE_PATTERN: &str = r"^[^\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]*$";
 /// Visible ASCII characters.
-const VISIBLE_ASCII: &str = r"^[!-~]*$";
+const VISIBLE_ASCII_PATTERN: &str = r"^[!-~]*$";
 
 fn string() -> ObjectBuilder {
     ObjectBuilder::new().schema_type(Type::String)
@@ -69,7 +69,7 @@ pub(crate) fn product_id() -> Object {
 }
 
 pub(crate) fn buyer_id() -> Object {
-    bounded_string(VISIBLE_ASCII, 255).examples(["alice"]).build()
+    bounded_string(VISIBLE_ASCII_PATTERN, 255).examples(["alice"]).build()
 }
 
 pub(crate) fn buyer_ids() -> Array {
@@ -100,33 +100,33 @@ pub(crate) fn group() -> Object {
 
 /// An id from the shop's own systems: a SKU or a reservation's `reference`.
 pub(crate) fn external_id() -> Object {
-    bounded_string(NO_CONTROL_CHARACTERS, 255).build()
+    bounded_string(SINGLE_LINE_PATTERN, 255).build()
 }
 
 /// A field that `null` or an empty string clears.
-fn clearable(pattern: &str, length_max: usize) -> Object {
+fn clearable_string(pattern: &str, length_max: usize) -> Object {
     or_null(string().pattern(Some(pattern)).max_length(Some(length_max)).build())
 }
 
 pub(crate) fn sku_or_null() -> Object {
-    clearable(NO_CONTROL_CHARACTERS, 255)
+    clearable_string(SINGLE_LINE_PATTERN, 255)
 }
 
 pub(crate) fn contact_text() -> Object {
-    clearable(NO_CONTROL_CHARACTERS, 255)
+    clearable_string(SINGLE_LINE_PATTERN, 255)
 }
 
 pub(crate) fn long_text_or_null() -> Object {
-    clearable(MULTILINE_TEXT, 20_000)
+    clearable_string(MULTILINE_PATTERN, 20_000)
 }
 
 /// An operator's message to waiting buyers.
 pub(crate) fn message_or_null() -> Object {
-    clearable(MULTILINE_TEXT, 1_000)
+    clearable_string(MULTILINE_PATTERN, 1_000)
 }
 
 pub(crate) fn image_url_or_null() -> Object {
-    clearable("^(https?://.+)?$", 2_048)
+    clearable_string("^(https?://.+)?$", 2_048)
 }
 
 pub(crate) fn metadata() -> Object {
@@ -134,26 +134,26 @@ pub(crate) fn metadata() -> Object {
 }
 
 pub(crate) fn metadata_input() -> Object {
-    let value = clearable(r"^[^\x00]*$", limits::METADATA_VALUE_CHARS_MAX);
+    let value = clearable_string(r"^[^\x00]*$", limits::METADATA_VALUE_CHARS_MAX);
     ObjectBuilder::new()
         .schema_type(SchemaType::from_iter([Type::Object, Type::Null]))
-        .property_names(Some(bounded_string(NO_CONTROL_CHARACTERS, limits::METADATA_KEY_CHARS_MAX).build()))
+        .property_names(Some(bounded_string(SINGLE_LINE_PATTERN, limits::METADATA_KEY_CHARS_MAX).build()))
         .additional_properties(Some(ObjectBuilder::from(value)))
         .build()
 }
 
 /// One line of text, such as a product name or the reason for a stock adjustment.
-pub(crate) fn line() -> Object {
-    bounded_string(NO_CONTROL_CHARACTERS, 200).build()
+pub(crate) fn single_line_text() -> Object {
+    bounded_string(SINGLE_LINE_PATTERN, 200).build()
 }
 
 /// The shop's own id for a reservation.
 pub(crate) fn reference_or_null() -> Object {
-    or_null(bounded_string(NO_CONTROL_CHARACTERS, 255).examples(["cart-77"]).build())
+    or_null(bounded_string(SINGLE_LINE_PATTERN, 255).examples(["cart-77"]).build())
 }
 
 /// A non-zero stock change, or null.
-pub(crate) fn delta() -> Schema {
+pub(crate) fn stock_delta() -> Schema {
     let integer = |min: i64, max: i64| {
         let integer = ObjectBuilder::new().schema_type(Type::Integer);
         integer.minimum(Some(min)).maximum(Some(max))
@@ -168,16 +168,16 @@ pub(crate) fn delta() -> Schema {
 
 /// The id of a payment in an external system.
 pub(crate) fn payment_reference() -> Object {
-    bounded_string(VISIBLE_ASCII, 255).build()
+    bounded_string(VISIBLE_ASCII_PATTERN, 255).build()
 }
 
 pub(crate) fn payment_method_or_null() -> Object {
-    or_null(bounded_string(VISIBLE_ASCII, 255).examples(["pm_card_visa"]).build())
+    or_null(bounded_string(VISIBLE_ASCII_PATTERN, 255).examples(["pm_card_visa"]).build())
 }
 
 /// The payment provider's id of an object.
 pub(crate) fn provider_id_or_null() -> Object {
-    or_null(bounded_string(VISIBLE_ASCII, 255).build())
+    or_null(bounded_string(VISIBLE_ASCII_PATTERN, 255).build())
 }
 
 /// The fields of the provider's `next_action` that clients need. The provider can add others.
@@ -206,7 +206,7 @@ pub(crate) fn email_or_null() -> Object {
 }
 
 /// A `host:port` address.
-pub(crate) fn address() -> Object {
+pub(crate) fn host_and_port() -> Object {
     let pattern = r"^[!-~]+:[1-9]\d{0,4}$";
     string().pattern(Some(pattern)).max_length(Some(300)).examples(["10.0.0.4:9080"]).build()
 }
@@ -224,7 +224,7 @@ pub(crate) fn idempotency_key() -> Object {
 }
 
 pub(crate) fn problem_code() -> Object {
-    string().enum_values(Some(Code::ALL.iter().map(|code| code.as_str()))).build()
+    string().enum_values(Some(ErrorCode::ALL.iter().map(|code| code.as_str()))).build()
 }
 
 pub(crate) fn problem_style() -> Object {
@@ -241,7 +241,7 @@ pub(crate) fn event_cursor() -> Object {
 }
 
 /// The name of a shard snapshot that was taken for a backup.
-pub(crate) fn capture_name() -> Object {
+pub(crate) fn cut_snapshot_name() -> Object {
     string().pattern(Some("^[0-9]{1,10}-[0-9a-f]{16}$")).build()
 }
 
@@ -256,7 +256,7 @@ pub(crate) fn event_types() -> Object {
 }
 
 /// The signed `ticket` query parameter of a `stream_url`.
-pub(crate) fn ticket() -> Object {
+pub(crate) fn stream_ticket() -> Object {
     string().build()
 }
 
@@ -276,7 +276,7 @@ pub(crate) fn binary() -> Object {
 }
 
 /// The literal `*`.
-pub(crate) fn star() -> Object {
+pub(crate) fn etag_wildcard() -> Object {
     string().enum_values(Some(["*"])).build()
 }
 

@@ -44,7 +44,7 @@ impl Wake for FilteringWaker {
 
 /// Wraps an HTTP/1.1 connection future so that [`read_frame`] does not wake it. Do not use it for HTTP/2,
 /// which needs the wakeup to release flow-control capacity for other bodies.
-pub(crate) fn wrap<F: Future>(future: F) -> impl Future<Output = F::Output> {
+pub(crate) fn wrap_connection<F: Future>(future: F) -> impl Future<Output = F::Output> {
     // Boxed because the future must stay pinned while the closure can move.
     let mut future = Box::pin(future);
     let mut wakers: Option<(Waker, Waker)> = None;
@@ -62,13 +62,13 @@ pub(crate) fn wrap<F: Future>(future: F) -> impl Future<Output = F::Output> {
 /// wake it if the body has more data.
 pub(crate) fn read_frame<T>(read_frame: impl FnOnce() -> T) -> (T, Option<Waker>) {
     /// Restores the previous state on drop, including after a panic.
-    struct Restore(ReadState);
-    impl Drop for Restore {
+    struct RestoreOnDrop(ReadState);
+    impl Drop for RestoreOnDrop {
         fn drop(&mut self) {
             READ_STATE.set(std::mem::take(&mut self.0));
         }
     }
-    let _restore = Restore(READ_STATE.replace(ReadState::Reading));
+    let _restore = RestoreOnDrop(READ_STATE.replace(ReadState::Reading));
     let output = read_frame();
     let suppressed = match READ_STATE.take() {
         ReadState::WakeSuppressed(waker) => Some(waker.into()),
@@ -106,7 +106,7 @@ pub(crate) mod tests {
         let wake_counter = Arc::new(WakeCounter::default());
         let wakeups = || wake_counter.get();
         let mut captured = None;
-        let mut future = Box::pin(wrap(poll_fn(|context| {
+        let mut future = Box::pin(wrap_connection(poll_fn(|context| {
             captured = Some(context.waker().clone());
             Poll::<()>::Pending
         })));

@@ -13,9 +13,9 @@ use engine::{
     SaleTerms, Shard, ShardId, codec,
 };
 use node::shard::clock::{ClockReading, NodeTime};
-use node::shard::core::{Core, Randomness};
-use node::shard::message::{Action, CommittedEntry, Message};
-use node::shard::request::{LeaderTerm, Reply, Request, ShardOp, ShardSecret};
+use node::shard::core::{RandomSeeds, ShardCore};
+use node::shard::message::{CommittedEntry, ShardAction, ShardMessage};
+use node::shard::request::{LeaderReply, LeaderRequest, LeaderTerm, ShardOp, ShardSecret};
 use raft::types::{LeaderId, LogId};
 use rustix::time::{ClockId, clock_gettime};
 
@@ -23,12 +23,12 @@ use rustix::time::{ClockId, clock_gettime};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const START: LogTime = LogTime(1_795_737_600_000);
+const START_TIME: LogTime = LogTime(1_795_737_600_000);
 const SECRET: ShardSecret = ShardSecret([7; 16]);
 const LEADER_TERM: LeaderTerm = LeaderTerm { term: 1, node: 1 };
 const CHUNK_SIZE: u64 = 1_000;
-const CHUNKS: u64 = 200;
-const STAGES: [&str; 8] = [
+const MEASURED_CHUNK_COUNT: u64 = 200;
+const STAGE_NAMES: [&str; 8] = [
     "fingerprint (sender)",
     "decode requests",
     "admit",
@@ -40,30 +40,36 @@ const STAGES: [&str; 8] = [
 ];
 
 struct Bench {
-    core: Core<()>,
+    core: ShardCore<()>,
     /// A bare engine that applies the same batches.
     baseline: Shard,
     /// The simulated current time.
-    reading: ClockReading,
+    clock_reading: ClockReading,
     log_index: u64,
-    stage_ns: [u64; STAGES.len()],
+    stage_ns: [u64; STAGE_NAMES.len()],
 }
 
 fn main() {
-    let core = Core::new(Shard::new(ShardId(0)), None, Randomness { secret: SECRET, nonce: 100 });
-    let reading = ClockReading { boot_ms: 1_000, wall_ms: START.0, boot_us: 1_000_000 };
-    let mut bench =
-        Bench { core, baseline: Shard::new(ShardId(0)), reading, log_index: 0, stage_ns: [0; STAGES.len()] };
+    let core =
+        ShardCore::new(Shard::new(ShardId(0)), None, RandomSeeds { secret: SECRET, first_batch_nonce: 100 });
+    let clock_reading = ClockReading { boot_ms: 1_000, wall_ms: START_TIME.0, boot_us: 1_000_000 };
+    let mut bench = Bench {
+        core,
+        baseline: Shard::new(ShardId(0)),
+        clock_reading,
+        log_index: 0,
+        stage_ns: [0; STAGE_NAMES.len()],
+    };
     bench.become_leader();
-    let warmup_chunks = CHUNKS / 10;
-    for chunk in 0..warmup_chunks + CHUNKS {
+    let warmup_chunks = MEASURED_CHUNK_COUNT / 10;
+    for chunk in 0..warmup_chunks + MEASURED_CHUNK_COUNT {
         if chunk == warmup_chunks {
-            bench.stage_ns = [0; STAGES.len()];
+            bench.stage_ns = [0; STAGE_NAMES.len()];
         }
         bench.reserve_chunk(chunk);
     }
-    let holds = (CHUNKS * CHUNK_SIZE) as f64;
-    for (stage, stage_ns) in STAGES.iter().zip(bench.stage_ns) {
+    let holds = (MEASURED_CHUNK_COUNT * CHUNK_SIZE) as f64;
+    for (stage, stage_ns) in STAGE_NAMES.iter().zip(bench.stage_ns) {
         println!("{stage:<20} {:>6.0} ns per hold", stage_ns as f64 / holds);
     }
 }
@@ -71,19 +77,19 @@ fn main() {
 impl Bench {
     /// Makes this node the leader, initializes the shard and creates a product.
     fn become_leader(&mut self) {
-        self.handle(Message::LocalLeaderChanged(Some(LEADER_TERM)));
+        self.handle(ShardMessage::LocalLeaderChanged(Some(LEADER_TERM)));
         let log_id = self.next_log_id();
-        self.handle(Message::Committed(vec![CommittedEntry { log_id, batch: None }]));
-        let times = vec![NodeTime { estimate: None, wall: START }];
-        self.handle(Message::NodeTimes(times));
+        self.handle(ShardMessage::Committed(vec![CommittedEntry { log_id, batch: None }]));
+        let times = vec![NodeTime { estimate: None, wall: START_TIME }];
+        self.handle(ShardMessage::NodeTimes(times));
         self.execute(Vec::new());
-        self.handle(Message::Tick);
+        self.handle(ShardMessage::Tick);
         self.execute(Vec::new());
-        self.execute(vec![ShardOp::Command(put_product(), None)]);
+        self.execute(vec![ShardOp::Command(put_product_command(), None)]);
     }
 
-    fn handle(&mut self, message: Message<()>) {
-        self.core.on_message(self.reading, message, &mut Vec::new());
+    fn handle(&mut self, message: ShardMessage<()>) {
+        self.core.on_message(self.clock_reading, message, &mut Vec::new());
     }
 
     fn next_log_id(&mut self) -> LogId {
@@ -93,58 +99,63 @@ impl Bench {
 
     fn reserve_chunk(&mut self, chunk: u64) {
         let ops = (chunk * CHUNK_SIZE..(chunk + 1) * CHUNK_SIZE)
-            .map(|number| ShardOp::Command(reserve(number), Some(scope(number))))
+            .map(|number| ShardOp::Command(reserve_command(number), Some(idempotency_scope(number))))
             .collect::<Vec<_>>();
         let replies = self.execute(ops);
         assert!(
             replies.len() as u64 == CHUNK_SIZE
-                && replies.iter().all(|reply| matches!(reply, Reply::Done { .. }))
+                && replies.iter().all(|reply| matches!(reply, LeaderReply::Done { .. }))
         );
-        self.reading.boot_ms += 10;
-        self.reading.wall_ms += 10;
-        self.reading.boot_us += 10_000;
+        self.clock_reading.boot_ms += 10;
+        self.clock_reading.wall_ms += 10;
+        self.clock_reading.boot_us += 10_000;
     }
 
     /// Submits `ops`, commits the resulting proposals and returns the replies.
-    fn execute(&mut self, ops: Vec<ShardOp>) -> Vec<Reply> {
-        let (reading, mut actions) = (self.reading, Vec::new());
+    fn execute(&mut self, ops: Vec<ShardOp>) -> Vec<LeaderReply> {
+        let (reading, mut actions) = (self.clock_reading, Vec::new());
         let sent_at = self.core.log_time(reading);
         let not_after = sent_at.after(LogDuration::from_secs(5));
         let request = |op: &ShardOp| {
             let op = op.fingerprinted(SECRET);
-            Request { op, leader_term: LEADER_TERM, sent_at, not_after }
+            LeaderRequest { op, leader_term: LEADER_TERM, sent_at, not_after }
         };
-        let requests: Vec<Request> = self.timed(0, |_| ops.iter().map(request).collect());
+        let requests: Vec<LeaderRequest> = self.time_stage(0, |_| ops.iter().map(request).collect());
         let frame = codec::encode(&requests);
-        let requests: Vec<Request> = self.timed(1, |_| codec::decode(&frame).expect("round trip succeeds"));
+        let requests: Vec<LeaderRequest> =
+            self.time_stage(1, |_| codec::decode(&frame).expect("round trip succeeds"));
         let requests = requests.into_iter().map(|request| (request, ())).collect();
-        self.timed(2, |core| {
+        self.time_stage(2, |core| {
             core.on_message(
                 reading,
-                Message::Requests { arrived_at: reading.boot_us, is_confirmed: false, requests },
+                ShardMessage::Requests {
+                    arrived_at_us: reading.boot_us,
+                    is_leadership_confirmed: false,
+                    requests,
+                },
                 &mut actions,
             );
         });
-        self.timed(3, |core| core.flush(reading, &mut actions));
-        let proposals = actions.extract_if(.., |action| matches!(action, Action::Propose { .. }));
+        self.time_stage(3, |core| core.flush(reading, &mut actions));
+        let proposals = actions.extract_if(.., |action| matches!(action, ShardAction::Propose { .. }));
         let proposals = proposals.collect::<Vec<_>>();
         for action in proposals {
-            let Action::Propose { payload, .. } = action else { continue };
+            let ShardAction::Propose { payload, .. } = action else { continue };
             let log_id = self.next_log_id();
             let numbered =
-                self.timed(4, |_| node::entry::from_payload(&payload).expect("round trip succeeds"));
+                self.time_stage(4, |_| node::log_entry::from_payload(&payload).expect("round trip succeeds"));
             self.apply_baseline(&numbered.batch);
-            self.timed(5, |core| {
+            self.time_stage(5, |core| {
                 let committed = CommittedEntry { log_id, batch: Some(numbered) };
-                core.on_message(reading, Message::Committed(vec![committed]), &mut actions);
+                core.on_message(reading, ShardMessage::Committed(vec![committed]), &mut actions);
             });
         }
         let replies = actions.into_iter().filter_map(|action| match action {
-            Action::Reply((), reply) => Some(reply),
+            ShardAction::Reply((), reply) => Some(reply),
             _ => None,
         });
         let replies = replies.collect::<Vec<_>>();
-        self.timed(6, |_| drop(codec::encode(&replies)));
+        self.time_stage(6, |_| drop(codec::encode(&replies)));
         replies
     }
 
@@ -154,7 +165,7 @@ impl Bench {
         self.stage_ns[7] += cpu_nanos() - started_at;
     }
 
-    fn timed<T>(&mut self, stage: usize, work: impl FnOnce(&mut Core<()>) -> T) -> T {
+    fn time_stage<T>(&mut self, stage: usize, work: impl FnOnce(&mut ShardCore<()>) -> T) -> T {
         let started_at = cpu_nanos();
         let result = work(&mut self.core);
         self.stage_ns[stage] += cpu_nanos() - started_at;
@@ -162,7 +173,7 @@ impl Bench {
     }
 }
 
-fn scope(number: u64) -> IdempotencyScope {
+fn idempotency_scope(number: u64) -> IdempotencyScope {
     IdempotencyScope {
         principal: format!("buyer-{number:08}"),
         route: "POST /v1/products/sneaker.42/reservations".to_owned(),
@@ -170,28 +181,28 @@ fn scope(number: u64) -> IdempotencyScope {
     }
 }
 
-fn put_product() -> Command {
+fn put_product_command() -> Command {
     let terms = SaleTerms {
         name: "Shoe".parse().expect("valid value"),
         price: Money { amount: 100, currency: "usd".parse().expect("valid value") },
         stock: 100_000_000,
         max_per_buyer: 2,
         max_per_buyer_in_group: None,
-        hold: LogDuration::from_secs(600),
+        hold_duration: LogDuration::from_secs(600),
         opens_at: LogTime(0),
         closes_at: None,
-        payment: PaymentMode::External,
-        lanes: 1,
+        payment_mode: PaymentMode::External,
+        lane_count: 1,
     };
     let product = "sneaker.42".parse().expect("valid value");
     Command::PutProduct(Box::new(PutProduct { product, terms, if_revision: None }))
 }
 
-fn reserve(number: u64) -> Command {
+fn reserve_command(number: u64) -> Command {
     let random = number.wrapping_mul(0x9e37_79b9_7f4a_7c15);
     Command::Reserve(Reserve {
-        reservation: ReservationId::new(ShardId(0), START.0, random),
-        order: OrderId::new(ShardId(0), START.0, random),
+        reservation: ReservationId::new(ShardId(0), START_TIME.0, random),
+        order: OrderId::new(ShardId(0), START_TIME.0, random),
         product: "sneaker.42".parse().expect("valid value"),
         buyer: format!("buyer-{number:08}").parse().expect("valid value"),
         quantity: 1,

@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use actix::{Actor, Arbiter, Context, Handler, System};
 
-const REQUESTS: u64 = 2_000_000;
+const REQUEST_COUNT: u64 = 2_000_000;
 
 /// A placeholder of about the size of a request.
 struct DummyRequest(#[expect(dead_code, reason = "only its size matters")] [u64; 16]);
@@ -26,8 +26,8 @@ impl actix::Message for Wake {
 #[derive(Clone, Default)]
 struct Inbox {
     requests: Arc<Mutex<Vec<DummyRequest>>>,
-    is_woken: Arc<AtomicBool>,
-    handled: Arc<AtomicU64>,
+    is_wakeup_pending: Arc<AtomicBool>,
+    handled_count: Arc<AtomicU64>,
 }
 
 struct CountingActor(Inbox);
@@ -45,7 +45,7 @@ impl Handler<DummyRequest> for CountingActor {
 
     fn handle(&mut self, request: DummyRequest, _: &mut Context<CountingActor>) {
         std::hint::black_box(request);
-        self.0.handled.fetch_add(1, Ordering::Relaxed);
+        self.0.handled_count.fetch_add(1, Ordering::Relaxed);
     }
 }
 
@@ -53,9 +53,9 @@ impl Handler<Wake> for CountingActor {
     type Result = ();
 
     fn handle(&mut self, _: Wake, _: &mut Context<CountingActor>) {
-        self.0.is_woken.store(false, Ordering::Release);
+        self.0.is_wakeup_pending.store(false, Ordering::Release);
         let requests = std::mem::take(&mut *self.0.requests.lock().expect("lock is not poisoned"));
-        self.0.handled.fetch_add(requests.len() as u64, Ordering::Relaxed);
+        self.0.handled_count.fetch_add(requests.len() as u64, Ordering::Relaxed);
     }
 }
 
@@ -67,18 +67,18 @@ fn cpu_nanos() -> u128 {
 
 #[expect(clippy::print_stdout, reason = "a benchmark prints its results")]
 fn measure(name: &str, inbox: &Inbox, send: impl Fn() -> bool) {
-    inbox.handled.store(0, Ordering::Relaxed);
+    inbox.handled_count.store(0, Ordering::Relaxed);
     let (started_at, cpu_before) = (Instant::now(), cpu_nanos());
-    for _ in 0..REQUESTS {
+    for _ in 0..REQUEST_COUNT {
         while !send() {
             std::thread::yield_now();
         }
     }
-    while inbox.handled.load(Ordering::Relaxed) < REQUESTS {
+    while inbox.handled_count.load(Ordering::Relaxed) < REQUEST_COUNT {
         std::thread::yield_now();
     }
-    let cpu = (cpu_nanos() - cpu_before) / u128::from(REQUESTS);
-    let wall = started_at.elapsed().as_nanos() / u128::from(REQUESTS);
+    let cpu = (cpu_nanos() - cpu_before) / u128::from(REQUEST_COUNT);
+    let wall = started_at.elapsed().as_nanos() / u128::from(REQUEST_COUNT);
     println!("{name:<40} {cpu:>6} ns CPU {wall:>6} ns wall per request");
 }
 
@@ -91,7 +91,7 @@ fn main() {
     measure("one message per request", &inbox, || address.try_send(DummyRequest([0; 16])).is_ok());
     measure("inbox with coalesced wakeups", &inbox, || {
         inbox.requests.lock().expect("lock is not poisoned").push(DummyRequest([0; 16]));
-        inbox.is_woken.swap(true, Ordering::AcqRel) || address.try_send(Wake).is_ok()
+        inbox.is_wakeup_pending.swap(true, Ordering::AcqRel) || address.try_send(Wake).is_ok()
     });
     arbiter.stop();
     drop(system);

@@ -30,9 +30,9 @@ pub struct AttemptCounts {
 
 /// Reads this node's counters, which the HTTP layer keeps. Clones share the function.
 #[derive(Clone, Default)]
-pub(crate) struct AttemptSource(Arc<OnceLock<Box<dyn Fn() -> AttemptCounts + Send + Sync>>>);
+pub(crate) struct AttemptCountsReader(Arc<OnceLock<Box<dyn Fn() -> AttemptCounts + Send + Sync>>>);
 
-impl AttemptSource {
+impl AttemptCountsReader {
     fn read(&self) -> Option<AttemptCounts> {
         self.0.get().map(|read| read())
     }
@@ -46,14 +46,14 @@ impl AttemptSource {
 
 impl Node {
     /// Sets the function that reads this node's counters. Only the first call has an effect.
-    pub fn set_attempt_source(&self, read: impl Fn() -> AttemptCounts + Send + Sync + 'static) {
+    pub fn set_attempt_counts_reader(&self, read: impl Fn() -> AttemptCounts + Send + Sync + 'static) {
         self.attempt_counters.0.get_or_init(|| Box::new(read));
     }
 
     /// Returns the counters of every node. The value is `None` for a node that is down, is slow, or runs a
     /// release without this call. Needs no quorum.
     pub async fn attempt_counts(&self) -> BTreeMap<NodeId, Option<AttemptCounts>> {
-        let mut counts = BTreeMap::from_iter(self.directory.nodes().into_iter().map(|node| (node, None)));
+        let mut counts = BTreeMap::from_iter(self.cluster_view.nodes().into_iter().map(|node| (node, None)));
         counts.insert(self.config.node, self.attempt_counters.read());
         let deadline = Instant::now() + PEER_TIMEOUT;
         let fetch = |peer| async move {
@@ -61,8 +61,8 @@ impl Node {
             (peer, response.ok().and_then(|response| codec::decode(&response).ok()))
         };
         let connected = self.peers.connected_nodes().into_iter().filter(|peer| counts.contains_key(peer));
-        let of_peers = join_all(connected.map(fetch)).await;
-        counts.extend(of_peers);
+        let peer_counts = join_all(connected.map(fetch)).await;
+        counts.extend(peer_counts);
         counts
     }
 }

@@ -10,15 +10,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use engine::archive::ArchiveFileId;
-use engine::{BuyerId, Erasures, EventBlock, EventPayload, Shard, ShardId, codec};
+use engine::{BuyerId, ErasedBuyers, EventBlock, EventPayload, Shard, ShardId, codec};
 use openraft::async_runtime::watch::WatchReceiver;
 use raft::blocking;
 use raft::snapshot::SnapshotFile;
 use tokio::time::Instant;
 
 use self::journal_page::JournalPage;
-use crate::journal::{READERS_CONSUMER, ReadError};
-use crate::remote::Read;
+use crate::journal::{EVENT_FEED_CONSUMER, JournalReadError};
+use crate::remote_reads::RemoteRead;
 use crate::{Node, ReplicaReport};
 
 /// Interval between checks for the finished snapshot.
@@ -35,7 +35,7 @@ pub enum BackupSnapshotError {
     #[error("no such shard")]
     UnknownShard,
     #[error("the capture is unknown or has expired; take a new cut")]
-    UnknownCapture,
+    UnknownCutSnapshot,
     /// Fewer than a quorum of members reported their last log index.
     #[error("cannot reach a quorum of the shard's members")]
     NoQuorum,
@@ -62,23 +62,23 @@ pub enum BackupReadError {
     Unavailable(String),
 }
 
-fn unavailable(reason: impl ToString) -> BackupReadError {
+fn unavailable_error(reason: impl ToString) -> BackupReadError {
     BackupReadError::Unavailable(reason.to_string())
 }
 
-const BEHIND: &str = "this node has not caught up with the snapshot";
+const NOT_CAUGHT_UP_MESSAGE: &str = "this node has not caught up with the snapshot";
 
 impl Node {
     /// Returns a snapshot of a shard held here that includes every write acknowledged before this call.
     ///
     /// Writes the shard's state to disk unless the current snapshot is already up to date.
-    pub async fn snapshot(
+    pub async fn take_backup_snapshot(
         &self,
         shard: ShardId,
         deadline: Instant,
     ) -> Result<SnapshotFile, BackupSnapshotError> {
         let replica = self.replicas.get(shard).ok_or(BackupSnapshotError::UnknownShard)?;
-        let reports = self.reports(shard, false, None).await;
+        let reports = self.replica_reports(shard, false, None).await;
         // Every quorum includes a node whose log has all acknowledged entries, so the highest reported index
         // covers them.
         if !replica.membership.get().is_quorum(&reports.iter().map(|report| report.node).collect()) {
@@ -118,76 +118,82 @@ impl Node {
         through: u64,
     ) -> Result<Bytes, BackupReadError> {
         if !self.serves_shard(shard) {
-            return self.read_remote_file(shard, Read::JournalPage { after, through }).await;
+            return self.read_remote_file(shard, RemoteRead::JournalPage { after, through }).await;
         }
         // A replica that is behind may have the events, but not know of a later erasure.
         if self.inspect(shard, Shard::event_sequence).await.is_none_or(|applied| applied < through) {
-            return Err(unavailable(BEHIND));
+            return Err(unavailable_error(NOT_CAUGHT_UP_MESSAGE));
         }
-        let (last, blocks) = match self.read_event_blocks(shard, after, through).await {
-            Ok(blocks) => (blocks.last().ok_or_else(|| unavailable(BEHIND))?.last_sequence(), blocks),
-            Err(ReadError::Missed { resume_after }) => (resume_after.min(through), Vec::new()),
-            Err(error @ ReadError::Unavailable) => return Err(unavailable(error)),
+        let (last_sequence, blocks) = match self.read_event_blocks(shard, after, through).await {
+            Ok(blocks) => (
+                blocks.last().ok_or_else(|| unavailable_error(NOT_CAUGHT_UP_MESSAGE))?.last_sequence(),
+                blocks,
+            ),
+            Err(JournalReadError::Missed { resume_after }) => (resume_after.min(through), Vec::new()),
+            Err(error @ JournalReadError::Unavailable) => return Err(unavailable_error(error)),
         };
-        let state = self.inspect(shard, |state| (state.erasures(), acknowledged_sequence(state))).await;
-        let (erasures, acknowledged) = state.ok_or_else(|| unavailable("this node is shutting down"))?;
+        let state = self.inspect(shard, |state| (state.erased_buyers(), acknowledged_sequence(state))).await;
+        let (erasures, acknowledged_sequence) =
+            state.ok_or_else(|| unavailable_error("this node is shutting down"))?;
         let page = blocking::run(move || {
-            redact(&blocks, &erasures).map(|blocks| JournalPage { last, acknowledged, blocks }.to_bytes())
+            redact_blocks(&blocks, &erasures)
+                .map(|blocks| JournalPage { last_sequence, acknowledged_sequence, blocks }.to_bytes())
         });
-        Ok(page.await.map_err(unavailable)?.map_err(unavailable)?.into())
+        Ok(page.await.map_err(unavailable_error)?.map_err(unavailable_error)?.into())
     }
 
     /// Returns the archive file `id` of the snapshot at `log_index`. Fails if the file may contain an erased
     /// buyer's data: the snapshot has the file's checksum, so the file cannot be redacted.
-    pub async fn archive_file(
+    pub async fn archive_file_for_backup(
         &self,
         shard: ShardId,
         id: ArchiveFileId,
         log_index: u64,
     ) -> Result<Bytes, BackupReadError> {
-        let Some(replica) = self.replicas.serving(shard) else {
-            return self.read_remote_file(shard, Read::ArchiveFile { id, log_index }).await;
+        let Some(replica) = self.replicas.get_serving(shard) else {
+            return self.read_remote_file(shard, RemoteRead::ArchiveFile { id, log_index }).await;
         };
         if replica.stats.applied_index() < log_index {
-            return Err(unavailable(BEHIND));
+            return Err(unavailable_error(NOT_CAUGHT_UP_MESSAGE));
         }
-        let state =
-            self.inspect(shard, move |state| (state.archive().file(id.number).cloned(), state.erasures()));
-        let (file, erasures) = state.await.ok_or_else(|| unavailable("this node is shutting down"))?;
+        let state = self.inspect(shard, move |state| {
+            (state.archive_manifest().file(id.number).cloned(), state.erased_buyers())
+        });
+        let (file, erasures) = state.await.ok_or_else(|| unavailable_error("this node is shutting down"))?;
         // An erasure restores the buyer's orders (moves them back into memory), but they stay in the file
         // until it is rewritten.
-        let file = file.filter(|file| file.id == id && file.restored.is_empty());
+        let file = file.filter(|file| file.id == id && file.restored_positions.is_empty());
         let file = file.ok_or(BackupReadError::FileOutdated)?;
         // An interrupted erasure may not have restored the orders yet, so also check the file's content.
-        let no_erasures = Shard::new(shard).erasures();
-        let stored = self.read_archive_file(shard, &file, &no_erasures).await.map_err(unavailable)?;
+        let no_erasures = Shard::new(shard).erased_buyers();
+        let stored = self.read_archive_file(shard, &file, &no_erasures).await.map_err(unavailable_error)?;
         let has_erased_buyer = blocking::run(move || {
             stored.into_iter().filter(|order| !order.buyer().is_erased()).any(|mut order| {
                 erasures.redact_order(id.number, &mut order);
                 order.buyer().is_erased()
             })
         });
-        if has_erased_buyer.await.map_err(unavailable)? {
+        if has_erased_buyer.await.map_err(unavailable_error)? {
             return Err(BackupReadError::FileOutdated);
         }
-        self.read_archive_bytes(shard, id).await.map_err(unavailable)
+        self.read_archive_bytes(shard, id).await.map_err(unavailable_error)
     }
 
-    async fn read_remote_file(&self, shard: ShardId, read: Read) -> Result<Bytes, BackupReadError> {
+    async fn read_remote_file(&self, shard: ShardId, read: RemoteRead) -> Result<Bytes, BackupReadError> {
         self.replicas.slot(shard).ok_or(BackupReadError::UnknownShard)?;
         let file: Option<Vec<u8>> =
-            self.read_remote(shard, read, REMOTE_TIMEOUT).await.map_err(unavailable)?;
+            self.read_remote(shard, read, REMOTE_TIMEOUT).await.map_err(unavailable_error)?;
         file.map(Bytes::from).ok_or(BackupReadError::FileOutdated)
     }
 }
 
 /// Returns the sequence number up to which every webhook and sink has acknowledged the events.
 pub(crate) fn acknowledged_sequence(state: &Shard) -> u64 {
-    let consumers = state.consumers().filter(|(name, _)| &***name != READERS_CONSUMER);
+    let consumers = state.consumers().filter(|(name, _)| &***name != EVENT_FEED_CONSUMER);
     consumers.map(|(_, cursor)| cursor).fold(state.event_sequence(), u64::min)
 }
 
-fn redact(blocks: &[EventBlock], erasures: &Erasures) -> Result<Vec<EventBlock>, codec::Error> {
+fn redact_blocks(blocks: &[EventBlock], erasures: &ErasedBuyers) -> Result<Vec<EventBlock>, codec::Error> {
     let mut redacted = Vec::new();
     for event in blocks.iter().flat_map(|block| block.events_after(0)) {
         let mut event = event?;

@@ -44,12 +44,12 @@ pub const CACHE_CHANGES: CallKind = CallKind(26);
 /// Sends a batch of queries that the replica answers without a leadership check.
 pub const LOCAL_QUERIES: CallKind = CallKind(27);
 /// Fetches a page of the state of the replica's queues (waiting rooms), draws and waitlists.
-pub const ACCESS_VIEWS: CallKind = CallKind(28);
+pub const WAITING_LIST_VIEWS: CallKind = CallKind(28);
 /// Fetches a chunk of a draw's proof.
 pub const DRAW_PROOF: CallKind = CallKind(29);
 /// Long-polls for changes to the leaders and members of the node's Raft groups, or to the cluster's list of
 /// nodes. Not specific to a shard.
-pub const POLL_DIRECTORY: CallKind = CallKind(19);
+pub const POLL_CLUSTER_VIEW: CallKind = CallKind(19);
 /// Fetches the committed membership from a shard's leader, after a leadership check.
 pub const CONFIRMED_MEMBERS: CallKind = CallKind(20);
 /// Fetches the node's addresses, zone, role and view of the cluster, to plan a cluster change (such as adding

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 /// Maximum number of reservation ids to buffer (1 MB). On overflow, the consumer must assume that everything
 /// changed.
-pub(crate) const RESERVATIONS_MAX: usize = 65_536;
+pub(crate) const CHANGED_RESERVATIONS_MAX: usize = 65_536;
 /// Number of changes in the `Invalidated` state after which the consumer is assumed to be gone. An active
 /// consumer calls [`ChangeTracker::next`] ten times a second.
 const UNPOLLED_CHANGES_MAX: usize = 10_000;
@@ -116,7 +116,7 @@ impl ChangeTracker {
             TrackerState::Invalidated(count) => *count += 1,
             TrackerState::Recording(changes, _) => {
                 update(changes);
-                if changes.reservations.len() > RESERVATIONS_MAX {
+                if changes.reservations.len() > CHANGED_RESERVATIONS_MAX {
                     *state = TrackerState::Invalidated(0);
                 }
             }
@@ -205,7 +205,7 @@ mod tests {
     fn overflow_invalidates() {
         let tracker = ChangeTracker::default();
         assert_eq!(tracker.next().now_or_never(), Some(None));
-        tracker.record_reservations(changed_reservations(&events(0..RESERVATIONS_MAX as u64 + 1)));
+        tracker.record_reservations(changed_reservations(&events(0..CHANGED_RESERVATIONS_MAX as u64 + 1)));
         assert_eq!(tracker.next().now_or_never(), Some(None));
         tracker.record_reservations(changed_reservations(&events(0..1)));
         assert!(matches!(tracker.next().now_or_never(), Some(Some(_))), "recording resumes");

@@ -7,16 +7,16 @@ use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use engine::ShardId;
-use engine::limits::ALLOCATE_ENTRIES_MAX;
+use engine::limits::DRAW_ALLOCATION_ENTRIES_MAX;
 use raft::disk::{Disk, RealDisk};
-use raft::log::{OnFatal, WriteMode};
+use raft::log::{FatalErrorHook, WriteMode};
 use raft::peer::{Tcp, Tls, Transport};
 use raft::types::NodeId;
 
-use crate::access::Beacon;
 use crate::archive::IndexStorage;
-use crate::journal::Retention;
+use crate::journal::JournalRetention;
 use crate::membership::placement::{self, ShardPlacement, StorageNodes};
+use crate::waiting_lists::Beacon;
 
 #[derive(Clone, Debug)]
 pub struct Config {
@@ -24,19 +24,19 @@ pub struct Config {
     pub cluster: String,
     pub node: NodeId,
     /// HTTP address for clients. Advertised to peers that do not have it in their configuration.
-    pub http: String,
+    pub http_address: String,
     /// Peer address of every node, including this one. These nodes bootstrap a new cluster; after that, the
     /// log defines membership. An address here overrides the one in the log, so that a node can move.
     pub members: BTreeMap<NodeId, String>,
     /// Zone and role of the nodes in `members`. A node that is absent has the defaults.
     pub attributes: BTreeMap<NodeId, NodeAttributes>,
     /// Number of replicas of each shard in a new cluster.
-    pub replicas: u16,
+    pub replica_count: u16,
     /// Number of shards. Fixed when the cluster is created.
-    pub shards: u16,
+    pub shard_count: u16,
     pub data_dir: PathBuf,
     /// Election and heartbeat timing.
-    pub timing: Timing,
+    pub timing: RaftTiming,
     /// Size of a write-ahead log segment, in bytes.
     pub segment_bytes: u32,
     /// Size of the in-memory cache of recent entries, shared by all shards, in bytes.
@@ -47,7 +47,7 @@ pub struct Config {
     /// snapshot instead of entries. Normally [`Config::RETAINED_ENTRIES`].
     pub retained_entries: u64,
     /// How long each shard's journal (its event files) keeps events.
-    pub journal: Retention,
+    pub journal_retention: JournalRetention,
     /// Time after a product is archived at which its orders move to disk. `None` keeps them in memory.
     pub archive_after: Option<Duration>,
     /// Newest rules version (version of the state machine's logic) that this node supports, normally
@@ -85,7 +85,7 @@ impl Role {
 
 /// Election and heartbeat timing. Must be the same on all nodes.
 #[derive(Clone, Copy, Debug)]
-pub struct Timing {
+pub struct RaftTiming {
     pub heartbeat: Duration,
     /// Lower bound of the randomized election timeout.
     pub election_min: Duration,
@@ -103,7 +103,7 @@ impl Config {
     /// Supported numbers of replicas. An even number tolerates no more failures than the odd one below it.
     pub const REPLICA_COUNTS: [u16; 4] = [1, 3, 5, 7];
 
-    /// Returns the default for [`Config::replicas`] in a cluster that starts with `storage_nodes` storage
+    /// Returns the default for [`Config::replica_count`] in a cluster that starts with `storage_nodes` storage
     /// nodes.
     pub fn default_replicas(storage_nodes: usize) -> u16 {
         Config::REPLICA_COUNTS.into_iter().find(|&count| usize::from(count) == storage_nodes).unwrap_or(3)
@@ -127,7 +127,7 @@ impl Config {
     /// Returns whether enough storage nodes are configured to found (bootstrap) a new cluster. If not, the
     /// nodes can only join an existing cluster.
     pub fn can_bootstrap(&self) -> bool {
-        self.storage_nodes().len() >= usize::from(self.replicas)
+        self.storage_nodes().len() >= usize::from(self.replica_count)
     }
 
     /// Returns the initial placement of each shard's replicas in a new cluster. The result is empty if
@@ -136,7 +136,7 @@ impl Config {
         if !self.can_bootstrap() {
             return Vec::new();
         }
-        placement::founding(&self.storage_nodes(), self.replicas, self.shards)
+        placement::plan_initial(&self.storage_nodes(), self.replica_count, self.shard_count)
     }
 
     /// Returns the initial voters of `shard` in a new cluster. Each call computes the placement of all
@@ -180,14 +180,14 @@ pub struct Env {
     /// Disk that holds the data directory.
     pub disk: Arc<dyn Disk>,
     pub write_mode: WriteMode,
-    pub on_fatal: OnFatal,
+    pub on_fatal: FatalErrorHook,
     pub transport: Arc<dyn Transport>,
     /// Mutual TLS for peer connections, if enabled.
     pub tls: Option<Tls>,
     pub archive_index: IndexStorage,
     /// The public source of randomness that decides draws (lotteries).
     pub beacon: Beacon,
-    /// Number of draw entries whose result one Raft command records, from 1 to [`ALLOCATE_ENTRIES_MAX`].
+    /// Number of draw entries whose result one Raft command records, from 1 to [`DRAW_ALLOCATION_ENTRIES_MAX`].
     /// Tests lower it so that even a small draw needs several commands and can be interrupted.
     pub draw_entries_per_command: usize,
 }
@@ -198,12 +198,12 @@ impl Env {
         Env {
             disk: Arc::new(RealDisk),
             write_mode: WriteMode::Threads,
-            on_fatal: OnFatal::exit_process(),
+            on_fatal: FatalErrorHook::exit_process(),
             transport: Arc::new(Tcp),
             tls: None,
             archive_index: IndexStorage::Disk,
             beacon: Beacon::default(),
-            draw_entries_per_command: ALLOCATE_ENTRIES_MAX,
+            draw_entries_per_command: DRAW_ALLOCATION_ENTRIES_MAX,
         }
     }
 }

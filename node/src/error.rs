@@ -32,7 +32,7 @@ pub enum Error {
         "the log of shard {shard} starts after entry {purged_index}, but no snapshot in {path} covers that entry: \
          a snapshot file is missing; {remedy}",
         path = .path.display(),
-        remedy = remedy::MISSING
+        remedy = remedy::FOR_MISSING_FILES
     )]
     MissingSnapshot {
         shard: ShardId,

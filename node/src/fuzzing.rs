@@ -8,19 +8,19 @@ use engine::codec;
 use raft::members::Members;
 use raft::replacement_history::ReplacementUpdate;
 
-use crate::audit::pages::PageRequest;
+use crate::audit::pages::AuditPageRequest;
 use crate::audit::report::{ReportRequest, ReportResponse};
-use crate::directory::feed::{Update, UpdateRequest};
-use crate::directory::store::Stored;
+use crate::cluster_view::feed::{FeedRequest, FeedUpdate};
+use crate::cluster_view::store::StoredClusterView;
 use crate::journal::repair::{FetchResponse, JournalRequest};
 use crate::lanes::UnitsRequest;
 use crate::membership::change::MembershipChangeRequest;
+use crate::membership::node_reports::NodeReport;
 use crate::membership::status::{PeerStatus, StatusRequest};
-use crate::membership::survey::NodeReport;
-use crate::mirror::follow::PollRequest;
 use crate::product_cache::ChangesPage;
+use crate::remote_cache::poller::ChangesPollRequest;
 use crate::route::{ForwardRequest, ForwardResponse};
-use crate::{ReplaceStage, entry};
+use crate::{ReplaceStage, log_entry};
 
 /// Splits `bytes` into peer frames and tries every decoder on each. Returns the number of successful decodes.
 pub fn decode_peer_stream(bytes: &[u8]) -> usize {
@@ -35,24 +35,24 @@ fn count_decodable(body: &[u8]) -> usize {
         codec::decode::<ForwardResponse>(call_body).is_ok(),
         codec::decode::<ReportRequest>(call_body).is_ok(),
         codec::decode::<ReportResponse>(call_body).is_ok(),
-        codec::decode::<PageRequest>(call_body).is_ok(),
+        codec::decode::<AuditPageRequest>(call_body).is_ok(),
         codec::decode::<StatusRequest>(call_body).is_ok(),
         codec::decode::<PeerStatus>(body).is_ok(),
         codec::decode::<MembershipChangeRequest>(call_body).is_ok(),
         codec::decode::<ReplaceStage>(body).is_ok(),
         codec::decode::<ReplacementUpdate>(call_body).is_ok(),
         codec::decode::<Option<String>>(body).is_ok(),
-        codec::decode::<UpdateRequest>(call_body).is_ok(),
-        codec::decode::<Update>(body).is_ok(),
-        codec::decode::<Stored>(body).is_ok(),
+        codec::decode::<FeedRequest>(call_body).is_ok(),
+        codec::decode::<FeedUpdate>(body).is_ok(),
+        codec::decode::<StoredClusterView>(body).is_ok(),
         codec::decode::<Option<Members>>(body).is_ok(),
         codec::decode::<NodeReport>(body).is_ok(),
         codec::decode::<(u64, BTreeMap<u16, ReplaceStage>)>(body).is_ok(),
         codec::decode::<JournalRequest>(call_body).is_ok(),
         codec::decode::<FetchResponse>(body).is_ok(),
         codec::decode::<UnitsRequest>(call_body).is_ok(),
-        codec::decode::<crate::remote::Request>(call_body).is_ok(),
-        codec::decode::<PollRequest>(call_body).is_ok(),
+        codec::decode::<crate::remote_reads::RemoteReadRequest>(call_body).is_ok(),
+        codec::decode::<ChangesPollRequest>(call_body).is_ok(),
         codec::decode::<ChangesPage>(body).is_ok(),
     ];
     results.into_iter().filter(|is_ok| *is_ok).count()
@@ -60,7 +60,7 @@ fn count_decodable(body: &[u8]) -> usize {
 
 /// Returns whether `bytes` decode as a log entry or as the body of a log record.
 pub fn decodes_as_log(bytes: &[u8]) -> bool {
-    let is_entry = entry::decode(bytes).is_ok();
+    let is_entry = log_entry::decode(bytes).is_ok();
     raft::fuzzing::is_log_record(bytes) || is_entry
 }
 
@@ -82,21 +82,21 @@ mod tests {
     /// Peak memory allowed per input byte; see `codec::decode`.
     const MEMORY_PER_INPUT_BYTE: usize = 128;
     /// Peak memory allowed regardless of input size, mostly for a connection's read buffer.
-    const MEMORY_BASE: usize = 256 << 10;
-    const CASES: u64 = 30_000;
+    const MEMORY_BASE_BYTES: usize = 256 << 10;
+    const CASE_COUNT: u64 = 30_000;
 
     /// Returns a random sample with zero to three random mutations.
     fn mutate(rng: &mut SeededRng, samples: &[Vec<u8>]) -> Vec<u8> {
-        let mut bytes = samples[rng.below(samples.len())].clone();
-        for _ in 0..rng.below(4) {
-            let offset = rng.below(bytes.len());
-            match rng.below(5) {
+        let mut bytes = samples[rng.next_below(samples.len())].clone();
+        for _ in 0..rng.next_below(4) {
+            let offset = rng.next_below(bytes.len());
+            match rng.next_below(5) {
                 0 => bytes.truncate(offset),
                 1 => bytes.extend_from_within(offset..),
                 2 => bytes.insert(offset, rng.next().to_le_bytes()[0]),
                 // Length fields are near the start.
                 3 if !bytes.is_empty() => bytes[offset.min(40)] = rng.next().to_le_bytes()[0],
-                _ if !bytes.is_empty() => bytes[offset] ^= 1 << rng.below(8),
+                _ if !bytes.is_empty() => bytes[offset] ^= 1 << rng.next_below(8),
                 _ => {}
             }
         }
@@ -107,11 +107,11 @@ mod tests {
     fn fuzz_decoder(samples: &[Vec<u8>], decodes: impl Fn(&[u8]) -> bool) {
         samples.iter().for_each(|sample| assert!(decodes(sample), "unmodified sample must decode"));
         let mut rejected_count = 0;
-        for seed in 0..CASES {
+        for seed in 0..CASE_COUNT {
             let bytes = mutate(&mut SeededRng(seed), samples);
             let mut is_valid = false;
             let peak_bytes = measure(|| is_valid = decodes(&bytes)).bytes_max;
-            let limit = (MEMORY_BASE + MEMORY_PER_INPUT_BYTE * bytes.len()) as u64;
+            let limit = (MEMORY_BASE_BYTES + MEMORY_PER_INPUT_BYTE * bytes.len()) as u64;
             assert!(
                 peak_bytes <= limit,
                 "seed {seed}: decoding {} bytes allocated {peak_bytes}: {bytes:02x?}",
@@ -120,8 +120,8 @@ mod tests {
             rejected_count += u64::from(!is_valid);
         }
         assert!(
-            (CASES / 100..CASES).contains(&rejected_count),
-            "{rejected_count} of {CASES} inputs were rejected"
+            (CASE_COUNT / 100..CASE_COUNT).contains(&rejected_count),
+            "{rejected_count} of {CASE_COUNT} inputs were rejected"
         );
     }
 
@@ -142,7 +142,8 @@ mod tests {
         };
         let init = Proposal::new(Command::InitShard(InitShard { secret: [5; 16] }));
         let entries = [batch(Vec::new()), batch(vec![init.clone()]), batch(vec![init; 20])];
-        let entries: Vec<Vec<u8>> = entries.iter().map(|batch| entry::encode(7, batch).to_vec()).collect();
+        let entries: Vec<Vec<u8>> =
+            entries.iter().map(|batch| log_entry::encode(7, batch).to_vec()).collect();
         fuzz_decoder(&entries, decodes_as_log);
     }
 }

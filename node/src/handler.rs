@@ -7,7 +7,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::Bytes;
 use engine::{ShardId, codec};
 use raft::blocking;
-use raft::peer::{CallKind, CallResponder, Handler, IncomingCall, PeerRegistry, Peers, Refusal};
+use raft::peer::{
+    CallKind, CallResponder, IncomingCall, PeerPool, PeerRegistry, PeerRequestHandler, Refusal,
+};
 use raft::snapshot::{SnapshotStore, SnapshotWriter};
 use raft::types::{LogId, NodeId, SnapshotMeta, Vote};
 use telemetry::traces::{Span, TraceParent};
@@ -15,50 +17,50 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::archive::Archive;
-use crate::attempt_counts::AttemptSource;
+use crate::attempt_counts::AttemptCountsReader;
 use crate::audit::{consistency_check, log_loss_check, report};
 use crate::call;
+use crate::cluster_view::ClusterView;
 use crate::delivery::DeliveryStatus;
-use crate::directory::Directory;
 use crate::failover::disk_space::{DiskShortage, is_journal_failing};
 use crate::journal::repair;
-use crate::lanes::Lanes;
-use crate::membership::coordinator::Coordinator;
+use crate::lanes::LanesHandle;
+use crate::membership::coordinator::MembershipCoordinator;
 use crate::membership::{replace, status};
-use crate::mirror::Mirror;
-use crate::remote::RemoteReads;
+use crate::remote_cache::RemoteShardCache;
+use crate::remote_reads::RemoteReadState;
 use crate::replica::Replica;
-use crate::replicas::{Replicas, Slot};
+use crate::replicas::{ReplicaSlot, Replicas};
 use crate::route::{ForwardRequest, ForwardResponse};
 use crate::shard::clock::{ClockReading, NodeTime};
 use crate::shard::leader_info::{LeaderInfo, LeaderInfoResponse};
 use crate::shard::reply::ReplyTo;
-use crate::shard::request::{NotExecutedReason, Reply};
+use crate::shard::request::{LeaderReply, NotExecutedReason};
 use crate::shard::state_machine::{Raft, ShardStateMachine};
 
 pub(crate) struct NodeHandler {
     pub(crate) node: NodeId,
     /// HTTP address for clients.
-    pub(crate) http: String,
+    pub(crate) http_address: String,
     /// The newest state machine version that this node supports.
     pub(crate) max_rules_version: u16,
     pub(crate) replicas: Replicas,
     /// The leader and members of every shard, as known to this node.
-    pub(crate) directory: Directory,
+    pub(crate) cluster_view: ClusterView,
     /// Carries out cluster changes: adding nodes, removing nodes and rebalancing.
-    pub(crate) coordinator: Coordinator,
-    pub(crate) peers: Peers,
+    pub(crate) coordinator: MembershipCoordinator,
+    pub(crate) peers: PeerPool,
     pub(crate) registry: PeerRegistry,
     pub(crate) snapshots: SnapshotStore,
     pub(crate) archive: Archive,
     /// Answers the reads of nodes that cache a shard instead of holding a replica.
-    pub(crate) mirror: Mirror,
+    pub(crate) remote_cache: RemoteShardCache,
     /// Passes on requests for units of products whose stock is split over shards (lanes).
-    pub(crate) lanes: Lanes,
+    pub(crate) lanes: LanesHandle,
     pub(crate) delivery_status: DeliveryStatus,
     /// Reads the HTTP layer's counters of reservation and purchase requests.
-    pub(crate) attempt_counters: AttemptSource,
-    pub(crate) reads: RemoteReads,
+    pub(crate) attempt_counters: AttemptCountsReader,
+    pub(crate) remote_reads: RemoteReadState,
     pub(crate) is_short_of_memory: Arc<AtomicBool>,
     pub(crate) disk_shortage: DiskShortage,
     /// Cancelled when a graceful shutdown starts.
@@ -84,13 +86,13 @@ impl NodeHandler {
 
     async fn handle_status(&self, body: &[u8]) -> Result<Bytes, Refusal> {
         let request = codec::decode(body).map_err(Refusal::failed)?;
-        let status = status::local(
+        let status = status::local_status(
             self.node,
-            &self.http,
+            &self.http_address,
             &self.peers,
             &self.registry,
             &self.replicas,
-            &self.directory,
+            &self.cluster_view,
             request,
         )
         .await;
@@ -98,7 +100,7 @@ impl NodeHandler {
     }
 
     /// Handles the calls that need an open replica.
-    async fn call_replica(
+    async fn handle_replica_call(
         &self,
         replica: &Replica,
         from: NodeId,
@@ -123,8 +125,8 @@ impl NodeHandler {
     }
 }
 
-impl Handler for NodeHandler {
-    type Machine = ShardStateMachine;
+impl PeerRequestHandler for NodeHandler {
+    type StateMachine = ShardStateMachine;
     type Sink = SnapshotWriter;
 
     fn raft(&self, shard: u16) -> Option<Raft> {
@@ -132,7 +134,7 @@ impl Handler for NodeHandler {
     }
 
     fn vote(&self, shard: u16) -> Option<Option<Vote>> {
-        self.replica(shard).map(|replica| replica.leadership_check.vote())
+        self.replica(shard).map(|replica| replica.leadership_check.local_vote())
     }
 
     fn on_unknown_shard(&self, shard: u16, is_from_leader: bool) {
@@ -149,7 +151,7 @@ impl Handler for NodeHandler {
     }
 
     fn may_vote_for(&self, shard: u16, last_log_id: Option<LogId>) -> bool {
-        let tombstone = self.replicas.slot(ShardId(shard)).and_then(Slot::tombstone);
+        let tombstone = self.replicas.slot(ShardId(shard)).and_then(ReplicaSlot::tombstone);
         tombstone.is_none_or(|tombstone| tombstone.allows_vote_for(last_log_id))
     }
 
@@ -178,13 +180,13 @@ impl Handler for NodeHandler {
 
     async fn call(&self, from: NodeId, shard: u16, kind: CallKind, body: Bytes) -> Result<Bytes, Refusal> {
         match kind {
-            call::REMOTE_READ => return self.reads.handle_call(ShardId(shard), &body).await,
+            call::REMOTE_READ => return self.remote_reads.handle_call(ShardId(shard), &body).await,
             call::NODE_STATUS => return self.handle_status(&body).await,
-            call::POLL_DIRECTORY | call::CONFIRMED_MEMBERS => {
-                return self.directory.handle_call(from, ShardId(shard), kind, &body).await;
+            call::POLL_CLUSTER_VIEW | call::CONFIRMED_MEMBERS => {
+                return self.cluster_view.handle_call(from, ShardId(shard), kind, &body).await;
             }
-            call::CACHE_CHANGES | call::LOCAL_QUERIES | call::ACCESS_VIEWS | call::DRAW_PROOF => {
-                return self.mirror.handle_call(ShardId(shard), kind, &body).await;
+            call::CACHE_CHANGES | call::LOCAL_QUERIES | call::WAITING_LIST_VIEWS | call::DRAW_PROOF => {
+                return self.remote_cache.handle_call(ShardId(shard), kind, &body).await;
             }
             call::NODE_REPORT | call::MOVE_STEP | call::MOVE_STAGES => {
                 return self.coordinator.handle_call(ShardId(shard), kind).await;
@@ -205,7 +207,7 @@ impl Handler for NodeHandler {
             _ => {}
         }
         let replica = self.replica(shard).ok_or(Refusal::UnknownShard)?;
-        let response = replica.while_open(self.call_replica(&replica, from, kind, &body)).await;
+        let response = replica.while_open(self.handle_replica_call(&replica, from, kind, &body)).await;
         response.unwrap_or(Err(Refusal::Abandoned))
     }
 }
@@ -224,7 +226,7 @@ fn handle_forwarded(replica: &Replica, from: NodeId, body: &[u8], responder: Cal
         Err(error) => return responder.send_now(Err(Refusal::failed(error))),
     };
     let leader_info = replica.leader_info.clone();
-    let respond = move |replies: Vec<Reply>| {
+    let respond = move |replies: Vec<LeaderReply>| {
         let response = ForwardResponse { leader_info: leader_info_response(&leader_info), replies };
         responder.send_now(Ok(response.to_bytes()));
     };
@@ -234,13 +236,13 @@ fn handle_forwarded(replica: &Replica, from: NodeId, body: &[u8], responder: Cal
     // The responses are sent together, so all spans end when the last request completes.
     let traces = traces.into_iter().take(requests.len());
     let spans: Vec<Span> =
-        traces.filter_map(|trace| Span::for_forwarded(TraceParent(trace), "lead")).collect();
-    let reply_handles = ReplyTo::group(requests.len(), move |replies| {
+        traces.filter_map(|trace| Span::for_forwarded_request(TraceParent(trace), "lead")).collect();
+    let reply_handles = ReplyTo::for_batch(requests.len(), move |replies| {
         drop(spans);
         respond(replies);
     });
     let is_confirmed = sender_votes_for_leader && replica.leadership_check.is_confirmed_by(from, leader_term);
-    for (_, reply_to) in replica.inbox.request_all(requests.into_iter().zip(reply_handles), is_confirmed) {
-        reply_to.send(Reply::NotExecuted(NotExecutedReason::Overloaded));
+    for (_, reply_to) in replica.inbox.push_requests(requests.into_iter().zip(reply_handles), is_confirmed) {
+        reply_to.send(LeaderReply::NotExecuted(NotExecutedReason::Overloaded));
     }
 }

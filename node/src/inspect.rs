@@ -11,7 +11,7 @@ use sha2::Sha256;
 use tokio::sync::watch;
 
 use crate::Node;
-use crate::failover::leadership::{self, GroupStatus};
+use crate::failover::leadership::{self, RaftGroupStatus};
 use crate::shard::leader_info::LeaderInfo;
 
 impl Node {
@@ -51,11 +51,11 @@ impl Node {
     /// Derives the key for `purpose` from the random secret in the shard's replicated state. The key is the
     /// same on every node and never changes. Returns `None` if this node does not know the secret yet.
     pub fn derive_key(&self, shard: ShardId, purpose: &str) -> Option<[u8; 32]> {
-        self.product_cache().summary(shard).secret.map(|secret| derive(&secret, purpose))
+        self.product_cache().summary(shard).secret.map(|secret| derive_key_from_secret(&secret, purpose))
     }
 
     /// Returns this node's term and leadership in each shard that it has a replica of.
-    pub fn group_statuses(&self) -> impl Iterator<Item = (ShardId, GroupStatus)> {
+    pub fn group_statuses(&self) -> impl Iterator<Item = (ShardId, RaftGroupStatus)> {
         let ack_age_max = self.config.timing.election_max * 2;
         self.replicas
             .all()
@@ -81,12 +81,14 @@ impl Node {
     /// Returns each follower's lag in entries, for every shard that this node leads.
     pub fn replication_lags(&self) -> impl Iterator<Item = (ShardId, NodeId, u64)> {
         self.replicas.all().into_iter().flat_map(|replica| {
-            leadership::lags(&replica.raft).into_iter().map(move |(node, lag)| (replica.shard, node, lag))
+            leadership::follower_lags(&replica.raft)
+                .into_iter()
+                .map(move |(node, lag)| (replica.shard, node, lag))
         })
     }
 }
 
-fn derive(secret: &[u8; 16], purpose: &str) -> [u8; 32] {
+fn derive_key_from_secret(secret: &[u8; 16], purpose: &str) -> [u8; 32] {
     let mac = Hmac::<Sha256>::new_from_slice(secret).expect("HMAC accepts keys of any length");
     mac.chain_update(purpose).finalize().into_bytes().into()
 }
@@ -97,9 +99,9 @@ mod tests {
 
     #[test]
     fn key_depends_on_secret_and_purpose() {
-        let key = derive(&[7; 16], "tickets");
-        assert_eq!(key, derive(&[7; 16], "tickets"));
-        assert_ne!(key, derive(&[7; 16], "other tickets"));
-        assert_ne!(key, derive(&[8; 16], "tickets"));
+        let key = derive_key_from_secret(&[7; 16], "tickets");
+        assert_eq!(key, derive_key_from_secret(&[7; 16], "tickets"));
+        assert_ne!(key, derive_key_from_secret(&[7; 16], "other tickets"));
+        assert_ne!(key, derive_key_from_secret(&[8; 16], "tickets"));
     }
 }

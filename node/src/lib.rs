@@ -5,15 +5,14 @@
 //! - [`shard`]: the logic that admits requests and applies committed entries.
 //! - [`route`]: routing of requests to the shard's leader.
 //! - [`payments`], [`provider_events`], [`delivery`]: calls that a leader makes to external services.
-//! - [`access`]: the leader's part of shuffling a waiting queue and of draws (lotteries).
+//! - [`waiting_lists`]: the leader's part of shuffling a waiting queue and of draws (lotteries).
 //! - [`product_cache`], [`changes`]: local reads and change notifications.
 //! - `lanes`: the coordination of products whose stock is split across shards.
-//! - `mirror`: cached reads of the shards that this node does not hold.
+//! - `remote_cache`: cached reads of the shards that this node does not hold.
 //! - `replicas`: the open replicas, and how they open and are deleted as shards move.
 //! - `membership`, `failover`, `audit`: cluster management.
 //! - [`Node`] assembles these parts on top of the `raft` crate.
 
-pub mod access;
 pub mod actors;
 pub mod archive;
 pub mod attempt_counts;
@@ -21,10 +20,9 @@ mod audit;
 mod backup;
 pub mod call;
 pub mod changes;
+mod cluster_view;
 mod config;
 pub mod delivery;
-mod directory;
-pub mod entry;
 mod error;
 mod failover;
 #[cfg(any(test, feature = "fuzzing"))]
@@ -33,15 +31,16 @@ mod handler;
 mod inspect;
 pub mod journal;
 mod lanes;
+pub mod log_entry;
 mod membership;
-mod memory;
-mod mirror;
+mod memory_shortage;
 mod node;
 pub mod payment_tasks;
 pub mod payments;
 pub mod product_cache;
 pub mod provider_events;
-mod remote;
+mod remote_cache;
+mod remote_reads;
 mod replica;
 mod replicas;
 pub mod restore;
@@ -53,21 +52,22 @@ pub mod shard;
 #[cfg(feature = "simulation")]
 pub mod simulation;
 mod start;
+pub mod waiting_lists;
 pub mod webhooks;
 mod windowed_min;
 
 pub use audit::report::{AuditResult, ReplicaReport};
 pub use backup::BackupSnapshotError;
-pub use backup::cut::CaptureId;
+pub use backup::cut::CutSnapshotId;
 pub use backup::download::SnapshotDownload;
-pub use config::{Config, Env, NodeAttributes, Role, Timing};
+pub use config::{Config, Env, NodeAttributes, RaftTiming, Role};
 pub use error::Error;
-pub use failover::leadership::GroupStatus;
+pub use failover::leadership::RaftGroupStatus;
 pub use lanes::LaneStats;
 pub use membership::change::ReplaceStage;
-pub use membership::layout::{ActiveChange, ClusterChange, Layout, LayoutNode, PlannedMove};
-pub use membership::replace::{ReplaceError, ReplaceProgress, Replacement};
+pub use membership::layout::{ActiveChange, ClusterChange, ClusterLayout, LayoutNode, PlannedMove};
+pub use membership::replace::{NodeReplacement, ReplaceError, ReplaceProgress};
 pub use membership::requests::{ChangeError, ChangeProgress, ShardMove};
 pub use membership::status::ClusterTopology;
 pub use node::Node;
-pub use remote::{LocalLists, PageQuery};
+pub use remote_reads::{LocalLists, PageQuery};

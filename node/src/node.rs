@@ -8,7 +8,7 @@ use engine::{CommandResult, LogTime, ShardId, SubmitError};
 use raft::data_dir::DataDir;
 use raft::log::{self, Log};
 use raft::members::Members;
-use raft::peer::{PeerRegistry, Peers, Server};
+use raft::peer::{PeerPool, PeerRegistry, Server};
 use raft::snapshot::SnapshotStore;
 use raft::types::NodeId;
 use tokio::task::JoinHandle;
@@ -17,24 +17,24 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::Config;
-use crate::access::{Beacon, FetchStats};
 use crate::archive::Archive;
-use crate::attempt_counts::AttemptSource;
+use crate::attempt_counts::AttemptCountsReader;
+use crate::cluster_view::ClusterView;
 use crate::delivery::DeliveryStatus;
-use crate::directory::Directory;
 use crate::failover::disk_space::DiskShortage;
 use crate::failover::leadership;
-use crate::lanes::Lanes;
-use crate::membership::coordinator::Coordinator;
-use crate::mirror::Mirror;
+use crate::lanes::LanesHandle;
+use crate::membership::coordinator::MembershipCoordinator;
 use crate::payment_tasks::PaymentTaskQueue;
 use crate::product_cache::ProductCache;
-use crate::remote::RemoteReads;
-use crate::replicas::{Replicas, Slot};
+use crate::remote_cache::RemoteShardCache;
+use crate::remote_reads::RemoteReadState;
+use crate::replicas::{ReplicaSlot, Replicas};
 use crate::route::Router;
 use crate::shard::clock::ClockReading;
 use crate::shard::request::ShardOp;
 use crate::shard::stats::ShardStats;
+use crate::waiting_lists::{Beacon, BeaconFetchStats};
 
 /// Interval between checks for connected peers during the shutdown leadership transfer.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -43,17 +43,17 @@ pub struct Node {
     pub(crate) config: Config,
     pub(crate) replicas: Replicas,
     /// The leader and members of every shard, as known to this node.
-    pub(crate) directory: Directory,
+    pub(crate) cluster_view: ClusterView,
     pub(crate) router: Router,
     /// Records and carries out cluster changes: adding nodes, removing nodes and rebalancing.
-    pub(crate) coordinator: Coordinator,
+    pub(crate) coordinator: MembershipCoordinator,
     pub(crate) product_cache: Arc<ProductCache>,
     /// Cached reads of the shards that this node does not serve.
-    pub(crate) mirror: Mirror,
+    pub(crate) remote_cache: RemoteShardCache,
     /// The handle for requesting units of a product whose stock is split over shards (lanes).
-    pub(crate) lanes: Lanes,
+    pub(crate) lanes: LanesHandle,
     pub(crate) payment_tasks: Arc<PaymentTaskQueue>,
-    pub(crate) peers: Peers,
+    pub(crate) peers: PeerPool,
     /// The recorded identities of this node and its peers, and the history of node replacements.
     pub(crate) registry: PeerRegistry,
     pub(crate) server: Server,
@@ -63,17 +63,17 @@ pub struct Node {
     pub(crate) archive: Archive,
     pub(crate) delivery_status: DeliveryStatus,
     /// Reads the HTTP layer's counters of reservation and purchase requests.
-    pub(crate) attempt_counters: AttemptSource,
+    pub(crate) attempt_counters: AttemptCountsReader,
     /// The state of the reads that this node sends to, or serves for, other nodes.
-    pub(crate) reads: RemoteReads,
+    pub(crate) remote_reads: RemoteReadState,
     pub(crate) is_short_of_memory: Arc<AtomicBool>,
     /// The public randomness beacon whose signatures decide draws (lotteries).
     pub(crate) beacon: Beacon,
-    pub(crate) beacon_fetch_stats: Arc<FetchStats>,
+    pub(crate) beacon_fetch_stats: Arc<BeaconFetchStats>,
     /// The task that opens and deletes replicas.
-    pub(crate) lifecycle: JoinHandle<()>,
+    pub(crate) replica_lifecycle_task: JoinHandle<()>,
     /// Cancelled at the start of shutdown, so that no replica opens afterwards.
-    pub(crate) lifecycle_stop: CancellationToken,
+    pub(crate) replica_lifecycle_stop: CancellationToken,
     pub(crate) tasks: TaskTracker,
     pub(crate) stop: CancellationToken,
     /// Cancelled at the start of shutdown. Disables leader balancing and incoming leadership transfers.
@@ -131,7 +131,7 @@ impl Node {
     }
 
     /// Returns the outgoing peer connections.
-    pub fn peers(&self) -> &Peers {
+    pub fn peers(&self) -> &PeerPool {
         &self.peers
     }
 
@@ -170,19 +170,19 @@ impl Node {
 
     /// Returns whether this node belongs to the cluster.
     pub fn is_member(&self) -> bool {
-        self.directory.is_member()
+        self.cluster_view.is_member()
     }
 
     /// Returns whether this node has a voting replica of `shard` that can serve reads.
     pub fn serves_shard(&self, shard: ShardId) -> bool {
-        self.replicas.slot(shard).is_some_and(Slot::is_serving)
+        self.replicas.slot(shard).is_some_and(ReplicaSlot::is_serving)
     }
 
     /// Transfers leadership of all shards to other nodes, as the first step of a graceful shutdown. Returns
     /// early if no peer is connected, as when the whole cluster stops at once.
     pub async fn transfer_leadership(&self) {
         self.draining.cancel();
-        self.lifecycle_stop.cancel();
+        self.replica_lifecycle_stop.cancel();
         tokio::select! {
             () = leadership::transfer_all(&self.replicas, &self.peers) => {}
             () = self.wait_until_isolated() => tracing::info!("skipping leadership transfer: no peer is connected"),
@@ -201,7 +201,7 @@ impl Node {
         self.stop.cancel();
         self.server.shutdown().await;
         // A panic in the task aborts the process, so an error means that its runtime is gone.
-        let _finished = self.lifecycle.await;
+        let _finished = self.replica_lifecycle_task.await;
         for replica in self.replicas.all() {
             replica.stop().await;
         }

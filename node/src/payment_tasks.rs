@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use engine::saga::{SagaTasks, Task};
+use engine::saga::{PaymentTask, SagaTasks};
 use engine::{ReservationId, ShardId};
 use tokio::sync::Notify;
 
@@ -20,7 +20,7 @@ pub struct TaskUpdates {
     /// Whether this node leads the shard.
     pub is_leader: bool,
     /// The complete task list of each changed reservation. At most one entry per open saga.
-    pub sagas: BTreeMap<ReservationId, Vec<Task>>,
+    pub sagas: BTreeMap<ReservationId, Vec<PaymentTask>>,
 }
 
 /// A node's pending payment task updates, by shard.

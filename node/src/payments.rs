@@ -5,13 +5,13 @@ use std::fmt;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use engine::saga::{ProviderResult, TaskReport};
+use engine::saga::{PaymentTaskReport, ProviderResult};
 use engine::{AccountName, Command, CommandResult, LogDuration, LogTime, ShardId, SubmitError};
 use payment::Provider;
 use payment::client::Transport;
 use payment::config::Config;
-use payment::rate_limit::Admission;
-use payment::saga::{Journal, ReportError, ReportStatus, RetryPolicy, SagaCore};
+use payment::rate_limit::AdmissionControl;
+use payment::saga::{ReportError, ReportStatus, ReportWriter, RetryPolicy, SagaCore};
 use payment::webhook::WebhookVerifier;
 use tokio::time::Instant;
 use tracing::warn;
@@ -50,17 +50,17 @@ impl ProviderHandle {
 
     /// Returns the admission control that shard leaders consult before starting a payment.
     pub fn admission(&self) -> SharedPaymentAdmission {
-        Arc::new(self.provider.admission())
+        Arc::new(self.provider.admission_control())
     }
 }
 
-impl PaymentAdmission for Admission {
+impl PaymentAdmission for AdmissionControl {
     fn try_admit(&self, account: &AccountName, timeout: LogDuration) -> bool {
-        Admission::try_admit(self, account, Instant::now() + Duration::from_millis(timeout.0)).is_ok()
+        AdmissionControl::try_admit(self, account, Instant::now() + Duration::from_millis(timeout.0)).is_ok()
     }
 
     fn release(&self, account: &AccountName) {
-        Admission::release(self, account);
+        AdmissionControl::release(self, account);
     }
 }
 
@@ -107,18 +107,22 @@ impl PaymentWorker {
 /// Submits task results to the log through this node, as long as the node exists.
 struct NodeJournal(Weak<Node>);
 
-impl Journal for NodeJournal {
-    async fn report(&self, shard: ShardId, mut report: TaskReport) -> Result<ReportStatus, ReportError> {
+impl ReportWriter for NodeJournal {
+    async fn write_report(
+        &self,
+        shard: ShardId,
+        mut report: PaymentTaskReport,
+    ) -> Result<ReportStatus, ReportError> {
         let node = self.0.upgrade().ok_or(ReportError::NotProposed)?;
         if node.has_initial_rules(shard) {
             if let ProviderResult::PartiallyCaptured(amount) = report.result {
                 let reservation = report.reservation;
                 warn!(%reservation, amount, "a partial capture is recorded as full; run `flashsale order sync` after the upgrade");
             }
-            report.result = report.result.for_initial_rules();
+            report.result = report.result.downgrade_to_initial_rules();
         }
         let deadline = Instant::now() + REPORT_TIMEOUT;
-        match node.request(shard, ShardOp::Command(Command::Report(report), None), deadline).await {
+        match node.request(shard, ShardOp::Command(Command::ReportTask(report), None), deadline).await {
             Ok(CommandResult::Done { .. }) => Ok(ReportStatus::Accepted),
             Ok(CommandResult::Refused(_)) => Ok(ReportStatus::Stale),
             Err(SubmitError::Overloaded | SubmitError::Unavailable) => Err(ReportError::NotProposed),

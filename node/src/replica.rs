@@ -9,7 +9,7 @@ use openraft::storage::RaftLogStorage;
 use raft::blocking;
 use raft::disk::Disk;
 use raft::members::SharedMembership;
-use raft::peer::{NetworkFactory, Peers};
+use raft::peer::{NetworkFactory, PeerPool};
 use raft::snapshot::{SnapshotFile, SnapshotStore};
 use raft::tombstone::Tombstone;
 use raft::types::NodeId;
@@ -18,20 +18,17 @@ use tokio::task::spawn_local;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::access::local_reads::LocalReads;
-use crate::access::published::{AccessPublisher, PublishedAccess};
-use crate::access::views::AccessViews;
 use crate::actors::expiry::ExpiryActor;
 use crate::actors::inventory::{InventoryActor, InventoryDeps};
 use crate::audit::pages::AuditPageCache;
 use crate::journal::Journal;
-use crate::lanes::Lanes;
+use crate::lanes::LanesHandle;
 use crate::payment_tasks::PaymentTaskQueue;
 use crate::product_cache::ProductCache;
-use crate::replicas::Slot;
+use crate::replicas::ReplicaSlot;
 use crate::shard::clock_poller::ClockPoller;
-use crate::shard::core::{Core, Randomness};
-use crate::shard::inbox::{Inbox, Work};
+use crate::shard::core::{RandomSeeds, ShardCore};
+use crate::shard::inbox::{InternalWork, ShardInbox};
 use crate::shard::leader_info::LeaderInfo;
 use crate::shard::leadership_check::LeadershipCheck;
 use crate::shard::payment_admission::SharedPaymentAdmission;
@@ -39,6 +36,9 @@ use crate::shard::request::ShardSecret;
 use crate::shard::snapshot_trigger::SnapshotTrigger;
 use crate::shard::state_machine::{self, Raft, ShardStateMachine};
 use crate::shard::stats::ShardStats;
+use crate::waiting_lists::local_reads::LocalReads;
+use crate::waiting_lists::task_channel::{WaitingListTaskPublisher, WaitingListTaskReceiver};
+use crate::waiting_lists::views::WaitingListsViews;
 use crate::{Config, Error, actors};
 
 /// Number of snapshots that load at the same time at startup.
@@ -48,7 +48,7 @@ const CONCURRENT_LOADS_MAX: usize = 8;
 /// [`Replica::while_open`].
 pub(crate) struct Replica {
     pub(crate) shard: ShardId,
-    pub(crate) inbox: Arc<Inbox>,
+    pub(crate) inbox: Arc<ShardInbox>,
     pub(crate) raft: Raft,
     pub(crate) leader_info: watch::Receiver<Option<LeaderInfo>>,
     pub(crate) leader: watch::Sender<Option<NodeId>>,
@@ -58,9 +58,9 @@ pub(crate) struct Replica {
     pub(crate) membership: SharedMembership,
     pub(crate) leadership_check: Arc<LeadershipCheck>,
     /// The leader's pending tasks for queues and draws (lotteries).
-    pub(crate) access: PublishedAccess,
+    pub(crate) waiting_list_tasks: WaitingListTaskReceiver,
     /// The cached views of the shard's queues, waitlists and draws.
-    pub(crate) access_views: AccessViews,
+    pub(crate) access_views: WaitingListsViews,
     pub(crate) local_reads: LocalReads,
     /// `Some` if this node has deleted an earlier replica of the shard.
     pub(crate) tombstone: Option<Tombstone>,
@@ -68,7 +68,7 @@ pub(crate) struct Replica {
     pub(crate) is_short_of_memory: AtomicBool,
     closed: CancellationToken,
     /// Tracks the futures that run in [`Replica::while_open`], so that stopping can wait for them.
-    users: TaskTracker,
+    active_tasks: TaskTracker,
     state_machine_dropped: CancellationToken,
 }
 
@@ -79,9 +79,9 @@ pub(crate) struct ReplicaDeps {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) entry_bytes_max: usize,
     pub(crate) snapshots: SnapshotStore,
-    pub(crate) peers: Peers,
+    pub(crate) peers: PeerPool,
     pub(crate) product_cache: Arc<ProductCache>,
-    pub(crate) lanes: Lanes,
+    pub(crate) lanes: LanesHandle,
     pub(crate) payment_tasks: Arc<PaymentTaskQueue>,
     pub(crate) payment_admission: SharedPaymentAdmission,
 }
@@ -98,7 +98,7 @@ impl SavedState {
         snapshots: &SnapshotStore,
         config: &Config,
     ) -> Result<Vec<SavedState>, Error> {
-        let loads = (0..config.shards).map(|shard| SavedState::load(snapshots, config, ShardId(shard)));
+        let loads = (0..config.shard_count).map(|shard| SavedState::load(snapshots, config, ShardId(shard)));
         stream::iter(loads).buffered(CONCURRENT_LOADS_MAX).try_collect().await
     }
 
@@ -119,7 +119,9 @@ impl SavedState {
     fn read(snapshots: &SnapshotStore, shard: ShardId, max_rules_version: u16) -> Result<SavedState, Error> {
         let snapshot = snapshots.current(shard)?;
         let engine = match &snapshot {
-            Some(file) => state_machine::load(shard, file, max_rules_version).map_err(Error::State)?,
+            Some(file) => {
+                state_machine::load_snapshot(shard, file, max_rules_version).map_err(Error::State)?
+            }
             None => engine::Shard::new(shard).with_max_rules(max_rules_version),
         };
         Ok(SavedState { engine: Box::new(engine), snapshot })
@@ -128,7 +130,11 @@ impl SavedState {
 
 impl Replica {
     /// Starts the shard's actors and Raft group, and replays the committed entries that follow `state`.
-    pub(crate) async fn start(deps: &ReplicaDeps, slot: &Slot, state: SavedState) -> Result<Replica, Error> {
+    pub(crate) async fn start(
+        deps: &ReplicaDeps,
+        slot: &ReplicaSlot,
+        state: SavedState,
+    ) -> Result<Replica, Error> {
         let SavedState { engine, snapshot } = state;
         let shard = engine.id();
         let meta = snapshot.as_ref().map(|file| file.meta().clone());
@@ -142,7 +148,7 @@ impl Replica {
             let path = deps.snapshots.dir().to_owned();
             return Err(Error::MissingSnapshot { shard, purged_index: purged.index, path });
         }
-        let core = Core::new(*engine, snapshot_end, randomness())
+        let core = ShardCore::new(*engine, snapshot_end, generate_randomness())
             .with_entry_bytes_max(deps.entry_bytes_max)
             .with_payment_admission(SharedPaymentAdmission::clone(&deps.payment_admission));
         let journal =
@@ -168,7 +174,7 @@ impl Replica {
             payment_tasks: Arc::clone(&deps.payment_tasks),
             leader_info: slot.leader_info_sender.clone(),
             deadlines,
-            access: AccessPublisher::default(),
+            waiting_list_tasks: WaitingListTaskPublisher::default(),
             stats: Arc::clone(&stats),
             snapshot_trigger: SnapshotTrigger::new(
                 deps.config.snapshot_log_bytes,
@@ -177,7 +183,7 @@ impl Replica {
                 shard,
             ),
         };
-        let access = inventory_deps.access.subscribe();
+        let waiting_list_tasks = inventory_deps.waiting_list_tasks.subscribe();
         spawn_local(actors::run(InventoryActor::new(core, inventory_deps)));
         spawn_local(actors::run(expiry));
         let machine = ShardStateMachine::new(
@@ -188,7 +194,7 @@ impl Replica {
             meta.as_ref(),
         )
         .with_max_rules(deps.config.max_rules_version);
-        let (state_machine_dropped, tombstone) = (machine.dropped(), slot.tombstone());
+        let (state_machine_dropped, tombstone) = (machine.dropped_token(), slot.tombstone());
         // `members::publish` enables elections once the replica has a current membership.
         let raft_config = openraft::Config { enable_elect: tombstone.is_none(), ..deps.raft_config.clone() };
         let started = Raft::new(
@@ -218,13 +224,13 @@ impl Replica {
             audit_pages: AuditPageCache::default(),
             membership,
             leadership_check,
-            access,
-            access_views: AccessViews::default(),
+            waiting_list_tasks,
+            access_views: WaitingListsViews::default(),
             local_reads: LocalReads::default(),
             tombstone,
             is_short_of_memory: AtomicBool::new(false),
             closed: CancellationToken::new(),
-            users: TaskTracker::new(),
+            active_tasks: TaskTracker::new(),
             state_machine_dropped,
         })
     }
@@ -232,7 +238,7 @@ impl Replica {
     /// Runs `future` and returns its output. If the replica closes first, drops `future` before the replica
     /// stops, and returns `None`.
     pub(crate) async fn while_open<F: Future>(&self, future: F) -> Option<F::Output> {
-        let _user = self.users.token();
+        let _task_token = self.active_tasks.token();
         tokio::select! {
             biased;
             () = self.closed.cancelled() => None,
@@ -243,8 +249,8 @@ impl Replica {
     /// Stops the replica's tasks, its Raft group and its actors, then closes the journal.
     pub(crate) async fn stop(&self) {
         self.closed.cancel();
-        self.users.close();
-        self.users.wait().await;
+        self.active_tasks.close();
+        self.active_tasks.wait().await;
         if let Err(error) = self.raft.shutdown().await {
             tracing::warn!(shard = %self.shard, %error, "the Raft group did not shut down cleanly");
         }
@@ -253,15 +259,15 @@ impl Replica {
 
     /// After [`Replica::stop`], waits until openraft can no longer send entries or a snapshot to the inbox.
     /// Only then may another replica use it.
-    pub(crate) async fn wait_for_release(&self) {
+    pub(crate) async fn wait_for_state_machine_drop(&self) {
         self.state_machine_dropped.cancelled().await;
     }
 }
 
 /// Stops the inventory actor, which stops the expiry actor, and closes the journal.
-async fn stop_actor(shard: ShardId, inbox: &Inbox, journal: &Journal) {
+async fn stop_actor(shard: ShardId, inbox: &ShardInbox, journal: &Journal) {
     let (done, stopped) = oneshot::channel();
-    inbox.push_work(Work::Stop(done));
+    inbox.push_work(InternalWork::Stop(done));
     if stopped.await.is_err() {
         tracing::warn!(%shard, "the inventory actor had already stopped");
     }
@@ -269,7 +275,10 @@ async fn stop_actor(shard: ShardId, inbox: &Inbox, journal: &Journal) {
     journal.close().await;
 }
 
-fn randomness() -> Randomness {
+fn generate_randomness() -> RandomSeeds {
     let nonce = uuid::Uuid::new_v4().as_u64_pair();
-    Randomness { secret: ShardSecret(uuid::Uuid::new_v4().into_bytes()), nonce: nonce.0 ^ nonce.1 }
+    RandomSeeds {
+        secret: ShardSecret(uuid::Uuid::new_v4().into_bytes()),
+        first_batch_nonce: nonce.0 ^ nonce.1,
+    }
 }

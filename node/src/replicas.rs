@@ -20,16 +20,16 @@ use tokio::sync::{Notify, watch};
 
 use crate::Config;
 use crate::replica::Replica;
-use crate::shard::inbox::Inbox;
+use crate::shard::inbox::ShardInbox;
 use crate::shard::leader_info::LeaderInfo;
 use crate::shard::stats::ShardStats;
 
 /// The handles of one shard that exist whether or not this node has a replica of it. An open replica shares
 /// them, so that a request is routed without looking the replica up.
-pub(crate) struct Slot {
+pub(crate) struct ReplicaSlot {
     pub(crate) shard: ShardId,
     /// Closed unless a replica is open.
-    pub(crate) inbox: Arc<Inbox>,
+    pub(crate) inbox: Arc<ShardInbox>,
     pub(crate) stats: Arc<ShardStats>,
     /// The shard's leader. Set by the replica while it serves, and otherwise by the cluster directory, from
     /// the reports of other nodes.
@@ -50,19 +50,19 @@ pub(crate) struct Slot {
     replica: RwLock<Option<Arc<Replica>>>,
 }
 
-impl Slot {
-    fn new(shard: ShardId, log: ShardLog, founders: BTreeMap<NodeId, String>) -> Slot {
+impl ReplicaSlot {
+    fn new(shard: ShardId, log: ShardLog, initial_voters: BTreeMap<NodeId, String>) -> ReplicaSlot {
         let (leader_info_sender, leader_info) = watch::channel(None);
-        let inbox = Arc::new(Inbox::default());
+        let inbox = Arc::new(ShardInbox::default());
         inbox.close();
-        Slot {
+        ReplicaSlot {
             shard,
             inbox,
             stats: Arc::default(),
             leader: watch::Sender::new(None),
             leader_info,
             leader_info_sender,
-            membership: SharedMembership::new(Members::from_config(founders)),
+            membership: SharedMembership::new(Members::from_config(initial_voters)),
             log,
             tombstone: watch::Sender::new(None),
             open_requests: Notify::new(),
@@ -99,30 +99,32 @@ impl Slot {
     }
 }
 
-/// One [`Slot`] per shard. Clones share them.
+/// One [`ReplicaSlot`] per shard. Clones share them.
 #[derive(Clone)]
 pub(crate) struct Replicas {
-    slots: Arc<[Slot]>,
+    slots: Arc<[ReplicaSlot]>,
     changes: watch::Sender<()>,
 }
 
 impl Replicas {
     /// Creates the slots, with no replica open.
     pub(crate) fn new(config: &Config, log: &Log) -> Replicas {
-        let founding = config.initial_placement();
-        let slots = (0..config.shards).map(ShardId).map(|shard| {
-            let (mut founders, placement) = (config.members.clone(), founding.get(usize::from(shard.0)));
-            founders.retain(|node, _| placement.is_some_and(|placement| placement.voters.contains(node)));
-            Slot::new(shard, log.shard(shard), founders)
+        let initial_placement = config.initial_placement();
+        let slots = (0..config.shard_count).map(ShardId).map(|shard| {
+            let (mut initial_voters, placement) =
+                (config.members.clone(), initial_placement.get(usize::from(shard.0)));
+            initial_voters
+                .retain(|node, _| placement.is_some_and(|placement| placement.voters.contains(node)));
+            ReplicaSlot::new(shard, log.shard(shard), initial_voters)
         });
         Replicas { slots: slots.collect(), changes: watch::Sender::new(()) }
     }
 
-    pub(crate) fn slot(&self, shard: ShardId) -> Option<&Slot> {
+    pub(crate) fn slot(&self, shard: ShardId) -> Option<&ReplicaSlot> {
         self.slots.get(usize::from(shard.0))
     }
 
-    pub(crate) fn slots(&self) -> &[Slot] {
+    pub(crate) fn slots(&self) -> &[ReplicaSlot] {
         &self.slots
     }
 
@@ -132,13 +134,13 @@ impl Replicas {
     }
 
     /// Returns the replica of `shard` if it is open and a voter, and can therefore serve reads.
-    pub(crate) fn serving(&self, shard: ShardId) -> Option<Arc<Replica>> {
+    pub(crate) fn get_serving(&self, shard: ShardId) -> Option<Arc<Replica>> {
         self.slot(shard).filter(|slot| slot.is_serving())?.replica()
     }
 
     /// Returns the open replicas, in shard order.
     pub(crate) fn all(&self) -> Vec<Arc<Replica>> {
-        self.slots.iter().filter_map(Slot::replica).collect()
+        self.slots.iter().filter_map(ReplicaSlot::replica).collect()
     }
 
     /// Returns a receiver that is notified when a replica opens, closes, or starts or stops serving.
@@ -147,9 +149,9 @@ impl Replicas {
     }
 
     /// Runs `task` once for each replica that is open or opens later, and drops the task's future when the
-    /// replica closes. Never returns. The caller must keep polling `for_each`, because a closing replica
+    /// replica closes. Never returns. The caller must keep polling `run_for_each`, because a closing replica
     /// waits until its task's future is dropped.
-    pub(crate) async fn for_each<F: Future<Output = ()>>(&self, task: impl Fn(Arc<Replica>) -> F) {
+    pub(crate) async fn run_for_each<F: Future<Output = ()>>(&self, task: impl Fn(Arc<Replica>) -> F) {
         let mut changes = self.watch();
         let mut started: BTreeMap<ShardId, Weak<Replica>> = BTreeMap::new();
         let mut running = FuturesUnordered::new();
@@ -172,12 +174,12 @@ impl Replicas {
     }
 
     /// Sets or clears the open replica of `slot`, and notifies watchers.
-    pub(crate) fn set(&self, slot: &Slot, replica: Option<Arc<Replica>>) {
+    pub(crate) fn set_replica(&self, slot: &ReplicaSlot, replica: Option<Arc<Replica>>) {
         *slot.replica.write().unwrap_or_else(PoisonError::into_inner) = replica;
         self.changes.send_replace(());
     }
 
-    pub(crate) fn set_serving(&self, slot: &Slot, is_serving: bool) {
+    pub(crate) fn set_serving(&self, slot: &ReplicaSlot, is_serving: bool) {
         if slot.serving.send_if_modified(|current| std::mem::replace(current, is_serving) != is_serving) {
             self.changes.send_replace(());
         }

@@ -12,7 +12,7 @@ use engine::archive::ArchiveFile;
 use engine::lane::LaneView;
 use engine::{INITIAL_RULES_VERSION, MAX_RULES_VERSION, ProductId, ShardId};
 use openraft::BasicNode;
-use raft::data_dir::{DataDir, Owner};
+use raft::data_dir::{DataDir, DataDirOwner};
 use raft::disk::{Disk, RealDisk};
 use raft::snapshot::{self, SnapshotFile, SnapshotStore};
 use raft::types::{LeaderId, LogId, NodeId, SnapshotMeta, StoredMembership};
@@ -21,7 +21,7 @@ use crate::Config;
 pub use crate::backup::BackupReadError;
 use crate::backup::acknowledged_sequence;
 pub use crate::backup::journal_page::JournalPage;
-use crate::directory::store::mark_all_existing;
+use crate::cluster_view::store::mark_all_shards_existing;
 use crate::shard::state_machine;
 
 /// Size of each read when a file is copied or checksummed.
@@ -60,7 +60,7 @@ pub struct VerifiedSnapshot {
     /// Sequence number of the newest event that the snapshot reflects.
     pub event_sequence: u64,
     /// Sequence number up to which every webhook and sink had acknowledged the events.
-    pub acknowledged: u64,
+    pub acknowledged_sequence: u64,
     /// Whether the shard's events must be backed up from its journal (the event files on disk). False under
     /// version 1 of the state machine's rules, whose snapshots contain the undelivered events.
     pub needs_journal: bool,
@@ -77,7 +77,7 @@ pub struct BackupFiles {
     pub snapshots: Vec<PathBuf>,
     /// Journal files (events) and archive files (old orders), in directories named after their shard. Their
     /// paths are relative, and the same in `dir` and in a data directory.
-    pub history: Vec<PathBuf>,
+    pub journal_and_archive_files: Vec<PathBuf>,
 }
 
 pub fn crc32c(bytes: &[u8]) -> u32 {
@@ -85,7 +85,7 @@ pub fn crc32c(bytes: &[u8]) -> u32 {
 }
 
 /// Returns the size and CRC-32C of the file at `path`. Blocks the thread.
-pub fn measure_file(path: &Path) -> io::Result<(u64, u32)> {
+pub fn file_size_and_crc32c(path: &Path) -> io::Result<(u64, u32)> {
     let (mut file, mut buffer, mut bytes, mut crc32c) = (File::open(path)?, vec![0; READ_CHUNK_BYTES], 0, 0);
     loop {
         let len = file.read(&mut buffer)?;
@@ -102,18 +102,21 @@ pub fn measure_file(path: &Path) -> io::Result<(u64, u32)> {
 /// Fails if the file is corrupt or does not contain that shard's state.
 pub fn verify_snapshot(path: &Path, shard: ShardId) -> Result<VerifiedSnapshot, Error> {
     let file = SnapshotFile::open(&RealDisk, path, shard)?;
-    let state = state_machine::load(shard, &file, MAX_RULES_VERSION)
+    let state = state_machine::load_snapshot(shard, &file, MAX_RULES_VERSION)
         .map_err(|source| Error::State { path: path.to_owned(), source })?;
-    let (bytes, crc32c) = measure_file(path).map_err(io_error("read", path))?;
+    let (bytes, crc32c) = file_size_and_crc32c(path).map_err(io_error("read", path))?;
     Ok(VerifiedSnapshot {
         log_index: file.meta().last_log_id.map_or(0, |last| last.index),
         bytes,
         crc32c,
         event_sequence: state.event_sequence(),
-        acknowledged: acknowledged_sequence(&state),
+        acknowledged_sequence: acknowledged_sequence(&state),
         needs_journal: state.rules_version() > INITIAL_RULES_VERSION,
-        archive_files: state.archive().files().cloned().collect(),
-        lanes: state.products().filter_map(|view| state.lane(&view.id).map(|lane| (view.id, lane))).collect(),
+        archive_files: state.archive_manifest().files().cloned().collect(),
+        lanes: state
+            .products()
+            .filter_map(|view| state.lane_view(&view.id).map(|lane| (view.id, lane)))
+            .collect(),
     })
 }
 
@@ -125,7 +128,7 @@ pub fn verify_snapshot(path: &Path, shard: ShardId) -> Result<VerifiedSnapshot, 
 pub fn restore(config: &Config, backup: &BackupFiles) -> Result<(), Error> {
     let target = config.data_dir.as_path();
     if !config.can_bootstrap() {
-        return Err(Error::TooFewNodes { replicas: config.replicas });
+        return Err(Error::TooFewNodes { replicas: config.replica_count });
     }
     if std::fs::read_dir(target).is_ok_and(|mut entries| entries.next().is_some()) {
         return Err(Error::NotEmpty { path: target.to_owned() });
@@ -140,14 +143,15 @@ pub fn restore(config: &Config, backup: &BackupFiles) -> Result<(), Error> {
     if staging.exists() {
         std::fs::remove_dir_all(&staging).map_err(io_error("remove", &staging))?;
     }
-    let owner = Owner { cluster: config.cluster.clone(), node: config.node, shards: config.shards };
+    let owner =
+        DataDirOwner { cluster: config.cluster.clone(), node: config.node, shards: config.shard_count };
     let data_dir = DataDir::open(&disk, &staging, &owner)?;
     let store = SnapshotStore::open(Arc::clone(&disk), &data_dir.snapshot_dir())?;
     let placements = config.initial_placement();
     if placements.iter().any(|placement| !placement.voters.contains(&config.node)) {
         // Record that every shard already exists. Without this record, if none of a shard's own nodes was
         // restored, those nodes would bootstrap it again as an empty shard.
-        mark_all_existing(Arc::clone(&disk), &staging, config.shards)
+        mark_all_shards_existing(Arc::clone(&disk), &staging, config.shard_count)
             .map_err(io_error("write to", &staging))?;
     }
     let shards = (0..).map(ShardId).zip(&backup.snapshots).zip(placements);
@@ -157,8 +161,10 @@ pub fn restore(config: &Config, backup: &BackupFiles) -> Result<(), Error> {
         members.retain(|node, _| placement.voters.contains(node));
         copy_snapshot(&store, path, shard, &members)?;
         let shard_dir = shard.0.to_string();
-        for file in
-            backup.history.iter().filter(|file| file.parent().is_some_and(|dir| dir.ends_with(&shard_dir)))
+        for file in backup
+            .journal_and_archive_files
+            .iter()
+            .filter(|file| file.parent().is_some_and(|dir| dir.ends_with(&shard_dir)))
         {
             let source = backup.dir.join(file);
             copy_file(&source, &staging.join(file)).map_err(io_error("copy", &source))?;
@@ -195,7 +201,7 @@ fn copy_snapshot(
     members: &BTreeMap<NodeId, String>,
 ) -> Result<(), Error> {
     let file = SnapshotFile::open(&RealDisk, path, shard)?;
-    state_machine::load(shard, &file, MAX_RULES_VERSION)
+    state_machine::load_snapshot(shard, &file, MAX_RULES_VERSION)
         .map_err(|source| Error::State { path: path.to_owned(), source })?;
     let index = file.meta().last_log_id.map_or(0, |last| last.index);
     let mut writer = store.create(shard, initial_meta(index, members))?;

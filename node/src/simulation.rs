@@ -11,12 +11,12 @@ use raft::types::{LogId, StoredMembership};
 use crate::shard::hash_history::HashHistory;
 use crate::shard::message::CommittedEntry;
 use crate::shard::reply::ReplyTo;
-use crate::shard::request::Request;
+use crate::shard::request::LeaderRequest;
 
 /// The simulated machine that a node runs on.
-pub trait Host: raft::simulation::Host {
+pub trait SimulatedNodeHost: raft::simulation::SimulatedHost {
     /// Called when a replica receives `requests`, in order.
-    fn on_requests(&self, shard: ShardId, requests: &[(Request, ReplyTo)]);
+    fn on_requests(&self, shard: ShardId, requests: &[(LeaderRequest, ReplyTo)]);
 
     /// Called after a replica applies `entry`, with the resulting state hash.
     fn on_applied(&self, shard: ShardId, entry: &CommittedEntry, hash: u64);
@@ -25,31 +25,31 @@ pub trait Host: raft::simulation::Host {
     fn on_membership(&self, shard: ShardId, members: &Members);
 
     /// Called when a replica opens, before it applies anything. A process can open a shard several times.
-    fn on_opened(&self, shard: ShardId);
+    fn on_replica_opened(&self, shard: ShardId);
 
     /// Called when a node has decided to delete its closed replica.
-    fn on_deleted(&self, shard: ShardId);
+    fn on_replica_deleted(&self, shard: ShardId);
 
     /// Called when a replica starts from its own snapshot, which ends at `applied`.
-    fn on_restored(&self, shard: ShardId, applied: LogId, hash: u64);
+    fn on_snapshot_restored(&self, shard: ShardId, applied: LogId, hash: u64);
 
     /// Called after a replica installs a snapshot that ends at `applied`.
-    fn on_installed(&self, shard: ShardId, applied: LogId, hash: u64);
+    fn on_snapshot_installed(&self, shard: ShardId, applied: LogId, hash: u64);
 }
 
 thread_local! {
-    static HOST: RefCell<Option<Rc<dyn Host>>> = const { RefCell::new(None) };
+    static HOST: RefCell<Option<Rc<dyn SimulatedNodeHost>>> = const { RefCell::new(None) };
 }
 
 /// Makes `host` the current thread's host until the returned guard is dropped.
 #[must_use]
-pub fn enter(host: Rc<dyn Host>) -> HostGuard {
+pub fn enter_host(host: Rc<dyn SimulatedNodeHost>) -> HostGuard {
     HostGuard { _raft: raft::simulation::enter(host.clone()), previous: HOST.replace(Some(host)) }
 }
 
 pub struct HostGuard {
     _raft: raft::simulation::HostGuard,
-    previous: Option<Rc<dyn Host>>,
+    previous: Option<Rc<dyn SimulatedNodeHost>>,
 }
 
 impl Drop for HostGuard {
@@ -59,18 +59,18 @@ impl Drop for HostGuard {
 }
 
 /// Returns the current thread's host, or `None` outside a simulation.
-fn host() -> Option<Rc<dyn Host>> {
+fn current_host() -> Option<Rc<dyn SimulatedNodeHost>> {
     HOST.with_borrow(Clone::clone)
 }
 
-pub(crate) fn on_requests(shard: ShardId, requests: &[(Request, ReplyTo)]) {
-    if let Some(host) = host() {
+pub(crate) fn on_requests(shard: ShardId, requests: &[(LeaderRequest, ReplyTo)]) {
+    if let Some(host) = current_host() {
         host.on_requests(shard, requests);
     }
 }
 
 pub(crate) fn on_membership(shard: ShardId, stored: &StoredMembership) {
-    if let Some(host) = host()
+    if let Some(host) = current_host()
         && let Some(members) = Members::from_log(stored)
     {
         host.on_membership(shard, &members);
@@ -78,23 +78,23 @@ pub(crate) fn on_membership(shard: ShardId, stored: &StoredMembership) {
 }
 
 /// Reports that a replica has opened. If it starts from a snapshot, `applied` is the snapshot's last entry.
-pub(crate) fn on_opened(shard: ShardId, applied: Option<LogId>, state: &Shard) {
-    let Some(host) = host() else { return };
-    host.on_opened(shard);
+pub(crate) fn on_replica_opened(shard: ShardId, applied: Option<LogId>, state: &Shard) {
+    let Some(host) = current_host() else { return };
+    host.on_replica_opened(shard);
     if let Some(applied) = applied {
-        host.on_restored(shard, applied, state.hash());
+        host.on_snapshot_restored(shard, applied, state.state_hash());
     }
 }
 
-pub(crate) fn on_deleted(shard: ShardId) {
-    if let Some(host) = host() {
-        host.on_deleted(shard);
+pub(crate) fn on_replica_deleted(shard: ShardId) {
+    if let Some(host) = current_host() {
+        host.on_replica_deleted(shard);
     }
 }
 
-pub(crate) fn on_installed(shard: ShardId, applied: LogId, hash: u64) {
-    if let Some(host) = host() {
-        host.on_installed(shard, applied, hash);
+pub(crate) fn on_snapshot_installed(shard: ShardId, applied: LogId, hash: u64) {
+    if let Some(host) = current_host() {
+        host.on_snapshot_installed(shard, applied, hash);
     }
 }
 
@@ -103,13 +103,13 @@ pub(crate) struct ObservedEntries(Vec<CommittedEntry>);
 
 impl ObservedEntries {
     /// Copies `entries`, or returns `None` outside a simulation.
-    pub(crate) fn capture(entries: &[CommittedEntry]) -> Option<ObservedEntries> {
-        host().map(|_| ObservedEntries(entries.to_vec()))
+    pub(crate) fn copy_if_simulating(entries: &[CommittedEntry]) -> Option<ObservedEntries> {
+        current_host().map(|_| ObservedEntries(entries.to_vec()))
     }
 
     /// Reports each applied entry to the host with its state hash.
     pub(crate) fn report_applied(self, shard: ShardId, hashes: &HashHistory) {
-        let Some(host) = host() else { return };
+        let Some(host) = current_host() else { return };
         for entry in &self.0 {
             let hash = hashes.get(entry.log_id.index).expect("the newest hashes cover what was just applied");
             host.on_applied(shard, entry, hash);

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use futures_util::future::{LocalBoxFuture, join_all, try_join};
-use raft::data_dir::{DataDir, Owner};
+use raft::data_dir::{DataDir, DataDirOwner};
 use raft::disk::Disk;
 use raft::log::{self, Log};
-use raft::peer::{self, Listener, PeerRegistry, Peers, Server};
+use raft::peer::{self, Listener, PeerPool, PeerRegistry, Server};
 use raft::process::abort_on_panic;
 use raft::snapshot::SnapshotStore;
 use raft::types::NodeId;
@@ -17,30 +17,30 @@ use tokio::task::spawn_local;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::access::driver::Driver;
-use crate::access::views;
 use crate::archive::Archive;
-use crate::attempt_counts::AttemptSource;
+use crate::attempt_counts::AttemptCountsReader;
 use crate::audit::{consistency_check, log_loss_check};
+use crate::cluster_view::ClusterView;
 use crate::delivery::DeliveryStatus;
-use crate::directory::Directory;
 use crate::failover::disk_space::DiskSpaceMonitor;
 use crate::failover::{fast_failover, leadership};
 use crate::handler::NodeHandler;
-use crate::lanes::{Dispatcher, Lanes};
-use crate::membership::coordinator::Coordinator;
-use crate::membership::{bootstrap, rules};
-use crate::mirror::Mirror;
+use crate::lanes::{LaneDispatcher, LanesHandle};
+use crate::membership::coordinator::MembershipCoordinator;
+use crate::membership::{bootstrap, rules_upgrade};
 use crate::payment_tasks::PaymentTaskQueue;
 use crate::product_cache::ProductCache;
-use crate::remote::RemoteReads;
+use crate::remote_cache::RemoteShardCache;
+use crate::remote_reads::RemoteReadState;
 use crate::replica::{ReplicaDeps, SavedState};
 use crate::replicas::Replicas;
-use crate::replicas::lifecycle::Lifecycle;
+use crate::replicas::lifecycle::ReplicaLifecycle;
 use crate::replicas::store::ReplicaStore;
 use crate::route::Router;
 use crate::shard::payment_admission::SharedPaymentAdmission;
-use crate::{Config, Env, Error, Node, journal, memory};
+use crate::waiting_lists::task_runner::WaitingListTaskRunner;
+use crate::waiting_lists::views;
+use crate::{Config, Env, Error, Node, journal, memory_shortage};
 
 impl Node {
     /// Opens the data directory, starts the replicas and serves peers on `listener`.
@@ -100,7 +100,8 @@ impl Node {
             beacon,
             draw_entries_per_command,
         } = env;
-        let owner = Owner { cluster: config.cluster.clone(), node: config.node, shards: config.shards };
+        let owner =
+            DataDirOwner { cluster: config.cluster.clone(), node: config.node, shards: config.shard_count };
         let data_dir = DataDir::open(&disk, &config.data_dir, &owner)?;
         let options = log::Options {
             segment_bytes: config.segment_bytes,
@@ -112,20 +113,20 @@ impl Node {
         let snapshots = SnapshotStore::open(disk.clone(), &data_dir.snapshot_dir())?;
         // The snapshots start loading first, on other threads, because opening the log blocks this thread on
         // disk I/O.
-        let (states, log) = try_join(SavedState::load_all(&snapshots, &config), async {
+        let (saved_states, log) = try_join(SavedState::load_all(&snapshots, &config), async {
             let log = Log::open(disk.clone(), &data_dir.log_dir(), options)?;
             data_dir.mark_log_created(&*disk)?;
             Ok(log)
         })
         .await?;
-        let archive = Archive::open(disk.clone(), data_dir.path(), config.shards, archive_index)
+        let archive = Archive::open(disk.clone(), data_dir.path(), config.shard_count, archive_index)
             .map_err(Error::State)?;
         let delivery_status = DeliveryStatus::default();
-        let attempt_counters = AttemptSource::default();
-        let reads = RemoteReads::new(config.shards);
+        let attempt_counters = AttemptCountsReader::default();
+        let remote_reads = RemoteReadState::new(config.shard_count);
         let is_short_of_memory = Arc::new(AtomicBool::new(false));
         let product_cache = Arc::new(ProductCache::default());
-        let (lanes, lane_requests) = Lanes::new();
+        let (lanes, lane_requests) = LanesHandle::new();
         let payment_tasks = Arc::new(PaymentTaskQueue::default());
         let registry = PeerRegistry::open(disk.clone(), data_dir.path(), data_dir.instance_id())?;
         let peer_options = peer::Options {
@@ -134,7 +135,7 @@ impl Node {
             tls,
             ..peer::Options::new(config.cluster.clone(), config.node)
         };
-        let peers = Peers::new(peer_options.clone(), peer_addresses(&config, &registry));
+        let peers = PeerPool::new(peer_options.clone(), peer_addresses(&config, &registry));
         let replicas = Replicas::new(&config, &log);
         let store = ReplicaStore {
             disk: Arc::clone(&disk),
@@ -143,8 +144,8 @@ impl Node {
             archive: archive.clone(),
         };
         store.recover(replicas.slots()).await.map_err(Error::Deletion)?;
-        let directory =
-            Directory::open(Arc::clone(&disk), &config, replicas.clone(), peers.clone(), registry.clone())
+        let cluster_view =
+            ClusterView::open(Arc::clone(&disk), &config, replicas.clone(), peers.clone(), registry.clone())
                 .map_err(Error::State)?;
         let deps = ReplicaDeps {
             config: config.clone(),
@@ -158,8 +159,9 @@ impl Node {
             payment_tasks: Arc::clone(&payment_tasks),
             payment_admission,
         };
-        let lifecycle = Lifecycle { deps, store, replicas: replicas.clone(), directory: directory.clone() };
-        if let Err(error) = lifecycle.open_at_startup(states).await {
+        let lifecycle =
+            ReplicaLifecycle { deps, store, replicas: replicas.clone(), cluster_view: cluster_view.clone() };
+        if let Err(error) = lifecycle.open_at_startup(saved_states).await {
             join_all(replicas.all().iter().map(|replica| replica.stop())).await;
             peers.shutdown().await;
             log.close().await;
@@ -167,23 +169,23 @@ impl Node {
         }
         let disk_monitor = DiskSpaceMonitor {
             log_shortage: log.watch_allocation_error(),
-            published: watch::Sender::new(None),
+            shortage_sender: watch::Sender::new(None),
         };
-        let disk_shortage = disk_monitor.published.subscribe();
+        let disk_shortage = disk_monitor.shortage_sender.subscribe();
         let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
-        let (draining, lifecycle_stop) = (stop.child_token(), stop.child_token());
-        let mirror = Mirror::new(
+        let (draining, replica_lifecycle_stop) = (stop.child_token(), stop.child_token());
+        let remote_cache = RemoteShardCache::new(
             &config,
             replicas.clone(),
-            directory.clone(),
+            cluster_view.clone(),
             peers.clone(),
             Arc::clone(&product_cache),
         );
         let router = Router::start(&replicas, &peers, &tasks, &stop);
-        let coordinator = Coordinator {
+        let coordinator = MembershipCoordinator {
             config: Arc::new(config.clone()),
             replicas: replicas.clone(),
-            directory: directory.clone(),
+            cluster_view: cluster_view.clone(),
             router: router.clone(),
             peers: peers.clone(),
             registry: registry.clone(),
@@ -193,21 +195,21 @@ impl Node {
         let handler = NodeHandler {
             coordinator: coordinator.clone(),
             node: config.node,
-            http: config.http.clone(),
+            http_address: config.http_address.clone(),
             max_rules_version: config.max_rules_version,
             replicas: replicas.clone(),
-            directory: directory.clone(),
+            cluster_view: cluster_view.clone(),
             peers: peers.clone(),
             registry: registry.clone(),
             snapshots: snapshots.clone(),
             archive: archive.clone(),
-            mirror: mirror.clone(),
+            remote_cache: remote_cache.clone(),
             lanes: lanes.clone(),
             delivery_status: delivery_status.clone(),
             attempt_counters: attempt_counters.clone(),
-            reads: reads.clone(),
+            remote_reads: remote_reads.clone(),
             is_short_of_memory: Arc::clone(&is_short_of_memory),
-            disk_shortage: disk_monitor.published.subscribe(),
+            disk_shortage: disk_monitor.shortage_sender.subscribe(),
             draining: draining.clone(),
         };
         let server = Server::start(listener, Arc::new(handler), peer_options).map_err(Error::Listen)?;
@@ -215,11 +217,11 @@ impl Node {
         let node = Node {
             config,
             replicas,
-            directory,
+            cluster_view,
             router,
             coordinator,
             product_cache,
-            mirror,
+            remote_cache,
             lanes,
             payment_tasks,
             peers,
@@ -231,19 +233,21 @@ impl Node {
             archive,
             delivery_status,
             attempt_counters,
-            reads,
+            remote_reads,
             is_short_of_memory,
             beacon,
             beacon_fetch_stats: Arc::default(),
-            lifecycle: spawn_local(abort_on_panic(lifecycle.run(lifecycle_stop.clone()))),
-            lifecycle_stop,
+            replica_lifecycle_task: spawn_local(abort_on_panic(
+                lifecycle.run(replica_lifecycle_stop.clone()),
+            )),
+            replica_lifecycle_stop,
             tasks,
             stop,
             draining,
             data_dir,
         };
         node.spawn_tasks(disk, disk_monitor, draw_entries_per_command);
-        node.spawn(Dispatcher::new(&node).run(lane_requests, node.stop.clone()));
+        node.spawn(LaneDispatcher::new(&node).run(lane_requests, node.stop.clone()));
         Ok(node)
     }
 
@@ -255,16 +259,16 @@ impl Node {
     ) {
         let (replicas, peers) = (|| self.replicas.clone(), || self.peers.clone());
         let (stop, draining) = (|| self.stop.clone(), || self.draining.clone());
-        let (config, directory) = (&self.config, || self.directory.clone());
-        let marker = || self.data_dir.divergence_marker();
+        let (config, cluster_view) = (&self.config, || self.cluster_view.clone());
+        let divergence_marker = || self.data_dir.divergence_marker();
         self.spawn(leadership::watch_groups(replicas(), stop()));
-        self.spawn(directory().run(stop()));
-        self.spawn(leadership::balance(replicas(), directory(), peers(), draining()));
+        self.spawn(cluster_view().run(stop()));
+        self.spawn(leadership::balance_leaders(replicas(), cluster_view(), peers(), draining()));
         self.spawn(fast_failover::run(replicas(), peers(), draining(), stop()));
         self.spawn(disk_monitor.run(replicas(), peers(), stop()));
-        self.spawn(consistency_check::run(replicas(), peers(), marker(), stop()));
-        self.spawn(log_loss_check::run(replicas(), peers(), marker(), stop()));
-        self.spawn(rules::run(replicas(), peers(), config.max_rules_version, stop()));
+        self.spawn(consistency_check::run(replicas(), peers(), divergence_marker(), stop()));
+        self.spawn(log_loss_check::run(replicas(), peers(), divergence_marker(), stop()));
+        self.spawn(rules_upgrade::run(replicas(), peers(), config.max_rules_version, stop()));
         self.spawn(self.archive.clone().run(
             replicas(),
             peers(),
@@ -273,18 +277,18 @@ impl Node {
             stop(),
         ));
         self.spawn(journal::run(replicas(), peers(), disk, config.clone(), stop()));
-        self.spawn(memory::run(
+        self.spawn(memory_shortage::run(
             config.node,
             Arc::clone(&self.is_short_of_memory),
             replicas(),
             peers(),
             stop(),
         ));
-        self.spawn(Driver::new(self, draw_entries_per_command).run(stop()));
+        self.spawn(WaitingListTaskRunner::new(self, draw_entries_per_command).run(stop()));
         self.spawn(self.coordinator.clone().run(stop()));
-        self.spawn(self.mirror.clone().run(stop()));
-        self.spawn(views::run(replicas(), Arc::clone(&self.product_cache), config.shards, stop()));
-        self.spawn(bootstrap::run(config.clone(), replicas(), directory(), peers(), stop()));
+        self.spawn(self.remote_cache.clone().run(stop()));
+        self.spawn(views::run(replicas(), Arc::clone(&self.product_cache), config.shard_count, stop()));
+        self.spawn(bootstrap::run(config.clone(), replicas(), cluster_view(), peers(), stop()));
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
@@ -294,7 +298,7 @@ impl Node {
 
 /// Returns the addresses of the configured peers, excluding retired nodes.
 fn peer_addresses(config: &Config, registry: &PeerRegistry) -> BTreeMap<NodeId, String> {
-    let retired = registry.retired();
+    let retired = registry.retired_nodes();
     let is_peer = |node: &NodeId| *node != config.node && !retired.contains(node);
     config.members.clone().into_iter().filter(|(node, _)| is_peer(node)).collect()
 }

@@ -17,7 +17,7 @@ const CURRENCIES: &str = "aed afn all amd ang aoa ars aud awg azn bam bbd bdt bg
 
 /// Minimum charge by the account's settlement currency. A charge in another currency must still reach that
 /// minimum after conversion, which only the provider can check.
-const MINIMUMS: &[(&str, u64)] = &[
+const MINIMUM_AMOUNTS: &[(&str, u64)] = &[
     ("aed", 200),
     ("ars", 50),
     ("aud", 50),
@@ -57,8 +57,8 @@ const AMOUNT_MAX: u64 = 999_999_999_999;
 
 /// Currencies whose amounts must be a multiple of 10 (they have three decimals) or of 100 (they have no
 /// decimals, but the provider counts them in hundredths).
-const MULTIPLE_OF_10: &[&str] = &["bhd", "jod", "kwd", "omr", "tnd"];
-const MULTIPLE_OF_100: &[&str] = &["isk", "ugx"];
+const MULTIPLE_OF_10_CURRENCIES: &[&str] = &["bhd", "jod", "kwd", "omr", "tnd"];
+const MULTIPLE_OF_100_CURRENCIES: &[&str] = &["isk", "ugx"];
 
 /// Returns the limits on one payment in `currency`, or `None` if the provider does not support it.
 pub fn amount_limits(currency: Currency) -> Option<AmountLimits> {
@@ -67,11 +67,11 @@ pub fn amount_limits(currency: Currency) -> Option<AmountLimits> {
         return None;
     }
     let step = match code.as_str() {
-        code if MULTIPLE_OF_10.contains(&code) => 10,
-        code if MULTIPLE_OF_100.contains(&code) => 100,
+        code if MULTIPLE_OF_10_CURRENCIES.contains(&code) => 10,
+        code if MULTIPLE_OF_100_CURRENCIES.contains(&code) => 100,
         _ => 1,
     };
-    let min = MINIMUMS.iter().find(|(listed, _)| *listed == code).map_or(step, |(_, min)| *min);
+    let min = MINIMUM_AMOUNTS.iter().find(|(listed, _)| *listed == code).map_or(step, |(_, min)| *min);
     Some(AmountLimits { min, max: AMOUNT_MAX, step })
 }
 
@@ -115,7 +115,11 @@ mod tests {
 
     #[test]
     fn tables_list_only_supported_currencies() {
-        let codes = MINIMUMS.iter().map(|(code, _)| code).chain(MULTIPLE_OF_10).chain(MULTIPLE_OF_100);
+        let codes = MINIMUM_AMOUNTS
+            .iter()
+            .map(|(code, _)| code)
+            .chain(MULTIPLE_OF_10_CURRENCIES)
+            .chain(MULTIPLE_OF_100_CURRENCIES);
         for code in codes {
             assert!(limits(code).is_some(), "{code}");
         }

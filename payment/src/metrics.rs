@@ -5,35 +5,36 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use engine::types::text::AccountName;
-use telemetry::metrics::{Histogram, HistogramSnapshot, Scale};
+use telemetry::metrics::{BucketLayout, Histogram, HistogramSnapshot};
 
-use crate::client::{CallOutcome, Endpoint, IntentStatus, Object};
+use crate::client::{CallOutcome, Endpoint, IntentStatus, ProviderObject};
 
 /// Latency buckets. A remote provider responds in tenths of a second, and the longest timeout is 80 s.
-const LATENCY_BUCKETS: Scale = Scale::micros(&[
+const LATENCY_BUCKETS: BucketLayout = BucketLayout::micros(&[
     10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000, 2_500_000, 5_000_000, 10_000_000,
     30_000_000, 80_000_000,
 ]);
 
 /// The most common values of the `result` label.
-const DONE: &str = "done";
-const DECLINED: &str = "declined";
-const REQUIRES_ACTION: &str = "requires_action";
+const RESULT_DONE: &str = "done";
+const RESULT_DECLINED: &str = "declined";
+const RESULT_REQUIRES_ACTION: &str = "requires_action";
 
 /// Counters for this node's provider calls. A mutex is fast enough at a few hundred calls per second.
 #[derive(Debug)]
-pub(crate) struct Metrics {
+pub(crate) struct CallMetrics {
     calls: Mutex<BTreeMap<(Endpoint, &'static str), u64>>,
     latencies: [Histogram; Endpoint::COUNT],
 }
 
-impl Default for Metrics {
-    fn default() -> Metrics {
+impl Default for CallMetrics {
+    fn default() -> CallMetrics {
         // Create the common series with a value of zero. Otherwise a rate query would miss their first
         // increment.
-        let done_series = Endpoint::ALL.map(|endpoint| ((endpoint, DONE), 0));
-        let confirm_series = [DECLINED, REQUIRES_ACTION].map(|result| ((Endpoint::ConfirmIntent, result), 0));
-        Metrics {
+        let done_series = Endpoint::ALL.map(|endpoint| ((endpoint, RESULT_DONE), 0));
+        let confirm_series =
+            [RESULT_DECLINED, RESULT_REQUIRES_ACTION].map(|result| ((Endpoint::ConfirmIntent, result), 0));
+        CallMetrics {
             calls: Mutex::new(done_series.into_iter().chain(confirm_series).collect()),
             latencies: std::array::from_fn(|_| Histogram::new(LATENCY_BUCKETS)),
         }
@@ -41,38 +42,38 @@ impl Default for Metrics {
 }
 
 #[derive(Clone, Debug)]
-pub struct MetricsSnapshot {
+pub struct CallMetricsSnapshot {
     /// Call counts by endpoint and result: `done`, `requires_action` (the buyer must act first), `declined`,
     /// `refused`, `spent` (idempotency key exhausted), or the name of a retry reason.
     pub calls: BTreeMap<(Endpoint, &'static str), u64>,
     /// Call latency by endpoint, excluding the wait for a rate limit permit.
     pub latencies: BTreeMap<Endpoint, HistogramSnapshot>,
     /// Number of calls waiting for a permit, by account.
-    pub waiting: BTreeMap<AccountName, usize>,
+    pub waiting_calls: BTreeMap<AccountName, usize>,
 }
 
-impl MetricsSnapshot {
+impl CallMetricsSnapshot {
     /// Returns the number of calls with the given `result`, summed over all endpoints.
     pub fn calls_with_result(&self, result: &str) -> u64 {
         self.calls.iter().filter(|((_, label), _)| *label == result).map(|(_, count)| count).sum()
     }
 }
 
-impl Metrics {
+impl CallMetrics {
     pub(crate) fn record_call(&self, endpoint: Endpoint, outcome: &CallOutcome, elapsed: Duration) {
         *lock(&self.calls).entry((endpoint, result_label(endpoint, outcome))).or_default() += 1;
         self.latencies[endpoint.index()].record_duration(elapsed);
     }
 
-    /// Returns the current counters. The caller fills in `waiting`.
-    pub(crate) fn snapshot(&self) -> MetricsSnapshot {
-        MetricsSnapshot {
+    /// Returns the current counters. The caller fills in `waiting_calls`.
+    pub(crate) fn snapshot(&self) -> CallMetricsSnapshot {
+        CallMetricsSnapshot {
             calls: lock(&self.calls).clone(),
             latencies: Endpoint::ALL
                 .into_iter()
                 .zip(self.latencies.iter().map(Histogram::snapshot))
                 .collect(),
-            waiting: BTreeMap::new(),
+            waiting_calls: BTreeMap::new(),
         }
     }
 }
@@ -83,13 +84,13 @@ fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
 
 fn result_label(endpoint: Endpoint, outcome: &CallOutcome) -> &'static str {
     match outcome {
-        CallOutcome::Success(Object::Intent(intent))
+        CallOutcome::Success(ProviderObject::Intent(intent))
             if endpoint == Endpoint::ConfirmIntent && intent.status == IntentStatus::RequiresAction =>
         {
-            REQUIRES_ACTION
+            RESULT_REQUIRES_ACTION
         }
-        CallOutcome::Success(_) => DONE,
-        CallOutcome::Declined(_) => DECLINED,
+        CallOutcome::Success(_) => RESULT_DONE,
+        CallOutcome::Declined(_) => RESULT_DECLINED,
         CallOutcome::Refused(_) => "refused",
         CallOutcome::KeyExhausted { .. } => "spent",
         CallOutcome::Retry(retry) => retry.reason.name(),
@@ -103,7 +104,7 @@ mod tests {
 
     #[test]
     fn calls_are_counted_by_endpoint_and_result() {
-        let metrics = Metrics::default();
+        let metrics = CallMetrics::default();
         let key_in_use = CallOutcome::retry(RetryReason::KeyInUse);
         metrics.record_call(Endpoint::ConfirmIntent, &key_in_use, Duration::from_millis(10));
         metrics.record_call(Endpoint::ConfirmIntent, &key_in_use, Duration::from_millis(11));
@@ -116,7 +117,7 @@ mod tests {
         assert_eq!(snapshot.calls[&(Endpoint::ConfirmIntent, "in_use")], 2);
         assert_eq!((snapshot.calls_with_result("in_use"), snapshot.calls_with_result("spent")), (2, 1));
         assert_eq!(
-            snapshot.calls[&(Endpoint::ConfirmIntent, DECLINED)],
+            snapshot.calls[&(Endpoint::ConfirmIntent, RESULT_DECLINED)],
             0,
             "the series exists before the first call"
         );
@@ -127,11 +128,14 @@ mod tests {
     #[test]
     fn confirm_requiring_action_is_not_counted_as_done() {
         let body = r#"{"id": "pi_1", "status": "requires_action"}"#;
-        let intent = || Object::Intent(serde_json::from_str(body).expect("an intent"));
-        assert_eq!(result_label(Endpoint::ConfirmIntent, &CallOutcome::Success(intent())), REQUIRES_ACTION);
+        let intent = || ProviderObject::Intent(serde_json::from_str(body).expect("an intent"));
+        assert_eq!(
+            result_label(Endpoint::ConfirmIntent, &CallOutcome::Success(intent())),
+            RESULT_REQUIRES_ACTION
+        );
         assert_eq!(
             result_label(Endpoint::GetIntent, &CallOutcome::Success(intent())),
-            DONE,
+            RESULT_DONE,
             "a successful read counts as done"
         );
     }

@@ -7,29 +7,29 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 
-use crate::client::{Call, CallOutcome, Client, RetryReason, Transport};
+use crate::client::{CallOutcome, ProviderCall, ProviderClient, RetryReason, Transport};
 use crate::config::{Accounts, Config};
-use crate::metrics::{Metrics, MetricsSnapshot};
-use crate::rate_limit::{Admission, CallRateLimiter, PermitError};
+use crate::metrics::{CallMetrics, CallMetricsSnapshot};
+use crate::rate_limit::{AdmissionControl, CallRateLimiter, PermitError};
 
 /// Rate-limited client for the payment provider. A node has a single instance, so that the limits cover all
 /// of the node's calls.
 #[derive(Debug)]
 pub struct Provider {
-    client: Client,
+    client: ProviderClient,
     limiter: CallRateLimiter,
     accounts: Arc<Accounts>,
-    metrics: Metrics,
+    metrics: CallMetrics,
 }
 
 impl Provider {
     /// Creates a provider that sends requests through `transport`. Must be called within a Tokio runtime.
     pub fn new(transport: Arc<dyn Transport>, config: &Config) -> Provider {
         Provider {
-            client: Client::new(transport, config),
+            client: ProviderClient::new(transport, config),
             limiter: CallRateLimiter::new(&config.accounts),
             accounts: Arc::new(config.accounts.clone()),
-            metrics: Metrics::default(),
+            metrics: CallMetrics::default(),
         }
     }
 
@@ -53,7 +53,7 @@ impl Provider {
     /// completion.
     pub async fn call(
         &self,
-        call: &Call,
+        call: &ProviderCall,
         deadline: Option<Instant>,
         cancel: &CancellationToken,
     ) -> CallOutcome {
@@ -66,7 +66,7 @@ impl Provider {
         }
     }
 
-    async fn send(&self, call: &Call) -> CallOutcome {
+    async fn send(&self, call: &ProviderCall) -> CallOutcome {
         let started_at = Instant::now();
         let outcome = self.client.send(call).await;
         self.metrics.record_call(call.endpoint, &outcome, started_at.elapsed());
@@ -86,14 +86,15 @@ impl Provider {
     }
 
     /// Returns a handle that admits a new payment only if it can be authorized in time.
-    pub fn admission(&self) -> Admission {
-        self.limiter.admission()
+    pub fn admission_control(&self) -> AdmissionControl {
+        self.limiter.admission_control()
     }
 
-    pub fn metrics(&self) -> MetricsSnapshot {
-        let waiting = self.accounts.iter().map(|account| account.name.clone());
-        let waiting = waiting.map(|name| (name.clone(), self.limiter.waiter_count(&name))).collect();
-        MetricsSnapshot { waiting, ..self.metrics.snapshot() }
+    pub fn metrics(&self) -> CallMetricsSnapshot {
+        let waiting_calls = self.accounts.iter().map(|account| account.name.clone());
+        let waiting_calls =
+            waiting_calls.map(|name| (name.clone(), self.limiter.waiter_count(&name))).collect();
+        CallMetricsSnapshot { waiting_calls, ..self.metrics.snapshot() }
     }
 
     /// Waits until the rate limiter stops, after [`Provider::shutdown`] or a panic.

@@ -12,7 +12,7 @@ const BOOT_CLOCK: ClockId = cfg_select! {
     _ => ClockId::Monotonic,
 };
 
-/// Whether [`boot_micros`] is known to advance during suspend. FreeBSD has no such clock.
+/// Whether [`micros_since_boot`] is known to advance during suspend. FreeBSD has no such clock.
 pub const CLOCK_COUNTS_SUSPEND: bool =
     cfg!(any(target_os = "linux", target_os = "android", target_vendor = "apple", target_os = "openbsd"));
 
@@ -22,7 +22,7 @@ pub const CLOCK_COUNTS_SUSPEND: bool =
 /// A node must notice a suspend, or it would treat requests that waited in socket buffers as new (see
 /// `docs/adr/0005-refusals.md`).
 #[inline]
-pub fn boot_micros() -> u64 {
+pub fn micros_since_boot() -> u64 {
     let time = clock_gettime(BOOT_CLOCK);
     u64::try_from(time.tv_sec).unwrap_or(0) * 1_000_000 + u64::try_from(time.tv_nsec).unwrap_or(0) / 1_000
 }

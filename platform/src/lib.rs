@@ -3,7 +3,7 @@
 //! [`Platform`] covers tuning and monitoring. It has a Linux and a portable implementation, and
 //! `FLASHSALE_PLATFORM=portable` selects the portable one on Linux.
 //!
-//! Correctness depends on [`boot_micros`] and [`drop_cache`]. The right system call for each depends on the
+//! Correctness depends on [`micros_since_boot`] and [`drop_cache`]. The right system call for each depends on the
 //! kernel, so it is chosen at compile time, regardless of `FLASHSALE_PLATFORM`.
 //!
 //! Syncs need no wrapper. On macOS, where `fsync` leaves data in the drive's cache, [`File::sync_all`] and
@@ -22,18 +22,18 @@ use std::sync::LazyLock;
 use std::time::Duration;
 use std::{env, io};
 
-pub use kernel::{CLOCK_COUNTS_SUSPEND, boot_micros, drop_cache};
+pub use kernel::{CLOCK_COUNTS_SUSPEND, drop_cache, micros_since_boot};
 
 const PLATFORM_ENV_VAR: &str = "FLASHSALE_PLATFORM";
 
 /// The implementations in this build. The first is the default.
-const AVAILABLE: &[&dyn Platform] = &[
+const AVAILABLE_PLATFORMS: &[&dyn Platform] = &[
     #[cfg(target_os = "linux")]
     &linux::Linux,
     &portable::Portable,
 ];
 
-static SELECTED: LazyLock<Result<&dyn Platform, UnknownPlatform>> =
+static SELECTED_PLATFORM: LazyLock<Result<&dyn Platform, UnknownPlatform>> =
     LazyLock::new(|| find_platform(&env::var_os(PLATFORM_ENV_VAR).unwrap_or_default().to_string_lossy()));
 
 /// Tuning and monitoring facilities. The implementation has no effect on stored data or the peer protocol.
@@ -73,7 +73,7 @@ pub trait Platform: Sync {
     fn process_usage(&self) -> io::Result<ProcessUsage>;
 
     /// Returns a command that runs this program again with the same arguments.
-    fn own_command(&self) -> io::Result<Command>;
+    fn reexec_command(&self) -> io::Result<Command>;
 }
 
 /// A process's resource usage. A field is `None` if the implementation cannot measure it.
@@ -85,7 +85,7 @@ pub struct ProcessUsage {
     pub threads: Option<u64>,
     pub open_files: Option<u64>,
     /// Time since the process started.
-    pub age: Option<Duration>,
+    pub uptime: Option<Duration>,
 }
 
 /// `FLASHSALE_PLATFORM` names no implementation in this build.
@@ -98,20 +98,21 @@ pub struct UnknownPlatform {
 
 /// Checks `FLASHSALE_PLATFORM`, which is read only once. A program calls this before [`current`].
 pub fn check_selection() -> Result<(), UnknownPlatform> {
-    SELECTED.clone().map(drop)
+    SELECTED_PLATFORM.clone().map(drop)
 }
 
 /// Returns the selected implementation, or the default if [`check_selection`] fails.
 pub fn current() -> &'static dyn Platform {
-    *SELECTED.as_ref().unwrap_or(&AVAILABLE[0])
+    *SELECTED_PLATFORM.as_ref().unwrap_or(&AVAILABLE_PLATFORMS[0])
 }
 
 fn find_platform(value: &str) -> Result<&'static dyn Platform, UnknownPlatform> {
     let name = value.trim();
-    let mut available = AVAILABLE.iter().copied();
+    let mut available = AVAILABLE_PLATFORMS.iter().copied();
     available.find(|platform| name.is_empty() || name.eq_ignore_ascii_case(platform.name())).ok_or_else(
         || {
-            let names: Vec<_> = AVAILABLE.iter().map(|platform| format!("`{}`", platform.name())).collect();
+            let names: Vec<_> =
+                AVAILABLE_PLATFORMS.iter().map(|platform| format!("`{}`", platform.name())).collect();
             UnknownPlatform { value: value.to_owned(), choices: names.join(" or ") }
         },
     )
@@ -128,7 +129,7 @@ mod tests {
     #[test]
     fn empty_value_selects_the_default_and_case_is_ignored() {
         let name = |value| find_platform(value).ok().map(Platform::name);
-        let expected = [Some(AVAILABLE[0].name()), Some("portable"), None];
+        let expected = [Some(AVAILABLE_PLATFORMS[0].name()), Some("portable"), None];
         assert_eq!(["", " Portable\n", "posix"].map(name), expected);
     }
 
@@ -136,7 +137,7 @@ mod tests {
     fn every_implementation_measures_memory_in_bytes() {
         const BYTES: usize = 32 << 20;
         let _resident = std::hint::black_box(vec![1_u8; BYTES]);
-        for platform in AVAILABLE {
+        for platform in AVAILABLE_PLATFORMS {
             let usage = platform.process_usage().expect("read usage");
             for bytes in [usage.resident_bytes, platform.memory_used().expect("read memory")] {
                 assert!((BYTES as u64..8 * BYTES as u64).contains(&bytes), "{}: {bytes}", platform.name());
@@ -146,7 +147,7 @@ mod tests {
 
     #[test]
     fn every_implementation_bounds_unsent_data() {
-        for platform in AVAILABLE {
+        for platform in AVAILABLE_PLATFORMS {
             let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
             let _client = TcpStream::connect(listener.local_addr().expect("an address")).expect("connected");
             let (mut stream, _) = listener.accept().expect("accepted");

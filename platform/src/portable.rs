@@ -44,9 +44,9 @@ impl Platform for Portable {
 
     fn raise_open_file_limit(&self) -> io::Result<()> {
         let limit = getrlimit(Resource::Nofile);
-        let wanted = limit.maximum.map_or(OPEN_FILES_TARGET, |maximum| maximum.min(OPEN_FILES_TARGET));
-        if limit.current.is_some_and(|current| current < wanted) {
-            setrlimit(Resource::Nofile, Rlimit { current: Some(wanted), ..limit })?;
+        let target_limit = limit.maximum.map_or(OPEN_FILES_TARGET, |maximum| maximum.min(OPEN_FILES_TARGET));
+        if limit.current.is_some_and(|current| current < target_limit) {
+            setrlimit(Resource::Nofile, Rlimit { current: Some(target_limit), ..limit })?;
         }
         Ok(())
     }
@@ -75,11 +75,11 @@ impl Platform for Portable {
             resident_bytes: self.memory_used()?,
             threads: None,
             open_files: None,
-            age: None,
+            uptime: None,
         })
     }
 
-    fn own_command(&self) -> io::Result<Command> {
+    fn reexec_command(&self) -> io::Result<Command> {
         let mut args = env::args_os();
         let mut command = Command::new(env::current_exe()?);
         command.arg0(args.next().unwrap_or_default()).args(args);

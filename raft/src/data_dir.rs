@@ -8,7 +8,7 @@ use bincode::{Decode, Encode};
 use uuid::Uuid;
 
 use crate::disk::atomic_file::{self, AtomicFile};
-use crate::disk::{Disk, Lock};
+use crate::disk::{Disk, FileLockGuard};
 use crate::remedy;
 use crate::types::NodeId;
 
@@ -26,15 +26,15 @@ const MAGIC: [u8; 8] = *b"FLASHDIR";
 /// A node's data directory, locked by this process until dropped.
 pub struct DataDir {
     path: PathBuf,
-    identity: Identity,
+    identity: DataDirIdentity,
     disk: Arc<dyn Disk>,
-    _lock: Box<dyn Lock>,
+    _lock: Box<dyn FileLockGuard>,
 }
 
 /// Contents of the identity file.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-struct Identity {
-    owner: Owner,
+struct DataDirIdentity {
+    owner: DataDirOwner,
     instance_id: u128,
 }
 
@@ -43,13 +43,13 @@ struct Identity {
 /// Includes the shard count, which is fixed at bootstrap because a product's shard is a hash modulo that
 /// count.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Owner {
+pub struct DataDirOwner {
     pub cluster: String,
     pub node: NodeId,
     pub shards: u16,
 }
 
-impl fmt::Display for Owner {
+impl fmt::Display for DataDirOwner {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "node {} of cluster {:?} with {} shards", self.node, self.cluster, self.shards)
     }
@@ -64,11 +64,11 @@ pub enum Error {
         "{path} belongs to {found}, not {expected}: give each node its own directory, and never change the \
          number of shards"
     )]
-    WrongOwner { path: PathBuf, found: Owner, expected: Owner },
+    WrongOwner { path: PathBuf, found: DataDirOwner, expected: DataDirOwner },
     /// The directory has data but no identity file.
     #[error(
         "{path} contains {found} but its identity file {IDENTITY_FILE:?} is missing: {remedy}",
-        remedy = remedy::MISSING
+        remedy = remedy::FOR_MISSING_FILES
     )]
     MissingIdentity { path: PathBuf, found: &'static str },
     /// An earlier run exited because its state diverged from the other replicas.
@@ -82,10 +82,10 @@ pub enum Error {
     #[error(
         "{path} has no segments, but this node had created a log, so starting could lose acknowledged \
          entries; {remedy}",
-        remedy = remedy::MISSING
+        remedy = remedy::FOR_MISSING_FILES
     )]
     MissingLog { path: PathBuf },
-    #[error("{path} is corrupt: {reason}; {remedy}", remedy = remedy::DAMAGED)]
+    #[error("{path} is corrupt: {reason}; {remedy}", remedy = remedy::FOR_CORRUPT_FILES)]
     Corrupt { path: PathBuf, reason: String },
     #[error("cannot {action} {path}: {source}")]
     Io { action: &'static str, path: PathBuf, source: io::Error },
@@ -113,7 +113,7 @@ impl DataDir {
     /// # Errors
     /// Fails if the directory is locked, has a different owner, has data but no identity, has lost its log or
     /// is marked as diverged, and on I/O errors.
-    pub fn open(disk: &Arc<dyn Disk>, path: &Path, owner: &Owner) -> Result<DataDir, Error> {
+    pub fn open(disk: &Arc<dyn Disk>, path: &Path, owner: &DataDirOwner) -> Result<DataDir, Error> {
         disk.create_dir(path).map_err(Error::io("create", path))?;
         let lock_path = path.join(LOCK_FILE);
         let lock = match disk.lock(&lock_path) {
@@ -122,7 +122,7 @@ impl DataDir {
             }
             other => other.map_err(Error::io("lock", &lock_path))?,
         };
-        let identity = match identity_file(path).read::<Identity>(&**disk)? {
+        let identity = match identity_file(path).read::<DataDirIdentity>(&**disk)? {
             Some(identity) => identity,
             None => create_identity(&**disk, path, owner)?,
         };
@@ -240,9 +240,9 @@ fn has_segments(disk: &dyn Disk, dir: &Path) -> Result<bool, Error> {
     }
 }
 
-fn create_identity(disk: &dyn Disk, dir: &Path, owner: &Owner) -> Result<Identity, Error> {
+fn create_identity(disk: &dyn Disk, dir: &Path, owner: &DataDirOwner) -> Result<DataDirIdentity, Error> {
     check_empty(disk, dir)?;
-    let identity = Identity { owner: owner.clone(), instance_id: Uuid::new_v4().as_u128() };
+    let identity = DataDirIdentity { owner: owner.clone(), instance_id: Uuid::new_v4().as_u128() };
     identity_file(dir).write(disk, &identity)?;
     Ok(identity)
 }

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 /// write-ahead log may queue behind one background write (ADR 2).
 pub(crate) const WRITE_CHUNK_BYTES: u32 = 64 << 10;
 /// Minimum working time between two pauses.
-const WORK_MIN: Duration = Duration::from_micros(100);
+const WORK_TIME_MIN: Duration = Duration::from_micros(100);
 /// Length of a pause, as a multiple of the working time before it.
 const PAUSE_FACTOR: u32 = 3;
 /// Cap on a pause, so that the work still finishes on a slow machine.
@@ -73,7 +73,7 @@ impl IoThrottle {
     }
 
     fn pause_after(&self, work_time: Duration) -> Option<Duration> {
-        (self.is_active() && work_time >= WORK_MIN).then(|| (work_time * PAUSE_FACTOR).min(PAUSE_MAX))
+        (self.is_active() && work_time >= WORK_TIME_MIN).then(|| (work_time * PAUSE_FACTOR).min(PAUSE_MAX))
     }
 }
 
@@ -96,8 +96,8 @@ mod tests {
         let throttle = IoThrottle::new(&bypass);
         let (first, second) = (bypass.engage(), bypass.engage());
         drop(first);
-        assert_eq!(throttle.pause_after(WORK_MIN), None);
+        assert_eq!(throttle.pause_after(WORK_TIME_MIN), None);
         drop(second);
-        assert!(throttle.pause_after(WORK_MIN).is_some());
+        assert!(throttle.pause_after(WORK_TIME_MIN).is_some());
     }
 }

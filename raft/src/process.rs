@@ -7,10 +7,10 @@ use futures_util::FutureExt;
 const EXIT_FAILURE: i32 = 1;
 
 /// Logs `reason` and exits immediately with code 1, without cleanup or further acknowledgements.
-pub fn fail(reason: &str) -> ! {
+pub fn exit_with_error(reason: &str) -> ! {
     tracing::error!("{reason}");
     #[cfg(feature = "simulation")]
-    if crate::simulation::host().is_some() {
+    if crate::simulation::current_host().is_some() {
         abort();
     }
     std::process::exit(EXIT_FAILURE)
@@ -19,7 +19,7 @@ pub fn fail(reason: &str) -> ! {
 /// Aborts the process. The caller must already have logged the reason.
 pub(crate) fn abort() -> ! {
     #[cfg(feature = "simulation")]
-    if let Some(host) = crate::simulation::host() {
+    if let Some(host) = crate::simulation::current_host() {
         host.terminate();
         std::panic::resume_unwind(Box::new("simulated process aborted"));
     }

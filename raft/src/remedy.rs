@@ -4,8 +4,8 @@
 //! acknowledged since.
 
 /// Advice for missing files.
-pub const MISSING: &str = "if the files were only moved, put them back (never an older copy); otherwise replace this node with a \
+pub const FOR_MISSING_FILES: &str = "if the files were only moved, put them back (never an older copy); otherwise replace this node with a \
      new one; the other nodes continue without it (on a single node, use `flashsale restore`)";
 /// Advice for corrupt files.
-pub(crate) const DAMAGED: &str = "do not restore an older copy; replace this node with a new one; the other nodes continue without it \
+pub(crate) const FOR_CORRUPT_FILES: &str = "do not restore an older copy; replace this node with a new one; the other nodes continue without it \
      (on a single node, use `flashsale restore`)";

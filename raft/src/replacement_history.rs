@@ -16,7 +16,7 @@ pub struct ReplacementHistory {
     /// Replacements as `(old, new)`.
     pairs: BTreeSet<(NodeId, NodeId)>,
     /// Nodes that have been replaced in every shard, or removed. Their ids are never accepted again.
-    retired: BTreeSet<NodeId>,
+    retired_nodes: BTreeSet<NodeId>,
 }
 
 /// Request to merge replacement history into a node's copy.
@@ -53,36 +53,36 @@ pub enum ReplacementConflict {
 
 impl ReplacementHistory {
     pub fn from_pair(old: NodeId, new: NodeId) -> ReplacementHistory {
-        ReplacementHistory { pairs: [(old, new)].into(), retired: BTreeSet::new() }
+        ReplacementHistory { pairs: [(old, new)].into(), retired_nodes: BTreeSet::new() }
     }
 
     pub fn from_retired(nodes: BTreeSet<NodeId>) -> ReplacementHistory {
-        ReplacementHistory { pairs: BTreeSet::new(), retired: nodes }
+        ReplacementHistory { pairs: BTreeSet::new(), retired_nodes: nodes }
     }
 
     /// Returns the union of both histories.
     pub fn merge(mut self, other: &ReplacementHistory) -> ReplacementHistory {
         self.pairs.extend(&other.pairs);
-        self.retired.extend(&other.retired);
+        self.retired_nodes.extend(&other.retired_nodes);
         self
     }
 
     pub fn is_superset(&self, other: &ReplacementHistory) -> bool {
-        self.pairs.is_superset(&other.pairs) && self.retired.is_superset(&other.retired)
+        self.pairs.is_superset(&other.pairs) && self.retired_nodes.is_superset(&other.retired_nodes)
     }
 
     /// Returns the number of replacements plus the number of retired nodes.
     pub(crate) fn len(&self) -> usize {
-        self.pairs.len() + self.retired.len()
+        self.pairs.len() + self.retired_nodes.len()
     }
 
     /// Returns the ids that are never accepted again.
-    pub fn retired(&self) -> &BTreeSet<NodeId> {
-        &self.retired
+    pub fn retired_nodes(&self) -> &BTreeSet<NodeId> {
+        &self.retired_nodes
     }
 
     /// Returns whether `old` and `new` are distinct nodes of the same lineage.
-    pub fn same_lineage(&self, old: NodeId, new: NodeId) -> bool {
+    pub fn is_same_lineage(&self, old: NodeId, new: NodeId) -> bool {
         old != new && self.lineage(old).contains(&new)
     }
 
@@ -93,9 +93,9 @@ impl ReplacementHistory {
 
     /// Returns `(old, new)` of a replacement that has started and is not complete. If the new node is itself
     /// being replaced, returns the last replacement of that chain.
-    pub fn unfinished(&self) -> Option<(NodeId, NodeId)> {
+    pub fn unfinished_replacement(&self) -> Option<(NodeId, NodeId)> {
         let is_last = |new: NodeId| self.successor(new).is_none();
-        self.pairs.iter().copied().find(|&(old, new)| !self.retired.contains(&old) && is_last(new))
+        self.pairs.iter().copied().find(|&(old, new)| !self.retired_nodes.contains(&old) && is_last(new))
     }
 
     /// Returns the nodes to remove when `new` replaces `old`: every other node in their lineage.
@@ -103,7 +103,7 @@ impl ReplacementHistory {
     /// # Errors
     /// Fails if the request conflicts with an ongoing or completed replacement.
     pub fn nodes_to_remove(&self, old: NodeId, new: NodeId) -> Result<BTreeSet<NodeId>, ReplacementConflict> {
-        if self.retired.contains(&new) {
+        if self.retired_nodes.contains(&new) {
             return Err(ReplacementConflict::NewIsRetired { new });
         }
         if let Some(by) = self.successor(new) {
@@ -112,7 +112,7 @@ impl ReplacementHistory {
         // Compute the lineage of `old` without the pairs that add `new`. If `new` is recorded as replacing
         // two unrelated nodes, those pairs would join their lineages and hide the conflict.
         let other_pairs = self.pairs.iter().copied().filter(|(_, added)| *added != new).collect();
-        let lineage = ReplacementHistory { pairs: other_pairs, retired: BTreeSet::new() }.lineage(old);
+        let lineage = ReplacementHistory { pairs: other_pairs, retired_nodes: BTreeSet::new() }.lineage(old);
         if let Some(&(other_old, _)) =
             self.pairs.iter().find(|(other_old, added)| *added == new && !lineage.contains(other_old))
         {
@@ -122,9 +122,10 @@ impl ReplacementHistory {
         lineage.remove(&new);
         // A rival is a node of the lineage, other than `old` and `new`, that has no successor. It has
         // replaced `old`, or is replacing it.
-        let rival = lineage.iter().copied().find(|&node| node != old && self.successor(node).is_none());
-        match rival {
-            Some(by) if self.retired.contains(&old) => {
+        let competing_replacement =
+            lineage.iter().copied().find(|&node| node != old && self.successor(node).is_none());
+        match competing_replacement {
+            Some(by) if self.retired_nodes.contains(&old) => {
                 Err(ReplacementConflict::AlreadyReplaced { old, by, new })
             }
             Some(by) => Err(ReplacementConflict::InProgress { old, by, new }),
@@ -160,7 +161,7 @@ mod tests {
     fn history(pairs: &[(NodeId, NodeId)], retired: &[NodeId]) -> ReplacementHistory {
         ReplacementHistory {
             pairs: pairs.iter().copied().collect(),
-            retired: retired.iter().copied().collect(),
+            retired_nodes: retired.iter().copied().collect(),
         }
     }
 
@@ -188,7 +189,9 @@ mod tests {
         let started = history(&[(3, 4)], &[]);
         assert_eq!(started.nodes_to_remove(2, 5), Ok([2].into()));
         assert_eq!(started.nodes_to_remove(2, 4), Err(NewReplacesAnother { new: 4, other_old: 3, old: 2 }));
-        assert!(started.same_lineage(3, 4) && !started.same_lineage(2, 4) && !started.same_lineage(9, 9));
+        assert!(
+            started.is_same_lineage(3, 4) && !started.is_same_lineage(2, 4) && !started.is_same_lineage(9, 9)
+        );
     }
 
     #[test]
@@ -215,7 +218,10 @@ mod tests {
         assert_eq!(superseded.nodes_to_remove(3, 4), Err(NewIsBeingReplaced { new: 4, by: 5 }));
         assert_eq!(superseded.nodes_to_remove(3, 6), Err(InProgress { old: 3, by: 5, new: 6 }));
         assert_eq!(superseded.nodes_to_remove(5, 6), Ok([3, 4, 5].into()));
-        assert_eq!((superseded.unfinished(), history(&[(3, 4)], &[3]).unfinished()), (Some((4, 5)), None));
+        assert_eq!(
+            (superseded.unfinished_replacement(), history(&[(3, 4)], &[3]).unfinished_replacement()),
+            (Some((4, 5)), None)
+        );
     }
 
     #[test]
@@ -245,6 +251,6 @@ mod tests {
         let both = left.clone().merge(&right);
         assert_eq!(both, right.clone().merge(&left));
         assert!(both.is_superset(&left) && both.is_superset(&right) && !left.is_superset(&right));
-        assert_eq!((both.len(), both.retired()), (4, &[2, 3].into()));
+        assert_eq!((both.len(), both.retired_nodes()), (4, &[2, 3].into()));
     }
 }

@@ -6,12 +6,12 @@ use std::rc::Rc;
 use std::time::Duration;
 
 /// The simulated machine that a node runs on.
-pub trait Host {
+pub trait SimulatedHost {
     /// Returns the time since the machine booted, in milliseconds.
-    fn boot_ms(&self) -> u64;
+    fn ms_since_boot(&self) -> u64;
 
     /// Returns the wall clock time, in Unix milliseconds.
-    fn wall_ms(&self) -> u64;
+    fn wall_clock_ms(&self) -> u64;
 
     /// Returns the duration of the next blocking task.
     fn blocking_delay(&self) -> Duration;
@@ -24,17 +24,17 @@ pub trait Host {
 }
 
 thread_local! {
-    static HOST: RefCell<Option<Rc<dyn Host>>> = const { RefCell::new(None) };
+    static HOST: RefCell<Option<Rc<dyn SimulatedHost>>> = const { RefCell::new(None) };
 }
 
 /// Makes `host` the current thread's host until the returned guard is dropped.
 #[must_use]
-pub fn enter(host: Rc<dyn Host>) -> HostGuard {
+pub fn enter(host: Rc<dyn SimulatedHost>) -> HostGuard {
     HostGuard { previous: HOST.replace(Some(host)) }
 }
 
 pub struct HostGuard {
-    previous: Option<Rc<dyn Host>>,
+    previous: Option<Rc<dyn SimulatedHost>>,
 }
 
 impl Drop for HostGuard {
@@ -44,14 +44,14 @@ impl Drop for HostGuard {
 }
 
 /// Returns the current thread's host, or `None` outside a simulation.
-pub fn host() -> Option<Rc<dyn Host>> {
+pub fn current_host() -> Option<Rc<dyn SimulatedHost>> {
     HOST.with_borrow(Clone::clone)
 }
 
 pub(crate) fn blocking_delay() -> Option<Duration> {
-    host().map(|host| host.blocking_delay())
+    current_host().map(|host| host.blocking_delay())
 }
 
 pub(crate) fn sync_delay() -> Option<Duration> {
-    host().map(|host| host.sync_delay())
+    current_host().map(|host| host.sync_delay())
 }

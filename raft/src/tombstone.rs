@@ -17,7 +17,7 @@ use crate::disk::atomic_file::{self, AtomicFile};
 use crate::types::LogId;
 use crate::{remedy, wire_types};
 
-const DIRECTORY: &str = "tombstones";
+const DIR_NAME: &str = "tombstones";
 const MAGIC: [u8; 8] = *b"FLASHTOM";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,13 +46,13 @@ impl Tombstone {
     }
 
     /// Returns whether the entry at `index` was deleted on purpose.
-    pub fn covers(&self, index: u64) -> bool {
+    pub fn covers_index(&self, index: u64) -> bool {
         self.last_log_id.is_some_and(|last| index <= last.index)
     }
 }
 
 /// The stored form of a [`Tombstone`].
-type Stored = (Option<wire_types::LogId>, u64, bool);
+type StoredTombstone = (Option<wire_types::LogId>, u64, bool);
 
 /// A node's tombstones, one file per shard. All methods block.
 #[derive(Clone)]
@@ -63,7 +63,7 @@ pub struct TombstoneStore {
 
 impl TombstoneStore {
     pub fn new(disk: Arc<dyn Disk>, data_dir: &Path) -> TombstoneStore {
-        TombstoneStore { disk, dir: data_dir.join(DIRECTORY) }
+        TombstoneStore { disk, dir: data_dir.join(DIR_NAME) }
     }
 
     /// Reads all tombstones. They are durable when this returns.
@@ -76,12 +76,13 @@ impl TombstoneStore {
         self.disk.sync_dir(&self.dir)?;
         let mut tombstones = BTreeMap::new();
         for shard in names.iter().filter_map(|name| name.parse().ok()).map(ShardId) {
-            let stored = self.file(shard).read::<Stored>(&*self.disk).map_err(|error| match error {
-                atomic_file::Error::Corrupt { .. } => {
-                    io::Error::other(format!("{error}; {}", remedy::DAMAGED))
-                }
-                atomic_file::Error::Io { .. } => io::Error::other(error),
-            })?;
+            let stored =
+                self.file(shard).read::<StoredTombstone>(&*self.disk).map_err(|error| match error {
+                    atomic_file::Error::Corrupt { .. } => {
+                        io::Error::other(format!("{error}; {}", remedy::FOR_CORRUPT_FILES))
+                    }
+                    atomic_file::Error::Io { .. } => io::Error::other(error),
+                })?;
             tombstones.extend(stored.map(|(last_log_id, removal_index, is_reopened)| {
                 (shard, Tombstone { last_log_id: last_log_id.map(Into::into), removal_index, is_reopened })
             }));
@@ -92,7 +93,7 @@ impl TombstoneStore {
     /// Durably replaces the tombstone of `shard`. After an error, a restart may find either version.
     pub fn save(&self, shard: ShardId, tombstone: Tombstone) -> io::Result<()> {
         let Tombstone { last_log_id, removal_index, is_reopened } = tombstone;
-        let stored: Stored = (last_log_id.map(Into::into), removal_index, is_reopened);
+        let stored: StoredTombstone = (last_log_id.map(Into::into), removal_index, is_reopened);
         self.disk.create_dir(&self.dir)?;
         self.file(shard).write(&*self.disk, &stored).map_err(io::Error::other)
     }
@@ -109,7 +110,8 @@ mod tests {
     use crate::types::LeaderId;
 
     /// Later releases must read these bytes.
-    const FORMAT_1: &[u8] = b"FLASHTOM\x46\x9d\xc4\x5d\x01\x01\x04\x02\xfb\x2c\x01\xfb\x2d\x01\x01";
+    const FORMAT_1_FILE_CONTENTS: &[u8] =
+        b"FLASHTOM\x46\x9d\xc4\x5d\x01\x01\x04\x02\xfb\x2c\x01\xfb\x2d\x01\x01";
 
     #[test]
     fn file_encoding_is_stable() {
@@ -118,7 +120,7 @@ mod tests {
         let last_log_id = Some(LogId { leader_id: LeaderId { term: 4, node_id: 2 }, index: 300 });
         let tombstone = Tombstone { last_log_id, removal_index: 301, is_reopened: true };
         store.save(ShardId(513), tombstone).expect("saved");
-        assert_eq!(disk.contents(Path::new("/data/tombstones/513")), FORMAT_1);
+        assert_eq!(disk.contents(Path::new("/data/tombstones/513")), FORMAT_1_FILE_CONTENTS);
         assert_eq!(store.load().expect("readable"), BTreeMap::from([(ShardId(513), tombstone)]));
     }
 }

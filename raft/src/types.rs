@@ -12,7 +12,7 @@ pub type NodeId = u64;
 openraft::declare_raft_types!(
     /// Types of a shard's Raft group. Leader ids are `(term, node)`, so a log id identifies the node that
     /// proposed the entry.
-    pub Types:
+    pub RaftTypes:
         D = Payload,
         R = (),
         NodeId = NodeId,
@@ -21,15 +21,15 @@ openraft::declare_raft_types!(
 );
 
 /// `(term, node, index)` of a log entry.
-pub type LogId = openraft::alias::LogIdOf<Types>;
+pub type LogId = openraft::alias::LogIdOf<RaftTypes>;
 /// `(term, node)` of a leader.
 pub type LeaderId = openraft::impls::leader_id_adv::LeaderId<u64, NodeId>;
 /// A vote: a leader id, and whether a quorum granted it.
-pub type Vote = openraft::alias::VoteOf<Types>;
-pub type Entry = openraft::alias::EntryOf<Types>;
+pub type Vote = openraft::alias::VoteOf<RaftTypes>;
+pub type Entry = openraft::alias::EntryOf<RaftTypes>;
 /// A membership with the id of the entry that set it.
-pub type StoredMembership = openraft::alias::StoredMembershipOf<Types>;
-pub type SnapshotMeta = openraft::alias::SnapshotMetaOf<Types>;
+pub type StoredMembership = openraft::alias::StoredMembershipOf<RaftTypes>;
+pub type SnapshotMeta = openraft::alias::SnapshotMetaOf<RaftTypes>;
 
 /// Payload of a log entry, encoded once by the leader and shared by the log and the transport.
 #[derive(Clone)]

@@ -87,7 +87,7 @@ pub(crate) struct InvalidMembership(String);
 
 impl Membership {
     /// Returns an upper bound on the encoded size of `membership`. An integer takes at most 9 bytes.
-    pub(crate) fn bytes_max(membership: &RaftMembership) -> usize {
+    pub(crate) fn encoded_bytes_max(membership: &RaftMembership) -> usize {
         let voter_bytes: usize = membership.get_joint_config().iter().map(|set| 9 + 9 * set.len()).sum();
         let address_bytes: usize = membership.nodes().map(|(_, node)| 18 + node.addr.len()).sum();
         18 + voter_bytes + address_bytes

@@ -13,32 +13,32 @@ use raft::snapshot::{Error, SnapshotFile, SnapshotStore};
 use raft::types::{LeaderId, LogId, SnapshotMeta, StoredMembership};
 
 const SHARD: ShardId = ShardId(7);
-const CHUNK: usize = 64 << 10;
+const CHUNK_BYTES: usize = 64 << 10;
 /// Buffer size at which the writer flushes.
-const FLUSH_SIZE: usize = 256 << 10;
+const FLUSH_THRESHOLD_BYTES: usize = 256 << 10;
 /// Content size of the snapshot that the corruption tests damage.
 const CORRUPTION_TEST_BYTES: usize = 100_000;
 /// Content of the golden snapshot in `tests/samples`. Tests read it to check that every format remains
 /// readable.
 const SAMPLE_CONTENT: &[u8] = b"what a shard was";
 
-fn dir() -> &'static Path {
+fn snapshot_dir() -> &'static Path {
     Path::new("/node/snapshots")
 }
 
 fn current_path() -> PathBuf {
-    dir().join("shard-00007.snapshot")
+    snapshot_dir().join("shard-00007.snapshot")
 }
 
-fn open(disk: &SimDisk) -> SnapshotStore {
-    SnapshotStore::open(disk.process_handle(), dir()).unwrap()
+fn open_store(disk: &SimDisk) -> SnapshotStore {
+    SnapshotStore::open(disk.process_handle(), snapshot_dir()).unwrap()
 }
 
 fn log_id(term: u64, index: u64) -> LogId {
     LogId { leader_id: LeaderId { term, node_id: 2 }, index }
 }
 
-fn meta(index: u64) -> SnapshotMeta {
+fn snapshot_meta(index: u64) -> SnapshotMeta {
     let nodes = BTreeMap::from([(1, BasicNode::new("one:1")), (2, BasicNode::new("two:2"))]);
     let membership = Membership::new(vec![[1].into(), [1, 2].into()], nodes).unwrap();
     SnapshotMeta {
@@ -48,13 +48,13 @@ fn meta(index: u64) -> SnapshotMeta {
 }
 
 /// Returns test content that varies with the offset and with `salt`.
-fn content(salt: u8, bytes: usize) -> Vec<u8> {
+fn test_content(salt: u8, bytes: usize) -> Vec<u8> {
     (0..bytes).map(|offset| salt ^ u8::try_from((offset * 31 + offset / 251) % 256).unwrap()).collect()
 }
 
 /// Writes a snapshot in slices of increasing length.
-fn write(store: &SnapshotStore, index: u64, content: &[u8]) -> Result<SnapshotFile, Error> {
-    let mut writer = store.create(SHARD, meta(index))?;
+fn write_snapshot(store: &SnapshotStore, index: u64, content: &[u8]) -> Result<SnapshotFile, Error> {
+    let mut writer = store.create(SHARD, snapshot_meta(index))?;
     let mut rest = content;
     let mut len = 1;
     while !rest.is_empty() {
@@ -65,7 +65,7 @@ fn write(store: &SnapshotStore, index: u64, content: &[u8]) -> Result<SnapshotFi
     writer.finish()
 }
 
-fn read(file: &SnapshotFile) -> Vec<u8> {
+fn read_content(file: &SnapshotFile) -> Vec<u8> {
     let mut content = Vec::new();
     loop {
         let next = file.read_at(content.len() as u64, 40_000).unwrap();
@@ -87,22 +87,22 @@ fn content_of_any_length_round_trips() {
     for bytes in [
         0,
         1,
-        CHUNK - 1,
-        CHUNK,
-        CHUNK + 1,
-        3 * CHUNK + 17,
-        FLUSH_SIZE - 1,
-        FLUSH_SIZE,
-        3 * FLUSH_SIZE + 17,
-        40 * FLUSH_SIZE,
+        CHUNK_BYTES - 1,
+        CHUNK_BYTES,
+        CHUNK_BYTES + 1,
+        3 * CHUNK_BYTES + 17,
+        FLUSH_THRESHOLD_BYTES - 1,
+        FLUSH_THRESHOLD_BYTES,
+        3 * FLUSH_THRESHOLD_BYTES + 17,
+        40 * FLUSH_THRESHOLD_BYTES,
     ] {
         let disk = SimDisk::new();
-        let written = write(&open(&disk), 9, &content(1, bytes)).unwrap();
-        let reopened = open(&disk).current(SHARD).unwrap().unwrap();
+        let written = write_snapshot(&open_store(&disk), 9, &test_content(1, bytes)).unwrap();
+        let reopened = open_store(&disk).current(SHARD).unwrap().unwrap();
         for file in [written, reopened] {
-            assert_eq!(file.meta(), &meta(9));
+            assert_eq!(file.meta(), &snapshot_meta(9));
             assert_eq!((file.len(), file.is_empty()), (bytes as u64, bytes == 0));
-            assert_eq!(read(&file), content(1, bytes), "{bytes}");
+            assert_eq!(read_content(&file), test_content(1, bytes), "{bytes}");
         }
     }
 }
@@ -110,8 +110,8 @@ fn content_of_any_length_round_trips() {
 #[test]
 fn small_writes_happen_only_on_explicit_flush() {
     let writes = |flush_eagerly| {
-        let (disk, data) = (SimDisk::new(), content(1, 4 * FLUSH_SIZE));
-        let mut writer = open(&disk).create(SHARD, meta(9)).unwrap();
+        let (disk, data) = (SimDisk::new(), test_content(1, 4 * FLUSH_THRESHOLD_BYTES));
+        let mut writer = open_store(&disk).create(SHARD, snapshot_meta(9)).unwrap();
         let before = disk.write_count();
         for bytes in data.chunks(1_000) {
             writer.write(bytes).unwrap();
@@ -120,7 +120,7 @@ fn small_writes_happen_only_on_explicit_flush() {
             }
         }
         let writes = disk.write_count() - before;
-        assert_eq!(read(&writer.finish().unwrap()), data);
+        assert_eq!(read_content(&writer.finish().unwrap()), data);
         writes
     };
     assert_eq!([false, true].map(writes), [4, 16]);
@@ -129,10 +129,12 @@ fn small_writes_happen_only_on_explicit_flush() {
 #[test]
 fn any_range_can_be_read() {
     let disk = SimDisk::new();
-    let data = content(2, 2 * CHUNK + 100);
-    let file = write(&open(&disk), 9, &data).unwrap();
-    for offset in [0, 1, CHUNK - 1, CHUNK, 2 * CHUNK + 99, 2 * CHUNK + 100, 5 * CHUNK] {
-        for max in [0, 1, 100, CHUNK, 10 * CHUNK] {
+    let data = test_content(2, 2 * CHUNK_BYTES + 100);
+    let file = write_snapshot(&open_store(&disk), 9, &data).unwrap();
+    for offset in
+        [0, 1, CHUNK_BYTES - 1, CHUNK_BYTES, 2 * CHUNK_BYTES + 99, 2 * CHUNK_BYTES + 100, 5 * CHUNK_BYTES]
+    {
+        for max in [0, 1, 100, CHUNK_BYTES, 10 * CHUNK_BYTES] {
             let expected = data.get(offset..).map_or(&[][..], |rest| &rest[..max.min(rest.len())]);
             assert_eq!(file.read_at(offset as u64, max).unwrap(), expected, "{offset} {max}");
         }
@@ -145,9 +147,12 @@ fn superseded_snapshot_stays_readable_while_open() {
         let dir = tempfile::tempdir().unwrap();
         let store = SnapshotStore::open(disk, dir.path()).unwrap();
         assert!(store.current(SHARD).unwrap().is_none());
-        let old = write(&store, 1, &content(1, 100_000)).unwrap();
-        let new = write(&store, 2, &content(2, 100_000)).unwrap();
-        assert_eq!((read(&old), read(&new)), (content(1, 100_000), content(2, 100_000)));
+        let old = write_snapshot(&store, 1, &test_content(1, 100_000)).unwrap();
+        let new = write_snapshot(&store, 2, &test_content(2, 100_000)).unwrap();
+        assert_eq!(
+            (read_content(&old), read_content(&new)),
+            (test_content(1, 100_000), test_content(2, 100_000))
+        );
         assert_eq!(current_index(&store), Some(2));
     }
 }
@@ -155,66 +160,66 @@ fn superseded_snapshot_stays_readable_while_open() {
 #[test]
 fn older_snapshot_does_not_replace_newer() {
     let disk = SimDisk::new();
-    let store = open(&disk);
-    let mut late = store.create(SHARD, meta(1)).unwrap();
+    let store = open_store(&disk);
+    let mut late = store.create(SHARD, snapshot_meta(1)).unwrap();
     late.write(b"old").unwrap();
-    write(&store, 2, b"new").unwrap();
+    write_snapshot(&store, 2, b"new").unwrap();
     let late = late.finish().unwrap();
-    assert_eq!(read(&late), b"old");
+    assert_eq!(read_content(&late), b"old");
     assert_eq!(current_index(&store), Some(2));
     drop(late);
     assert_eq!(disk.files(), [current_path()]);
-    assert_eq!(current_index(&open(&disk)), Some(2));
+    assert_eq!(current_index(&open_store(&disk)), Some(2));
 }
 
 #[test]
 fn snapshot_of_another_shard_is_rejected() {
     let disk = SimDisk::new();
-    let store = open(&disk);
-    write(&store, 5, b"seven").unwrap();
+    let store = open_store(&disk);
+    write_snapshot(&store, 5, b"seven").unwrap();
     assert!(store.current(ShardId(8)).unwrap().is_none());
-    let other_path = dir().join("shard-00008.snapshot");
+    let other_path = snapshot_dir().join("shard-00008.snapshot");
     disk.rename(&current_path(), &other_path).unwrap();
-    let error = open(&disk).current(ShardId(8)).unwrap_err();
+    let error = open_store(&disk).current(ShardId(8)).unwrap_err();
     assert!(error.to_string().contains("another shard"), "{error}");
 }
 
 #[test]
 fn temp_files_are_removed_on_drop_and_open() {
     let disk = SimDisk::new();
-    let store = open(&disk);
-    let mut abandoned = store.create(SHARD, meta(1)).unwrap();
-    abandoned.write(&content(1, 200_000)).unwrap();
+    let store = open_store(&disk);
+    let mut abandoned = store.create(SHARD, snapshot_meta(1)).unwrap();
+    abandoned.write(&test_content(1, 200_000)).unwrap();
     assert_eq!(disk.files().len(), 1);
     drop(abandoned);
     assert!(disk.files().is_empty());
 
-    let killed = store.create(SHARD, meta(1)).unwrap();
+    let killed = store.create(SHARD, snapshot_meta(1)).unwrap();
     disk.kill();
     drop(killed);
     assert_eq!(disk.files().len(), 1);
-    open(&disk);
+    open_store(&disk);
     assert!(disk.files().is_empty());
 }
 
 #[test]
 fn empty_snapshot_round_trips() {
     let disk = SimDisk::new();
-    open(&disk).create(SHARD, SnapshotMeta::default()).unwrap().finish().unwrap();
-    assert_eq!(open(&disk).current(SHARD).unwrap().unwrap().meta(), &SnapshotMeta::default());
+    open_store(&disk).create(SHARD, SnapshotMeta::default()).unwrap().finish().unwrap();
+    assert_eq!(open_store(&disk).current(SHARD).unwrap().unwrap().meta(), &SnapshotMeta::default());
 }
 
 fn error_after_corruption(corrupt: impl FnOnce(&SimDisk)) -> Error {
     let disk = SimDisk::new();
-    write(&open(&disk), 1, &content(1, CORRUPTION_TEST_BYTES)).unwrap();
+    write_snapshot(&open_store(&disk), 1, &test_content(1, CORRUPTION_TEST_BYTES)).unwrap();
     corrupt(&disk);
-    open(&disk).current(SHARD).expect_err("corruption must be detected")
+    open_store(&disk).current(SHARD).expect_err("corruption must be detected")
 }
 
 #[test]
 fn bit_flip_is_detected() {
     let disk = SimDisk::new();
-    write(&open(&disk), 1, &content(1, CORRUPTION_TEST_BYTES)).unwrap();
+    write_snapshot(&open_store(&disk), 1, &test_content(1, CORRUPTION_TEST_BYTES)).unwrap();
     let len = disk.contents(&current_path()).len();
     let ends = (0..200).chain(len - 200..len);
     for offset in ends.chain((0..len).step_by(2777)) {
@@ -235,7 +240,7 @@ fn bit_flip_is_detected() {
 #[test]
 fn truncated_file_is_detected() {
     let disk = SimDisk::new();
-    write(&open(&disk), 1, &content(1, CORRUPTION_TEST_BYTES)).unwrap();
+    write_snapshot(&open_store(&disk), 1, &test_content(1, CORRUPTION_TEST_BYTES)).unwrap();
     let len = disk.contents(&current_path()).len();
     for truncated_len in (0..100).chain([len / 2, len - 25, len - 24, len - 1]) {
         let error = error_after_corruption(|disk| disk.truncate(&current_path(), truncated_len));
@@ -246,9 +251,9 @@ fn truncated_file_is_detected() {
 #[test]
 fn corruption_after_open_is_detected_on_read() {
     let disk = SimDisk::new();
-    let file = write(&open(&disk), 1, &content(1, CORRUPTION_TEST_BYTES)).unwrap();
+    let file = write_snapshot(&open_store(&disk), 1, &test_content(1, CORRUPTION_TEST_BYTES)).unwrap();
     disk.flip_bit(&current_path(), 90_000, 2);
-    assert_eq!(file.read_at(0, 1000).unwrap(), content(1, 1000));
+    assert_eq!(file.read_at(0, 1000).unwrap(), test_content(1, 1000));
     let error = file.read_at(65_536, 1000).unwrap_err();
     assert!(matches!(error, Error::Corrupt { .. }), "{error}");
     assert_eq!(std::io::Error::from(error).kind(), std::io::ErrorKind::InvalidData);
@@ -259,20 +264,20 @@ fn snapshot_replacement_is_crash_atomic() {
     for operations in 0..40 {
         for seed in 0..8 {
             let disk = SimDisk::new();
-            write(&open(&disk), 1, &content(1, 150_000)).unwrap();
-            let store = open(&disk);
+            write_snapshot(&open_store(&disk), 1, &test_content(1, 150_000)).unwrap();
+            let store = open_store(&disk);
             disk.cut_power_after(operations);
-            let has_finished = write(&store, 2, &content(2, 700_000)).is_ok();
+            let has_finished = write_snapshot(&store, 2, &test_content(2, 700_000)).is_ok();
             disk.crash(seed);
 
-            let store = open(&disk);
+            let store = open_store(&disk);
             let file =
                 store.current(SHARD).unwrap_or_else(|error| panic!("{operations}, seed {seed}: {error}"));
             let file = file.expect("the first snapshot is durable");
             let index = current_index(&store).unwrap();
             assert!(index == 2 || !has_finished, "{operations}, seed {seed}");
-            let expected = if index == 2 { content(2, 700_000) } else { content(1, 150_000) };
-            assert_eq!(read(&file), expected, "{operations}, seed {seed}");
+            let expected = if index == 2 { test_content(2, 700_000) } else { test_content(1, 150_000) };
+            assert_eq!(read_content(&file), expected, "{operations}, seed {seed}");
             assert_eq!(disk.files(), [current_path()], "{operations}, seed {seed}");
         }
     }
@@ -282,15 +287,15 @@ fn snapshot_replacement_is_crash_atomic() {
 fn failed_sync_keeps_previous_snapshot() {
     for syncs in 0..2 {
         let disk = SimDisk::new();
-        let store = open(&disk);
-        write(&store, 1, b"first").unwrap();
+        let store = open_store(&disk);
+        write_snapshot(&store, 1, b"first").unwrap();
         disk.fail_sync_after(syncs);
-        let error = write(&store, 2, b"second").unwrap_err();
+        let error = write_snapshot(&store, 2, b"second").unwrap_err();
         assert!(matches!(error, Error::Sync { .. }), "{error}");
         assert_eq!(current_index(&store), Some(1));
         // The rename may already have happened, in which case the new file is complete.
         disk.crash(1);
-        let index = current_index(&open(&disk)).unwrap();
+        let index = current_index(&open_store(&disk)).unwrap();
         assert!(index == 1 || syncs == 1, "{index}");
     }
 }
@@ -298,18 +303,18 @@ fn failed_sync_keeps_previous_snapshot() {
 #[test]
 fn full_disk_error_is_retryable() {
     let disk = SimDisk::new();
-    let store = open(&disk);
-    write(&store, 1, &content(1, 100_000)).unwrap();
+    let store = open_store(&disk);
+    write_snapshot(&store, 1, &test_content(1, 100_000)).unwrap();
     disk.set_capacity(Some(200_000));
-    let error = write(&store, 2, &content(2, 150_000)).unwrap_err();
+    let error = write_snapshot(&store, 2, &test_content(2, 150_000)).unwrap_err();
     assert!(
         matches!(&error, Error::Io { source, .. } if source.kind() == std::io::ErrorKind::StorageFull),
         "{error}"
     );
     assert_eq!(disk.files(), [current_path()]);
     disk.set_capacity(None);
-    write(&store, 2, &content(2, 150_000)).unwrap();
-    assert_eq!(current_index(&open(&disk)), Some(2));
+    write_snapshot(&store, 2, &test_content(2, 150_000)).unwrap();
+    assert_eq!(current_index(&open_store(&disk)), Some(2));
 }
 
 fn sample_path() -> PathBuf {
@@ -317,18 +322,18 @@ fn sample_path() -> PathBuf {
 }
 
 #[test]
-fn reads_format_1() {
+fn format_1_snapshot_is_readable() {
     let disk = SimDisk::new();
-    disk.create_dir(dir()).unwrap();
+    disk.create_dir(snapshot_dir()).unwrap();
     disk.create(&current_path()).unwrap().write_at(0, &fs::read(sample_path()).unwrap()).unwrap();
-    let file = open(&disk).current(SHARD).unwrap().unwrap();
-    assert_eq!((file.meta(), read(&file)), (&meta(42), SAMPLE_CONTENT.to_vec()));
+    let file = open_store(&disk).current(SHARD).unwrap().unwrap();
+    assert_eq!((file.meta(), read_content(&file)), (&snapshot_meta(42), SAMPLE_CONTENT.to_vec()));
 }
 
 #[test]
-fn writes_format_1() {
+fn written_snapshot_matches_format_1_sample() {
     let disk = SimDisk::new();
-    write(&open(&disk), 42, SAMPLE_CONTENT).unwrap();
+    write_snapshot(&open_store(&disk), 42, SAMPLE_CONTENT).unwrap();
     assert_eq!(disk.contents(&current_path()), fs::read(sample_path()).unwrap());
 }
 
@@ -337,6 +342,6 @@ fn writes_format_1() {
 #[ignore = "writes a sample into the source tree"]
 fn write_sample() {
     let disk = SimDisk::new();
-    write(&open(&disk), 42, SAMPLE_CONTENT).unwrap();
+    write_snapshot(&open_store(&disk), 42, SAMPLE_CONTENT).unwrap();
     fs::write(sample_path(), disk.contents(&current_path())).unwrap();
 }

@@ -17,9 +17,9 @@ pub(crate) enum Error {
     )]
     Incomplete { path: PathBuf },
     #[error("invalid backup manifest {path}: {reason}; a backup without a valid manifest is incomplete")]
-    Manifest { path: PathBuf, reason: String },
+    InvalidManifest { path: PathBuf, reason: String },
     #[error("{path} does not match the manifest: {reason}")]
-    Mismatch { path: PathBuf, reason: String },
+    ManifestMismatch { path: PathBuf, reason: String },
     #[error(
         "the backup is incomplete: its snapshot lists the archive file {path}, but its manifest does not; take \
          a new backup with this version of flashsale"
@@ -29,7 +29,7 @@ pub(crate) enum Error {
         "cannot download {what} ({reasons}); the nodes may be down or still fetching the data from each other; \
          check `flashsale cluster status` and the nodes' logs, then take a new backup"
     )]
-    Unavailable { what: String, reasons: String },
+    DownloadFailed { what: String, reasons: String },
     #[error(
         "{attempts} snapshots of shard {shard} each listed an archive file that needs a rewrite, last {file}; \
          repeat any `flashsale buyer erase` that failed, wait until archived orders stop changing, then take a \
@@ -46,16 +46,16 @@ pub(crate) enum Error {
          logs, then take a new backup"
     )]
     /// A named snapshot (a capture) that a node took for this backup can no longer be downloaded.
-    CaptureLost { shard: u16, reason: String },
+    NamedSnapshotLost { shard: u16, reason: String },
     #[error(transparent)]
-    Files(#[from] node::restore::Error),
+    RestoreFiles(#[from] node::restore::Error),
     #[error(transparent)]
     Config(#[from] Box<crate::config::Error>),
     #[error(
         "{path} uses the cluster name {name:?}, the same as the backup; choose another name so that \
          restored nodes never connect to the old ones"
     )]
-    SameName { path: PathBuf, name: String },
+    SameClusterName { path: PathBuf, name: String },
     #[error(
         "{path} configures {configured} shards, but the backup has {in_backup}; the shard count cannot change"
     )]
@@ -81,7 +81,7 @@ impl Error {
             Error::NotEmpty { .. }
                 | Error::Incomplete { .. }
                 | Error::Config(_)
-                | Error::SameName { .. }
+                | Error::SameClusterName { .. }
                 | Error::ShardCountMismatch { .. }
         )
     }

@@ -3,19 +3,22 @@
 
 use std::collections::BTreeMap;
 
-use engine::lanes::check_cut;
+use engine::lanes::check_consistent_cut;
 use node::restore::VerifiedSnapshot;
 
 use super::Error;
 
 /// Fails if restoring `snapshots` would duplicate or lose a unit, or leave a lane with newer product settings
 /// than lane 0.
-pub(crate) fn check<'a>(snapshots: impl IntoIterator<Item = &'a VerifiedSnapshot>) -> Result<(), Error> {
+pub(crate) fn check_lanes_consistent<'a>(
+    snapshots: impl IntoIterator<Item = &'a VerifiedSnapshot>,
+) -> Result<(), Error> {
     let mut products = BTreeMap::<_, Vec<_>>::new();
     for (product, lane) in snapshots.into_iter().flat_map(|snapshot| &snapshot.lanes) {
         products.entry(product).or_default().push(lane.clone());
     }
     products.into_iter().try_for_each(|(product, lanes)| {
-        check_cut(&lanes).map_err(|cause| Error::InconsistentLanes { product: product.clone(), cause })
+        check_consistent_cut(&lanes)
+            .map_err(|cause| Error::InconsistentLanes { product: product.clone(), cause })
     })
 }

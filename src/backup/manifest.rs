@@ -12,13 +12,13 @@ use engine::archive::ArchiveFileId;
 use node::restore::{self, BackupFiles, VerifiedSnapshot};
 use serde::{Deserialize, Serialize};
 
-use super::{Error, lanes, private};
+use super::{Error, lanes, owner_only};
 
 const FILE_NAME: &str = "manifest.json";
 /// The format of a backup that has only snapshots. Releases without a journal can restore it.
 const SNAPSHOTS_ONLY_FORMAT: u32 = 1;
 /// The format that adds journal and archive files.
-const HISTORY_FORMAT: u32 = 2;
+const JOURNAL_AND_ARCHIVE_FORMAT: u32 = 2;
 
 /// The source cluster and files of a backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,21 +30,21 @@ pub(crate) struct Manifest {
     /// The flashsale version that took the backup.
     pub(crate) version: String,
     /// The cluster's nodes at the time of the backup.
-    pub(crate) nodes: Vec<Node>,
+    pub(crate) nodes: Vec<ManifestNode>,
     /// The shards, in order.
-    pub(crate) shards: Vec<Shard>,
+    pub(crate) shards: Vec<ManifestShard>,
 }
 
 /// A node of the source cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Node {
+pub(crate) struct ManifestNode {
     pub(crate) id: u64,
     pub(crate) http: String,
 }
 
 /// A shard's snapshot file, and the files that belong to it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Shard {
+pub(crate) struct ManifestShard {
     pub(crate) file: String,
     pub(crate) bytes: u64,
     /// CRC-32C of the file.
@@ -69,22 +69,26 @@ struct HistoryFile {
     crc32c: u32,
 }
 
-impl Shard {
+impl ManifestShard {
     /// Lists the downloaded files of `shard` in `dir`, and makes them private. Performs blocking I/O.
-    pub(crate) fn from_dir(dir: &Path, shard: u16, snapshot: &VerifiedSnapshot) -> Result<Shard, Error> {
+    pub(crate) fn from_dir(
+        dir: &Path,
+        shard: u16,
+        snapshot: &VerifiedSnapshot,
+    ) -> Result<ManifestShard, Error> {
         let describe = |file: PathBuf| {
             let path = dir.join(&file);
-            private::restrict_file(&path).map_err(Error::io("restrict access to", &path))?;
-            let (bytes, crc32c) = restore::measure_file(&path).map_err(Error::io("read", &path))?;
+            owner_only::restrict_file(&path).map_err(Error::io("restrict access to", &path))?;
+            let (bytes, crc32c) = restore::file_size_and_crc32c(&path).map_err(Error::io("read", &path))?;
             Ok(HistoryFile { file, bytes, crc32c })
         };
         let archive = snapshot.archive_files.iter().map(|file| archive_path(shard, file.id));
-        Ok(Shard {
+        Ok(ManifestShard {
             file: shard_file_name(shard),
             bytes: snapshot.bytes,
             crc32c: snapshot.crc32c,
             log_index: snapshot.log_index,
-            journal: list(dir, &journal_dir(shard))?
+            journal: list_files(dir, &journal_dir(shard))?
                 .into_iter()
                 .map(describe)
                 .collect::<Result<_, Error>>()?,
@@ -93,10 +97,10 @@ impl Shard {
     }
 
     pub(crate) fn total_bytes(&self) -> u64 {
-        self.bytes + self.history().map(|file| file.bytes).sum::<u64>()
+        self.bytes + self.history_files().map(|file| file.bytes).sum::<u64>()
     }
 
-    fn history(&self) -> impl Iterator<Item = &HistoryFile> {
+    fn history_files(&self) -> impl Iterator<Item = &HistoryFile> {
         self.journal.iter().chain(&self.archive)
     }
 
@@ -107,14 +111,14 @@ impl Shard {
         if (snapshot.bytes, snapshot.crc32c, snapshot.log_index) != (self.bytes, self.crc32c, self.log_index)
         {
             let reason = format!("its size, checksum or log index ({}) differs", snapshot.log_index);
-            return Err(Error::Mismatch { path, reason });
+            return Err(Error::ManifestMismatch { path, reason });
         }
         let listed: BTreeSet<&PathBuf> = self.archive.iter().map(|entry| &entry.file).collect();
         let mut required = snapshot.archive_files.iter().map(|file| archive_path(shard, file.id));
         if let Some(file) = required.find(|file| !listed.contains(file)) {
             return Err(Error::ArchiveFileUnlisted { path: dir.join(file) });
         }
-        self.history().try_for_each(|file| file.verify(dir, shard))?;
+        self.history_files().try_for_each(|file| file.verify(dir, shard))?;
         Ok(snapshot)
     }
 }
@@ -126,16 +130,16 @@ impl HistoryFile {
         let is_in = |parent: &PathBuf| self.file.parent() == Some(parent);
         if !has_name || ![journal_dir(shard), archive_dir(shard)].iter().any(is_in) {
             let reason = format!("{:?} is not a journal or archive file of shard {shard}", self.file);
-            return Err(Error::Manifest { path: dir.join(FILE_NAME), reason });
+            return Err(Error::InvalidManifest { path: dir.join(FILE_NAME), reason });
         }
         let path = dir.join(&self.file);
-        let reason = match restore::measure_file(&path) {
+        let reason = match restore::file_size_and_crc32c(&path) {
             Ok(actual) if actual == (self.bytes, self.crc32c) => return Ok(()),
             Ok(_) => "its size or checksum differs",
             Err(error) if error.kind() == io::ErrorKind::NotFound => "the file is missing",
             Err(error) => return Err(Error::io("read", &path)(error)),
         };
-        Err(Error::Mismatch { path, reason: format!("{reason}; use another copy of the backup") })
+        Err(Error::ManifestMismatch { path, reason: format!("{reason}; use another copy of the backup") })
     }
 }
 
@@ -148,9 +152,9 @@ struct ManifestFile {
 }
 
 impl Manifest {
-    pub(crate) fn new(cluster: String, nodes: Vec<Node>, shards: Vec<Shard>) -> Manifest {
-        let has_history = shards.iter().flat_map(Shard::history).next().is_some();
-        let format = if has_history { HISTORY_FORMAT } else { SNAPSHOTS_ONLY_FORMAT };
+    pub(crate) fn new(cluster: String, nodes: Vec<ManifestNode>, shards: Vec<ManifestShard>) -> Manifest {
+        let has_history = shards.iter().flat_map(ManifestShard::history_files).next().is_some();
+        let format = if has_history { JOURNAL_AND_ARCHIVE_FORMAT } else { SNAPSHOTS_ONLY_FORMAT };
         let taken_at = humantime::format_rfc3339_millis(std::time::SystemTime::now()).to_string();
         let version = env!("CARGO_PKG_VERSION").to_owned();
         Manifest { format, cluster, taken_at, version, nodes, shards }
@@ -168,7 +172,7 @@ impl Manifest {
         let crc32c = self.crc32c();
         let text = serde_json::to_string_pretty(&ManifestFile { manifest: self, crc32c });
         let text = text.expect("a manifest serializes to JSON");
-        let written = private::create_file(&temp_path).and_then(|mut file| {
+        let written = owner_only::create_file(&temp_path).and_then(|mut file| {
             file.write_all(text.as_bytes())?;
             file.sync_all()
         });
@@ -185,7 +189,7 @@ impl Manifest {
     /// Reads the manifest in `dir` and verifies its files. Performs blocking I/O.
     pub(crate) fn read(dir: &Path) -> Result<(Manifest, BackupFiles), Error> {
         let path = dir.join(FILE_NAME);
-        let invalid = |reason: String| Error::Manifest { path: path.clone(), reason };
+        let invalid = |reason: String| Error::InvalidManifest { path: path.clone(), reason };
         let text = match catalog::text::read(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 return Err(invalid("file not found".to_owned()));
@@ -196,23 +200,24 @@ impl Manifest {
             serde_json::from_str(&text).map_err(|error| invalid(error.to_string()))?;
         let ManifestFile { manifest, crc32c } = contents;
         // Checked first, because the checksum of a newer format covers fields that this version ignores.
-        if !(SNAPSHOTS_ONLY_FORMAT..=HISTORY_FORMAT).contains(&manifest.format) {
+        if !(SNAPSHOTS_ONLY_FORMAT..=JOURNAL_AND_ARCHIVE_FORMAT).contains(&manifest.format) {
             return Err(invalid(format!(
-                "unsupported format {}; this version supports formats up to {HISTORY_FORMAT}",
+                "unsupported format {}; this version supports formats up to {JOURNAL_AND_ARCHIVE_FORMAT}",
                 manifest.format
             )));
         }
         if manifest.crc32c() != crc32c {
             return Err(invalid("checksum mismatch".to_owned()));
         }
-        let mut files = BackupFiles { dir: dir.to_owned(), snapshots: Vec::new(), history: Vec::new() };
+        let mut files =
+            BackupFiles { dir: dir.to_owned(), snapshots: Vec::new(), journal_and_archive_files: Vec::new() };
         let mut snapshots = Vec::new();
         for (number, shard) in (0..).zip(&manifest.shards) {
             snapshots.push(shard.verify(dir, number)?);
             files.snapshots.push(dir.join(shard_file_name(number)));
-            files.history.extend(shard.history().map(|entry| entry.file.clone()));
+            files.journal_and_archive_files.extend(shard.history_files().map(|entry| entry.file.clone()));
         }
-        lanes::check(&snapshots)?;
+        lanes::check_lanes_consistent(&snapshots)?;
         Ok((manifest, files))
     }
 
@@ -239,7 +244,7 @@ pub(crate) fn archive_path(shard: u16, id: ArchiveFileId) -> PathBuf {
 }
 
 /// Returns the files in `subdir` of `dir`, relative to `dir`. A missing directory counts as empty.
-pub(crate) fn list(dir: &Path, subdir: &Path) -> Result<BTreeSet<PathBuf>, Error> {
+pub(crate) fn list_files(dir: &Path, subdir: &Path) -> Result<BTreeSet<PathBuf>, Error> {
     let path = dir.join(subdir);
     let entries = match std::fs::read_dir(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(BTreeSet::new()),

@@ -4,7 +4,7 @@
 mod error;
 pub(crate) mod lanes;
 pub(crate) mod manifest;
-pub(crate) mod private;
+pub(crate) mod owner_only;
 mod restore;
 
 pub(crate) use error::Error;

@@ -43,7 +43,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
     };
     let (manifest, files) = Manifest::read(&args.from)?;
     if config.cluster.name == manifest.cluster {
-        return Err(Error::SameName { path: args.config.clone(), name: manifest.cluster });
+        return Err(Error::SameClusterName { path: args.config.clone(), name: manifest.cluster });
     }
     if usize::from(config.cluster.shards) != manifest.shards.len() {
         let (configured, in_backup) = (config.cluster.shards, manifest.shards.len());
@@ -55,7 +55,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
     for node in &nodes {
         node::restore::restore(&node_config::build(&config, node), &files)?;
         if !args.json {
-            output::line(format!("node {}: {}", node.id, node.data_dir.display()));
+            output::print_line(format!("node {}: {}", node.id, node.data_dir.display()));
         }
     }
     if args.json {
@@ -63,10 +63,12 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
             .iter()
             .map(|node| json!({ "node": node.id, "data": node.data_dir.display().to_string() }))
             .collect();
-        output::json(&json!({ "cluster": config.cluster.name, "of": manifest.cluster, "nodes": restored }));
+        output::print_json(
+            &json!({ "cluster": config.cluster.name, "of": manifest.cluster, "nodes": restored }),
+        );
     } else {
         let (name, old_name, taken_at) = (&config.cluster.name, &manifest.cluster, &manifest.taken_at);
-        output::line(format!(
+        output::print_line(format!(
             "restored cluster {name} from the backup of cluster {old_name} taken at {taken_at}"
         ));
     }

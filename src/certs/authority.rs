@@ -18,18 +18,18 @@ use super::Error;
 use crate::tls::pem;
 
 /// Validity period of a CA certificate.
-const LIFETIME: Duration = Duration::from_secs(3_650 * 86_400);
+const CA_LIFETIME: Duration = Duration::from_secs(3_650 * 86_400);
 /// How far in the past a certificate's validity starts, so that machines with slow clocks accept it.
-const BACKDATE: Duration = Duration::from_secs(2 * 86_400);
-pub(super) const KEY_MODE: u32 = 0o600;
-pub(super) const CERTIFICATE_MODE: u32 = 0o644;
+const VALIDITY_BACKDATE: Duration = Duration::from_secs(2 * 86_400);
+pub(super) const KEY_FILE_MODE: u32 = 0o600;
+pub(super) const CERTIFICATE_FILE_MODE: u32 = 0o644;
 
 /// The signing CA and the bundle of all trusted CA certificates.
 pub(super) struct CertificateAuthority {
     paths: CaPaths,
     issuer: Issuer<'static, KeyPair>,
     pub(super) signing_certificate: CertificateDer<'static>,
-    pub(super) trusted: Vec<CertificateDer<'static>>,
+    pub(super) trusted_certificates: Vec<CertificateDer<'static>>,
 }
 
 /// Paths of the CA bundle and the CA key.
@@ -53,20 +53,25 @@ impl CertificateAuthority {
             (false, true) => return Err(incomplete(key, certificates)),
             (true, true) => {}
         }
-        let trusted = pem::certificates(certificates)?;
-        let private_key = pem::key(key)?;
+        let trusted_certificates = pem::read_certificates(certificates)?;
+        let private_key = pem::read_private_key(key)?;
         // `CertifiedKey::from_der` fails if the key does not match the certificate.
         let matches_key = |certificate: &&CertificateDer<'static>| {
             let (chain, provider) = (vec![(*certificate).clone()], ring::default_provider());
             CertifiedKey::from_der(chain, private_key.clone_key(), &provider).is_ok()
         };
-        let signing_certificate = trusted.iter().find(matches_key).cloned();
+        let signing_certificate = trusted_certificates.iter().find(matches_key).cloned();
         let signing_certificate = signing_certificate
             .ok_or_else(|| Error::KeyMismatch { key: key.clone(), certificates: certificates.clone() })?;
-        let ca_error = |source| Error::Ca { path: key.clone(), source };
+        let ca_error = |source| Error::CaSigning { path: key.clone(), source };
         let key_pair = KeyPair::try_from(&private_key).map_err(ca_error)?;
         let issuer = Issuer::from_ca_cert_der(&signing_certificate, key_pair).map_err(ca_error)?;
-        Ok(Some(CertificateAuthority { paths: paths.clone(), issuer, signing_certificate, trusted }))
+        Ok(Some(CertificateAuthority {
+            paths: paths.clone(),
+            issuer,
+            signing_certificate,
+            trusted_certificates,
+        }))
     }
 
     /// Creates and writes a new signing CA for `cluster`. The `trusted` certificates stay in the bundle. Uses
@@ -76,11 +81,11 @@ impl CertificateAuthority {
         cluster: &str,
         trusted: Vec<CertificateDer<'static>>,
     ) -> Result<CertificateAuthority, Error> {
-        let ca_error = |source| Error::Ca { path: paths.key.clone(), source };
+        let ca_error = |source| Error::CaSigning { path: paths.key.clone(), source };
         let mut params = CertificateParams::default();
         let now = humantime::format_rfc3339_seconds(UNIX_EPOCH + telemetry::wall_clock::now()).to_string();
         params.distinguished_name = common_name(&format!("CA of the flashsale cluster {cluster}, {now}"));
-        (params.not_before, params.not_after) = validity_period(LIFETIME);
+        (params.not_before, params.not_after) = validity_period(CA_LIFETIME);
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let key_pair = KeyPair::generate().map_err(ca_error)?;
@@ -89,19 +94,19 @@ impl CertificateAuthority {
         let authority = CertificateAuthority {
             paths: paths.clone(),
             issuer: Issuer::new(params, key_pair),
-            trusted: [vec![signing_certificate.clone()], trusted].concat(),
+            trusted_certificates: [vec![signing_certificate.clone()], trusted].concat(),
             signing_certificate,
         };
         // Write the bundle before the key. After a crash between the two writes, the old key still matches a
         // certificate in the bundle.
         authority.write_bundle()?;
-        write_atomically(&paths.key, &key_pem, KEY_MODE)?;
+        write_atomically(&paths.key, &key_pem, KEY_FILE_MODE)?;
         Ok(authority)
     }
 
     /// Removes all certificates except the signing CA's from the bundle. Uses blocking I/O.
     pub(super) fn remove_old_cas(&mut self) -> Result<(), Error> {
-        self.trusted = vec![self.signing_certificate.clone()];
+        self.trusted_certificates = vec![self.signing_certificate.clone()];
         self.write_bundle()
     }
 
@@ -122,7 +127,11 @@ impl CertificateAuthority {
     }
 
     fn write_bundle(&self) -> Result<(), Error> {
-        write_atomically(&self.paths.certificates, &pem::encode(&self.trusted), CERTIFICATE_MODE)
+        write_atomically(
+            &self.paths.certificates,
+            &pem::encode(&self.trusted_certificates),
+            CERTIFICATE_FILE_MODE,
+        )
     }
 }
 
@@ -135,7 +144,7 @@ pub(super) fn common_name(name: &str) -> DistinguishedName {
 
 fn validity_period(lifetime: Duration) -> (OffsetDateTime, OffsetDateTime) {
     let now = OffsetDateTime::UNIX_EPOCH + telemetry::wall_clock::now();
-    (now - BACKDATE, now + lifetime)
+    (now - VALIDITY_BACKDATE, now + lifetime)
 }
 
 /// Creates or replaces a file, so that a concurrent reader sees either the old or the new content.

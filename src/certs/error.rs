@@ -28,7 +28,7 @@ pub(crate) enum Error {
     #[error("{key} does not match any certificate in {certificates}")]
     KeyMismatch { key: PathBuf, certificates: PathBuf },
     #[error("{path}: the CA cannot sign: {source}")]
-    Ca { path: PathBuf, source: rcgen::Error },
+    CaSigning { path: PathBuf, source: rcgen::Error },
     #[error(
         "cannot create the certificate of node {node}: {source}; --name and `advertise` must be host names \
          or IP addresses"
@@ -50,7 +50,7 @@ impl Error {
             | Error::NotRenewed { .. }
             | Error::MissingName { .. }
             | Error::NodeCertificate { .. } => true,
-            Error::Pem(_) | Error::Io { .. } | Error::KeyMismatch { .. } | Error::Ca { .. } => false,
+            Error::Pem(_) | Error::Io { .. } | Error::KeyMismatch { .. } | Error::CaSigning { .. } => false,
         }
     }
 }

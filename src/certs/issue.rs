@@ -11,9 +11,9 @@ use serde::Serialize;
 
 use super::Error;
 use super::authority::{
-    CERTIFICATE_MODE, CaPaths, CertificateAuthority, KEY_MODE, common_name, write_atomically,
+    CERTIFICATE_FILE_MODE, CaPaths, CertificateAuthority, KEY_FILE_MODE, common_name, write_atomically,
 };
-use crate::backup::private;
+use crate::backup::owner_only;
 use crate::config::{NodeSection, TlsConfig};
 use crate::tls::{CertificateInfo, pem};
 
@@ -26,7 +26,7 @@ pub(crate) struct IssueRequest<'o> {
     /// Output paths.
     pub(crate) tls: &'o TlsConfig,
     /// Host names in addition to the nodes' own.
-    pub(crate) names: &'o [String],
+    pub(crate) extra_host_names: &'o [String],
     /// Validity period of a node certificate.
     pub(crate) lifetime: Duration,
     pub(crate) mode: IssueMode,
@@ -47,7 +47,7 @@ pub(crate) enum IssueMode {
 
 /// Issues certificates with blocking I/O.
 pub(crate) fn issue(request: &IssueRequest<'_>) -> Result<IssueReport, Error> {
-    private::create_dir(&request.tls.directory).map_err(Error::io("create", &request.tls.directory))?;
+    owner_only::create_dir(&request.tls.directory).map_err(Error::io("create", &request.tls.directory))?;
     let bundle = request.tls.paths(0).ca;
     let paths = CaPaths { key: bundle.with_extension("key"), certificates: bundle };
     let (ca, authority) = prepare_ca(request, &paths)?;
@@ -69,7 +69,7 @@ fn prepare_ca(
     let (authority, is_new) = match (existing, request.mode) {
         (None, _) => (CertificateAuthority::create(paths, request.cluster, Vec::new())?, true),
         (Some(old), IssueMode::NewCa) => {
-            (CertificateAuthority::create(paths, request.cluster, old.trusted)?, true)
+            (CertificateAuthority::create(paths, request.cluster, old.trusted_certificates)?, true)
         }
         (Some(mut existing), IssueMode::DropOldCa) => {
             check_renewed(request, &existing, &paths.certificates)?;
@@ -78,7 +78,7 @@ fn prepare_ca(
         }
         (Some(existing), IssueMode::CreateMissing | IssueMode::Renew) => (existing, false),
     };
-    let certificates = authority.trusted.iter();
+    let certificates = authority.trusted_certificates.iter();
     let trusted = certificates.map(|certificate| CertificateInfo::parse(certificate, &paths.certificates));
     let expires = trusted.map(|parsed| Ok(parsed?.expiry_date())).collect::<Result<_, Error>>()?;
     let (file, key) = (paths.certificates.clone(), paths.key.clone());
@@ -115,12 +115,12 @@ fn issue_for_node(
         let node_error = |source| Error::NodeCertificate { node: node.id, source };
         let params = certificate_params(request, node).map_err(node_error)?;
         let (certificate, key) = authority.sign(params, request.lifetime).map_err(node_error)?;
-        write_atomically(&peer_paths.key, &key, KEY_MODE)?;
-        write_atomically(&peer_paths.certificate, &certificate, CERTIFICATE_MODE)?;
+        write_atomically(&peer_paths.key, &key, KEY_FILE_MODE)?;
+        write_atomically(&peer_paths.certificate, &certificate, CERTIFICATE_FILE_MODE)?;
     }
     let info = read_certificate(&peer_paths.certificate)?;
-    let (expires, names) = (info.expiry_date(), info.names);
-    if let Some(name) = request.names.iter().find(|name| !is_new && !contains_name(name, &names)) {
+    let (expires, names) = (info.expiry_date(), info.subject_alt_names);
+    if let Some(name) = request.extra_host_names.iter().find(|name| !is_new && !contains_name(name, &names)) {
         return Err(Error::MissingName { path: peer_paths.certificate, name: name.clone() });
     }
     Ok(NodeCertificateReport {
@@ -143,7 +143,7 @@ fn contains_name(name: &str, names: &[String]) -> bool {
 }
 
 fn read_certificate(path: &Path) -> Result<CertificateInfo, Error> {
-    Ok(CertificateInfo::parse(&pem::certificates(path)?[0], path)?)
+    Ok(CertificateInfo::parse(&pem::read_certificates(path)?[0], path)?)
 }
 
 /// Builds the certificate parameters: a URI that identifies the node to its peers, and host names for
@@ -154,7 +154,9 @@ fn certificate_params(
 ) -> Result<CertificateParams, rcgen::Error> {
     let mut hosts: Vec<String> = Vec::new();
     let node_hosts = node.listeners().filter_map(|(_, listener)| listener.host());
-    for host in node_hosts.chain(request.names.iter().cloned()).chain(LOOPBACK_NAMES.map(str::to_owned)) {
+    for host in
+        node_hosts.chain(request.extra_host_names.iter().cloned()).chain(LOOPBACK_NAMES.map(str::to_owned))
+    {
         if !hosts.contains(&host) {
             hosts.push(host);
         }

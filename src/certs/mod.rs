@@ -69,13 +69,13 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
         _ => IssueMode::CreateMissing,
     };
     let report = issue(&IssueRequest {
-        cluster: &topology.cluster,
-        nodes: topology.select(&args.nodes)?,
+        cluster: &topology.cluster_name,
+        nodes: topology.select_nodes(&args.nodes)?,
         tls: &tls,
-        names: &args.names,
+        extra_host_names: &args.names,
         lifetime: Duration::from_secs(u64::from(args.days) * 86_400),
         mode,
     })?;
-    output::report(&report, args.json);
+    output::print_report(&report, args.json);
     Ok(())
 }

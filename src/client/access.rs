@@ -15,16 +15,16 @@ use jiff::tz::TimeZone;
 use serde_json::{Value, json};
 
 use super::path::encode_segment;
-use super::product::fields::{now, parse_time, sparse_object};
-use super::{Call, Error, Target};
+use super::product::fields::{now, object_without_empty_members, parse_time};
+use super::{ApiRequest, ConnectionArgs, Error};
 
 /// Subcommands of `flashsale access`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Shows a group's mode, and the settings and state of its queue or draw.
-    Show(Group),
+    Show(GroupArgs),
     /// Lets any buyer reserve. This is the default mode.
-    Open(ModeChange),
+    Open(ModeChangeArgs),
     /// Makes buyers wait in a queue until they are admitted.
     ///
     /// If the group already has a queue, its buyers keep their places and omitted settings are reset. Use
@@ -32,14 +32,14 @@ pub(crate) enum Command {
     #[command(mut_arg("max_active", |arg| arg.required(true)))]
     Queue {
         #[command(flatten)]
-        limits: queue::Limits,
+        limits: queue::QueueLimitArgs,
         /// Admit no buyers until `queue resume`.
         #[arg(long)]
         paused: bool,
         #[command(flatten)]
-        opening: Opening,
+        opening: OpeningArgs,
         #[command(flatten)]
-        change: ModeChange,
+        change: ModeChangeArgs,
     },
     /// Gives the units to the winners of a draw that anyone can verify.
     ///
@@ -56,34 +56,34 @@ pub(crate) enum Command {
         #[arg(long, value_name = "DURATION", value_parser = parse_seconds)]
         offer_seconds: Option<u64>,
         #[command(flatten)]
-        opening: Opening,
+        opening: OpeningArgs,
         #[command(flatten)]
-        change: ModeChange,
+        change: ModeChangeArgs,
     },
 }
 
 /// A group on a cluster.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Group {
+pub(crate) struct GroupArgs {
     /// The group: the part of its products' ids before the first dot.
     #[arg(value_name = "GROUP")]
     name: String,
     #[command(flatten)]
-    target: Target,
+    target: ConnectionArgs,
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct ModeChange {
+pub(crate) struct ModeChangeArgs {
     /// Change the mode even if that discards the places and entries of waiting buyers.
     #[arg(long)]
     force: bool,
     #[command(flatten)]
-    group: Group,
+    group: GroupArgs,
 }
 
 /// The settings that queues and draws share.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Opening {
+pub(crate) struct OpeningArgs {
     /// When it opens: 2030-11-27T10:00:00+01:00, a local time with --timezone, `in 10m` or `now`; immediately
     /// if unset.
     #[arg(long, value_name = "TIME")]
@@ -98,43 +98,43 @@ pub(crate) struct Opening {
 
 pub(super) async fn run(command: Command) -> Result<(), Error> {
     match command {
-        Command::Show(group) => group.call_and_print(Call::get(group.path("/access"))).await,
+        Command::Show(group) => group.call_and_print(ApiRequest::get(group.path("/access"))).await,
         Command::Open(change) => change.send("open", json!({})).await,
         Command::Queue { limits, paused, opening, change } => {
-            let mut body = limits.body();
+            let mut body = limits.into_request_body();
             body["paused"] = paused.into();
-            opening.apply(&mut body, &change.group, "queue").await?;
+            opening.add_to_body(&mut body, &change.group, "queue").await?;
             change.send("queue", body).await
         }
         Command::Draw { closes_at, draw_delay_seconds, offer_seconds, opening, change } => {
-            let mut body = sparse_object([
-                ("closes_at", api_time("--closes-at", &closes_at, opening.timezone.as_ref())?),
+            let mut body = object_without_empty_members([
+                ("closes_at", parse_time_flag("--closes-at", &closes_at, opening.timezone.as_ref())?),
                 ("draw_delay_seconds", json!(draw_delay_seconds)),
                 ("offer_seconds", json!(offer_seconds)),
             ]);
-            opening.apply(&mut body, &change.group, "draw").await?;
+            opening.add_to_body(&mut body, &change.group, "draw").await?;
             change.send("draw", body).await
         }
     }
 }
 
-impl Group {
+impl GroupArgs {
     fn path(&self, suffix: &str) -> String {
         format!("/v1/groups/{}{suffix}", encode_segment(&self.name))
     }
 
     /// Sends a request that returns the group's mode and the state of its queue or draw, and prints the
     /// response.
-    async fn call_and_print(&self, call: Call) -> Result<(), Error> {
+    async fn call_and_print(&self, call: ApiRequest) -> Result<(), Error> {
         self.target.call_and_print(call, display::format_access).await
     }
 }
 
-impl ModeChange {
+impl ModeChangeArgs {
     async fn send(&self, mode: &str, mut body: Value) -> Result<(), Error> {
         body["mode"] = mode.into();
         body["force"] = self.force.into();
-        match self.group.call_and_print(Call::put(self.group.path("/access"), body)).await {
+        match self.group.call_and_print(ApiRequest::put(self.group.path("/access"), body)).await {
             Err(Error::Refused { status, code, detail }) if code == "buyers_waiting" => {
                 Err(Error::Refused { status, code, detail: format!("{detail} (--force)") })
             }
@@ -143,16 +143,17 @@ impl ModeChange {
     }
 }
 
-impl Opening {
+impl OpeningArgs {
     /// Adds the settings to `body`. Fails if omitting --opens-at would open a scheduled queue or draw,
     /// because opening cannot be undone.
-    async fn apply(&self, body: &mut Value, group: &Group, mode: &str) -> Result<(), Error> {
+    async fn add_to_body(&self, body: &mut Value, group: &GroupArgs, mode: &str) -> Result<(), Error> {
         body["message"] = json!(self.message);
         match &self.opens_at {
             Some(text) if text.eq_ignore_ascii_case("now") => {}
-            Some(text) => body["opens_at"] = api_time("--opens-at", text, self.timezone.as_ref())?,
+            Some(text) => body["opens_at"] = parse_time_flag("--opens-at", text, self.timezone.as_ref())?,
             None => {
-                let access = group.target.api()?.call(Call::get(group.path("/access"))).await?.body;
+                let access =
+                    group.target.api_client()?.call(ApiRequest::get(group.path("/access"))).await?.body;
                 let opens_at = access[mode]["opens_at"].as_str().and_then(|time| parse_time(time, None).ok());
                 if let Some(time) = opens_at.filter(|time| *time > now()) {
                     return Err(Error::Usage(format!(
@@ -167,7 +168,7 @@ impl Opening {
 
 /// Converts the value of `flag` to UTC. Accepts the same time formats as the product commands, and relative
 /// times such as `in 10m`.
-fn api_time(flag: &str, text: &str, zone: Option<&TimeZone>) -> Result<Value, Error> {
+fn parse_time_flag(flag: &str, text: &str, zone: Option<&TimeZone>) -> Result<Value, Error> {
     let time = match text.trim().to_lowercase().strip_prefix("in ") {
         Some(delay) => parse_seconds(delay).and_then(|seconds| {
             let time = now().checked_add(Duration::from_secs(seconds));

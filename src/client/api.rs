@@ -16,8 +16,8 @@ use tokio::time::timeout;
 
 use super::Error;
 use super::connect::{self, root_cause};
-use super::endpoint::Endpoint;
-use super::reply::Reply;
+use super::endpoint::NodeEndpoint;
+use super::reply::ApiResponse;
 use crate::config::Secret;
 use crate::{backup, outbound};
 
@@ -35,10 +35,10 @@ const DOWNLOAD_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Delay after every node has failed, roughly the duration of an election.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// The delays before each retry of a rate-limited request.
-const BACKOFF_MS: [u64; 8] = [250, 500, 1_000, 2_000, 4_000, 8_000, 16_000, 32_000];
+const RATE_LIMIT_BACKOFF_MS: [u64; 8] = [250, 500, 1_000, 2_000, 4_000, 8_000, 16_000, 32_000];
 
 #[derive(Debug)]
-pub(crate) struct Api {
+pub(crate) struct ApiClient {
     nodes: Vec<Uri>,
     /// Index of the node that responded last. Calls start there, so that a hung node delays only the first
     /// call of a series.
@@ -50,7 +50,7 @@ pub(crate) struct Api {
 
 /// An API request that is safe to retry.
 #[derive(Clone, Debug)]
-pub(crate) struct Call {
+pub(crate) struct ApiRequest {
     method: Method,
     path: String,
     query: Vec<(&'static str, String)>,
@@ -58,31 +58,37 @@ pub(crate) struct Call {
     headers: Vec<(&'static str, String)>,
 }
 
-impl Call {
-    pub(crate) fn get(path: impl Into<String>) -> Call {
-        Call { method: Method::GET, path: path.into(), query: Vec::new(), body: None, headers: Vec::new() }
+impl ApiRequest {
+    pub(crate) fn get(path: impl Into<String>) -> ApiRequest {
+        ApiRequest {
+            method: Method::GET,
+            path: path.into(),
+            query: Vec::new(),
+            body: None,
+            headers: Vec::new(),
+        }
     }
 
-    pub(crate) fn put(path: impl Into<String>, body: Value) -> Call {
-        Call { method: Method::PUT, body: Some(body), ..Call::get(path) }
+    pub(crate) fn put(path: impl Into<String>, body: Value) -> ApiRequest {
+        ApiRequest { method: Method::PUT, body: Some(body), ..ApiRequest::get(path) }
     }
 
-    pub(crate) fn patch(path: impl Into<String>, body: Value) -> Call {
-        Call { method: Method::PATCH, ..Call::put(path, body) }
+    pub(crate) fn patch(path: impl Into<String>, body: Value) -> ApiRequest {
+        ApiRequest { method: Method::PATCH, ..ApiRequest::put(path, body) }
     }
 
-    pub(crate) fn delete(path: impl Into<String>) -> Call {
-        Call { method: Method::DELETE, ..Call::get(path) }
+    pub(crate) fn delete(path: impl Into<String>) -> ApiRequest {
+        ApiRequest { method: Method::DELETE, ..ApiRequest::get(path) }
     }
 
     /// Creates a POST request with a fresh idempotency key, so that retries take effect at most once.
-    pub(crate) fn post(path: impl Into<String>, body: Option<Value>) -> Call {
-        let call = Call { method: Method::POST, body, ..Call::get(path) };
+    pub(crate) fn post(path: impl Into<String>, body: Option<Value>) -> ApiRequest {
+        let call = ApiRequest { method: Method::POST, body, ..ApiRequest::get(path) };
         call.header("Idempotency-Key", uuid::Uuid::now_v7().to_string())
     }
 
     /// Describes the requested resource for error messages, such as `product sneaker.42`.
-    fn resource(&self) -> String {
+    fn describe_resource(&self) -> String {
         let product = self.query.iter().find(|(name, _)| *name == "product_id");
         let mut segments = self.path.trim_start_matches("/v1/").split('/');
         match (product, segments.next(), segments.next()) {
@@ -95,13 +101,13 @@ impl Call {
         }
     }
 
-    pub(crate) fn header(mut self, name: &'static str, value: impl Into<String>) -> Call {
+    pub(crate) fn header(mut self, name: &'static str, value: impl Into<String>) -> ApiRequest {
         self.headers.push((name, value.into()));
         self
     }
 
     /// Adds a query parameter if `value` is `Some`.
-    pub(crate) fn query(mut self, name: &'static str, value: Option<impl Into<String>>) -> Call {
+    pub(crate) fn query(mut self, name: &'static str, value: Option<impl Into<String>>) -> ApiRequest {
         self.query.extend(value.map(|value| (name, value.into())));
         self
     }
@@ -123,13 +129,13 @@ enum FailureKind {
     Unavailable,
 }
 
-impl Api {
+impl ApiClient {
     /// Creates a client for the nodes at `urls`. HTTPS certificates are verified against the file `ca`, or
     /// else the system's roots.
-    pub(crate) fn new(urls: &[String], token: Option<Secret>, ca: Option<&Path>) -> Result<Api, Error> {
+    pub(crate) fn new(urls: &[String], token: Option<Secret>, ca: Option<&Path>) -> Result<ApiClient, Error> {
         let nodes = urls.iter().map(|url| parse_url(url)).collect::<Result<Vec<_>, _>>()?;
         if nodes.is_empty() {
-            return Err(Error::Url { url: String::new(), reason: "no URL given".to_owned() });
+            return Err(Error::InvalidUrl { url: String::new(), reason: "no URL given".to_owned() });
         }
         let bearer = token.and_then(|token| HeaderValue::try_from(format!("Bearer {}", token.expose())).ok());
         let auth_header = bearer.map(|mut bearer| {
@@ -137,45 +143,46 @@ impl Api {
             bearer
         });
         let tls = connect::tls_config(&nodes, ca)?;
-        let http =
-            outbound::base_builder(tls.clone()).build().expect("the TLS configuration is a rustls one");
-        Ok(Api { nodes, preferred_node: AtomicUsize::new(0), auth_header, tls: Arc::new(tls), http })
+        let http = outbound::base_client_builder(tls.clone())
+            .build()
+            .expect("the TLS configuration is a rustls one");
+        Ok(ApiClient { nodes, preferred_node: AtomicUsize::new(0), auth_header, tls: Arc::new(tls), http })
     }
 
     /// Resolves the nodes' addresses, for callers that open their own connections.
-    pub(crate) async fn endpoints(&self) -> Result<Vec<Endpoint>, Error> {
+    pub(crate) async fn endpoints(&self) -> Result<Vec<NodeEndpoint>, Error> {
         let mut endpoints = Vec::new();
         for node in &self.nodes {
             let invalid =
-                |error: std::io::Error| Error::Url { url: base_url(node), reason: error.to_string() };
-            endpoints.push(Endpoint::resolve(node, &self.tls).await.map_err(invalid)?);
+                |error: std::io::Error| Error::InvalidUrl { url: base_url(node), reason: error.to_string() };
+            endpoints.push(NodeEndpoint::resolve(node, &self.tls).await.map_err(invalid)?);
         }
         Ok(endpoints)
     }
 
     /// Tries each node until one gives a definite response, which is any status except 503 and 504. Retries
     /// for up to `RETRY_TIMEOUT` if a node is reachable, because an election may be in progress.
-    pub(crate) async fn call(&self, call: Call) -> Result<Reply, Error> {
+    pub(crate) async fn call(&self, call: ApiRequest) -> Result<ApiResponse, Error> {
         let start = Instant::now();
         loop {
             let mut reasons = Vec::new();
-            let mut furthest = FailureKind::NotConnected;
+            let mut furthest_failure = FailureKind::NotConnected;
             let first = self.preferred_node.load(Ordering::Relaxed);
             for (index, node) in self.nodes.iter().enumerate().cycle().skip(first).take(self.nodes.len()) {
                 match self.call_node(node, &call).await? {
                     Ok(reply) => {
                         self.preferred_node.store(index, Ordering::Relaxed);
-                        return reply.error_for_status(&call.resource());
+                        return reply.error_for_status(&call.describe_resource());
                     }
                     Err(failure) => {
-                        furthest = furthest.max(failure.kind);
+                        furthest_failure = furthest_failure.max(failure.kind);
                         reasons.push(format!("{}: {}", base_url(node), failure.reason));
                     }
                 }
             }
-            if furthest == FailureKind::NotConnected || start.elapsed() > RETRY_TIMEOUT {
+            if furthest_failure == FailureKind::NotConnected || start.elapsed() > RETRY_TIMEOUT {
                 let reasons = reasons.join("; ");
-                return Err(match furthest {
+                return Err(match furthest_failure {
                     FailureKind::Unavailable => Error::Unavailable { reasons },
                     FailureKind::NotConnected | FailureKind::NotAnswered => Error::NoResponse { reasons },
                 });
@@ -184,10 +191,10 @@ impl Api {
         }
     }
 
-    /// Like [`Api::call`], but also retries with backoff after status 429. Meant for commands that send many
+    /// Like [`ApiClient::call`], but also retries with backoff after status 429. Meant for commands that send many
     /// requests.
-    pub(super) async fn call_with_backoff(&self, call: Call) -> Result<Reply, Error> {
-        for delay in BACKOFF_MS {
+    pub(super) async fn call_with_backoff(&self, call: ApiRequest) -> Result<ApiResponse, Error> {
+        for delay in RATE_LIMIT_BACKOFF_MS {
             match self.call(call.clone()).await {
                 Err(Error::Refused { status: 429, .. }) => {
                     tokio::time::sleep(Duration::from_millis(delay)).await
@@ -199,7 +206,7 @@ impl Api {
     }
 
     /// Downloads the response body to `path`, trying each node until one sends all of it.
-    pub(crate) async fn download(&self, call: &Call, path: &Path) -> Result<(), Error> {
+    pub(crate) async fn download(&self, call: &ApiRequest, path: &Path) -> Result<(), Error> {
         let start = Instant::now();
         loop {
             let mut reasons = Vec::new();
@@ -216,7 +223,12 @@ impl Api {
         }
     }
 
-    async fn download_from(&self, node: &Uri, call: &Call, path: &Path) -> Result<Result<(), String>, Error> {
+    async fn download_from(
+        &self,
+        node: &Uri,
+        call: &ApiRequest,
+        path: &Path,
+    ) -> Result<Result<(), String>, Error> {
         let request = self.http.execute(self.build_request(node, call)?);
         let response = match timeout(DOWNLOAD_START_TIMEOUT, request).await {
             Ok(Ok(response)) => response,
@@ -224,7 +236,7 @@ impl Api {
             Err(_) => return Ok(Err(timeout_message(DOWNLOAD_START_TIMEOUT))),
         };
         if !response.status().is_success() {
-            let reply = match timeout(REQUEST_TIMEOUT, Reply::receive(node, response)).await {
+            let reply = match timeout(REQUEST_TIMEOUT, ApiResponse::receive(node, response)).await {
                 Ok(Ok(reply)) => reply,
                 Ok(Err(reason)) => return Ok(Err(reason)),
                 Err(_) => return Ok(Err(timeout_message(REQUEST_TIMEOUT))),
@@ -232,7 +244,7 @@ impl Api {
             if matches!(reply.status, 503 | 504) {
                 return Ok(Err(reply.summary()));
             }
-            return reply.error_for_status(&call.resource()).map(|_| Ok(()));
+            return reply.error_for_status(&call.describe_resource()).map(|_| Ok(()));
         }
         match timeout(DOWNLOAD_TIMEOUT, save_body(response, path)).await {
             Ok(saved) => saved,
@@ -240,7 +252,11 @@ impl Api {
         }
     }
 
-    async fn call_node(&self, node: &Uri, call: &Call) -> Result<Result<Reply, NodeFailure>, Error> {
+    async fn call_node(
+        &self,
+        node: &Uri,
+        call: &ApiRequest,
+    ) -> Result<Result<ApiResponse, NodeFailure>, Error> {
         let request = self.build_request(node, call)?;
         let reply = match timeout(REQUEST_TIMEOUT, self.send(node, request)).await {
             Ok(Ok(reply)) => reply,
@@ -251,7 +267,7 @@ impl Api {
             }
         };
         // 503 means that the request was not executed. 504 means that its outcome is unknown, but every
-        // `Call` is safe to retry.
+        // `ApiRequest` is safe to retry.
         if matches!(reply.status, 503 | 504) {
             let is_from_node = reply.body.get("code").is_some();
             let kind = if is_from_node { FailureKind::Unavailable } else { FailureKind::NotAnswered };
@@ -260,18 +276,18 @@ impl Api {
         Ok(Ok(reply))
     }
 
-    async fn send(&self, node: &Uri, request: Request) -> Result<Reply, NodeFailure> {
+    async fn send(&self, node: &Uri, request: Request) -> Result<ApiResponse, NodeFailure> {
         let response = self.http.execute(request).await;
         let response = response.map_err(|error| NodeFailure {
             reason: root_cause(&error),
             kind: if error.is_connect() { FailureKind::NotConnected } else { FailureKind::NotAnswered },
         })?;
-        Reply::receive(node, response)
+        ApiResponse::receive(node, response)
             .await
             .map_err(|reason| NodeFailure { reason, kind: FailureKind::NotAnswered })
     }
 
-    fn build_request(&self, node: &Uri, call: &Call) -> Result<Request, Error> {
+    fn build_request(&self, node: &Uri, call: &ApiRequest) -> Result<Request, Error> {
         let mut url = format!("{}{}", base_url(node), call.path);
         if !call.query.is_empty() {
             url.push('?');
@@ -295,14 +311,14 @@ impl Api {
                 "`.` and `..` cannot be used as ids in a URL; use another id".to_owned(),
             ));
         }
-        request.build().map_err(|error| Error::Url { url, reason: root_cause(&error) })
+        request.build().map_err(|error| Error::InvalidUrl { url, reason: root_cause(&error) })
     }
 }
 
 /// Streams a response body to a file. The outer error is a local I/O failure; the inner error is a failed
 /// transfer.
 async fn save_body(mut response: Response, path: &Path) -> Result<Result<(), String>, Error> {
-    let mut file = backup::private::create_file(path).map_err(backup::Error::io("create", path))?;
+    let mut file = backup::owner_only::create_file(path).map_err(backup::Error::io("create", path))?;
     loop {
         match timeout(DOWNLOAD_IDLE_TIMEOUT, response.chunk()).await {
             Ok(Ok(Some(chunk))) => file.write_all(&chunk).map_err(backup::Error::io("write", path))?,
@@ -319,7 +335,7 @@ fn base_url(node: &Uri) -> String {
 }
 
 fn parse_url(text: &str) -> Result<Uri, Error> {
-    let invalid = |reason: &str| Error::Url { url: text.to_owned(), reason: reason.to_owned() };
+    let invalid = |reason: &str| Error::InvalidUrl { url: text.to_owned(), reason: reason.to_owned() };
     let url: Uri = text.parse().map_err(|error: InvalidUri| invalid(&error.to_string()))?;
     if !matches!(url.scheme_str(), Some("http" | "https")) {
         return Err(invalid("the scheme must be http:// or https://"));
@@ -344,17 +360,20 @@ mod tests {
 
     #[test]
     fn resource_is_derived_from_path_or_query() {
-        let resource = |path: &str| Call::get(path).resource();
+        let resource = |path: &str| ApiRequest::get(path).describe_resource();
         assert_eq!(resource("/v1/products/sneaker.42/orders"), "product sneaker.42");
         assert_eq!(resource("/v1/orders/0193"), "order 0193");
         assert_eq!(resource("/v1/cluster"), "/v1/cluster");
-        assert_eq!(Call::get("/v1/audit").query("product_id", Some("x")).resource(), "product x");
+        assert_eq!(
+            ApiRequest::get("/v1/audit").query("product_id", Some("x")).describe_resource(),
+            "product x"
+        );
     }
 
     #[test]
     fn dot_segments_are_refused() {
-        let api = Api::new(&["http://127.0.0.1:1".to_owned()], None, None).expect("a valid URL");
-        let request = |path: &str| api.build_request(&api.nodes[0], &Call::get(path));
+        let api = ApiClient::new(&["http://127.0.0.1:1".to_owned()], None, None).expect("a valid URL");
+        let request = |path: &str| api.build_request(&api.nodes[0], &ApiRequest::get(path));
         assert!(matches!(request("/v1/products/../orders"), Err(Error::Usage(_))));
         assert!(request("/v1/products/a..b/orders").is_ok());
     }

@@ -1,10 +1,10 @@
 //! `flashsale audit`: checks the cluster's consistency.
 
 use super::responses::{
-    Alarms, AuditReport, CurrencyTotals, OpenAlarm, PaymentAudit, PaymentCounts, ProductAudit,
+    AlarmCounts, AuditReport, CurrencyTotals, OpenAlarm, PaymentAudit, PaymentCounts, ProductAudit,
 };
 use super::table::Table;
-use super::{Call, Error, Target};
+use super::{ApiRequest, ConnectionArgs, Error};
 use crate::output;
 
 /// Audits the cluster's consistency; exits with status 1 on a violation.
@@ -18,21 +18,25 @@ pub(crate) struct Args {
     #[arg(long, value_name = "ID")]
     product: Option<String>,
     #[command(flatten)]
-    target: Target,
+    target: ConnectionArgs,
 }
 
 pub(super) async fn run(args: Args) -> Result<(), Error> {
-    let reply = args.target.api()?.call(Call::get("/v1/audit").query("product_id", args.product)).await?;
-    let text = reply.text.clone();
+    let reply = args
+        .target
+        .api_client()?
+        .call(ApiRequest::get("/v1/audit").query("product_id", args.product))
+        .await?;
+    let text = reply.raw_body.clone();
     let report: AuditReport = reply.json()?;
-    output::line(if args.target.json { text } else { format_report(&report) });
-    if report.ok { Ok(()) } else { Err(Error::Violations { count: report.violations.len() }) }
+    output::print_line(if args.target.json { text } else { format_report(&report) });
+    if report.ok { Ok(()) } else { Err(Error::AuditViolations { count: report.violations.len() }) }
 }
 
 fn format_report(report: &AuditReport) -> String {
     let mut table = Table::new(["product", "node", "total", "available", "held", "sold", "orders"]);
     for ProductAudit { product_id, node, total, available, held, sold, orders, .. } in &report.products {
-        table.row([product_id, node, total, available, held, sold, orders]);
+        table.push_row([product_id, node, total, available, held, sold, orders]);
     }
     let payments = format_payments(report).map(|section| section + "\n").unwrap_or_default();
     format!("{}\n{payments}{}", table.render(), format_summary(report))
@@ -82,7 +86,7 @@ fn format_payments(report: &AuditReport) -> Option<String> {
     ]);
     for ProductAudit { product_id, node, payments, .. } in with_payments() {
         let PaymentCounts { paying, orders, refunds, alarms, .. } = payments;
-        table.row([
+        table.push_row([
             product_id,
             node,
             paying,
@@ -116,14 +120,14 @@ fn has_payments(payments: &PaymentCounts) -> bool {
     counts.into_iter().chain([payments.paying, alarm_count(&payments.alarms)]).any(|count| count > 0)
 }
 
-fn alarm_count(alarms: &Alarms) -> u64 {
+fn alarm_count(alarms: &AlarmCounts) -> u64 {
     alarms.unsettled + alarms.compensating + alarms.capture_failed + alarms.refund_returned + alarms.disputed
 }
 
 fn format_totals(totals: &CurrencyTotals) -> String {
     let CurrencyTotals { currency, pending, captured, refunded, refunding } = totals;
-    let [pending, captured, refunded, refunding] =
-        [pending, captured, refunded, refunding].map(|amount| catalog::money::display(*amount, currency));
+    let [pending, captured, refunded, refunding] = [pending, captured, refunded, refunding]
+        .map(|amount| catalog::money::format_with_currency(*amount, currency));
     format!("{pending} to capture, {captured} captured, {refunded} refunded, {refunding} being refunded")
 }
 
@@ -132,7 +136,13 @@ fn format_alarms(payments: &PaymentAudit) -> Option<String> {
     let listed = &payments.open_alarms;
     let mut table = Table::new(["ALARM", "reservation", "product", "try", "payment"]);
     for OpenAlarm { alarm, reservation_id, product_id, attempt, payment_id } in listed {
-        table.row([alarm, reservation_id, product_id, attempt, &payment_id.as_deref().unwrap_or_default()]);
+        table.push_row([
+            alarm,
+            reservation_id,
+            product_id,
+            attempt,
+            &payment_id.as_deref().unwrap_or_default(),
+        ]);
     }
     let table = table.render();
     let unlisted = alarm_count(&payments.counts.alarms).saturating_sub(listed.len() as u64);

@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 
 use serde_json::json;
 
-use self::download::Download;
+use self::download::BackupDownload;
 use super::responses::ClusterStatus;
-use super::{Call, Error, Target};
+use super::{ApiRequest, ConnectionArgs, Error};
 use crate::backup::{self, Manifest, manifest};
 use crate::output;
 
@@ -26,34 +26,35 @@ pub(crate) struct Args {
     #[arg(long, value_name = "DIR")]
     out: PathBuf,
     #[command(flatten)]
-    target: Target,
+    target: ConnectionArgs,
 }
 
 pub(super) async fn run(args: Args) -> Result<(), Error> {
     let Args { out, target } = args;
-    let reply = target.api()?.call(Call::get("/v1/cluster")).await?;
+    let reply = target.api_client()?.call(ApiRequest::get("/v1/cluster")).await?;
     // Each download tries the nodes in order, so a node that hangs must not come first.
-    let mut urls: Vec<String> = target.node_apis()?.into_iter().map(|(url, _)| url).collect();
+    let mut urls: Vec<String> = target.api_client_per_node()?.into_iter().map(|(url, _)| url).collect();
     urls.sort_by_key(|url| url.trim_end_matches('/') != reply.url.trim_end_matches('/'));
-    let (api, status) = (target.api_at(&urls)?, reply.json::<ClusterStatus>()?);
-    prepare_dir(&out)?;
+    let (api, status) = (target.api_client_for(&urls)?, reply.json::<ClusterStatus>()?);
+    ensure_empty_dir(&out)?;
     let shard_count = u16::try_from(status.shards.len()).unwrap_or(u16::MAX);
-    let shards = Download::new(&api, &out, shard_count).run().await?;
-    let nodes = status.nodes.iter().map(|node| manifest::Node { id: node.id, http: node.http.clone() });
+    let shards = BackupDownload::new(&api, &out, shard_count).run().await?;
+    let nodes =
+        status.nodes.iter().map(|node| manifest::ManifestNode { id: node.id, http: node.http.clone() });
     let manifest = Manifest::new(status.name, nodes.collect(), shards);
     manifest.clone().write(&out)?;
     if target.json {
-        output::json(&json!({ "out": out.display().to_string(), "manifest": manifest }));
+        output::print_json(&json!({ "out": out.display().to_string(), "manifest": manifest }));
     } else {
-        let bytes: u64 = manifest.shards.iter().map(manifest::Shard::total_bytes).sum();
+        let bytes: u64 = manifest.shards.iter().map(manifest::ManifestShard::total_bytes).sum();
         let (out, taken_at) = (out.display(), manifest.taken_at);
-        output::line(format!("{out} has {shard_count} shards, {bytes} bytes, taken at {taken_at}"));
+        output::print_line(format!("{out} has {shard_count} shards, {bytes} bytes, taken at {taken_at}"));
     }
     Ok(())
 }
 
-fn prepare_dir(out: &Path) -> Result<(), Error> {
-    backup::private::create_dir(out).map_err(backup::Error::io("create", out))?;
+fn ensure_empty_dir(out: &Path) -> Result<(), Error> {
+    backup::owner_only::create_dir(out).map_err(backup::Error::io("create", out))?;
     let mut entries = std::fs::read_dir(out).map_err(backup::Error::io("list", out))?;
     let path = out.to_owned();
     match entries.next() {

@@ -4,7 +4,7 @@ use clap::Subcommand;
 use serde::de::IgnoredAny;
 use serde_json::json;
 
-use super::{Call, Error, Target};
+use super::{ApiRequest, ConnectionArgs, Error};
 
 /// Subcommands of `flashsale buyer`.
 #[derive(Debug, Subcommand)]
@@ -18,12 +18,12 @@ pub(crate) enum Command {
         /// The buyer's id. Put `--` before an id that starts with a hyphen.
         id: String,
         #[command(flatten)]
-        target: Target,
+        target: ConnectionArgs,
     },
 }
 
 pub(super) async fn run(Command::Erase { id, target }: Command) -> Result<(), Error> {
     // The id goes in the body, because a path cannot carry the ids `.` and `..`, and proxies log paths.
-    let call = Call::post("/v1/buyers/erase", Some(json!({ "buyer_id": id })));
+    let call = ApiRequest::post("/v1/buyers/erase", Some(json!({ "buyer_id": id })));
     target.call_and_print(call, |IgnoredAny| format!("buyer {id} is erased")).await
 }

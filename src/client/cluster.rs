@@ -8,9 +8,9 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::responses::{ClusterStatus, Member, Node, Replica, Shard};
+use super::responses::{ClusterStatus, NodeStatus, ReplicaStatus, ShardMember, ShardStatus};
 use super::table::Table;
-use super::{Api, Call, Error, Target, cluster_change, replace};
+use super::{ApiClient, ApiRequest, ConnectionArgs, Error, cluster_change, replace};
 use crate::config::NO_FAILOVER_WARNING;
 use crate::output;
 
@@ -31,7 +31,7 @@ pub(crate) enum Command {
         #[arg(long)]
         check: bool,
         #[command(flatten)]
-        target: Target,
+        target: ConnectionArgs,
     },
     AddNode(cluster_change::AddNodeArgs),
     RemoveNode(cluster_change::RemoveNodeArgs),
@@ -41,9 +41,9 @@ pub(crate) enum Command {
 
 pub(super) async fn run(command: Command) -> Result<(), Error> {
     match command {
-        Command::Status { check: true, target } => check(&target).await,
+        Command::Status { check: true, target } => check_health(&target).await,
         Command::Status { check: false, target } => {
-            target.call_and_print(Call::get("/v1/cluster"), format_status).await
+            target.call_and_print(ApiRequest::get("/v1/cluster"), format_status).await
         }
         Command::AddNode(args) => cluster_change::add_nodes(args).await,
         Command::RemoveNode(args) => cluster_change::remove_node(args).await,
@@ -53,8 +53,8 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
 }
 
 /// Prints the status, and fails if a shard has no leader.
-async fn check(target: &Target) -> Result<(), Error> {
-    let (json, status) = best_status(target).await?;
+async fn check_health(target: &ConnectionArgs) -> Result<(), Error> {
+    let (json, status) = fetch_healthiest_status(target).await?;
     let shards: Vec<String> = leaderless_shards(&status).map(|shard| format!("shard {}", shard.id)).collect();
     let result = if shards.is_empty() {
         Ok(())
@@ -63,17 +63,17 @@ async fn check(target: &Target) -> Result<(), Error> {
     } else {
         Err(Error::NoQuorum { shards: shards.join(", ") })
     };
-    output::line(if target.json { json } else { format_status(status) });
+    output::print_line(if target.json { json } else { format_status(status) });
     result
 }
 
 /// Queries all nodes and prefers a status in which every shard has a leader, because an isolated node sees no
 /// leaders. Returns the status both raw and parsed.
-async fn best_status(target: &Target) -> Result<(String, ClusterStatus), Error> {
-    let nodes = target.node_apis()?;
+async fn fetch_healthiest_status(target: &ConnectionArgs) -> Result<(String, ClusterStatus), Error> {
+    let nodes = target.api_client_per_node()?;
     let mut views: FuturesUnordered<_> = nodes
         .iter()
-        .map(|(url, api)| async move { (url, timeout(CHECK_TIMEOUT, node_status(api)).await) })
+        .map(|(url, api)| async move { (url, timeout(CHECK_TIMEOUT, fetch_node_status(api)).await) })
         .collect();
     let (mut degraded, mut last_error, mut failures) = (None, None, Vec::new());
     while let Some((url, view)) = views.next().await {
@@ -89,11 +89,11 @@ async fn best_status(target: &Target) -> Result<(String, ClusterStatus), Error> 
 }
 
 /// Returns one node's status, raw and parsed, after waiting for any election in progress.
-async fn node_status(api: &Api) -> Result<(String, ClusterStatus), Error> {
+async fn fetch_node_status(api: &ApiClient) -> Result<(String, ClusterStatus), Error> {
     let deadline = Instant::now() + ELECTION_WAIT;
     loop {
-        let reply = api.call(Call::get("/v1/cluster")).await?;
-        let (json, status) = (reply.text.clone(), reply.json()?);
+        let reply = api.call(ApiRequest::get("/v1/cluster")).await?;
+        let (json, status) = (reply.raw_body.clone(), reply.json()?);
         if !leaderless_shards(&status).any(has_reachable_quorum) || Instant::now() >= deadline {
             return Ok((json, status));
         }
@@ -103,13 +103,13 @@ async fn node_status(api: &Api) -> Result<(String, ClusterStatus), Error> {
 
 /// Returns the shards without a leader. A node reports a leader only if that leader and a quorum responded
 /// during the request, so the result is never stale.
-fn leaderless_shards(status: &ClusterStatus) -> impl Iterator<Item = &Shard> {
+fn leaderless_shards(status: &ClusterStatus) -> impl Iterator<Item = &ShardStatus> {
     status.shards.iter().filter(|shard| shard.leader.is_none())
 }
 
-fn has_reachable_quorum(shard: &Shard) -> bool {
+fn has_reachable_quorum(shard: &ShardStatus) -> bool {
     let voters = || shard.members.iter().filter(|member| member.role != "learner");
-    let is_reached = |member: &&Member| shard.replicas.iter().any(|replica| replica.node == member.node);
+    let is_reached = |member: &&ShardMember| shard.replicas.iter().any(|replica| replica.node == member.node);
     voters().filter(is_reached).count() * 2 > voters().count()
 }
 
@@ -121,11 +121,11 @@ fn format_status(cluster: ClusterStatus) -> String {
         let members = cluster.shards.iter().flat_map(|shard| &shard.members);
         let replicas = members.filter(|member| member.node == node.id).count();
         let leads = cluster.shards.iter().filter(|shard| shard.leader == Some(node.id)).count();
-        nodes.row([&node.id, &reachable, &node.http, &node.peer, &role, &zone, &replicas, &leads]);
+        nodes.push_row([&node.id, &reachable, &node.http, &node.peer, &role, &zone, &replicas, &leads]);
     }
     let mut shards = Table::new(["shard", "members", "leader", "term", "applied by node"]);
     for shard in &cluster.shards {
-        shards.row([
+        shards.push_row([
             &shard.id,
             &format_members(shard),
             &format_leader(shard),
@@ -137,15 +137,15 @@ fn format_status(cluster: ClusterStatus) -> String {
     let mut sections = vec![heading, nodes.render(), shards.render()];
     if let Some(change) = &cluster.change {
         let (description, progress) =
-            (cluster_change::describe(change), cluster_change::format_progress(change));
+            (cluster_change::describe_change(change), cluster_change::format_progress(change));
         sections.push(format!("in progress: {description}\n{progress}"));
     }
-    sections.extend(warnings(&cluster));
+    sections.extend(cluster_warnings(&cluster));
     sections.join("\n\n")
 }
 
 /// Returns a line for each unreachable node, and for each weakness of the placement.
-pub(super) fn warnings(cluster: &ClusterStatus) -> Vec<String> {
+pub(super) fn cluster_warnings(cluster: &ClusterStatus) -> Vec<String> {
     let unreachable = cluster.nodes.iter().filter(|node| !node.reachable);
     let mut lines = Vec::from_iter(unreachable.map(|node| unreachable_warning(cluster.answered_by, node)));
     if cluster.nodes.len() == 1 {
@@ -160,7 +160,7 @@ pub(super) fn warnings(cluster: &ClusterStatus) -> Vec<String> {
     lines
 }
 
-fn gateway_warning(node: &Node, shards: &[Shard]) -> Option<String> {
+fn gateway_warning(node: &NodeStatus, shards: &[ShardStatus]) -> Option<String> {
     let holds_replicas = shards.iter().flat_map(|shard| &shard.members).any(|member| member.node == node.id);
     (holds_replicas && node.role.as_deref() == Some("gateway")).then(|| {
         format!(
@@ -181,9 +181,10 @@ fn zone_warning(cluster: &ClusterStatus) -> Option<String> {
     if zones.len() < 2 {
         return None;
     }
-    let is_settled =
-        |shard: &&Shard| shard.members.len() > 1 && shard.members.iter().all(|member| member.role == "voter");
-    let (shard, zone) = cluster.shards.iter().filter(is_settled).find_map(|shard| {
+    let is_replicated_and_stable = |shard: &&ShardStatus| {
+        shard.members.len() > 1 && shard.members.iter().all(|member| member.role == "voter")
+    };
+    let (shard, zone) = cluster.shards.iter().filter(is_replicated_and_stable).find_map(|shard| {
         let has_majority = |zone: &&str| {
             let in_zone =
                 shard.members.iter().filter(|member| zone_of.get(&member.node).copied() == Some(*zone));
@@ -197,7 +198,7 @@ fn zone_warning(cluster: &ClusterStatus) -> Option<String> {
     ))
 }
 
-fn unreachable_warning(observer: u64, Node { id, peer, recorded_peer, .. }: &Node) -> String {
+fn unreachable_warning(observer: u64, NodeStatus { id, peer, recorded_peer, .. }: &NodeStatus) -> String {
     let remedy = match recorded_peer {
         Some(recorded) => format!(
             "that address is from node {observer}'s configuration, but the cluster has recorded {recorded}; unless \
@@ -211,8 +212,8 @@ fn unreachable_warning(observer: u64, Node { id, peer, recorded_peer, .. }: &Nod
 }
 
 /// Formats a shard's members, with the role of each member that is not a plain voter.
-fn format_members(shard: &Shard) -> String {
-    let member = |Member { node, role }: &Member| match role.as_str() {
+fn format_members(shard: &ShardStatus) -> String {
+    let member = |ShardMember { node, role }: &ShardMember| match role.as_str() {
         "voter" => node.to_string(),
         role => format!("{node} ({role})"),
     };
@@ -220,7 +221,7 @@ fn format_members(shard: &Shard) -> String {
 }
 
 /// Formats a shard's leader, or the reason why it has none.
-fn format_leader(shard: &Shard) -> String {
+fn format_leader(shard: &ShardStatus) -> String {
     match shard.leader {
         Some(leader) => leader.to_string(),
         None if !has_reachable_quorum(shard) => "no quorum".to_owned(),
@@ -228,8 +229,8 @@ fn format_leader(shard: &Shard) -> String {
     }
 }
 
-fn format_replicas(shard: &Shard) -> String {
-    let replica = |replica: &Replica| match replica.lag {
+fn format_replicas(shard: &ShardStatus) -> String {
+    let replica = |replica: &ReplicaStatus| match replica.lag {
         0 => format!("{}: {}", replica.node, replica.applied_index),
         lag => format!("{}: {} ({lag} behind)", replica.node, replica.applied_index),
     };
@@ -240,15 +241,15 @@ fn format_replicas(shard: &Shard) -> String {
 mod tests {
     use super::*;
 
-    fn shard(leader: Option<u64>, lags: &[u64]) -> Shard {
-        let replica = |(node, &lag)| Replica { node, applied_index: 40 - lag, lag };
+    fn shard(leader: Option<u64>, lags: &[u64]) -> ShardStatus {
+        let replica = |(node, &lag)| ReplicaStatus { node, applied_index: 40 - lag, lag };
         let replicas = (1..).zip(lags).map(replica).collect();
         let members = (1..4).map(|node| member(node, "voter")).collect();
-        Shard { id: 0, leader, term: 3, members, replicas }
+        ShardStatus { id: 0, leader, term: 3, members, replicas }
     }
 
-    fn member(node: u64, role: &str) -> Member {
-        Member { node, role: role.to_owned() }
+    fn member(node: u64, role: &str) -> ShardMember {
+        ShardMember { node, role: role.to_owned() }
     }
 
     #[test]
@@ -268,7 +269,7 @@ mod tests {
     #[test]
     fn weak_placement_is_reported() {
         let warnings_for = |zones: [&str; 3], role: &str| {
-            let node = |(id, zone): (u64, &str)| Node {
+            let node = |(id, zone): (u64, &str)| NodeStatus {
                 id,
                 http: String::new(),
                 peer: String::new(),
@@ -278,8 +279,14 @@ mod tests {
                 zone: Some(zone.to_owned()),
             };
             let (nodes, shards) = ((1..).zip(zones).map(node).collect(), vec![shard(Some(1), &[0, 0, 0])]);
-            warnings(&ClusterStatus { name: String::new(), answered_by: 1, nodes, shards, change: None })
-                .concat()
+            cluster_warnings(&ClusterStatus {
+                name: String::new(),
+                answered_by: 1,
+                nodes,
+                shards,
+                change: None,
+            })
+            .concat()
         };
         assert_eq!(warnings_for(["a", "b", "c"], "storage"), "");
         assert_eq!(warnings_for(["a", "a", "a"], "storage"), "");

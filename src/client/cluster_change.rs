@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::replace::parse_duration;
 use super::responses::{ClusterChange, ClusterStatus, ShardMove};
 use super::table::Table;
-use super::{Api, Call, Error, Target, cluster};
+use super::{ApiClient, ApiRequest, ConnectionArgs, Error, cluster};
 use crate::output;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
@@ -34,7 +34,7 @@ pub(crate) struct AddNodeArgs {
     #[arg(long, value_name = "COUNT", value_parser = replica_count_parser())]
     replicas: Option<u16>,
     #[command(flatten)]
-    options: Options,
+    options: ChangeOptions,
 }
 
 /// Moves a node's replicas to the other nodes and removes it; exits with status 1 if that does not complete.
@@ -51,7 +51,7 @@ pub(crate) struct RemoveNodeArgs {
     #[arg(value_name = "ID", value_parser = clap::value_parser!(u32).range(1..))]
     node: u32,
     #[command(flatten)]
-    options: Options,
+    options: ChangeOptions,
 }
 
 /// Spreads replicas and leaders evenly over nodes and zones; exits with status 1 if that does not complete.
@@ -64,11 +64,11 @@ pub(crate) struct RebalanceArgs {
     #[arg(long, value_name = "COUNT", value_parser = replica_count_parser())]
     replicas: Option<u16>,
     #[command(flatten)]
-    options: Options,
+    options: ChangeOptions,
 }
 
 #[derive(Debug, clap::Args)]
-struct Options {
+struct ChangeOptions {
     /// Check the change and print its moves, without starting it.
     #[arg(long)]
     dry_run: bool,
@@ -76,7 +76,7 @@ struct Options {
     #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = parse_duration)]
     within: Duration,
     #[command(flatten)]
-    target: Target,
+    target: ConnectionArgs,
 }
 
 fn parse_node(text: &str) -> Result<(u32, String), &'static str> {
@@ -94,38 +94,42 @@ fn replica_count_parser() -> impl TypedValueParser<Value = u16> {
 
 pub(super) async fn add_nodes(args: AddNodeArgs) -> Result<(), Error> {
     let nodes: Vec<Value> = args.nodes.iter().map(|(id, peer)| json!({ "id": id, "peer": peer })).collect();
-    run(json!({ "type": "add_nodes", "nodes": nodes, "replicas": args.replicas }), args.options).await
+    run_change(json!({ "type": "add_nodes", "nodes": nodes, "replicas": args.replicas }), args.options).await
 }
 
 pub(super) async fn remove_node(args: RemoveNodeArgs) -> Result<(), Error> {
-    run(json!({ "type": "remove_node", "node": args.node }), args.options).await
+    run_change(json!({ "type": "remove_node", "node": args.node }), args.options).await
 }
 
 pub(super) async fn rebalance(args: RebalanceArgs) -> Result<(), Error> {
-    run(json!({ "type": "rebalance", "replicas": args.replicas }), args.options).await
+    run_change(json!({ "type": "rebalance", "replicas": args.replicas }), args.options).await
 }
 
 /// Repeats the request until the change is done, printing progress to stderr.
-async fn run(mut body: Value, options: Options) -> Result<(), Error> {
-    let Options { dry_run, within, target } = options;
+async fn run_change(mut body: Value, options: ChangeOptions) -> Result<(), Error> {
+    let ChangeOptions { dry_run, within, target } = options;
     body["dry_run"] = dry_run.into();
-    let call = Call::put("/v1/cluster/change", body);
+    let call = ApiRequest::put("/v1/cluster/change", body);
     if dry_run {
         return target.call_and_print(call, |change: ClusterChange| format_plan(&change)).await;
     }
-    let api = target.api()?;
+    let api = target.api_client()?;
     let (started_at, mut last_status) = (Instant::now(), None);
     loop {
         let reply = match api.call(call.clone()).await {
             Err(Error::NoResponse { reasons } | Error::Unavailable { reasons }) if last_status.is_some() => {
-                return Err(Error::ChangeUnobserved { reasons });
+                return Err(Error::ChangeProgressUnknown { reasons });
             }
             reply => reply?,
         };
-        let text = reply.text.clone();
+        let text = reply.raw_body.clone();
         let change: ClusterChange = reply.json()?;
         if change.done {
-            output::line(if target.json { text } else { format!("done: {}", describe(&change)) });
+            output::print_line(if target.json {
+                text
+            } else {
+                format!("done: {}", describe_change(&change))
+            });
             // After a removal, the responding node may be the one that is exiting.
             if change.node.is_none() {
                 print_warnings(&api).await;
@@ -134,7 +138,7 @@ async fn run(mut body: Value, options: Options) -> Result<(), Error> {
         }
         let status = format_progress(&change);
         if last_status.as_ref() != Some(&status) {
-            output::note(format!("{:>6.1} s  {status}", started_at.elapsed().as_secs_f64()));
+            output::print_note(format!("{:>6.1} s  {status}", started_at.elapsed().as_secs_f64()));
         }
         if started_at.elapsed() > within {
             return Err(Error::ChangeIncomplete { status });
@@ -145,17 +149,17 @@ async fn run(mut body: Value, options: Options) -> Result<(), Error> {
 }
 
 /// Prints the warnings of `cluster status`, if it is available. The change has succeeded in any case.
-pub(super) async fn print_warnings(api: &Api) {
-    let reply = tokio::time::timeout(STATUS_TIMEOUT, api.call(Call::get("/v1/cluster"))).await;
+pub(super) async fn print_warnings(api: &ApiClient) {
+    let reply = tokio::time::timeout(STATUS_TIMEOUT, api.call(ApiRequest::get("/v1/cluster"))).await;
     if let Ok(Ok(status)) = reply.map(|reply| reply?.json::<ClusterStatus>()) {
-        for warning in cluster::warnings(&status) {
-            output::note(warning);
+        for warning in cluster::cluster_warnings(&status) {
+            output::print_note(warning);
         }
     }
 }
 
 /// Describes a change, such as `add nodes 4, 5, with 3 replicas per shard`.
-pub(super) fn describe(change: &ClusterChange) -> String {
+pub(super) fn describe_change(change: &ClusterChange) -> String {
     let added: Vec<u64> = change.nodes.iter().map(|node| node.id).collect();
     let action = match (change.node, added.as_slice()) {
         (Some(node), _) => format!("remove node {node}"),
@@ -171,13 +175,13 @@ pub(super) fn describe(change: &ClusterChange) -> String {
 }
 
 fn format_plan(change: &ClusterChange) -> String {
-    let heading = format!("dry run: {}", describe(change));
+    let heading = format!("dry run: {}", describe_change(change));
     if change.moves.is_empty() {
         return format!("{heading}\nno replica moves");
     }
     let mut table = Table::new(["shard", "from nodes", "to nodes"]);
     for ShardMove { shard, from, to, .. } in &change.moves {
-        table.row([shard, &format_ids(from), &format_ids(to)]);
+        table.push_row([shard, &format_ids(from), &format_ids(to)]);
     }
     let mut sections = vec![heading, table.render()];
     if change.moves.iter().any(|shard_move| shard_move.to.len() == 1) {
@@ -230,7 +234,7 @@ mod tests {
         let change =
             json!({ "nodes": [{ "id": 2 }, { "id": 3 }], "replicas": 3, "done": false, "moves": moves });
         let mut change: ClusterChange = serde_json::from_value(change).expect("a valid response");
-        assert_eq!(describe(&change), "add nodes 2, 3, with 3 replicas per shard");
+        assert_eq!(describe_change(&change), "add nodes 2, 3, with 3 replicas per shard");
         assert_eq!(
             format_progress(&change),
             "1 of 3 shards moved; shard 2: a new replica is 7 entries behind"

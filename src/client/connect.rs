@@ -15,15 +15,17 @@ pub(super) fn tls_config(urls: &[Uri], ca: Option<&Path>) -> Result<ClientConfig
     let uses_tls = urls.iter().any(|url| url.scheme() == Some(&Scheme::HTTPS));
     Ok(outbound::tls_config(match ca {
         Some(path) => load_roots(path)?,
-        None if uses_tls => outbound::system_roots().ok_or(Error::NoRoots)?,
+        None if uses_tls => outbound::system_roots().ok_or(Error::NoRootCertificates)?,
         None => RootCertStore::empty(),
     }))
 }
 
 fn load_roots(path: &Path) -> Result<RootCertStore, Error> {
     let mut roots = RootCertStore::empty();
-    for certificate in pem::certificates(path).map_err(|source| Error::Ca { source })? {
-        let invalid = |source| Error::Ca { source: crate::tls::Error::Key { path: path.to_owned(), source } };
+    for certificate in pem::read_certificates(path).map_err(|source| Error::InvalidCa { source })? {
+        let invalid = |source| Error::InvalidCa {
+            source: crate::tls::Error::UnusableKeyPair { path: path.to_owned(), source },
+        };
         roots.add(certificate).map_err(invalid)?;
     }
     Ok(roots)

@@ -14,20 +14,20 @@ use tokio_rustls::client::TlsStream;
 use tokio_util::either::Either;
 
 /// A plain or TLS connection to a node.
-pub(crate) type Stream = Either<TcpStream, TlsStream<TcpStream>>;
+pub(crate) type NodeStream = Either<TcpStream, TlsStream<TcpStream>>;
 
 /// A node's resolved address and TLS settings.
 #[derive(Clone, Debug)]
-pub(crate) struct Endpoint {
+pub(crate) struct NodeEndpoint {
     address: SocketAddr,
     /// The `Host` header value, which a proxy in front of the node may route by.
     host: String,
     tls: Option<(Arc<ClientConfig>, ServerName<'static>)>,
 }
 
-impl Endpoint {
+impl NodeEndpoint {
     /// Resolves `url`. `config` is used only if the scheme is `https`.
-    pub(super) async fn resolve(url: &Uri, config: &Arc<ClientConfig>) -> io::Result<Endpoint> {
+    pub(super) async fn resolve(url: &Uri, config: &Arc<ClientConfig>) -> io::Result<NodeEndpoint> {
         let uses_tls = url.scheme() == Some(&Scheme::HTTPS);
         let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
         let port = url.port_u16().unwrap_or(if uses_tls { 443 } else { 80 });
@@ -35,7 +35,7 @@ impl Endpoint {
         let address = tokio::net::lookup_host((host, port)).await?.next();
         let address = address.ok_or_else(|| io::Error::other("the host has no address"))?;
         let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
-        Ok(Endpoint { address, host: authority, tls: uses_tls.then(|| (Arc::clone(config), name)) })
+        Ok(NodeEndpoint { address, host: authority, tls: uses_tls.then(|| (Arc::clone(config), name)) })
     }
 
     /// Returns the `Host` header value.
@@ -44,7 +44,7 @@ impl Endpoint {
     }
 
     /// Opens a connection with `TCP_NODELAY` set.
-    pub(crate) async fn connect(&self) -> io::Result<Stream> {
+    pub(crate) async fn connect(&self) -> io::Result<NodeStream> {
         let stream = TcpStream::connect(self.address).await?;
         stream.set_nodelay(true)?;
         let Some((config, name)) = &self.tls else { return Ok(Either::Left(stream)) };
@@ -53,9 +53,9 @@ impl Endpoint {
     }
 }
 
-impl From<SocketAddr> for Endpoint {
+impl From<SocketAddr> for NodeEndpoint {
     /// Creates a plain HTTP endpoint.
-    fn from(address: SocketAddr) -> Endpoint {
-        Endpoint { address, host: address.to_string(), tls: None }
+    fn from(address: SocketAddr) -> NodeEndpoint {
+        NodeEndpoint { address, host: address.to_string(), tls: None }
     }
 }

@@ -7,13 +7,13 @@ use crate::config;
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
     #[error("--url {url}: {reason}; expected a URL such as http://127.0.0.1:8080")]
-    Url { url: String, reason: String },
+    InvalidUrl { url: String, reason: String },
     #[error("--ca: {source}")]
-    Ca { source: crate::tls::Error },
+    InvalidCa { source: crate::tls::Error },
     #[error("no trusted root certificates found; pass the cluster's CA certificate with --ca")]
-    NoRoots,
+    NoRootCertificates,
     #[error("FLASHSALE_TOKEN: {source}; set it to one of the cluster's tokens")]
-    Token { source: config::SecretError },
+    InvalidToken { source: config::SecretError },
     #[error(
         "no node gave a definite response ({reasons}); pass the HTTP address of a running node with --url, \
          which can be repeated"
@@ -27,7 +27,7 @@ pub(crate) enum Error {
     #[error("cannot parse the response from {url}: {reason}")]
     InvalidResponse { url: String, reason: String },
     #[error("--file {path}: {reason}; expected a JSON object, as for `PUT /v1/products/ID`", path = .path.display())]
-    ProductFile { path: PathBuf, reason: String },
+    InvalidProductFile { path: PathBuf, reason: String },
     #[error("node {new} has not replaced node {old} yet ({status}); run the same command again to resume")]
     ReplacementIncomplete { old: u64, new: u64, status: String },
     #[error(
@@ -38,7 +38,7 @@ pub(crate) enum Error {
         "the change has started, but no node reports its progress ({reasons}); run the same command with the --url \
          of a running node"
     )]
-    ChangeUnobserved { reasons: String },
+    ChangeProgressUnknown { reasons: String },
     #[error("{0}")]
     Usage(String),
     #[error(
@@ -50,7 +50,7 @@ pub(crate) enum Error {
     #[error("cannot write to {path}: {source}", path = .path.display())]
     Write { path: PathBuf, source: std::io::Error },
     #[error("cannot write to stdout: {source}")]
-    Output { source: std::io::Error },
+    WriteStdout { source: std::io::Error },
     #[error("no quorum for {shards}; restart the stopped nodes or restore the network between them")]
     NoQuorum { shards: String },
     #[error(
@@ -59,17 +59,17 @@ pub(crate) enum Error {
     )]
     NoLeader { node: u64, shards: String },
     #[error("the audit found {count} violations")]
-    Violations { count: usize },
+    AuditViolations { count: usize },
     #[error(transparent)]
     Config(#[from] Box<config::Error>),
     #[error("{path} has no [payment] section, so there is no provider to reconcile with", path = .path.display())]
     NoProvider { path: PathBuf },
     #[error("cannot create the payment provider client: {source}")]
-    Provider { source: crate::outbound::Error },
+    ProviderClient { source: crate::outbound::Error },
     #[error("{source}")]
-    Ledger { source: payment::reconcile::LedgerReadError },
+    LedgerRead { source: payment::reconcile::LedgerReadError },
     #[error("reconciliation found {count} differences")]
-    Differences { count: u64 },
+    ReconcileDifferences { count: u64 },
     #[error(transparent)]
     Backup(#[from] crate::backup::Error),
     #[error("cannot start a runtime: {source}")]
@@ -79,7 +79,10 @@ pub(crate) enum Error {
 impl Error {
     pub(crate) fn is_usage_error(&self) -> bool {
         match self {
-            Error::Url { .. } | Error::Token { .. } | Error::ProductFile { .. } | Error::Ca { .. } => true,
+            Error::InvalidUrl { .. }
+            | Error::InvalidToken { .. }
+            | Error::InvalidProductFile { .. }
+            | Error::InvalidCa { .. } => true,
             Error::Usage(_) | Error::Config(_) | Error::NoProvider { .. } => true,
             Error::Backup(error) => error.is_usage_error(),
             Error::Refused { code, .. } => code == "invalid_request",

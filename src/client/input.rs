@@ -6,7 +6,7 @@ use std::path::Path;
 
 /// Reads a file, or stdin for `-`. Reads at most one byte more than `bytes_max`, which is enough for a parser
 /// to reject an oversized file.
-pub(super) fn read(path: &Path, bytes_max: usize) -> io::Result<Vec<u8>> {
+pub(super) fn read_file_or_stdin(path: &Path, bytes_max: usize) -> io::Result<Vec<u8>> {
     let source: Box<dyn Read> =
         if path == Path::new("-") { Box::new(io::stdin()) } else { Box::new(File::open(path)?) };
     let mut bytes = Vec::new();

@@ -23,13 +23,13 @@ mod table;
 mod target;
 
 pub(crate) use access::draw::Command as DrawCommand;
-pub(crate) use api::{Api, Call};
+pub(crate) use api::{ApiClient, ApiRequest};
 use clap::Subcommand;
-pub(crate) use endpoint::{Endpoint, Stream};
+pub(crate) use endpoint::{NodeEndpoint, NodeStream};
 pub(crate) use error::Error;
 pub(crate) use path::product_path;
-pub(crate) use responses::{AuditReport, ClusterStatus, List, Order, Product, Refund, SinkList, Stock};
-pub(crate) use target::Target;
+pub(crate) use responses::{AuditReport, ClusterStatus, ListPage, Order, Product, Refund, SinkList, Stock};
+pub(crate) use target::ConnectionArgs;
 
 /// Commands that operate on a running cluster.
 #[derive(Debug, Subcommand)]

@@ -1,19 +1,19 @@
 //! `flashsale order`: lists, shows, exports, refunds and syncs orders, and records returns.
 
+mod csv_writer;
 mod export;
 mod query;
-mod sheet;
 
-use catalog::money::display;
+use catalog::money::format_with_currency;
 use clap::Subcommand;
-use query::{Charge, Dispute, Filter, OrderDetails, Pages};
+use query::{Dispute, OrderCharge, OrderDetails, OrderFilter, Paginator};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::product::fields::parse_minor_units;
-use super::responses::{List, Order, Refund};
+use super::responses::{ListPage, Order, Refund};
 use super::table::{self, Table};
-use super::{Api, Call, Error, Target, path};
+use super::{ApiClient, ApiRequest, ConnectionArgs, Error, path};
 use crate::output;
 
 /// Subcommands of `flashsale order`.
@@ -22,7 +22,7 @@ pub(crate) enum Command {
     /// Lists orders, newest first.
     List {
         #[command(flatten)]
-        filter: Filter,
+        filter: OrderFilter,
         /// Page size, from 1 to 100.
         #[arg(long, value_name = "N")]
         limit: Option<u16>,
@@ -30,14 +30,14 @@ pub(crate) enum Command {
         #[arg(long, value_name = "CURSOR")]
         after: Option<String>,
         #[command(flatten)]
-        target: Target,
+        target: ConnectionArgs,
     },
     /// Shows an order with its charges, dispute, metadata and refunds.
     Show {
         /// The order's id.
         id: String,
         #[command(flatten)]
-        target: Target,
+        target: ConnectionArgs,
     },
     Export(export::Args),
     /// Refunds an order through the payment provider, or records the shop's own refund if it was paid
@@ -52,7 +52,7 @@ pub(crate) enum Command {
         #[arg(long)]
         restock: bool,
         #[command(flatten)]
-        target: Target,
+        target: ConnectionArgs,
     },
     /// Puts returned units of an order back on sale. It refunds no money; use `refund` for that.
     Return {
@@ -62,7 +62,7 @@ pub(crate) enum Command {
         #[arg(long, value_name = "UNITS")]
         quantity: u32,
         #[command(flatten)]
-        target: Target,
+        target: ConnectionArgs,
     },
     /// Makes the cluster read an order's captured amount, refunds and disputes from the payment provider.
     ///
@@ -72,31 +72,35 @@ pub(crate) enum Command {
         /// The order's id.
         id: String,
         #[command(flatten)]
-        target: Target,
+        target: ConnectionArgs,
     },
 }
 
 pub(super) async fn run(command: Command) -> Result<(), Error> {
     match command {
         Command::List { filter, limit, after, target } => {
-            let call =
-                filter.list_call().query("limit", limit.map(|limit| limit.to_string())).query("after", after);
+            let call = filter
+                .list_request()
+                .query("limit", limit.map(|limit| limit.to_string()))
+                .query("after", after);
             target.call_and_print(call, format_list).await
         }
         Command::Show { id, target } => show(&id, &target).await,
         Command::Export(args) => export::run(args).await,
         Command::Refund { id, amount, restock, target } => {
             let body = json!({"amount": amount, "restock": restock});
-            target.call_and_print(Call::post(order_path(&id, "/refunds"), Some(body)), format_refund).await
+            target
+                .call_and_print(ApiRequest::post(order_path(&id, "/refunds"), Some(body)), format_refund)
+                .await
         }
         Command::Return { id, quantity, target } => {
-            let call = Call::post(order_path(&id, "/returns"), Some(json!({"quantity": quantity})));
+            let call = ApiRequest::post(order_path(&id, "/returns"), Some(json!({"quantity": quantity})));
             target.call_and_print(call, format_return).await
         }
         Command::Sync { id, target } => {
             let render =
                 |Order { id, .. }| format!("sync requested; `flashsale order show {id}` shows the result");
-            target.call_and_print(Call::post(order_path(&id, "/sync"), None), render).await
+            target.call_and_print(ApiRequest::post(order_path(&id, "/sync"), None), render).await
         }
     }
 }
@@ -105,7 +109,7 @@ fn order_path(id: &str, suffix: &str) -> String {
     format!("/v1/orders/{}{suffix}", path::encode_segment(id))
 }
 
-fn format_list(orders: List<OrderDetails>) -> String {
+fn format_list(orders: ListPage<OrderDetails>) -> String {
     let headings = [
         "order", "status", "units", "returned", "amount", "refunded", "dispute", "buyer", "created",
         "product", "sku",
@@ -114,11 +118,11 @@ fn format_list(orders: List<OrderDetails>) -> String {
     for OrderDetails { order, product_id, sku, returned_quantity, dispute, .. } in orders.data {
         let Order { id, status, quantity, buyer_id, created_at, currency, .. } = order;
         let [amount, refunded] =
-            [order.amount, order.refunded_amount].map(|amount| display(amount, &currency));
+            [order.amount, order.refunded_amount].map(|amount| format_with_currency(amount, &currency));
         let sku = sku.unwrap_or_default();
         let returned = returned_quantity.map(|units| units.to_string()).unwrap_or_default();
         let dispute = dispute.map(|dispute| dispute.status).unwrap_or_default();
-        table.row([
+        table.push_row([
             &id,
             &status,
             &quantity,
@@ -132,16 +136,16 @@ fn format_list(orders: List<OrderDetails>) -> String {
             &sku,
         ]);
     }
-    table::with_cursor(table.render(), orders.next_cursor.filter(|_| orders.has_more))
+    table::with_next_page_hint(table.render(), orders.next_cursor.filter(|_| orders.has_more))
 }
 
 fn format_refund(refund: Refund) -> String {
     let Refund { id, order_id, amount, currency, status } = refund;
-    format!("refund {id} of {} for order {order_id}: {status}", display(amount, &currency))
+    format!("refund {id} of {} for order {order_id}: {status}", format_with_currency(amount, &currency))
 }
 
 #[derive(Deserialize)]
-struct Return {
+struct ReturnResponse {
     id: String,
     order_id: String,
     quantity: u64,
@@ -149,7 +153,7 @@ struct Return {
     returned_quantity: u64,
 }
 
-fn format_return(Return { id, order_id, quantity, returned_quantity }: Return) -> String {
+fn format_return(ReturnResponse { id, order_id, quantity, returned_quantity }: ReturnResponse) -> String {
     format!("return {id} for order {order_id}: {quantity} back on sale, {returned_quantity} in total")
 }
 
@@ -163,9 +167,9 @@ struct RefundDetails {
     created_at: String,
 }
 
-async fn show(id: &str, target: &Target) -> Result<(), Error> {
-    let api = target.api()?;
-    let reply = api.call(Call::get(order_path(id, ""))).await?;
+async fn show(id: &str, target: &ConnectionArgs) -> Result<(), Error> {
+    let api = target.api_client()?;
+    let reply = api.call(ApiRequest::get(order_path(id, ""))).await?;
     let mut json = reply.body.clone();
     let order = reply.json()?;
     let (refunds, refunds_json) = match list_refunds(&api, id).await {
@@ -176,18 +180,19 @@ async fn show(id: &str, target: &Target) -> Result<(), Error> {
     .unzip();
     if target.json {
         json["refunds"] = refunds_json.into();
-        output::json(&json);
+        output::print_json(&json);
     } else {
-        output::line(format_details(order));
+        output::print_line(format_details(order));
         let refunds = refunds.map_or("upgrade the nodes to list refunds".to_owned(), format_refunds);
-        output::line(format_args!("\n{refunds}"));
+        output::print_line(format_args!("\n{refunds}"));
     }
     Ok(())
 }
 
 /// Returns an order's refunds, both parsed and as JSON.
-async fn list_refunds(api: &Api, id: &str) -> Result<(Vec<RefundDetails>, Vec<Value>), Error> {
-    let (mut pages, mut refunds) = (Pages::new(api, Call::get(order_path(id, "/refunds"))), Vec::new());
+async fn list_refunds(api: &ApiClient, id: &str) -> Result<(Vec<RefundDetails>, Vec<Value>), Error> {
+    let (mut pages, mut refunds) =
+        (Paginator::new(api, ApiRequest::get(order_path(id, "/refunds"))), Vec::new());
     while let Some(page) = pages.next().await? {
         refunds.extend(page);
     }
@@ -205,10 +210,10 @@ fn format_details(details: OrderDetails) -> String {
         ("sku", sku),
         ("units", Some(order.quantity.to_string())),
         ("returned", returned_quantity.map(|units| units.to_string())),
-        ("amount", Some(display(order.amount, currency))),
+        ("amount", Some(format_with_currency(order.amount, currency))),
         ("charges", charges.map(|charges| format_charges(&charges, currency))),
-        ("captured", order.captured_amount.map(|amount| display(amount, currency))),
-        ("refunded", Some(display(order.refunded_amount, currency))),
+        ("captured", order.captured_amount.map(|amount| format_with_currency(amount, currency))),
+        ("refunded", Some(format_with_currency(order.refunded_amount, currency))),
         ("capture", Some(order.capture)),
         ("dispute", dispute.map(|dispute| format_dispute(dispute, currency))),
         ("payment", order.payment_id),
@@ -219,14 +224,14 @@ fn format_details(details: OrderDetails) -> String {
     let fields = fields.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?)));
     let metadata = metadata.into_iter().map(|(key, value)| (format!("metadata.{key}"), value));
     let mut table = Table::new(["order", &order.id]);
-    fields.chain(metadata).for_each(|(name, value)| table.row([&name, &value]));
+    fields.chain(metadata).for_each(|(name, value)| table.push_row([&name, &value]));
     table.render()
 }
 
-fn format_charges(charges: &[Charge], currency: &str) -> String {
-    let format_charge = |Charge { kind, amount }: &Charge| {
+fn format_charges(charges: &[OrderCharge], currency: &str) -> String {
+    let format_charge = |OrderCharge { kind, amount }: &OrderCharge| {
         let sign = if *amount < 0 { "-" } else { "" };
-        format!("{kind} {sign}{}", display(amount.unsigned_abs(), currency))
+        format!("{kind} {sign}{}", format_with_currency(amount.unsigned_abs(), currency))
     };
     let charges: Vec<String> = charges.iter().map(format_charge).collect();
     if charges.is_empty() { "none".to_owned() } else { charges.join(", ") }
@@ -235,7 +240,11 @@ fn format_charges(charges: &[Charge], currency: &str) -> String {
 fn format_dispute(dispute: Dispute, currency: &str) -> String {
     let Dispute { id, status, open, reason, amount, evidence_due_by } = dispute;
     let deadline = evidence_due_by.filter(|_| open).map(|time| format!(", evidence due by {time}"));
-    format!("{id} of {} ({reason}): {status}{}", display(amount, currency), deadline.unwrap_or_default())
+    format!(
+        "{id} of {} ({reason}): {status}{}",
+        format_with_currency(amount, currency),
+        deadline.unwrap_or_default()
+    )
 }
 
 fn format_refunds(refunds: Vec<RefundDetails>) -> String {
@@ -245,9 +254,9 @@ fn format_refunds(refunds: Vec<RefundDetails>) -> String {
     let mut table = Table::new(["refund", "status", "amount", "source", "restock", "created", "failure"]);
     for RefundDetails { refund, source, restock, failure_reason, created_at } in refunds {
         let (amount, failure) =
-            (display(refund.amount, &refund.currency), failure_reason.unwrap_or_default());
+            (format_with_currency(refund.amount, &refund.currency), failure_reason.unwrap_or_default());
         let restock = if restock { "yes" } else { "no" };
-        table.row([&refund.id, &refund.status, &amount, &source, &restock, &created_at, &failure]);
+        table.push_row([&refund.id, &refund.status, &amount, &source, &restock, &created_at, &failure]);
     }
     table.render()
 }

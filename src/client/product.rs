@@ -7,14 +7,14 @@ mod import;
 
 use clap::{ArgGroup, Subcommand};
 use display::{format_list, format_product};
-use edit::{Precondition, PutArgs, UpdateArgs};
-use fields::{Schedule, sparse_object};
+use edit::{IfMatchArgs, PutArgs, UpdateArgs};
+use fields::{SaleScheduleArgs, object_without_empty_members};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::path::{encode_segment, product_path as path};
-use super::responses::Adjustment;
-use super::{Call, Error, Target};
+use super::responses::StockAdjustment;
+use super::{ApiRequest, ConnectionArgs, Error};
 
 /// Subcommands of `flashsale product`.
 #[derive(Debug, Subcommand)]
@@ -48,14 +48,14 @@ pub(crate) enum Command {
         #[arg(long, value_name = "CURSOR")]
         after: Option<String>,
         #[command(flatten)]
-        target: Target,
+        target: ConnectionArgs,
     },
     /// Shows a product.
     Show {
         /// The product's id.
         id: String,
         #[command(flatten)]
-        target: Target,
+        target: ConnectionArgs,
     },
     /// Changes a product's stock by a number of units, or sets it. Held and sold units cannot be removed.
     #[command(group = ArgGroup::new("units").required(true))]
@@ -78,36 +78,36 @@ pub(crate) enum Command {
         #[arg(long, value_name = "TEXT")]
         reason: String,
         #[command(flatten)]
-        precondition: Precondition,
+        precondition: IfMatchArgs,
         #[command(flatten)]
-        target: Target,
+        target: ConnectionArgs,
     },
     /// Stops new reservations for a product or a group. Existing holds and payments continue.
-    Pause(Selection),
+    Pause(ProductOrGroupArgs),
     /// Allows reservations for a paused product or group again.
-    Resume(Selection),
+    Resume(ProductOrGroupArgs),
     /// Sets when the sale of a product or a group opens or closes. A time that is not given is kept.
     #[command(group = ArgGroup::new("times").args(["opens_at", "closes_at"]).required(true).multiple(true))]
     Schedule {
         #[command(flatten)]
-        schedule: Schedule,
+        schedule: SaleScheduleArgs,
         #[command(flatten)]
-        selection: Selection,
+        selection: ProductOrGroupArgs,
     },
     /// Permanently removes a product from sale. Existing holds, payments and orders are unaffected.
     Archive {
         /// The product's id.
         id: String,
         #[command(flatten)]
-        precondition: Precondition,
+        precondition: IfMatchArgs,
         #[command(flatten)]
-        target: Target,
+        target: ConnectionArgs,
     },
 }
 
 /// One product, or all products of a group.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Selection {
+pub(crate) struct ProductOrGroupArgs {
     /// The product's id.
     #[arg(required_unless_present = "group")]
     id: Option<String>,
@@ -115,9 +115,9 @@ pub(crate) struct Selection {
     #[arg(long, conflicts_with_all = ["id", "if_match"])]
     group: Option<String>,
     #[command(flatten)]
-    precondition: Precondition,
+    precondition: IfMatchArgs,
     #[command(flatten)]
-    target: Target,
+    target: ConnectionArgs,
 }
 
 /// The response to a change of all products in a group.
@@ -128,11 +128,11 @@ struct GroupChangeCounts {
     skipped: u64,
 }
 
-impl Selection {
+impl ProductOrGroupArgs {
     /// Posts to `action`, such as `/pause`, under the path of the group or product. A single product has no
     /// `/schedule` route, so its `body` is sent with PATCH instead.
     async fn send(self, action: &str, body: Option<Value>) -> Result<(), Error> {
-        let Selection { precondition, target, .. } = self;
+        let ProductOrGroupArgs { precondition, target, .. } = self;
         let id = self.id.unwrap_or_default();
         match (self.group, body) {
             (Some(group), body) => {
@@ -141,16 +141,23 @@ impl Selection {
                         "{group}: {changed} of {products} products changed, {skipped} skipped (archived or frozen)"
                     )
                 };
-                let call = Call::post(format!("/v1/groups/{}{action}", encode_segment(&group)), body);
+                let call = ApiRequest::post(format!("/v1/groups/{}{action}", encode_segment(&group)), body);
                 target.call_and_print(call, render).await
             }
             (None, Some(body)) => {
-                edit::write_and_print(&target, &id, precondition.apply(Call::patch(path(&id, ""), body)))
-                    .await
+                edit::write_and_print(
+                    &target,
+                    &id,
+                    precondition.add_if_match_header(ApiRequest::patch(path(&id, ""), body)),
+                )
+                .await
             }
             (None, None) => {
                 target
-                    .call_and_print(precondition.apply(Call::post(path(&id, action), None)), format_product)
+                    .call_and_print(
+                        precondition.add_if_match_header(ApiRequest::post(path(&id, action), None)),
+                        format_product,
+                    )
                     .await
             }
         }
@@ -164,38 +171,43 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
         Command::Update(args) => edit::update(args).await,
         Command::List { sku, group, limit, after, target } => {
             let sku = match sku {
-                Some(sku) => Some(stored_sku(&target, sku).await?),
+                Some(sku) => Some(resolve_stored_sku(&target, sku).await?),
                 None => None,
             };
-            let call = Call::get("/v1/products").query("limit", limit.map(|limit| limit.to_string()));
+            let call = ApiRequest::get("/v1/products").query("limit", limit.map(|limit| limit.to_string()));
             let call = call.query("after", after).query("sku", sku).query("group", group);
             target.call_and_print(call, format_list).await
         }
-        Command::Show { id, target } => target.call_and_print(Call::get(path(&id, "")), format_product).await,
+        Command::Show { id, target } => {
+            target.call_and_print(ApiRequest::get(path(&id, "")), format_product).await
+        }
         Command::Adjust { id, delta, total, on_hand, expected_sold, reason, precondition, target } => {
-            let body = sparse_object([
+            let body = object_without_empty_members([
                 ("delta", json!(delta)),
                 ("total", json!(total)),
                 ("on_hand", json!(on_hand)),
                 ("expected_sold", json!(expected_sold)),
                 ("reason", json!(reason)),
             ]);
-            let call = Call::post(path(&id, "/stock-adjustments"), Some(body));
-            let render = |adjustment: Adjustment| {
+            let call = ApiRequest::post(path(&id, "/stock-adjustments"), Some(body));
+            let render = |adjustment: StockAdjustment| {
                 format!("{id}: {:+} units ({})", adjustment.delta, adjustment.reason)
             };
-            target.call_and_print(precondition.apply(call), render).await
+            target.call_and_print(precondition.add_if_match_header(call), render).await
         }
         Command::Pause(selection) => selection.send("/pause", None).await,
         Command::Resume(selection) => selection.send("/resume", None).await,
         Command::Schedule { schedule, selection } => {
             let mut body = json!({});
-            schedule.apply(&mut body)?;
+            schedule.apply_to_body(&mut body)?;
             selection.send("/schedule", Some(body)).await
         }
         Command::Archive { id, precondition, target } => {
             target
-                .call_and_print(precondition.apply(Call::post(path(&id, "/archive"), None)), format_product)
+                .call_and_print(
+                    precondition.add_if_match_header(ApiRequest::post(path(&id, "/archive"), None)),
+                    format_product,
+                )
                 .await
         }
     }
@@ -203,11 +215,12 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
 
 /// Returns `sku` as given if a product has it, otherwise in Unicode NFC. Imports normalize SKUs to NFC, while
 /// the API stores them unchanged.
-async fn stored_sku(target: &Target, sku: String) -> Result<String, Error> {
-    let normalized = catalog::text::nfc(&sku).into_owned();
+async fn resolve_stored_sku(target: &ConnectionArgs, sku: String) -> Result<String, Error> {
+    let normalized = catalog::text::to_nfc(&sku).into_owned();
     if normalized == sku {
         return Ok(sku);
     }
-    let exact_matches = target.api()?.call(Call::get("/v1/products").query("sku", Some(sku.clone()))).await?;
+    let exact_matches =
+        target.api_client()?.call(ApiRequest::get("/v1/products").query("sku", Some(sku.clone()))).await?;
     Ok(if exact_matches.body["data"][0].is_null() { normalized } else { sku })
 }

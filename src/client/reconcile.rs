@@ -1,6 +1,6 @@
 //! `flashsale reconcile`: compares orders with the payment provider's ledger.
 
-mod records;
+mod order_source;
 mod report;
 
 use std::collections::HashMap;
@@ -8,13 +8,13 @@ use std::path::PathBuf;
 use std::time::SystemTime;
 
 use jiff::tz::TimeZone;
+use order_source::unix_secs;
 use payment::Provider;
-use payment::client::{Call, CallOutcome, Object};
-use payment::reconcile::{Difference, Period, ReconcileError};
-use records::unix_secs;
+use payment::client::{CallOutcome, ProviderCall, ProviderObject};
+use payment::reconcile::{Difference, ReconcileError, ReconcilePeriod};
 use tokio_util::sync::CancellationToken;
 
-use super::{Error, Target};
+use super::{ConnectionArgs, Error};
 use crate::config::Config;
 use crate::outbound;
 
@@ -43,7 +43,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "ZONE", value_parser = catalog::time::parse_zone)]
     timezone: Option<TimeZone>,
     #[command(flatten)]
-    target: Target,
+    target: ConnectionArgs,
 }
 
 pub(super) async fn run(args: Args) -> Result<(), Error> {
@@ -51,14 +51,15 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     let proxy = config.outbound.proxy;
     let payment_config = config.payment.ok_or(Error::NoProvider { path: args.config })?;
     let transport = outbound::provider_transport(&payment_config, proxy.as_ref());
-    let provider = Provider::new(transport.map_err(|source| Error::Provider { source })?, &payment_config);
+    let provider =
+        Provider::new(transport.map_err(|source| Error::ProviderClient { source })?, &payment_config);
     let since = args.since.map(|text| catalog::time::parse(&text, args.timezone.as_ref())).transpose();
     let since = since.map_err(|error| Error::Usage(format!("--since: {error}")))?;
     let since = since.map_or(0, |since| u64::try_from(since.as_second()).unwrap_or(0));
     let read_from = since.saturating_sub(LOOKBACK_SECS);
-    let api = args.target.api()?;
-    let sales = records::list_sales(&api, read_from, since).await?;
-    let period = Period { since: read_from, until: unix_secs(SystemTime::now()) };
+    let api = args.target.api_client()?;
+    let sales = order_source::list_sale_records(&api, read_from, since).await?;
+    let period = ReconcilePeriod { since: read_from, until: unix_secs(SystemTime::now()) };
     let mut currencies =
         sales.iter().map(|sale| (sale.intent.to_string(), sale.price.currency.to_string())).collect();
     let result = payment::reconcile::reconcile(&provider, sales, &api, period).await;
@@ -69,17 +70,19 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     }
     provider.shutdown().await;
     let result = result.map_err(|failure| match failure {
-        ReconcileError::Ledger(source) => Error::Ledger { source },
+        ReconcileError::Ledger(source) => Error::LedgerRead { source },
         ReconcileError::Orders(error) => error,
     })?;
     if args.target.json {
-        crate::output::json(&report::to_json(&result));
+        crate::output::print_json(&report::to_json(&result));
     } else {
-        crate::output::line(report::to_text(&result, &currencies));
+        crate::output::print_line(report::to_text(&result, &currencies));
     }
     match result.is_clean() {
         true => Ok(()),
-        false => Err(Error::Differences { count: result.differences.len() as u64 + result.unlisted }),
+        false => Err(Error::ReconcileDifferences {
+            count: result.differences.len() as u64 + result.unlisted_difference_count,
+        }),
     }
 }
 
@@ -97,8 +100,8 @@ async fn add_currencies(
             && let Ok(id) = intent.parse()
         {
             let outcome =
-                provider.call(&Call::get_intent(account, &id), None, &CancellationToken::new()).await;
-            let CallOutcome::Success(Object::Intent(payment)) = outcome else { return };
+                provider.call(&ProviderCall::get_intent(account, &id), None, &CancellationToken::new()).await;
+            let CallOutcome::Success(ProviderObject::Intent(payment)) = outcome else { return };
             currencies.extend(payment.currency.map(|currency| (intent.clone(), currency)));
         }
     }

@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use super::responses::{Replacement, ReplacementShard};
-use super::{Call, Error, Target, cluster_change};
+use super::responses::{ReplacementStatus, ShardReplacementStatus};
+use super::{ApiRequest, ConnectionArgs, Error, cluster_change};
 use crate::output;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
@@ -35,7 +35,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = parse_duration)]
     within: Duration,
     #[command(flatten)]
-    target: Target,
+    target: ConnectionArgs,
 }
 
 pub(super) fn parse_duration(text: &str) -> Result<Duration, humantime::DurationError> {
@@ -45,21 +45,22 @@ pub(super) fn parse_duration(text: &str) -> Result<Duration, humantime::Duration
 /// Drives the replacement to completion, printing progress to stderr.
 pub(super) async fn run(args: Args) -> Result<(), Error> {
     let Args { old, new, peer, within, target } = args;
-    let api = target.api()?;
-    let call = Call::put(format!("/v1/cluster/nodes/{old}/replacement"), json!({ "new": new, "peer": peer }));
+    let api = target.api_client()?;
+    let call =
+        ApiRequest::put(format!("/v1/cluster/nodes/{old}/replacement"), json!({ "new": new, "peer": peer }));
     let (started_at, mut last_status) = (Instant::now(), String::new());
     loop {
         let reply = api.call(call.clone()).await?;
-        let text = reply.text.clone();
-        let progress: Replacement = reply.json()?;
+        let text = reply.raw_body.clone();
+        let progress: ReplacementStatus = reply.json()?;
         let status = format_progress(&progress);
         if status != last_status {
-            output::note(format!("{:>6.1} s  {status}", started_at.elapsed().as_secs_f64()));
+            output::print_note(format!("{:>6.1} s  {status}", started_at.elapsed().as_secs_f64()));
             last_status.clone_from(&status);
         }
         if progress.done {
             let message = format!("node {new} has replaced node {old} in every shard");
-            output::line(if target.json { text } else { message });
+            output::print_line(if target.json { text } else { message });
             cluster_change::print_warnings(&api).await;
             return Ok(());
         }
@@ -71,7 +72,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
 }
 
 /// Formats progress as one line: the number of finished shards and the stage of the first unfinished one.
-fn format_progress(progress: &Replacement) -> String {
+fn format_progress(progress: &ReplacementStatus) -> String {
     let (done, total) =
         (progress.shards.iter().filter(|shard| is_done(shard)).count(), progress.shards.len());
     let detail =
@@ -80,11 +81,11 @@ fn format_progress(progress: &Replacement) -> String {
     detail.map_or_else(|| summary.clone(), |detail| format!("{summary}; {detail}"))
 }
 
-fn is_done(shard: &ReplacementShard) -> bool {
+fn is_done(shard: &ShardReplacementStatus) -> bool {
     shard.stage == "done"
 }
 
-fn describe_stage(shard: &ReplacementShard) -> String {
+fn describe_stage(shard: &ShardReplacementStatus) -> String {
     let id = shard.id;
     match (shard.stage.as_str(), &shard.reason, shard.behind) {
         ("catching_up", _, Some(behind)) => format!("shard {id}: the new node is {behind} entries behind"),
@@ -101,14 +102,14 @@ fn describe_stage(shard: &ReplacementShard) -> String {
 mod tests {
     use super::*;
 
-    fn shard(id: u16, stage: &str) -> ReplacementShard {
-        ReplacementShard { id, stage: stage.to_owned(), behind: Some(7), reason: None }
+    fn shard(id: u16, stage: &str) -> ShardReplacementStatus {
+        ShardReplacementStatus { id, stage: stage.to_owned(), behind: Some(7), reason: None }
     }
 
     #[test]
     fn progress_shows_first_unfinished_shard() {
         let shards = vec![shard(0, "done"), shard(1, "catching_up"), shard(2, "adding")];
-        let mut progress = Replacement { done: false, shards, waiting: None };
+        let mut progress = ReplacementStatus { done: false, shards, waiting: None };
         assert_eq!(
             format_progress(&progress),
             "1 of 3 shards done; shard 1: the new node is 7 entries behind"

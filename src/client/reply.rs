@@ -10,33 +10,33 @@ use super::connect::root_cause;
 
 /// A complete response from a node.
 #[derive(Clone, Debug)]
-pub(crate) struct Reply {
+pub(crate) struct ApiResponse {
     /// The URL of the node that responded.
     pub(super) url: String,
     pub(crate) status: u16,
     /// The parsed body, or null if it is empty or not JSON.
     pub(super) body: Value,
     /// The raw body.
-    pub(super) text: String,
+    pub(super) raw_body: String,
 }
 
-impl Reply {
+impl ApiResponse {
     /// Reads the whole response body.
-    pub(super) async fn receive(node: &Uri, response: Response) -> Result<Reply, String> {
+    pub(super) async fn receive(node: &Uri, response: Response) -> Result<ApiResponse, String> {
         let status = response.status().as_u16();
         let bytes = response.bytes().await.map_err(|error| root_cause(&error))?;
-        let text = String::from_utf8_lossy(&bytes).into_owned();
-        let body = serde_json::from_str(&text).unwrap_or(Value::Null);
-        Ok(Reply { url: node.to_string(), status, body, text })
+        let raw_body = String::from_utf8_lossy(&bytes).into_owned();
+        let body = serde_json::from_str(&raw_body).unwrap_or(Value::Null);
+        Ok(ApiResponse { url: node.to_string(), status, body, raw_body })
     }
 
     /// Converts a non-2xx response into an error. `resource` names the requested item in a 404 message.
-    pub(super) fn error_for_status(self, resource: &str) -> Result<Reply, Error> {
+    pub(super) fn error_for_status(self, resource: &str) -> Result<ApiResponse, Error> {
         if (200..300).contains(&self.status) {
             return Ok(self);
         }
         let field = |name: &str| self.body.get(name).and_then(Value::as_str).map(str::to_owned);
-        let detail = field("detail").or_else(|| field("title")).unwrap_or_else(|| self.text.clone());
+        let detail = field("detail").or_else(|| field("title")).unwrap_or_else(|| self.raw_body.clone());
         let detail = match self.status {
             401 => format!("{detail}; the token is read from FLASHSALE_TOKEN"),
             404 => format!("{resource}: {detail}"),

@@ -6,7 +6,7 @@ use serde::Deserialize;
 
 /// A page of a list.
 #[derive(Debug, Deserialize)]
-pub(crate) struct List<T> {
+pub(crate) struct ListPage<T> {
     pub(crate) data: Vec<T>,
     pub(crate) has_more: bool,
     pub(crate) next_cursor: Option<String>,
@@ -41,7 +41,7 @@ pub(crate) struct Refund {
 }
 
 #[derive(Debug, Deserialize)]
-pub(crate) struct Adjustment {
+pub(crate) struct StockAdjustment {
     pub(crate) delta: i64,
     pub(crate) reason: String,
 }
@@ -51,14 +51,14 @@ pub(crate) struct Adjustment {
 pub(crate) struct ClusterStatus {
     pub(crate) name: String,
     pub(crate) answered_by: u64,
-    pub(crate) nodes: Vec<Node>,
-    pub(crate) shards: Vec<Shard>,
+    pub(crate) nodes: Vec<NodeStatus>,
+    pub(crate) shards: Vec<ShardStatus>,
     /// The change in progress.
     pub(crate) change: Option<ClusterChange>,
 }
 
 #[derive(Debug, Deserialize)]
-pub(crate) struct Node {
+pub(crate) struct NodeStatus {
     pub(crate) id: u64,
     pub(crate) http: String,
     pub(crate) peer: String,
@@ -72,17 +72,17 @@ pub(crate) struct Node {
 }
 
 #[derive(Debug, Deserialize)]
-pub(crate) struct Shard {
+pub(crate) struct ShardStatus {
     pub(crate) id: u16,
     pub(crate) leader: Option<u64>,
     pub(crate) term: u64,
-    pub(crate) members: Vec<Member>,
-    pub(crate) replicas: Vec<Replica>,
+    pub(crate) members: Vec<ShardMember>,
+    pub(crate) replicas: Vec<ReplicaStatus>,
 }
 
 /// A member of a shard's Raft group.
 #[derive(Debug, Deserialize)]
-pub(crate) struct Member {
+pub(crate) struct ShardMember {
     pub(crate) node: u64,
     pub(crate) role: String,
 }
@@ -119,16 +119,16 @@ pub(crate) struct ShardMove {
 }
 
 #[derive(Debug, Deserialize)]
-pub(crate) struct Replacement {
+pub(crate) struct ReplacementStatus {
     pub(crate) done: bool,
-    pub(crate) shards: Vec<ReplacementShard>,
+    pub(crate) shards: Vec<ShardReplacementStatus>,
     /// The condition that the replacement is waiting for.
     pub(crate) waiting: Option<String>,
 }
 
 /// One shard's progress in a node replacement.
 #[derive(Debug, Deserialize)]
-pub(crate) struct ReplacementShard {
+pub(crate) struct ShardReplacementStatus {
     pub(crate) id: u16,
     pub(crate) stage: String,
     /// The number of log entries that the new node lacks.
@@ -137,7 +137,7 @@ pub(crate) struct ReplacementShard {
 }
 
 #[derive(Debug, Deserialize)]
-pub(crate) struct Replica {
+pub(crate) struct ReplicaStatus {
     pub(crate) node: u64,
     pub(crate) applied_index: u64,
     pub(crate) lag: u64,
@@ -177,17 +177,17 @@ pub(crate) struct PaymentAudit {
 /// Counts of provider payments by state.
 #[derive(Debug, Default, Deserialize)]
 pub(crate) struct PaymentCounts {
-    pub(crate) orders: ChargedOrders,
+    pub(crate) orders: CaptureStatusCounts,
     pub(crate) paying: u64,
-    pub(crate) refunds: OpenRefunds,
+    pub(crate) refunds: OpenRefundCounts,
     /// Captured and refunded amounts for each currency.
     pub(crate) takings: Vec<CurrencyTotals>,
-    pub(crate) alarms: Alarms,
+    pub(crate) alarms: AlarmCounts,
 }
 
 /// Counts of the orders paid through the provider, by capture status.
 #[derive(Debug, Default, Deserialize)]
-pub(crate) struct ChargedOrders {
+pub(crate) struct CaptureStatusCounts {
     pub(crate) pending: u64,
     pub(crate) captured: u64,
     pub(crate) failed: u64,
@@ -195,7 +195,7 @@ pub(crate) struct ChargedOrders {
 
 /// Counts of refunds that have not succeeded.
 #[derive(Debug, Default, Deserialize)]
-pub(crate) struct OpenRefunds {
+pub(crate) struct OpenRefundCounts {
     pub(crate) pending: u64,
     pub(crate) failed: u64,
 }
@@ -212,7 +212,7 @@ pub(crate) struct CurrencyTotals {
 
 /// Counts of open alarms by kind. An alarm marks a payment that needs an operator's attention.
 #[derive(Debug, Default, Deserialize)]
-pub(crate) struct Alarms {
+pub(crate) struct AlarmCounts {
     /// Payments whose units were released before their cancellation was confirmed.
     pub(crate) unsettled: u64,
     /// Payments that were captured without an order and are being refunded.
@@ -238,23 +238,23 @@ pub(crate) struct OpenAlarm {
 
 #[derive(Debug, Deserialize)]
 pub(crate) struct SinkList {
-    pub(crate) sinks: Vec<Sink>,
+    pub(crate) sinks: Vec<SinkStatus>,
 }
 
 /// The status of event delivery to a webhook or a sink (a PostgreSQL database or Kafka cluster).
 #[derive(Debug, Deserialize)]
-pub(crate) struct Sink {
+pub(crate) struct SinkStatus {
     pub(crate) name: String,
     #[serde(rename = "type")]
     pub(crate) kind: String,
     pub(crate) lag_events: u64,
     pub(crate) lag_seconds: f64,
     pub(crate) missed_events: u64,
-    pub(crate) shards: Vec<SinkShard>,
+    pub(crate) shards: Vec<SinkShardStatus>,
 }
 
 #[derive(Debug, Deserialize)]
-pub(crate) struct SinkShard {
+pub(crate) struct SinkShardStatus {
     pub(crate) shard: u16,
     pub(crate) leader: Option<u64>,
     pub(crate) failures: u64,

@@ -8,9 +8,9 @@ use jiff::tz::TimeZone;
 use serde::Deserialize;
 use serde_json::json;
 
-use super::responses::{Sink, SinkList, SinkShard};
+use super::responses::{SinkList, SinkShardStatus, SinkStatus};
 use super::table::Table;
-use super::{Call, Error, Target, path};
+use super::{ApiRequest, ConnectionArgs, Error, path};
 
 /// Subcommands of `flashsale sink`.
 #[derive(Debug, Subcommand)]
@@ -18,7 +18,7 @@ pub(crate) enum Command {
     /// Shows how far each webhook and sink is behind, and why delivery fails.
     Status {
         #[command(flatten)]
-        target: Target,
+        target: ConnectionArgs,
     },
     /// Moves a webhook's or sink's delivery position, to deliver events again or to skip them.
     ///
@@ -34,33 +34,35 @@ pub(crate) enum Command {
         #[arg(long, value_name = "ZONE", value_parser = catalog::time::parse_zone)]
         timezone: Option<TimeZone>,
         #[command(flatten)]
-        target: Target,
+        target: ConnectionArgs,
     },
 }
 
 #[derive(Deserialize)]
-struct Replay {
+struct ReplayResponse {
     name: String,
     events: u64,
 }
 
 pub(super) async fn run(command: Command) -> Result<(), Error> {
     match command {
-        Command::Status { target } => target.call_and_print(Call::get("/v1/sinks"), format_status).await,
+        Command::Status { target } => {
+            target.call_and_print(ApiRequest::get("/v1/sinks"), format_status).await
+        }
         Command::Replay { name, from, timezone, target } => {
-            let from = parse_position(&from, timezone.as_ref(), Timestamp::now())
+            let from = parse_replay_position(&from, timezone.as_ref(), Timestamp::now())
                 .map_err(|reason| Error::Usage(format!("--from: {reason}")))?;
             let path = format!("/v1/sinks/{}/replay", path::encode_segment(&name));
-            let render = |Replay { name, events }| {
+            let render = |ReplayResponse { name, events }| {
                 format!("{name} continues from {from}, {events} events behind; see `flashsale sink status`")
             };
-            target.call_and_print(Call::post(path, Some(json!({ "from": from }))), render).await
+            target.call_and_print(ApiRequest::post(path, Some(json!({ "from": from }))), render).await
         }
     }
 }
 
 /// Converts `--from` to the API's `oldest`, `now` or RFC 3339 time.
-fn parse_position(text: &str, zone: Option<&TimeZone>, now: Timestamp) -> Result<String, String> {
+fn parse_replay_position(text: &str, zone: Option<&TimeZone>, now: Timestamp) -> Result<String, String> {
     let text = text.trim();
     if text.eq_ignore_ascii_case("oldest") || text.eq_ignore_ascii_case("now") {
         return Ok(text.to_ascii_lowercase());
@@ -87,19 +89,19 @@ fn format_status(SinkList { sinks }: SinkList) -> String {
     let mut summary = Table::new(["name", "type", "state", "events behind", "time behind", "missed"]);
     let mut problems = Table::new(["name", "shard", "failures", "error"]);
     let mut has_problems = false;
-    for Sink { name, kind, lag_events, lag_seconds, missed_events, shards } in &sinks {
+    for SinkStatus { name, kind, lag_events, lag_seconds, missed_events, shards } in &sinks {
         let mut state = if *lag_events == 0 { "up to date" } else { "delivering" };
-        for (shard, problem) in shards.iter().filter_map(|shard| Some((shard, problem(shard)?))) {
+        for (shard, problem) in shards.iter().filter_map(|shard| Some((shard, delivery_problem(shard)?))) {
             (state, has_problems) = ("failing", true);
-            problems.row([name, &shard.shard, &shard.failures, &problem]);
+            problems.push_row([name, &shard.shard, &shard.failures, &problem]);
         }
         let lag = Duration::try_from_secs_f64(lag_seconds.round()).unwrap_or_default();
-        summary.row([name, kind, &state, lag_events, &humantime::format_duration(lag), missed_events]);
+        summary.push_row([name, kind, &state, lag_events, &humantime::format_duration(lag), missed_events]);
     }
     if has_problems { format!("{}\n\n{}", summary.render(), problems.render()) } else { summary.render() }
 }
 
-fn problem(shard: &SinkShard) -> Option<&str> {
+fn delivery_problem(shard: &SinkShardStatus) -> Option<&str> {
     shard.error.as_deref().or(shard.leader.is_none().then_some("the shard has no leader"))
 }
 
@@ -119,12 +121,15 @@ mod tests {
             ("100y-ago", "1970-01-01T00:00:00Z"),
             ("2030-11-27T10:00:00+01:00", "2030-11-27T09:00:00Z"),
         ] {
-            assert_eq!(parse_position(text, None, now).as_deref(), Ok(expected), "{text}");
+            assert_eq!(parse_replay_position(text, None, now).as_deref(), Ok(expected), "{text}");
         }
         for (text, remedy) in
             [("0", "2h-ago"), ("600", "2h-ago"), ("ago", "2h-ago"), ("2030-11-27", "--timezone")]
         {
-            assert!(parse_position(text, None, now).is_err_and(|reason| reason.contains(remedy)), "{text}");
+            assert!(
+                parse_replay_position(text, None, now).is_err_and(|reason| reason.contains(remedy)),
+                "{text}"
+            );
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use crate::output::escape;
+use crate::output::escape_for_terminal;
 
 /// A table whose first row holds the headings.
 pub(super) struct Table<const COLUMNS: usize> {
@@ -15,8 +15,8 @@ impl<const COLUMNS: usize> Table<COLUMNS> {
     }
 
     /// Appends a row. Cells are escaped here so that column widths match what is printed.
-    pub(super) fn row(&mut self, cells: [&dyn Display; COLUMNS]) {
-        self.rows.push(cells.map(|cell| escape(&cell.to_string())));
+    pub(super) fn push_row(&mut self, cells: [&dyn Display; COLUMNS]) {
+        self.rows.push(cells.map(|cell| escape_for_terminal(&cell.to_string())));
     }
 
     /// Renders the table, fitting each column to its widest cell and right-aligning numeric columns.
@@ -39,15 +39,15 @@ impl<const COLUMNS: usize> Table<COLUMNS> {
 }
 
 /// Renders one line per label and value, with the values aligned.
-pub(super) fn labeled(rows: impl Iterator<Item = (&'static str, String)>) -> String {
+pub(super) fn render_labeled_values(rows: impl Iterator<Item = (&'static str, String)>) -> String {
     let rows: Vec<_> = rows.collect();
     let width = rows.iter().map(|(label, _)| label.len()).max().unwrap_or(0);
-    let lines = rows.iter().map(|(label, value)| format!("{label:<width$}  {}", escape(value)));
+    let lines = rows.iter().map(|(label, value)| format!("{label:<width$}  {}", escape_for_terminal(value)));
     lines.collect::<Vec<_>>().join("\n")
 }
 
 /// Appends the `--after` hint for the next page, if there is one.
-pub(super) fn with_cursor(table: String, cursor: Option<String>) -> String {
+pub(super) fn with_next_page_hint(table: String, cursor: Option<String>) -> String {
     match cursor {
         Some(cursor) => format!("{table}\nmore: --after {cursor}"),
         None => table,
@@ -61,15 +61,15 @@ mod tests {
     #[test]
     fn numeric_columns_are_right_aligned() {
         let mut table = Table::new(["id", "sold"]);
-        table.row([&"a", &7]);
-        table.row([&"longer", &1234]);
+        table.push_row([&"a", &7]);
+        table.push_row([&"longer", &1234]);
         assert_eq!(table.render(), "id      sold\na          7\nlonger  1234");
     }
 
     #[test]
     fn a_cell_cannot_add_a_row() {
         let mut table = Table::new(["id", "n"]);
-        table.row([&"a\nb", &7]);
+        table.push_row([&"a\nb", &7]);
         assert_eq!(table.render(), "id    n\na\\nb  7");
     }
 

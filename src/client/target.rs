@@ -2,13 +2,13 @@
 
 use std::path::PathBuf;
 
-use super::{Api, Call, Error};
+use super::{ApiClient, ApiRequest, Error};
 use crate::config::Secret;
 use crate::output;
 
 /// Connection and output options shared by the admin commands.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Target {
+pub(crate) struct ConnectionArgs {
     /// A node's URL. Repeat the flag, or separate URLs with commas or spaces: if a node does not respond, the
     /// request is retried on the next with the same idempotency key. The token is read from FLASHSALE_TOKEN.
     #[arg(
@@ -26,39 +26,39 @@ pub(crate) struct Target {
     pub(crate) json: bool,
 }
 
-impl Target {
+impl ConnectionArgs {
     /// Returns a client for the nodes given by `--url`.
-    pub(crate) fn api(&self) -> Result<Api, Error> {
-        self.api_at(&self.urls)
+    pub(crate) fn api_client(&self) -> Result<ApiClient, Error> {
+        self.api_client_for(&self.urls)
     }
 
     /// Returns a client for `urls`, with the same token and CA.
-    pub(crate) fn api_at(&self, urls: &[String]) -> Result<Api, Error> {
-        Api::new(&split_urls(urls), Target::token()?, self.ca.as_deref())
+    pub(crate) fn api_client_for(&self, urls: &[String]) -> Result<ApiClient, Error> {
+        ApiClient::new(&split_urls(urls), ConnectionArgs::token_from_env()?, self.ca.as_deref())
     }
 
     /// Returns each node's URL with a client for that node alone.
-    pub(crate) fn node_apis(&self) -> Result<Vec<(String, Api)>, Error> {
-        let node_api = |url: String| Ok((url.clone(), self.api_at(&[url])?));
+    pub(crate) fn api_client_per_node(&self) -> Result<Vec<(String, ApiClient)>, Error> {
+        let node_api = |url: String| Ok((url.clone(), self.api_client_for(&[url])?));
         split_urls(&self.urls).into_iter().map(node_api).collect()
     }
 
     /// Reads the API token from `FLASHSALE_TOKEN`.
-    pub(crate) fn token() -> Result<Option<Secret>, Error> {
+    pub(crate) fn token_from_env() -> Result<Option<Secret>, Error> {
         match std::env::var("FLASHSALE_TOKEN") {
             Err(_) => Ok(None),
-            Ok(token) => Secret::new(token.trim()).map(Some).map_err(|source| Error::Token { source }),
+            Ok(token) => Secret::new(token.trim()).map(Some).map_err(|source| Error::InvalidToken { source }),
         }
     }
 
     /// Sends a request and prints the response: raw with `--json`, otherwise formatted by `render`.
     pub(super) async fn call_and_print<T: serde::de::DeserializeOwned>(
         &self,
-        call: Call,
+        call: ApiRequest,
         render: impl FnOnce(T) -> String,
     ) -> Result<(), Error> {
-        let reply = self.api()?.call(call).await?;
-        output::line(if self.json { reply.text } else { render(reply.json()?) });
+        let reply = self.api_client()?.call(call).await?;
+        output::print_line(if self.json { reply.raw_body } else { render(reply.json()?) });
         Ok(())
     }
 }

@@ -2,11 +2,11 @@
 
 use serde::Deserialize;
 
+use super::deserializers::non_empty_items;
 use super::error::Error;
 use super::jwt::{self, JwtConfig};
 use super::secret::Secret;
-use super::settings::Settings;
-use super::values::non_empty_items;
+use super::settings::RawSettings;
 
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct AuthConfig {
@@ -32,23 +32,23 @@ pub(crate) enum BuyerAuthConfig {
     Jwt(Box<JwtConfig>),
 }
 
-pub(super) fn read(settings: &Settings) -> Result<AuthConfig, Error> {
-    let buyers = match settings.value("auth.buyers", String::deserialize)?.as_str() {
+pub(super) fn read(settings: &RawSettings) -> Result<AuthConfig, Error> {
+    let buyers = match settings.parse_value("auth.buyers", String::deserialize)?.as_str() {
         "open" => BuyerAuthConfig::Open,
         "service" => BuyerAuthConfig::Service,
         "jwt" => BuyerAuthConfig::Jwt(Box::new(jwt::read(settings)?)),
-        _ => return Err(settings.invalid("auth.buyers")),
+        _ => return Err(settings.invalid_value_error("auth.buyers")),
     };
-    Ok(AuthConfig { buyers, ..settings.section("auth.tokens")? })
+    Ok(AuthConfig { buyers, ..settings.parse_section("auth.tokens")? })
 }
 
-pub(super) fn read_cors(settings: &Settings) -> Result<gateway::Cors, Error> {
+pub(super) fn read_cors(settings: &RawSettings) -> Result<gateway::Cors, Error> {
     const KEY: &str = "cors.origins";
     let mut cors = gateway::Cors::default();
-    for origin in settings.value(KEY, non_empty_items)? {
+    for origin in settings.parse_value(KEY, non_empty_items)? {
         // Browsers send the origin in lower case and without a trailing slash.
         cors.allow(&origin.trim_end_matches('/').to_ascii_lowercase())
-            .map_err(|error| settings.reject(KEY, format!("`{KEY}` cannot contain {origin:?}: {error}")))?;
+            .map_err(|error| settings.error_at(KEY, format!("`{KEY}` cannot contain {origin:?}: {error}")))?;
     }
     Ok(cors)
 }

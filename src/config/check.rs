@@ -9,14 +9,16 @@ use super::auth::BuyerAuthConfig;
 use super::error::Error;
 use super::model::Config;
 use super::nodes::NodeSection;
-use super::schema::{ACCOUNTS, DefaultValue, NODES, SETTINGS, SINKS, Setting, WEBHOOKS};
-use super::settings::{Settings, mask, show};
+use super::schema::{
+    ACCOUNT_SECTIONS, DefaultValue, NODE_SECTIONS, SETTINGS, SINK_SECTIONS, SettingSpec, WEBHOOK_SECTIONS,
+};
+use super::settings::{RawSettings, format_for_display, mask_secrets};
 use super::sink::{self, SinkKind};
 use super::{sources, warnings};
 use crate::tls::inspect::{self, CertificateSummary};
 
 /// Key prefixes of the settings that must be the same on all nodes.
-const CLUSTER_SCOPE: [&str; 8] =
+const CLUSTER_WIDE_KEY_PREFIXES: [&str; 8] =
     ["cluster.", "history.", "auth.", "shop.", "draw.chain_file", "payment.", "webhook.", "sink."];
 
 /// Output of `flashsale config check`.
@@ -40,7 +42,7 @@ struct SettingRow {
     value: Json,
     /// The value as printed in the table.
     #[serde(skip)]
-    shown: String,
+    display_value: String,
     /// `path:line`, an environment variable name or `default`.
     from: String,
     /// `node` if nodes may differ in this setting, `cluster` if they must agree.
@@ -50,52 +52,58 @@ struct SettingRow {
 }
 
 /// Validates the configuration at `path` and reports its settings, restricted to `node` if given.
-pub(crate) fn report(path: &Path, node: Option<u64>) -> Result<ConfigReport, Error> {
+pub(crate) fn build_report(path: &Path, node: Option<u64>) -> Result<ConfigReport, Error> {
     let settings = sources::read(path)?;
     let config = Config::from_settings(&settings)?;
     let nodes: Vec<&NodeSection> = match node {
         Some(id) => vec![config.node(id)?],
         None => config.nodes.iter().collect(),
     };
-    let (certificates, certificate_warnings) = inspect::certificates(&config, &nodes, node.is_some())?;
+    let (certificates, certificate_warnings) =
+        inspect::summarize_certificates(&config, &nodes, node.is_some())?;
     let mut warnings = warnings::collect(&config, &nodes);
     warnings.extend(certificate_warnings);
-    let unrepeated = SETTINGS.iter().filter(|setting| !setting.key.contains('*'));
-    let mut rows: Vec<_> = unrepeated.map(|setting| row(setting, "", &config, &settings)).collect();
-    let items = [&ACCOUNTS, &WEBHOOKS, &SINKS]
+    let non_list_settings = SETTINGS.iter().filter(|setting| !setting.key.contains('*'));
+    let mut rows: Vec<_> =
+        non_list_settings.map(|setting| build_row(setting, "", &config, &settings)).collect();
+    let items = [&ACCOUNT_SECTIONS, &WEBHOOK_SECTIONS, &SINK_SECTIONS]
         .into_iter()
-        .flat_map(|list| settings.items(list).iter().map(move |name| (list, name.clone())));
-    for (list, name) in items.chain(nodes.iter().map(|node| (&NODES, node.id.to_string()))) {
-        let in_list = SETTINGS.iter().filter(|setting| list.split(setting.key).is_some());
-        rows.extend(in_list.map(|setting| row(setting, &name, &config, &settings)));
+        .flat_map(|list| settings.item_names(list).iter().map(move |name| (list, name.clone())));
+    for (list, name) in items.chain(nodes.iter().map(|node| (&NODE_SECTIONS, node.id.to_string()))) {
+        let list_settings = SETTINGS.iter().filter(|setting| list.split_key(setting.key).is_some());
+        rows.extend(list_settings.map(|setting| build_row(setting, &name, &config, &settings)));
     }
-    rows.retain(|row| !sink::is_for_other_type(&settings, &row.key));
+    rows.retain(|row| !sink::is_for_other_sink_type(&settings, &row.key));
     Ok(ConfigReport { ok: true, path: path.display().to_string(), warnings, settings: rows, certificates })
 }
 
 /// Returns the row of `setting`. In a repeated section such as `[[node]]`, `item` is the name or id.
-fn row(setting: &Setting, item: &str, config: &Config, settings: &Settings) -> SettingRow {
+fn build_row(setting: &SettingSpec, item: &str, config: &Config, settings: &RawSettings) -> SettingRow {
     let key = setting.key.replace('*', item);
     let (value, from) = match settings.entries.get(&key) {
-        Some((value, origin)) => (mask(setting.kind, value), origin.to_string()),
+        Some((value, origin)) => (mask_secrets(setting.kind, value), origin.to_string()),
         None => {
             let derived = derived_value(setting, item, config);
             (derived.unwrap_or_else(|| setting.default_value()), "default".to_owned())
         }
     };
     let value = setting.kind.normalize(value);
-    let shown = match (&value, setting.default) {
+    let display_value = match (&value, setting.default) {
         (Json::Null, DefaultValue::Derived(description)) => description.to_owned(),
         (Json::Null, _) => String::new(),
-        _ => show(&value),
+        _ => format_for_display(&value),
     };
-    let scope = if CLUSTER_SCOPE.iter().any(|section| key.starts_with(section)) { "cluster" } else { "node" };
-    SettingRow { key, value, shown, from, scope, takes: setting.expected }
+    let scope = if CLUSTER_WIDE_KEY_PREFIXES.iter().any(|section| key.starts_with(section)) {
+        "cluster"
+    } else {
+        "node"
+    };
+    SettingRow { key, value, display_value, from, scope, takes: setting.accepted_values }
 }
 
 /// Returns the default of a setting whose default depends on other settings. In a repeated section, `item` is
 /// the name or id.
-fn derived_value(setting: &Setting, item: &str, config: &Config) -> Option<Json> {
+fn derived_value(setting: &SettingSpec, item: &str, config: &Config) -> Option<Json> {
     let node = || config.node(item.parse().ok()?).ok();
     Some(match setting.key {
         "cluster.replicas" => config.replicas().into(),
@@ -116,7 +124,9 @@ fn derived_value(setting: &Setting, item: &str, config: &Config) -> Option<Json>
         "limits.idle_timeout" => format!("{}s", config.limits.idle_timeout.as_secs_f64()).into(),
         "payment.account.*.requests_per_second" => {
             // The rate is a whole number, and must not be printed as `100.0`.
-            setting.kind.parse(&config.payment.as_ref()?.accounts.get(item)?.rates.account.to_string())?
+            setting
+                .kind
+                .parse(&config.payment.as_ref()?.accounts.get(item)?.rate_limits.per_account.to_string())?
         }
         _ => return None,
     })
@@ -128,10 +138,10 @@ impl std::fmt::Display for ConfigReport {
         let widest = |text: fn(&SettingRow) -> &str| {
             self.settings.iter().map(|row| text(row).chars().count()).max().unwrap_or(0)
         };
-        let (key_width, value_width) = (widest(|row| &row.key), widest(|row| &row.shown));
+        let (key_width, value_width) = (widest(|row| &row.key), widest(|row| &row.display_value));
         for row in &self.settings {
-            let SettingRow { key, shown, from, scope, .. } = row;
-            writeln!(f, "{scope:<7}  {key:<key_width$}  {shown:<value_width$}  {from}")?;
+            let SettingRow { key, display_value, from, scope, .. } = row;
+            writeln!(f, "{scope:<7}  {key:<key_width$}  {display_value:<value_width$}  {from}")?;
         }
         for certificate in &self.certificates {
             writeln!(f, "{certificate}")?;

@@ -1,48 +1,50 @@
 //! The `[draw]` section: the public randomness beacon (a drand chain) that decides draws (lotteries), and the
 //! relays that serve its signatures.
 
-use draw::Chain;
+use draw::BeaconChain;
 use http::Uri;
 
+use super::deserializers::has_credentials;
 use super::error::Error;
-use super::settings::Settings;
-use super::values::has_credentials;
+use super::settings::RawSettings;
 
-const CHAIN_FILE: &str = "draw.chain_file";
-const BEACON_URLS: &str = "draw.beacon_urls";
+const CHAIN_FILE_KEY: &str = "draw.chain_file";
+const BEACON_URLS_KEY: &str = "draw.beacon_urls";
 /// Maximum number of relays. The leader tries them in turn, so their number bounds the time that fetching a
 /// signature can take.
 const RELAYS_MAX: usize = 16;
 
 #[derive(Clone, Debug)]
 pub(crate) struct DrawConfig {
-    pub(crate) chain: Chain,
+    pub(crate) chain: BeaconChain,
     pub(crate) beacon_urls: Vec<Uri>,
 }
 
-pub(super) fn read(settings: &Settings) -> Result<DrawConfig, Error> {
-    let chain = if settings.is_set(CHAIN_FILE) { read_chain(settings)? } else { Chain::quicknet() };
-    let texts: Vec<String> = if settings.is_set(BEACON_URLS) {
-        settings.value(BEACON_URLS, serde_json::from_value)?
-    } else if chain == Chain::quicknet() {
+pub(super) fn read(settings: &RawSettings) -> Result<DrawConfig, Error> {
+    let chain = if settings.is_set(CHAIN_FILE_KEY) { read_chain(settings)? } else { BeaconChain::quicknet() };
+    let texts: Vec<String> = if settings.is_set(BEACON_URLS_KEY) {
+        settings.parse_value(BEACON_URLS_KEY, serde_json::from_value)?
+    } else if chain == BeaconChain::quicknet() {
         draw::DEFAULT_RELAYS.map(str::to_owned).into()
     } else {
-        return Err(settings.missing(BEACON_URLS, CHAIN_FILE));
+        return Err(settings.missing_key_error(BEACON_URLS_KEY, CHAIN_FILE_KEY));
     };
     let urls: Option<Vec<Uri>> = texts.iter().map(|text| parse_relay_url(text)).collect();
-    let beacon_urls =
-        urls.filter(|urls| urls.len() <= RELAYS_MAX).ok_or_else(|| settings.invalid(BEACON_URLS))?;
+    let beacon_urls = urls
+        .filter(|urls| urls.len() <= RELAYS_MAX)
+        .ok_or_else(|| settings.invalid_value_error(BEACON_URLS_KEY))?;
     Ok(DrawConfig { chain, beacon_urls })
 }
 
-fn read_chain(settings: &Settings) -> Result<Chain, Error> {
-    let path = settings.path(CHAIN_FILE)?;
+fn read_chain(settings: &RawSettings) -> Result<BeaconChain, Error> {
+    let path = settings.resolve_path(CHAIN_FILE_KEY)?;
     let reject = |cause: String| {
         let remedy = "expected the JSON that a drand relay serves at /CHAIN_HASH/info";
-        settings.reject(CHAIN_FILE, format!("`{CHAIN_FILE}`: {}: {cause}; {remedy}", path.display()))
+        settings
+            .error_at(CHAIN_FILE_KEY, format!("`{CHAIN_FILE_KEY}`: {}: {cause}; {remedy}", path.display()))
     };
     let json = catalog::text::read(&path).map_err(|error| reject(error.to_string()))?;
-    Chain::from_info_json(json.as_bytes()).map_err(|error| reject(error.to_string()))
+    BeaconChain::from_info_json(json.as_bytes()).map_err(|error| reject(error.to_string()))
 }
 
 /// Parses a relay's URL. Plain HTTP is allowed to any host, because every signature is verified.

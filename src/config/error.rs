@@ -5,20 +5,20 @@ use std::path::PathBuf;
 
 /// Source of a value, for error messages and `config check`.
 #[derive(Clone, Debug)]
-pub(crate) enum Origin {
+pub(crate) enum SettingOrigin {
     /// A line of the file.
-    Line(PathBuf, usize),
+    FileLine(PathBuf, usize),
     /// The key is missing from this file.
-    Absent(PathBuf),
-    Env(String),
+    AbsentFromFile(PathBuf),
+    EnvVar(String),
 }
 
-impl fmt::Display for Origin {
+impl fmt::Display for SettingOrigin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Origin::Line(path, line) => write!(f, "{}:{line}", path.display()),
-            Origin::Absent(path) => path.display().fmt(f),
-            Origin::Env(name) => f.write_str(name),
+            SettingOrigin::FileLine(path, line) => write!(f, "{}:{line}", path.display()),
+            SettingOrigin::AbsentFromFile(path) => path.display().fmt(f),
+            SettingOrigin::EnvVar(name) => f.write_str(name),
         }
     }
 }
@@ -28,18 +28,18 @@ pub(crate) enum Error {
     #[error("{path}: cannot be read: {source}; --config must be the path of the cluster's TOML file")]
     Unreadable { path: PathBuf, source: std::io::Error },
     #[error("{origin}: {}", unknown_key_message(key, nearest))]
-    Unknown { origin: Origin, key: String, nearest: String },
+    UnknownKey { origin: SettingOrigin, key: String, nearest: String },
     #[error("{origin}: `{key}` is missing; expected {expected}")]
-    Missing { origin: Origin, key: String, expected: &'static str },
+    MissingKey { origin: SettingOrigin, key: String, expected: &'static str },
     #[error("{origin}: `{key}` cannot be {got}; expected {expected}")]
-    Invalid { origin: Origin, key: String, got: String, expected: String },
+    InvalidValue { origin: SettingOrigin, key: String, got: String, expected: String },
     /// Any other problem, such as a conflict between settings. The message includes the remedy.
     #[error("{origin}: {message}")]
-    Rejected { origin: Origin, message: String },
+    Rejected { origin: SettingOrigin, message: String },
     #[error(transparent)]
     Certificates(#[from] crate::tls::Error),
     #[error("[auth.jwt]: cannot create the client that fetches the keys: {0}")]
-    KeyClient(#[source] crate::outbound::Error),
+    JwtKeyClient(#[source] crate::outbound::Error),
     #[error("--node {node}: no such node; the configuration has {known}")]
     NoSuchNode { node: u64, known: String },
 }

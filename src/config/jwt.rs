@@ -7,10 +7,10 @@ use gateway::jwt::{ClaimRule, ClaimsPolicy, KeyFile, KeySet};
 use http::Uri;
 use serde::{Deserialize, Deserializer};
 
+use super::deserializers::{deserialize_and_convert, duration, has_credentials, non_empty_items};
 use super::error::Error;
 use super::secret::Secret;
-use super::settings::Settings;
-use super::values::{convert, duration, has_credentials, non_empty_items};
+use super::settings::RawSettings;
 
 /// Path of the discovery document below an issuer's URL (OpenID Connect Discovery 1.0, section 4).
 const DISCOVERY_PATH: &str = "/.well-known/openid-configuration";
@@ -20,26 +20,26 @@ pub(crate) struct JwtConfig {
     pub(crate) policy: ClaimsPolicy,
     /// HS256 secrets shared with the issuer.
     pub(crate) secrets: KeySet,
-    pub(crate) key_source: Option<KeySource>,
+    pub(crate) key_source: Option<JwtKeySource>,
 }
 
 /// Source of the identity provider's public keys.
 #[derive(Clone, Debug)]
-pub(crate) enum KeySource {
+pub(crate) enum JwtKeySource {
     /// A file and the keys that it held at startup.
     File(KeyFile, KeySet),
-    Provider {
-        location: KeyLocation,
+    IdentityProvider {
+        location: JwtKeyLocation,
         refresh_interval: Duration,
     },
 }
 
 #[derive(Clone, Debug)]
-pub(crate) enum KeyLocation {
+pub(crate) enum JwtKeyLocation {
     /// URL of the keys.
-    Keys(Uri),
+    KeysUrl(Uri),
     /// URL of a discovery document, which contains the URL of the keys.
-    Discovery(Uri),
+    DiscoveryUrl(Uri),
 }
 
 #[derive(Deserialize)]
@@ -56,84 +56,86 @@ struct KeySettings {
 
 /// Reads the section and loads its key file. Errors in the keys are reported before errors in the claims
 /// policy.
-pub(super) fn read(settings: &Settings) -> Result<JwtConfig, Error> {
-    let section: KeySettings = settings.section("auth.jwt")?;
+pub(super) fn read(settings: &RawSettings) -> Result<JwtConfig, Error> {
+    let section: KeySettings = settings.parse_section("auth.jwt")?;
     let mut secrets = KeySet::default();
     for secret in &section.secrets {
         secrets.add_secret(secret.expose()).map_err(|error| {
             let message =
                 format!("`auth.jwt.secrets`: {error}; generate a secret with `openssl rand -hex 32`");
-            settings.reject("auth.jwt.secrets", message)
+            settings.error_at("auth.jwt.secrets", message)
         })?;
     }
     let key_source = read_key_source(settings, section)?;
     if secrets.is_empty() && key_source.is_none() {
         let message = "`auth.buyers` = \"jwt\", but no verification key is configured; set \
                        `auth.jwt.discovery_url`, `auth.jwt.keys_url`, `auth.jwt.keys` or `auth.jwt.secrets`";
-        return Err(settings.reject("auth.buyers", message));
+        return Err(settings.error_at("auth.buyers", message));
     }
     let mut policy = ClaimsPolicy {
-        issuers: settings.value("auth.jwt.issuers", non_empty_items)?,
-        audiences: settings.value("auth.jwt.audiences", non_empty_items)?,
-        rules: read_rules(settings)?,
-        leeway: settings.value("auth.jwt.leeway", duration::<_, 0, 300_000>)?,
+        issuers: settings.parse_value("auth.jwt.issuers", non_empty_items)?,
+        audiences: settings.parse_value("auth.jwt.audiences", non_empty_items)?,
+        rules: read_claim_rules(settings)?,
+        leeway: settings.parse_value("auth.jwt.leeway", duration::<_, 0, 300_000>)?,
     };
-    if let Some(KeySource::Provider { location, .. }) = &key_source
+    if let Some(JwtKeySource::IdentityProvider { location, .. }) = &key_source
         && policy.issuers.is_empty()
     {
         match location {
-            KeyLocation::Discovery(url) => policy.issuers = issuers_of(url),
-            KeyLocation::Keys(_) if policy.audiences.is_empty() => {
+            JwtKeyLocation::DiscoveryUrl(url) => policy.issuers = issuers_from_discovery_url(url),
+            JwtKeyLocation::KeysUrl(_) if policy.audiences.is_empty() => {
                 let message = "`auth.jwt.keys_url` requires `auth.jwt.issuers` or `auth.jwt.audiences`, because \
                                a provider may sign the tokens of all its customers with the same keys";
-                return Err(settings.reject("auth.jwt.keys_url", message));
+                return Err(settings.error_at("auth.jwt.keys_url", message));
             }
-            KeyLocation::Keys(_) => {}
+            JwtKeyLocation::KeysUrl(_) => {}
         }
     }
     Ok(JwtConfig { policy, secrets, key_source })
 }
 
-fn read_key_source(settings: &Settings, section: KeySettings) -> Result<Option<KeySource>, Error> {
-    let provider = |location| KeySource::Provider { location, refresh_interval: section.refresh };
+fn read_key_source(settings: &RawSettings, section: KeySettings) -> Result<Option<JwtKeySource>, Error> {
+    let provider = |location| JwtKeySource::IdentityProvider { location, refresh_interval: section.refresh };
     Ok(Some(match (section.keys, section.keys_url, section.discovery_url) {
         (None, None, None) => return Ok(None),
         (Some(path), None, None) if path.starts_with("https://") || path.starts_with("http://") => {
             let message = "`auth.jwt.keys` is a file; for a URL, use `auth.jwt.keys_url`";
-            return Err(settings.reject("auth.jwt.keys", message));
+            return Err(settings.error_at("auth.jwt.keys", message));
         }
         (Some(path), None, None) => {
             let (file, keys) = KeyFile::open(&settings.base_dir().join(path))
-                .map_err(|error| settings.reject("auth.jwt.keys", format!("`auth.jwt.keys`: {error}")))?;
-            KeySource::File(file, keys)
+                .map_err(|error| settings.error_at("auth.jwt.keys", format!("`auth.jwt.keys`: {error}")))?;
+            JwtKeySource::File(file, keys)
         }
-        (None, Some(url), None) => provider(KeyLocation::Keys(url)),
-        (None, None, Some(url)) => provider(KeyLocation::Discovery(url)),
+        (None, Some(url), None) => provider(JwtKeyLocation::KeysUrl(url)),
+        (None, None, Some(url)) => provider(JwtKeyLocation::DiscoveryUrl(url)),
         _ => {
             let message = "set only one of `auth.jwt.keys`, `auth.jwt.keys_url` and `auth.jwt.discovery_url`";
-            return Err(settings.reject("auth.jwt", message));
+            return Err(settings.error_at("auth.jwt", message));
         }
     }))
 }
 
-fn read_rules(settings: &Settings) -> Result<Vec<ClaimRule>, Error> {
+fn read_claim_rules(settings: &RawSettings) -> Result<Vec<ClaimRule>, Error> {
     const KEY: &str = "auth.jwt.required_claims";
     let parse = |text: &String| {
         text.parse()
-            .map_err(|error| settings.reject(KEY, format!("`{KEY}` cannot contain {text:?}: {error}")))
+            .map_err(|error| settings.error_at(KEY, format!("`{KEY}` cannot contain {text:?}: {error}")))
     };
-    settings.value(KEY, non_empty_items)?.iter().map(parse).collect()
+    settings.parse_value(KEY, non_empty_items)?.iter().map(parse).collect()
 }
 
 /// Returns the issuer whose discovery document is at `url`, spelled both without and with a trailing slash.
-fn issuers_of(url: &Uri) -> Vec<String> {
+fn issuers_from_discovery_url(url: &Uri) -> Vec<String> {
     let url = url.to_string();
     let issuer = url.split_once(DISCOVERY_PATH).map_or(&*url, |(issuer, _)| issuer);
     vec![issuer.to_owned(), format!("{issuer}/")]
 }
 
 fn keys_url<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Uri>, D::Error> {
-    convert(input, |text: Option<String>| text.map_or(Some(None), |text| parse_key_url(&text).map(Some)))
+    deserialize_and_convert(input, |text: Option<String>| {
+        text.map_or(Some(None), |text| parse_key_url(&text).map(Some))
+    })
 }
 
 /// Accepts the URL of an issuer or of its discovery document, and returns the document's URL.
@@ -143,7 +145,9 @@ fn discovery_url<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Uri>, D::
         false if text.contains(['?', '#']) || text.contains("/.well-known/") => None,
         false => parse_key_url(&format!("{}{DISCOVERY_PATH}", text.trim_end_matches('/'))),
     };
-    convert(input, |text: Option<String>| text.map_or(Some(None), |text| parse(text).map(Some)))
+    deserialize_and_convert(input, |text: Option<String>| {
+        text.map_or(Some(None), |text| parse(text).map(Some))
+    })
 }
 
 /// Parses a URL from which keys may be fetched. Anyone who can alter the response can sign tokens, so plain HTTP

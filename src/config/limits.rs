@@ -2,15 +2,17 @@
 
 use std::time::Duration;
 
-use gateway::{ChallengeConfig, ConnectionConfig, ForwardedHeader, Limits, Rate, TrustedProxies};
+use gateway::{ChallengeConfig, ConnectionConfig, ForwardedHeader, LimiterConfig, Rate, TrustedProxies};
 use http::Uri;
 use ipnet::IpNet;
 use serde::{Deserialize, Deserializer};
 
+use super::deserializers::{
+    deserialize_and_convert, duration, is_host_name, networks, number, public_key, rate,
+};
 use super::error::Error;
 use super::secret::Secret;
-use super::settings::Settings;
-use super::values::{convert, duration, is_host_name, networks, number, public_key, rate};
+use super::settings::RawSettings;
 
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct LimitsConfig {
@@ -44,13 +46,13 @@ pub(crate) struct LimitsConfig {
     pub(crate) idle_timeout: Duration,
     /// Rate limits and per-client limits.
     #[serde(skip)]
-    pub(crate) rate_limits: Limits,
+    pub(crate) rate_limits: LimiterConfig,
     /// Determines which reservation requests must pass a bot challenge.
     #[serde(skip)]
     pub(crate) challenges: ChallengeConfig,
     /// External CAPTCHA service to use instead of the built-in proof-of-work challenge.
     #[serde(skip)]
-    pub(crate) verifier: Option<CaptchaConfig>,
+    pub(crate) captcha: Option<CaptchaConfig>,
 }
 
 /// External CAPTCHA service, such as Turnstile or hCaptcha.
@@ -72,7 +74,7 @@ pub(crate) struct CaptchaConfig {
     pub(crate) hostnames: Vec<String>,
 }
 
-/// The `[limits]` settings that go into the gateway's `Limits` and `ChallengeConfig`.
+/// The `[limits]` settings that go into the gateway's `LimiterConfig` and `ChallengeConfig`.
 #[derive(Deserialize)]
 struct GatewayLimits {
     #[serde(deserialize_with = "rate")]
@@ -97,35 +99,43 @@ struct GatewayLimits {
     forwarded_by: ForwardedHeader,
 }
 
-pub(super) fn read(settings: &Settings) -> Result<LimitsConfig, Error> {
-    let limits: GatewayLimits = settings.section("limits")?;
-    let GatewayLimits { per_ip, per_buyer, global, connections_per_ip, queue_delay, unlimited, .. } = limits;
-    let proxies = TrustedProxies { trusted: limits.trusted_proxies, header: limits.forwarded_by };
-    let section: LimitsConfig = settings.section("limits")?;
+pub(super) fn read(settings: &RawSettings) -> Result<LimitsConfig, Error> {
+    let limits: GatewayLimits = settings.parse_section("limits")?;
+    let GatewayLimits {
+        per_ip,
+        per_buyer,
+        global,
+        connections_per_ip,
+        queue_delay,
+        unlimited: exempt_networks,
+        ..
+    } = limits;
+    let proxies = TrustedProxies { networks: limits.trusted_proxies, header: limits.forwarded_by };
+    let section: LimitsConfig = settings.parse_section("limits")?;
     let idle_timeout = match settings.is_set("limits.idle_timeout") {
-        true => settings.value("limits.idle_timeout", duration::<_, 1_000, 7_200_000>)?,
+        true => settings.parse_value("limits.idle_timeout", duration::<_, 1_000, 7_200_000>)?,
         // A configuration may have raised `client_timeout` to outlast a proxy's idle timeout.
         false => section.client_timeout.max(ConnectionConfig::default().idle_timeout),
     };
     Ok(LimitsConfig {
         idle_timeout,
-        rate_limits: Limits {
+        rate_limits: LimiterConfig {
             per_ip,
             per_buyer,
             global,
             connections_per_ip,
-            unlimited,
+            exempt_networks,
             proxies,
             queue_delay_target: queue_delay,
         },
         challenges: ChallengeConfig {
             suspicious_rate: limits.suspicious,
-            always_required: limits.challenge_always,
+            always_required_products: limits.challenge_always,
             captcha_verifier: None,
         },
-        verifier: settings
+        captcha: settings
             .is_set("limits.verifier")
-            .then(|| settings.section("limits.verifier"))
+            .then(|| settings.parse_section("limits.verifier"))
             .transpose()?,
         ..section
     })
@@ -141,27 +151,35 @@ fn threads<'de, D: Deserializer<'de>>(input: D) -> Result<usize, D::Error> {
 /// Deserializes the memory limit. The lower bound catches a number that was meant as MiB or GiB. With so low
 /// a limit, the node would refuse every reservation.
 fn memory_bytes<'de, D: Deserializer<'de>>(input: D) -> Result<u64, D::Error> {
-    convert(input, |bytes: u64| (bytes == 0 || (1 << 20..=1 << 50).contains(&bytes)).then_some(bytes))
+    deserialize_and_convert(input, |bytes: u64| {
+        (bytes == 0 || (1 << 20..=1 << 50).contains(&bytes)).then_some(bytes)
+    })
 }
 
 /// Deserializes a list of product ids or product group names, which have the same syntax.
 fn product_ids<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<String>, D::Error> {
-    convert(input, |ids: Vec<String>| ids.iter().all(|id| engine::ProductId::new(id).is_ok()).then_some(ids))
+    deserialize_and_convert(input, |ids: Vec<String>| {
+        ids.iter().all(|id| engine::ProductId::new(id).is_ok()).then_some(ids)
+    })
 }
 
 fn action<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error> {
     let is_valid = |action: &String| {
         (1..=256).contains(&action.len()) && action.bytes().all(|byte| byte.is_ascii_graphic())
     };
-    convert(input, |action: Option<String>| action.as_ref().is_none_or(is_valid).then_some(action))
+    deserialize_and_convert(input, |action: Option<String>| {
+        action.as_ref().is_none_or(is_valid).then_some(action)
+    })
 }
 
 fn host_names<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<String>, D::Error> {
-    convert(input, |names: Vec<String>| names.iter().all(|name| is_host_name(name)).then_some(names))
+    deserialize_and_convert(input, |names: Vec<String>| {
+        names.iter().all(|name| is_host_name(name)).then_some(names)
+    })
 }
 
 fn forwarded_header<'de, D: Deserializer<'de>>(input: D) -> Result<ForwardedHeader, D::Error> {
-    convert(input, |name: String| match name.as_str() {
+    deserialize_and_convert(input, |name: String| match name.as_str() {
         "x-forwarded-for" => Some(ForwardedHeader::XForwardedFor),
         "forwarded" => Some(ForwardedHeader::Forwarded),
         _ => None,
@@ -176,5 +194,5 @@ fn verifier_url<'de, D: Deserializer<'de>>(input: D) -> Result<Uri, D::Error> {
             (Some("https"), _) | (Some("http"), Some("127.0.0.1" | "localhost"))
         )
     };
-    convert(input, |text: String| text.parse().ok().filter(is_allowed))
+    deserialize_and_convert(input, |text: String| text.parse().ok().filter(is_allowed))
 }

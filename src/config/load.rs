@@ -4,9 +4,10 @@ use std::path::Path;
 
 use super::error::Error;
 use super::model::{ClusterSection, Config, StorageConfig, Topology};
-use super::settings::Settings;
+use super::settings::RawSettings;
 use super::{
-    auth, draw, limits, nodes, outbound, provider, retention, shop, sink, sources, tls, validate, webhook,
+    auth, draw, limits, nodes, outbound, payment_provider, retention, shop, sink, sources, tls, validate,
+    webhook,
 };
 use crate::tls::load_peer_credentials;
 
@@ -17,35 +18,35 @@ impl Config {
     }
 
     /// Builds and validates the configuration.
-    pub(super) fn from_settings(settings: &Settings) -> Result<Config, Error> {
-        let cluster: ClusterSection = settings.section("cluster")?;
+    pub(super) fn from_settings(settings: &RawSettings) -> Result<Config, Error> {
+        let cluster: ClusterSection = settings.parse_section("cluster")?;
         let mut config = Config {
             nodes: nodes::read(settings)?,
-            closed_peer_port: None,
+            peer_port_error: None,
             tls: tls::read(settings)?,
-            storage: settings.section("storage")?,
+            storage: settings.parse_section("storage")?,
             auth: auth::read(settings)?,
             cors: auth::read_cors(settings)?,
-            shop: None,
+            sale_page: None,
             limits: limits::read(settings)?,
             traces: outbound::read_traces(settings)?,
             outbound: outbound::read(settings)?,
             draw: draw::read(settings)?,
-            payment: provider::read(settings, cluster.insecure)?,
+            payment: payment_provider::read(settings, cluster.insecure)?,
             webhooks: webhook::read(settings)?,
             sinks: sink::read(settings)?,
-            journal: retention::read_journal(settings, cluster.keep_events)?,
+            journal_retention: retention::read_journal(settings, cluster.keep_events)?,
             archive_after: retention::read_archive_after(settings)?,
             cluster,
         };
-        config.shop = shop::read(settings, &config)?;
+        config.sale_page = shop::read(settings, &config)?;
         validate::check(&config, settings)?;
         if let [node] = config.nodes.as_slice()
             && settings.is_set(&format!("node.{}.peer", node.id))
         {
             match config.with_single_peer_port(settings) {
                 Ok(with_port) => config = with_port,
-                Err(error) => config.closed_peer_port = Some(error.to_string()),
+                Err(error) => config.peer_port_error = Some(error.to_string()),
             }
         }
         Ok(config)
@@ -54,7 +55,7 @@ impl Config {
     /// Returns this single-node configuration with the node's peer port open, so that nodes can be added
     /// without a restart. The node can run without the port, so the caller reports an error only as a
     /// warning.
-    fn with_single_peer_port(&self, settings: &Settings) -> Result<Config, Error> {
+    fn with_single_peer_port(&self, settings: &RawSettings) -> Result<Config, Error> {
         let (mut config, id) = (self.clone(), self.nodes[0].id);
         config.nodes[0].peer = Some(nodes::read_listener(settings, &format!("node.{id}.peer"))?);
         validate::check(&config, settings)?;
@@ -69,14 +70,18 @@ impl Topology {
     /// Loads the file at `path` and applies environment overrides, without resolving secrets.
     pub(crate) fn load(path: &Path) -> Result<Topology, Error> {
         let settings = sources::read(path)?;
-        let cluster: ClusterSection = settings.section("cluster")?;
-        Ok(Topology { cluster: cluster.name, nodes: nodes::read(&settings)?, tls: tls::read(&settings)? })
+        let cluster: ClusterSection = settings.parse_section("cluster")?;
+        Ok(Topology {
+            cluster_name: cluster.name,
+            nodes: nodes::read(&settings)?,
+            tls: tls::read(&settings)?,
+        })
     }
 }
 
 impl StorageConfig {
     /// Loads the file at `path` and applies environment overrides, without resolving secrets.
     pub(crate) fn load(path: &Path) -> Result<StorageConfig, Error> {
-        sources::read(path)?.section("storage")
+        sources::read(path)?.parse_section("storage")
     }
 }

@@ -8,6 +8,7 @@
 
 mod auth;
 pub(crate) mod check;
+mod deserializers;
 mod draw;
 mod error;
 mod jwt;
@@ -16,7 +17,7 @@ mod load;
 mod model;
 mod nodes;
 mod outbound;
-mod provider;
+mod payment_provider;
 mod retention;
 mod schema;
 mod secret;
@@ -26,13 +27,12 @@ mod sink;
 mod sources;
 mod tls;
 mod validate;
-mod values;
 mod warnings;
 mod webhook;
 
 pub(crate) use auth::BuyerAuthConfig;
 pub(crate) use error::Error;
-pub(crate) use jwt::{JwtConfig, KeyLocation, KeySource, is_loopback_url, parse_key_url};
+pub(crate) use jwt::{JwtConfig, JwtKeyLocation, JwtKeySource, is_loopback_url, parse_key_url};
 pub(crate) use limits::CaptchaConfig;
 pub(crate) use model::{Config, StorageConfig, Topology};
 pub(crate) use nodes::NodeSection;

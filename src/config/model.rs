@@ -7,6 +7,7 @@ use node::Role;
 use serde::{Deserialize, Deserializer};
 
 use super::auth::AuthConfig;
+use super::deserializers::{deserialize_and_convert, duration, number};
 use super::draw::DrawConfig;
 use super::error::Error;
 use super::limits::LimitsConfig;
@@ -14,7 +15,6 @@ use super::nodes::NodeSection;
 use super::outbound::{OutboundConfig, TracesConfig};
 use super::sink::SinkConfig;
 use super::tls::TlsConfig;
-use super::values::{convert, duration, number};
 use super::webhook::WebhookConfig;
 
 /// Cluster configuration, shared by all nodes.
@@ -25,14 +25,14 @@ pub(crate) struct Config {
     pub(crate) nodes: Vec<NodeSection>,
     /// In a single-node cluster, the validation error that keeps the node from opening its configured peer
     /// port.
-    pub(super) closed_peer_port: Option<String>,
+    pub(super) peer_port_error: Option<String>,
     pub(crate) tls: Option<TlsConfig>,
     pub(crate) storage: StorageConfig,
     pub(crate) auth: AuthConfig,
     /// Origins that may call a node from a browser.
     pub(crate) cors: gateway::Cors,
     /// The hosted sale page, if enabled.
-    pub(crate) shop: Option<gateway::ShopConfig>,
+    pub(crate) sale_page: Option<gateway::SalePageConfig>,
     pub(crate) limits: LimitsConfig,
     /// Trace export, if enabled.
     pub(crate) traces: Option<TracesConfig>,
@@ -46,7 +46,7 @@ pub(crate) struct Config {
     /// PostgreSQL databases and Kafka clusters that receive events.
     pub(crate) sinks: Vec<SinkConfig>,
     /// Retention of the journal, the files that hold each shard's events.
-    pub(crate) journal: node::journal::Retention,
+    pub(crate) journal_retention: node::journal::JournalRetention,
     /// Time after which a finished sale's orders move from memory to archive files, or `None` if they never
     /// do.
     pub(crate) archive_after: Option<Duration>,
@@ -55,7 +55,7 @@ pub(crate) struct Config {
 /// The part of the configuration that can be loaded without the cluster's secrets.
 #[derive(Clone, Debug)]
 pub(crate) struct Topology {
-    pub(crate) cluster: String,
+    pub(crate) cluster_name: String,
     /// Sorted by id.
     pub(crate) nodes: Vec<NodeSection>,
     pub(crate) tls: Option<TlsConfig>,
@@ -89,11 +89,11 @@ pub(crate) struct ClusterSection {
 
 /// Cluster names have the same syntax as product ids.
 fn cluster_name<'de, D: Deserializer<'de>>(input: D) -> Result<String, D::Error> {
-    convert(input, |name: String| engine::ProductId::new(&name).is_ok().then_some(name))
+    deserialize_and_convert(input, |name: String| engine::ProductId::new(&name).is_ok().then_some(name))
 }
 
 fn replica_count<'de, D: Deserializer<'de>>(input: D) -> Result<Option<u16>, D::Error> {
-    convert(input, |count: Option<u16>| {
+    deserialize_and_convert(input, |count: Option<u16>| {
         count.is_none_or(|count| node::Config::REPLICA_COUNTS.contains(&count)).then_some(count)
     })
 }
@@ -116,7 +116,7 @@ pub(crate) struct StorageConfig {
 }
 
 fn segment_bytes<'de, D: Deserializer<'de>>(input: D) -> Result<u64, D::Error> {
-    convert(input, |bytes: u64| {
+    deserialize_and_convert(input, |bytes: u64| {
         ((1 << 20..=1 << 30).contains(&bytes) && bytes.is_multiple_of(raft::log::PAGE_BYTES.into()))
             .then_some(bytes)
     })
@@ -125,7 +125,7 @@ fn segment_bytes<'de, D: Deserializer<'de>>(input: D) -> Result<u64, D::Error> {
 impl Config {
     /// Returns the peer address of every node. The address is empty in a single-node cluster without a peer
     /// port.
-    pub(crate) fn members(&self) -> BTreeMap<u64, String> {
+    pub(crate) fn peer_addresses(&self) -> BTreeMap<u64, String> {
         let address =
             |node: &NodeSection| node.peer.as_ref().map(|peer| peer.advertise.clone()).unwrap_or_default();
         self.nodes.iter().map(|node| (node.id, address(node))).collect()
@@ -154,7 +154,7 @@ fn find_node(nodes: &[NodeSection], id: u64) -> Result<&NodeSection, Error> {
 
 impl Topology {
     /// Returns the nodes with these ids, or all nodes if `ids` is empty.
-    pub(crate) fn select(&self, ids: &[u64]) -> Result<Vec<&NodeSection>, Error> {
+    pub(crate) fn select_nodes(&self, ids: &[u64]) -> Result<Vec<&NodeSection>, Error> {
         if ids.is_empty() {
             return Ok(self.nodes.iter().collect());
         }

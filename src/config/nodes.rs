@@ -6,10 +6,10 @@ use std::path::PathBuf;
 use node::{NodeAttributes, Role};
 use serde::{Deserialize, Deserializer};
 
+use super::deserializers::{deserialize_and_convert, is_host_name};
 use super::error::Error;
-use super::schema::NODES;
-use super::settings::Settings;
-use super::values::{convert, is_host_name};
+use super::schema::NODE_SECTIONS;
+use super::settings::RawSettings;
 
 const ZONE_BYTES_MAX: usize = 64;
 
@@ -63,32 +63,33 @@ struct ListenerSection {
 }
 
 /// Reads all nodes, sorted by id.
-pub(super) fn read(settings: &Settings) -> Result<Vec<NodeSection>, Error> {
-    let mut ids: Vec<u64> = settings.items(&NODES).iter().filter_map(|id| id.parse().ok()).collect();
+pub(super) fn read(settings: &RawSettings) -> Result<Vec<NodeSection>, Error> {
+    let mut ids: Vec<u64> =
+        settings.item_names(&NODE_SECTIONS).iter().filter_map(|id| id.parse().ok()).collect();
     ids.sort_unstable();
     ids.iter().map(|&id| read_node(settings, id, ids.len() > 1)).collect()
 }
 
-fn read_node(settings: &Settings, id: u64, has_peers: bool) -> Result<NodeSection, Error> {
+fn read_node(settings: &RawSettings, id: u64, has_peers: bool) -> Result<NodeSection, Error> {
     let [http, peer, admin, data] = ["http", "peer", "admin", "data"].map(|name| format!("node.{id}.{name}"));
     Ok(NodeSection {
         id,
         attributes: NodeAttributes {
-            zone: settings.value(&format!("node.{id}.zone"), zone)?,
-            role: settings.value(&format!("node.{id}.role"), role)?,
+            zone: settings.parse_value(&format!("node.{id}.zone"), zone)?,
+            role: settings.parse_value(&format!("node.{id}.role"), role)?,
         },
         http: read_listener(settings, &http)?,
         peer: has_peers.then(|| read_listener(settings, &peer)).transpose()?,
         admin: settings.is_set(&admin).then(|| read_listener(settings, &admin)).transpose()?,
         data_dir: match settings.is_set(&data) {
-            true => settings.path(&data)?,
-            false => settings.path("storage.data")?.join(format!("node-{id}")),
+            true => settings.resolve_path(&data)?,
+            false => settings.resolve_path("storage.data")?.join(format!("node-{id}")),
         },
     })
 }
 
 fn zone<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error> {
-    convert(input, |text: Option<String>| {
+    deserialize_and_convert(input, |text: Option<String>| {
         // An empty value means no zone. Deployment templates produce an empty variable on a host without a
         // zone.
         let name = text.as_deref().map(str::trim).filter(|name| !name.is_empty());
@@ -98,23 +99,23 @@ fn zone<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error>
 }
 
 fn role<'de, D: Deserializer<'de>>(input: D) -> Result<Role, D::Error> {
-    convert(input, |text: String| {
+    deserialize_and_convert(input, |text: String| {
         [Role::Storage, Role::Gateway]
             .into_iter()
             .find(|role| role.as_str().eq_ignore_ascii_case(text.trim()))
     })
 }
 
-pub(super) fn read_listener(settings: &Settings, section: &str) -> Result<ListenerConfig, Error> {
-    let ListenerSection { listen, advertise } = settings.section(section)?;
+pub(super) fn read_listener(settings: &RawSettings, section: &str) -> Result<ListenerConfig, Error> {
+    let ListenerSection { listen, advertise } = settings.parse_section(section)?;
     let (listen_key, advertise_key) = (format!("{section}.listen"), format!("{section}.advertise"));
     match advertise {
-        _ if listen.port() == 0 => Err(settings.invalid(&listen_key)),
+        _ if listen.port() == 0 => Err(settings.invalid_value_error(&listen_key)),
         // A wildcard address is not reachable, so `advertise` is required.
-        None if listen.ip().is_unspecified() => Err(settings.missing(&advertise_key, &listen_key)),
+        None if listen.ip().is_unspecified() => Err(settings.missing_key_error(&advertise_key, &listen_key)),
         None => Ok(ListenerConfig { listen, advertise: listen.to_string() }),
         Some(advertise) if is_host_and_port(&advertise) => Ok(ListenerConfig { listen, advertise }),
-        Some(_) => Err(settings.invalid(&advertise_key)),
+        Some(_) => Err(settings.invalid_value_error(&advertise_key)),
     }
 }
 

@@ -5,13 +5,13 @@ use std::fmt;
 use reqwest::{NoProxy, Proxy, Url};
 use serde::Deserialize;
 
+use super::deserializers::{is_host_name, number, parse_network};
 use super::error::Error;
 use super::secret::Secret;
-use super::settings::Settings;
-use super::values::{is_host_name, number, parse_network};
+use super::settings::RawSettings;
 
 /// Hosts that always bypass the proxy, because secrets may be sent to them over plain HTTP.
-const LOOPBACK: &str = "localhost,127.0.0.0/8,::1";
+const LOOPBACK_HOSTS: &str = "localhost,127.0.0.0/8,::1";
 
 /// Settings for calls to the payment provider, webhook endpoints, the identity provider, the CAPTCHA verifier
 /// and the relays of the randomness beacon (drand).
@@ -33,19 +33,22 @@ struct OutboundSection {
     no_proxy: Vec<String>,
 }
 
-pub(super) fn read(settings: &Settings) -> Result<OutboundConfig, Error> {
-    let OutboundSection { proxy, no_proxy } = settings.section("outbound")?;
+pub(super) fn read(settings: &RawSettings) -> Result<OutboundConfig, Error> {
+    let OutboundSection { proxy, no_proxy } = settings.parse_section("outbound")?;
     // reqwest accepts any entry, but an entry with a port or a `*.` prefix never matches.
     let is_domain = |entry: &str| is_host_name(entry) && entry.contains(char::is_alphabetic);
     if !no_proxy.iter().all(|entry| is_domain(entry) || parse_network(entry).is_some()) {
-        return Err(settings.invalid("outbound.no_proxy"));
+        return Err(settings.invalid_value_error("outbound.no_proxy"));
     }
     let proxy = match proxy {
         None if no_proxy.is_empty() => None,
-        None => return Err(settings.missing("outbound.proxy", "outbound.no_proxy")),
-        Some(url) => Some(parse_proxy(url.expose()).ok_or_else(|| settings.invalid("outbound.proxy"))?),
+        None => return Err(settings.missing_key_error("outbound.proxy", "outbound.no_proxy")),
+        Some(url) => {
+            Some(parse_proxy(url.expose()).ok_or_else(|| settings.invalid_value_error("outbound.proxy"))?)
+        }
     };
-    let direct_hosts = NoProxy::from_string(&[&[LOOPBACK.to_owned()], &no_proxy[..]].concat().join(","));
+    let direct_hosts =
+        NoProxy::from_string(&[&[LOOPBACK_HOSTS.to_owned()], &no_proxy[..]].concat().join(","));
     Ok(OutboundConfig { proxy: proxy.map(|proxy| proxy.no_proxy(direct_hosts)) })
 }
 
@@ -67,7 +70,7 @@ pub(crate) struct TracesConfig {
     /// OTLP/HTTP URL of the collector.
     pub(crate) endpoint: String,
     /// Sampling ratio: one in this many requests is traced.
-    pub(crate) one_in: u64,
+    pub(crate) sample_interval: u64,
 }
 
 #[derive(Deserialize)]
@@ -78,13 +81,15 @@ struct TracesSection {
 }
 
 /// Returns `None` if no collector is set.
-pub(super) fn read_traces(settings: &Settings) -> Result<Option<TracesConfig>, Error> {
-    let TracesSection { collector: Some(text), one_in } = settings.section("traces")? else {
+pub(super) fn read_traces(settings: &RawSettings) -> Result<Option<TracesConfig>, Error> {
+    let TracesSection { collector: Some(text), one_in: sample_interval } =
+        settings.parse_section("traces")?
+    else {
         return Ok(None);
     };
     let url = parse_bare_url(&text).filter(|url| url.scheme() == "http" && !text.contains('@'));
-    let url = url.ok_or_else(|| settings.invalid("traces.collector"))?;
-    Ok(Some(TracesConfig { endpoint: format!("{url}v1/traces"), one_in }))
+    let url = url.ok_or_else(|| settings.invalid_value_error("traces.collector"))?;
+    Ok(Some(TracesConfig { endpoint: format!("{url}v1/traces"), sample_interval }))
 }
 
 #[cfg(test)]

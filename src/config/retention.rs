@@ -2,33 +2,34 @@
 
 use std::time::Duration;
 
-use node::journal::Retention;
+use node::journal::JournalRetention;
 use serde::Deserializer;
 
+use super::deserializers::{deserialize_and_convert, duration, number};
 use super::error::Error;
-use super::settings::Settings;
-use super::values::{convert, duration, number};
+use super::settings::RawSettings;
 
 /// The longest retention that can be configured: about 100 years.
 const AGE_MAX_MS: u64 = 36_525 * 86_400_000;
 
 /// Reads `[events]`. Without `keep_events`, nothing needs an event once it is acknowledged.
-pub(super) fn read_journal(settings: &Settings, keep_events: bool) -> Result<Retention, Error> {
+pub(super) fn read_journal(settings: &RawSettings, keep_events: bool) -> Result<JournalRetention, Error> {
     let max_age = match keep_events || settings.is_set("events.retention") {
-        true => settings.value("events.retention", duration::<_, 0, AGE_MAX_MS>)?,
+        true => settings.parse_value("events.retention", duration::<_, 0, AGE_MAX_MS>)?,
         false => Duration::ZERO,
     };
-    let max_bytes = settings.value("events.retention_bytes", number::<_, _, { 1 << 20 }, { 1 << 50 }>)?;
-    Ok(Retention { max_age, max_bytes })
+    let max_bytes =
+        settings.parse_value("events.retention_bytes", number::<_, _, { 1 << 20 }, { 1 << 50 }>)?;
+    Ok(JournalRetention { max_age, max_bytes })
 }
 
 /// Reads `history.archive_after`, which is `None` for "off".
-pub(super) fn read_archive_after(settings: &Settings) -> Result<Option<Duration>, Error> {
-    settings.value("history.archive_after", age_or_off)
+pub(super) fn read_archive_after(settings: &RawSettings) -> Result<Option<Duration>, Error> {
+    settings.parse_value("history.archive_after", age_or_off)
 }
 
 fn age_or_off<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Duration>, D::Error> {
-    convert(input, |text: String| match text.eq_ignore_ascii_case("off") {
+    deserialize_and_convert(input, |text: String| match text.eq_ignore_ascii_case("off") {
         true => Some(None),
         false => duration::<_, 0, AGE_MAX_MS>(serde_json::Value::from(text)).ok().map(Some),
     })

@@ -3,32 +3,33 @@
 
 use serde_json::Value as Json;
 
-use self::DefaultValue::{Derived, Required, Value};
-use self::Kind::{
-    Addresses, Flag, Integer, Pairs, PublicKey, Secret, SecretText, Secrets, Size, Text, Texts, Url,
+use self::DefaultValue::{Derived, Fixed, Required};
+use self::SettingType::{
+    AddressList, Boolean, ByteSize, Integer, KeyValueList, PublicKey, Secret, SecretList, SecretText, Text,
+    TextList, Url,
 };
-use super::values::parse_size;
+use super::deserializers::parse_size;
 
-pub(super) struct Setting {
+pub(super) struct SettingSpec {
     /// Dotted path in the file. `*` stands for the name of a repeated section, such as a node's id.
     pub(super) key: &'static str,
-    pub(super) kind: Kind,
+    pub(super) kind: SettingType,
     pub(super) default: DefaultValue,
     /// Description of the accepted values, for error messages.
-    pub(super) expected: &'static str,
+    pub(super) accepted_values: &'static str,
 }
 
-impl Setting {
+impl SettingSpec {
     /// Returns the default, or null if the setting has no fixed default.
     pub(super) fn default_value(&self) -> Json {
-        let Value(text) = self.default else { return Json::Null };
+        let Fixed(text) = self.default else { return Json::Null };
         self.kind.parse(text).expect("a default has its setting's type")
     }
 }
 
 /// Type of a setting's value.
 #[derive(Clone, Copy)]
-pub(super) enum Kind {
+pub(super) enum SettingType {
     Text,
     /// Text that is not printed if it contains credentials.
     Url,
@@ -36,29 +37,29 @@ pub(super) enum Kind {
     PublicKey,
     Integer,
     /// A number of bytes, or text with a unit.
-    Size,
-    Flag,
-    Texts,
+    ByteSize,
+    Boolean,
+    TextList,
     /// A list, or one comma-separated text.
-    Addresses,
+    AddressList,
     /// A list of `KEY=VALUE`, which the file may give as a table.
-    Pairs,
+    KeyValueList,
     Secret,
     /// A secret that may be any line of text, such as a password or a connection string.
     SecretText,
-    Secrets,
+    SecretList,
 }
 
-impl Kind {
+impl SettingType {
     /// Returns whether a value from the file has this type.
     pub(super) fn accepts(self, value: &Json) -> bool {
         match self {
             Text | Url | PublicKey | Secret | SecretText => value.is_string(),
             Integer => value.is_i64(),
-            Size => value.is_i64() || value.is_string(),
-            Flag => value.is_boolean(),
-            Addresses => value.is_array() || value.is_string(),
-            Texts | Pairs | Secrets => value.is_array(),
+            ByteSize => value.is_i64() || value.is_string(),
+            Boolean => value.is_boolean(),
+            AddressList => value.is_array() || value.is_string(),
+            TextList | KeyValueList | SecretList => value.is_array(),
         }
     }
 
@@ -67,10 +68,10 @@ impl Kind {
         Some(match self {
             Text | Url | PublicKey => text.into(),
             Secret | SecretText => text.trim().into(),
-            Size => text.trim().parse::<i64>().map_or_else(|_| text.into(), Json::from),
+            ByteSize => text.trim().parse::<i64>().map_or_else(|_| text.into(), Json::from),
             Integer => text.trim().parse::<i64>().ok()?.into(),
-            Flag => text.trim().parse::<bool>().ok()?.into(),
-            Texts | Addresses | Pairs | Secrets => {
+            Boolean => text.trim().parse::<bool>().ok()?.into(),
+            TextList | AddressList | KeyValueList | SecretList => {
                 text.split(',').map(str::trim).filter(|item| !item.is_empty()).collect()
             }
         })
@@ -80,8 +81,8 @@ impl Kind {
     /// including an invalid one, unchanged.
     pub(super) fn normalize(self, value: Json) -> Json {
         let normalized = match (self, value.as_str()) {
-            (Size, Some(text)) => parse_size(text).map(Json::from),
-            (Addresses, Some(text)) => self.parse(text),
+            (ByteSize, Some(text)) => parse_size(text).map(Json::from),
+            (AddressList, Some(text)) => self.parse(text),
             _ => None,
         };
         normalized.unwrap_or(value)
@@ -93,15 +94,15 @@ pub(super) enum DefaultValue {
     /// No default.
     Required,
     /// A fixed default, written as in an environment variable.
-    Value(&'static str),
+    Fixed(&'static str),
     /// No fixed default: the setting is optional or derived from others, as the string describes.
     Derived(&'static str),
 }
 
-const EMPTY: DefaultValue = Value("");
-pub(super) const DEFAULT_CA: &str = "ca.crt";
-pub(super) const DEFAULT_CERTIFICATE: &str = "node-{node}.crt";
-pub(super) const DEFAULT_KEY: &str = "node-{node}.key";
+const EMPTY_LIST: DefaultValue = Fixed("");
+pub(super) const DEFAULT_CA_FILE: &str = "ca.crt";
+pub(super) const DEFAULT_CERTIFICATE_FILE: &str = "node-{node}.crt";
+pub(super) const DEFAULT_KEY_FILE: &str = "node-{node}.key";
 
 /// TOML array of tables whose items are identified by one of their settings.
 pub(super) struct SectionList {
@@ -112,30 +113,31 @@ pub(super) struct SectionList {
     pub(super) expected: &'static str,
 }
 
-pub(super) const LISTS: &[SectionList] = &[NODES, ACCOUNTS, WEBHOOKS, SINKS];
-pub(super) const NODES: SectionList =
+pub(super) const SECTION_LISTS: &[SectionList] =
+    &[NODE_SECTIONS, ACCOUNT_SECTIONS, WEBHOOK_SECTIONS, SINK_SECTIONS];
+pub(super) const NODE_SECTIONS: SectionList =
     SectionList { path: "node", name_key: "id", expected: "[[node]] sections, one for each node" };
 /// Payment provider accounts.
-pub(super) const ACCOUNTS: SectionList = SectionList {
+pub(super) const ACCOUNT_SECTIONS: SectionList = SectionList {
     path: "payment.account",
     name_key: "name",
     expected: "[[payment.account]] sections, one for each account",
 };
 
 /// Outbound webhook endpoints.
-pub(super) const WEBHOOKS: SectionList =
+pub(super) const WEBHOOK_SECTIONS: SectionList =
     SectionList { path: "webhook", name_key: "name", expected: "[[webhook]] sections, one for each URL" };
-pub(super) const SINKS: SectionList =
+pub(super) const SINK_SECTIONS: SectionList =
     SectionList { path: "sink", name_key: "name", expected: "[[sink]] sections, one for each destination" };
 
 impl SectionList {
     /// Returns the section key of the item `name`.
-    pub(super) fn item(&self, name: &str) -> String {
+    pub(super) fn item_key(&self, name: &str) -> String {
         format!("{}.{name}", self.path)
     }
 
     /// Splits `key` into the item name and the remainder, if it belongs to this list.
-    pub(super) fn split<'k>(&self, key: &'k str) -> Option<(&'k str, &'k str)> {
+    pub(super) fn split_key<'k>(&self, key: &'k str) -> Option<(&'k str, &'k str)> {
         let rest = key.strip_prefix(self.path)?.strip_prefix('.')?;
         Some(rest.split_once('.').unwrap_or((rest, "")))
     }
@@ -159,23 +161,28 @@ const EXPECTED_RATE: &str =
 const EXPECTED_WEB_URL: &str = "a full https:// or http:// URL without credentials";
 const EXPECTED_NETWORKS: &str = "a list of IP addresses or networks like \"10.0.0.0/8\"";
 
-const fn setting(key: &'static str, kind: Kind, default: DefaultValue, expected: &'static str) -> Setting {
-    Setting { key, kind, default, expected }
+const fn setting(
+    key: &'static str,
+    kind: SettingType,
+    default: DefaultValue,
+    accepted_values: &'static str,
+) -> SettingSpec {
+    SettingSpec { key, kind, default, accepted_values }
 }
 
 /// All settings, in the order in which `config check` prints them.
 #[rustfmt::skip]
-pub(super) const SETTINGS: &[Setting] = &[
+pub(super) const SETTINGS: &[SettingSpec] = &[
     setting("cluster.name", Text, Required, "1 to 64 characters of A-Z a-z 0-9 _ . -"),
-    setting("cluster.shards", Integer, Value("3"), "a number from 1 to 4096, fixed at cluster creation"),
+    setting("cluster.shards", Integer, Fixed("3"), "a number from 1 to 4096, fixed at cluster creation"),
     setting("cluster.replicas", Integer, Derived("the number of storage nodes if that is 1, 3, 5 or 7, otherwise 3"), "1, 3, 5 or 7"),
-    setting("cluster.heartbeat", Text, Value("100ms"), "a duration from \"5ms\" to \"10s\""),
-    setting("cluster.election_timeout_min", Text, Value("300ms"), "a duration from \"20ms\" to \"60s\""),
-    setting("cluster.election_timeout_max", Text, Value("600ms"), "a duration from \"20ms\" to \"60s\""),
-    setting("cluster.insecure", Flag, Value("false"), "true or false"),
-    setting("cluster.keep_events", Flag, Value("true"), "true or false"),
+    setting("cluster.heartbeat", Text, Fixed("100ms"), "a duration from \"5ms\" to \"10s\""),
+    setting("cluster.election_timeout_min", Text, Fixed("300ms"), "a duration from \"20ms\" to \"60s\""),
+    setting("cluster.election_timeout_max", Text, Fixed("600ms"), "a duration from \"20ms\" to \"60s\""),
+    setting("cluster.insecure", Boolean, Fixed("false"), "true or false"),
+    setting("cluster.keep_events", Boolean, Fixed("true"), "true or false"),
     setting("node.*.id", Integer, Required, "a number from 1 to 4294967295"),
-    setting("node.*.role", Text, Value("storage"), "\"storage\" or \"gateway\""),
+    setting("node.*.role", Text, Fixed("storage"), "\"storage\" or \"gateway\""),
     setting("node.*.zone", Text, Derived("none"), "a name of 1 to 64 bytes on one line, like \"eu-west-1a\""),
     setting("node.*.http.listen", Text, Required, EXPECTED_LISTEN),
     setting("node.*.http.advertise", Text, Derived(SAME_AS_LISTEN), EXPECTED_ADVERTISE),
@@ -185,97 +192,97 @@ pub(super) const SETTINGS: &[Setting] = &[
     setting("node.*.admin.advertise", Text, Derived(SAME_AS_LISTEN), EXPECTED_ADVERTISE),
     setting("node.*.data", Text, Derived("node-ID in `storage.data`"), "a directory"),
     setting("storage.data", Text, Required, "a directory, relative to the configuration file"),
-    setting("storage.segment_bytes", Size, Value("67108864"), "a multiple of 4096 bytes from 1048576 to 1073741824"),
-    setting("storage.cache_bytes", Size, Value("67108864"), "a number of bytes from 1048576 to 68719476736"),
-    setting("storage.snapshot_log_bytes", Size, Value("67108864"), "a number of bytes from 1048576 to 68719476736"),
-    setting("storage.prefault_bytes", Size, Value("0"), "a number of bytes from 0 to 68719476736"),
-    setting("events.retention", Text, Value("7d"), "a duration like \"7d\" or \"36h\", from \"0s\" to \"100y\""),
-    setting("events.retention_bytes", Size, Value("10GiB"), "a size like \"10GiB\" or a number of bytes, from 1 MiB to 1024 TiB"),
-    setting("history.archive_after", Text, Value("30d"), "a duration like \"30d\", from \"0s\" to \"100y\", or \"off\""),
-    setting("auth.buyers", Text, Value("service"), "\"service\", \"jwt\" or \"open\""),
+    setting("storage.segment_bytes", ByteSize, Fixed("67108864"), "a multiple of 4096 bytes from 1048576 to 1073741824"),
+    setting("storage.cache_bytes", ByteSize, Fixed("67108864"), "a number of bytes from 1048576 to 68719476736"),
+    setting("storage.snapshot_log_bytes", ByteSize, Fixed("67108864"), "a number of bytes from 1048576 to 68719476736"),
+    setting("storage.prefault_bytes", ByteSize, Fixed("0"), "a number of bytes from 0 to 68719476736"),
+    setting("events.retention", Text, Fixed("7d"), "a duration like \"7d\" or \"36h\", from \"0s\" to \"100y\""),
+    setting("events.retention_bytes", ByteSize, Fixed("10GiB"), "a size like \"10GiB\" or a number of bytes, from 1 MiB to 1024 TiB"),
+    setting("history.archive_after", Text, Fixed("30d"), "a duration like \"30d\", from \"0s\" to \"100y\", or \"off\""),
+    setting("auth.buyers", Text, Fixed("service"), "\"service\", \"jwt\" or \"open\""),
     setting("tls.directory", Text, Derived("none: TLS is disabled"), "a directory, relative to the configuration file"),
-    setting("tls.ca", Text, Value(DEFAULT_CA), EXPECTED_PEM_FILE),
-    setting("tls.certificate", Text, Value(DEFAULT_CERTIFICATE), EXPECTED_PEM_FILE),
-    setting("tls.key", Text, Value(DEFAULT_KEY), EXPECTED_PEM_FILE),
-    setting("tls.http", Flag, Value("true"), "true or false"),
+    setting("tls.ca", Text, Fixed(DEFAULT_CA_FILE), EXPECTED_PEM_FILE),
+    setting("tls.certificate", Text, Fixed(DEFAULT_CERTIFICATE_FILE), EXPECTED_PEM_FILE),
+    setting("tls.key", Text, Fixed(DEFAULT_KEY_FILE), EXPECTED_PEM_FILE),
+    setting("tls.http", Boolean, Fixed("true"), "true or false"),
     setting("tls.http_certificate", Text, Derived("same as `tls.certificate`"), EXPECTED_PEM_FILE),
     setting("tls.http_key", Text, Derived("same as `tls.key`"), EXPECTED_PEM_FILE),
-    setting("auth.tokens.viewer", Secrets, EMPTY, EXPECTED_TOKENS),
-    setting("auth.tokens.service", Secrets, EMPTY, EXPECTED_TOKENS),
-    setting("auth.tokens.admin", Secrets, EMPTY, EXPECTED_TOKENS),
+    setting("auth.tokens.viewer", SecretList, EMPTY_LIST, EXPECTED_TOKENS),
+    setting("auth.tokens.service", SecretList, EMPTY_LIST, EXPECTED_TOKENS),
+    setting("auth.tokens.admin", SecretList, EMPTY_LIST, EXPECTED_TOKENS),
     setting("auth.jwt.keys", Text, Derived("none"), "a JWKS or PEM file of public keys or certificates, relative to the configuration file"),
     setting("auth.jwt.keys_url", Url, Derived("none"), "the https:// URL of a JWKS or of certificates, without credentials; http:// only on loopback"),
     setting("auth.jwt.discovery_url", Url, Derived("none"), "the https:// URL of an OpenID Connect issuer or of its discovery document, without credentials; http:// only on loopback; a JWKS belongs in `auth.jwt.keys_url`"),
-    setting("auth.jwt.refresh", Text, Value("5m"), "a duration from \"1s\" to \"24h\""),
-    setting("auth.jwt.secrets", Secrets, EMPTY, "a list of secrets of 32 characters or more, each plain, \"file:PATH\" or \"env:NAME\""),
-    setting("auth.jwt.issuers", Texts, EMPTY, "a list of accepted `iss` values"),
-    setting("auth.jwt.audiences", Texts, EMPTY, "a list of accepted `aud` values"),
-    setting("auth.jwt.required_claims", Texts, EMPTY, "a list of rules like \"is_anonymous != true\" or \"token_use == access\""),
-    setting("auth.jwt.leeway", Text, Value("30s"), "a duration from \"0s\" to \"5m\""),
-    setting("cors.origins", Texts, EMPTY, "a list of origins like \"https://shop.example\", or \"*\" for all"),
-    setting("shop.enabled", Flag, Value("false"), "true or false"),
-    setting("shop.groups", Texts, Derived("all groups"), "a list of one or more groups like \"sneaker\" (the part of a product id before the first dot)"),
+    setting("auth.jwt.refresh", Text, Fixed("5m"), "a duration from \"1s\" to \"24h\""),
+    setting("auth.jwt.secrets", SecretList, EMPTY_LIST, "a list of secrets of 32 characters or more, each plain, \"file:PATH\" or \"env:NAME\""),
+    setting("auth.jwt.issuers", TextList, EMPTY_LIST, "a list of accepted `iss` values"),
+    setting("auth.jwt.audiences", TextList, EMPTY_LIST, "a list of accepted `aud` values"),
+    setting("auth.jwt.required_claims", TextList, EMPTY_LIST, "a list of rules like \"is_anonymous != true\" or \"token_use == access\""),
+    setting("auth.jwt.leeway", Text, Fixed("30s"), "a duration from \"0s\" to \"5m\""),
+    setting("cors.origins", TextList, EMPTY_LIST, "a list of origins like \"https://shop.example\", or \"*\" for all"),
+    setting("shop.enabled", Boolean, Fixed("false"), "true or false"),
+    setting("shop.groups", TextList, Derived("all groups"), "a list of one or more groups like \"sneaker\" (the part of a product id before the first dot)"),
     setting("shop.name", Text, Derived("none"), "up to 200 characters on one line"),
     setting("shop.logo_url", Url, Derived("none"), EXPECTED_WEB_URL),
     setting("shop.color", Text, Derived("the page's own color"), "a color like \"#0a7d55\", \"#0a5\" or \"rgb(10, 125, 85)\""),
     setting("shop.login_url", Url, Derived("none"), EXPECTED_WEB_URL),
     setting("shop.checkout_url", Url, Derived("none"), EXPECTED_WEB_URL),
-    setting("shop.contact", Text, Value("shipping"), "\"shipping\", \"email\" or \"none\""),
+    setting("shop.contact", Text, Fixed("shipping"), "\"shipping\", \"email\" or \"none\""),
     setting("shop.captcha", Text, Derived("the service at `limits.verifier.url`"), "\"turnstile\", \"hcaptcha\" or \"recaptcha\""),
-    setting("limits.body_bytes", Size, Value("16384"), "a number of bytes from 1024 to 1048576"),
-    setting("limits.in_flight", Integer, Value("20000"), "a number from 1 to 1000000"),
-    setting("limits.request_timeout", Text, Value("5s"), "a duration from \"100ms\" to \"60s\""),
-    setting("limits.connections", Integer, Value("20000"), "a number from 1 to 1000000"),
-    setting("limits.streams", Integer, Value("10000"), "a number from 0 to 1000000"),
-    setting("limits.threads", Integer, Value("0"), "a number from 1 to 1024, or 0 for one per CPU"),
-    setting("limits.memory_bytes", Size, Value("0"), "a size like \"4GiB\" or a number of bytes, from 1 MiB to 1024 TiB, or 0 to detect it"),
-    setting("limits.drain_notice", Text, Value("0s"), "a duration from \"0s\" to \"5m\""),
-    setting("limits.client_timeout", Text, Value("30s"), "a duration from \"1s\" to \"10m\""),
+    setting("limits.body_bytes", ByteSize, Fixed("16384"), "a number of bytes from 1024 to 1048576"),
+    setting("limits.in_flight", Integer, Fixed("20000"), "a number from 1 to 1000000"),
+    setting("limits.request_timeout", Text, Fixed("5s"), "a duration from \"100ms\" to \"60s\""),
+    setting("limits.connections", Integer, Fixed("20000"), "a number from 1 to 1000000"),
+    setting("limits.streams", Integer, Fixed("10000"), "a number from 0 to 1000000"),
+    setting("limits.threads", Integer, Fixed("0"), "a number from 1 to 1024, or 0 for one per CPU"),
+    setting("limits.memory_bytes", ByteSize, Fixed("0"), "a size like \"4GiB\" or a number of bytes, from 1 MiB to 1024 TiB, or 0 to detect it"),
+    setting("limits.drain_notice", Text, Fixed("0s"), "a duration from \"0s\" to \"5m\""),
+    setting("limits.client_timeout", Text, Fixed("30s"), "a duration from \"1s\" to \"10m\""),
     setting("limits.idle_timeout", Text, Derived("75s, or `limits.client_timeout` if longer"), "a duration from \"1s\" to \"2h\""),
-    setting("limits.per_ip", Text, Value("10/s burst 20"), EXPECTED_RATE),
-    setting("limits.per_buyer", Text, Value("5/s burst 10"), EXPECTED_RATE),
-    setting("limits.global", Text, Value("off"), EXPECTED_RATE),
-    setting("limits.connections_per_ip", Integer, Value("256"), "a number from 1 to 1000000"),
-    setting("limits.queue_delay", Text, Value("500ms"), "a duration from \"10ms\" to \"60s\""),
-    setting("limits.suspicious", Text, Value("100/m"), EXPECTED_RATE),
-    setting("limits.challenge_always", Texts, EMPTY, "a list of product ids or group names"),
+    setting("limits.per_ip", Text, Fixed("10/s burst 20"), EXPECTED_RATE),
+    setting("limits.per_buyer", Text, Fixed("5/s burst 10"), EXPECTED_RATE),
+    setting("limits.global", Text, Fixed("off"), EXPECTED_RATE),
+    setting("limits.connections_per_ip", Integer, Fixed("256"), "a number from 1 to 1000000"),
+    setting("limits.queue_delay", Text, Fixed("500ms"), "a duration from \"10ms\" to \"60s\""),
+    setting("limits.suspicious", Text, Fixed("100/m"), EXPECTED_RATE),
+    setting("limits.challenge_always", TextList, EMPTY_LIST, "a list of product ids or group names"),
     setting("limits.verifier.url", Url, Derived("none: browsers solve a proof of work"), "the https:// URL of a `siteverify` endpoint"),
     setting("limits.verifier.site_key", PublicKey, Required, "1 to 256 visible ASCII characters"),
     setting("limits.verifier.secret", Secret, Required, EXPECTED_SECRET),
     setting("limits.verifier.action", Text, Derived("none: not checked"), "the widget's action, of 1 to 256 visible ASCII characters"),
-    setting("limits.verifier.hostnames", Texts, EMPTY, "a list of host names like \"shop.example\", without scheme, port or wildcard"),
-    setting("limits.unlimited", Texts, EMPTY, EXPECTED_NETWORKS),
-    setting("limits.trusted_proxies", Texts, EMPTY, EXPECTED_NETWORKS),
-    setting("limits.forwarded_by", Text, Value("x-forwarded-for"), "\"x-forwarded-for\" or \"forwarded\""),
+    setting("limits.verifier.hostnames", TextList, EMPTY_LIST, "a list of host names like \"shop.example\", without scheme, port or wildcard"),
+    setting("limits.unlimited", TextList, EMPTY_LIST, EXPECTED_NETWORKS),
+    setting("limits.trusted_proxies", TextList, EMPTY_LIST, EXPECTED_NETWORKS),
+    setting("limits.forwarded_by", Text, Fixed("x-forwarded-for"), "\"x-forwarded-for\" or \"forwarded\""),
     setting("traces.collector", Url, Derived("none: tracing is disabled"), "http://HOST:PORT of an OTLP/HTTP collector"),
-    setting("traces.one_in", Integer, Value("1000"), "a number from 1 to 1000000000"),
+    setting("traces.one_in", Integer, Fixed("1000"), "a number from 1 to 1000000000"),
     setting("outbound.proxy", Secret, Derived("none: calls are direct"), "the http:// or https:// URL of a proxy, with a valid port, no path, and special characters in the password percent-encoded; plain, \"file:PATH\" or \"env:NAME\""),
-    setting("outbound.no_proxy", Texts, EMPTY, "a list of hosts, domains or networks like \"10.0.0.0/8\", without ports or wildcards"),
+    setting("outbound.no_proxy", TextList, EMPTY_LIST, "a list of hosts, domains or networks like \"10.0.0.0/8\", without ports or wildcards"),
     setting("draw.chain_file", Text, Derived("none: drand quicknet"), "a drand chain's /info document, relative to the configuration file"),
-    setting("draw.beacon_urls", Texts, Derived("the public relays of quicknet"), "a list of up to 16 http:// or https:// URLs of drand relays, without credentials or a query; empty if an operator submits the signatures"),
-    setting("payment.base_url", Url, Value("https://api.stripe.com"), "https://HOST, or http:// on loopback, with an optional port"),
-    setting("payment.webhook_secrets", Secrets, EMPTY, EXPECTED_PROVIDER_SECRETS),
-    setting("payment.refund_recheck", Text, Value("24h"), "a duration from \"1s\" to \"7d\""),
-    setting("payment.window", Text, Value("2m"), "a duration from \"5s\" to \"14m\""),
-    setting("payment.event_poll", Text, Value("5m"), "a duration from \"100ms\" to \"24h\""),
+    setting("draw.beacon_urls", TextList, Derived("the public relays of quicknet"), "a list of up to 16 http:// or https:// URLs of drand relays, without credentials or a query; empty if an operator submits the signatures"),
+    setting("payment.base_url", Url, Fixed("https://api.stripe.com"), "https://HOST, or http:// on loopback, with an optional port"),
+    setting("payment.webhook_secrets", SecretList, EMPTY_LIST, EXPECTED_PROVIDER_SECRETS),
+    setting("payment.refund_recheck", Text, Fixed("24h"), "a duration from \"1s\" to \"7d\""),
+    setting("payment.window", Text, Fixed("2m"), "a duration from \"5s\" to \"14m\""),
+    setting("payment.event_poll", Text, Fixed("5m"), "a duration from \"100ms\" to \"24h\""),
     setting("payment.account.*.name", Text, Required, "1 to 64 characters of a-z 0-9 _ -"),
     setting("payment.account.*.secret_key", Secret, Required, EXPECTED_SECRET),
     setting("payment.account.*.publishable_key", PublicKey, Required, "1 to 256 visible ASCII characters"),
-    setting("payment.account.*.webhook_secrets", Secrets, EMPTY, EXPECTED_PROVIDER_SECRETS),
+    setting("payment.account.*.webhook_secrets", SecretList, EMPTY_LIST, EXPECTED_PROVIDER_SECRETS),
     setting("payment.account.*.requests_per_second", Integer, Derived("100, or 25 with a test key"), "a number from 1 to 100000"),
-    setting("payment.account.*.requests_per_second_per_endpoint", Integer, Value("25"), "a number from 1 to 100000"),
-    setting("payment.account.*.retired", Flag, Value("false"), "true or false"),
+    setting("payment.account.*.requests_per_second_per_endpoint", Integer, Fixed("25"), "a number from 1 to 100000"),
+    setting("payment.account.*.retired", Boolean, Fixed("false"), "true or false"),
     setting("webhook.*.name", Text, Required, "1 to 48 characters of a-z 0-9 _ -"),
     setting("webhook.*.url", Url, Required, "an https:// or http:// URL"),
-    setting("webhook.*.secrets", Secrets, Required, EXPECTED_WEBHOOK_SECRETS),
-    setting("webhook.*.events", Texts, EMPTY, "a list of \"product\", \"adjustment\", \"reservation\", \"order\", \"refund\", \"dispute\", \"return\", \"admission\", \"offer\", \"draw_win\" and \"draw_loss\"; empty means the first five"),
-    setting("webhook.*.batch_size", Integer, Value("100"), "a number from 1 to 10000"),
+    setting("webhook.*.secrets", SecretList, Required, EXPECTED_WEBHOOK_SECRETS),
+    setting("webhook.*.events", TextList, EMPTY_LIST, "a list of \"product\", \"adjustment\", \"reservation\", \"order\", \"refund\", \"dispute\", \"return\", \"admission\", \"offer\", \"draw_win\" and \"draw_loss\"; empty means the first five"),
+    setting("webhook.*.batch_size", Integer, Fixed("100"), "a number from 1 to 10000"),
     setting("sink.*.name", Text, Required, "1 to 48 characters of a-z 0-9 _ -"),
     setting("sink.*.type", Text, Required, "\"postgres\" or \"kafka\""),
     setting("sink.*.url", SecretText, Required, "a URL like \"postgres://USER:PASSWORD@HOST/DATABASE\"; plain, \"file:PATH\" or \"env:NAME\""),
-    setting("sink.*.brokers", Addresses, Required, "a list of addresses like \"kafka-1:9092\""),
-    setting("sink.*.topics", Pairs, EMPTY, "a table of topics by event type like { order = \"orders\" }, or a list like [\"order=orders\"]; empty means every type that has a default topic"),
-    setting("sink.*.tls", Flag, Derived("true if a PEM file is set"), "true or false"),
+    setting("sink.*.brokers", AddressList, Required, "a list of addresses like \"kafka-1:9092\""),
+    setting("sink.*.topics", KeyValueList, EMPTY_LIST, "a table of topics by event type like { order = \"orders\" }, or a list like [\"order=orders\"]; empty means every type that has a default topic"),
+    setting("sink.*.tls", Boolean, Derived("true if a PEM file is set"), "true or false"),
     setting("sink.*.ca", Text, Derived("none: the system's certificates"), EXPECTED_SINK_PEM_FILE),
     setting("sink.*.certificate", Text, Derived("none"), EXPECTED_SINK_PEM_FILE),
     setting("sink.*.key", Text, Derived("none"), EXPECTED_SINK_PEM_FILE),
@@ -285,19 +292,19 @@ pub(super) const SETTINGS: &[Setting] = &[
 ];
 
 /// Returns the setting for a concrete key like `node.1.http.listen`.
-pub(super) fn find(key: &str) -> Option<&'static Setting> {
-    let pattern = pattern(key);
+pub(super) fn find_setting(key: &str) -> Option<&'static SettingSpec> {
+    let pattern = wildcard_key(key);
     SETTINGS.iter().find(|setting| setting.key == pattern)
 }
 
 /// Returns the description of the values that `key` accepts.
-pub(super) fn expected(key: &str) -> &'static str {
-    find(key).map_or("nothing", |setting| setting.expected)
+pub(super) fn accepted_values(key: &str) -> &'static str {
+    find_setting(key).map_or("nothing", |setting| setting.accepted_values)
 }
 
 /// Returns the names of the settings that are directly in `section`.
 pub(super) fn setting_names(section: &str) -> impl Iterator<Item = &'static str> {
-    let prefix = format!("{}.", pattern(section));
+    let prefix = format!("{}.", wildcard_key(section));
     SETTINGS
         .iter()
         .filter_map(move |setting| setting.key.strip_prefix(&prefix))
@@ -306,38 +313,40 @@ pub(super) fn setting_names(section: &str) -> impl Iterator<Item = &'static str>
 
 /// Returns whether `key` is a section that contains settings.
 pub(super) fn is_section(key: &str) -> bool {
-    let prefix = format!("{}.", pattern(key));
+    let prefix = format!("{}.", wildcard_key(key));
     SETTINGS.iter().any(|setting| setting.key.starts_with(&prefix))
 }
 
 /// Returns whether `key` is a secret setting or a section that contains one. Errors must not echo the value
 /// of such a key, whatever its type.
 pub(super) fn may_hold_secrets(key: &str) -> bool {
-    let pattern = pattern(key);
-    let is_within = |setting: &Setting| {
+    let pattern = wildcard_key(key);
+    let is_within = |setting: &SettingSpec| {
         setting.key.strip_prefix(&pattern).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
     };
-    SETTINGS.iter().any(|setting| matches!(setting.kind, Secret | SecretText | Secrets) && is_within(setting))
+    SETTINGS
+        .iter()
+        .any(|setting| matches!(setting.kind, Secret | SecretText | SecretList) && is_within(setting))
 }
 
 /// Returns the known section or setting with the smallest edit distance to `key`.
-pub(super) fn nearest(key: &str) -> String {
-    let wanted = pattern(key);
-    let depth = wanted.split('.').count();
+pub(super) fn nearest_key(key: &str) -> String {
+    let key_pattern = wildcard_key(key);
+    let depth = key_pattern.split('.').count();
     let candidates = SETTINGS.iter().flat_map(|setting| prefixes(setting.key));
     let distance = |known: &str| {
         let same_depth = known.split('.').count() == depth;
-        (strsim::damerau_levenshtein(known, &wanted), usize::from(!same_depth))
+        (strsim::damerau_levenshtein(known, &key_pattern), usize::from(!same_depth))
     };
-    let is_item = |known: &str| LISTS.iter().any(|list| list.item("*") == known);
+    let is_item = |known: &str| SECTION_LISTS.iter().any(|list| list.item_key("*") == known);
     // For a key in a list such as `[[node]]`, suggest only settings of the same list.
-    let list = LISTS.iter().find(|list| list.split(key).is_some());
+    let list = SECTION_LISTS.iter().find(|list| list.split_key(key).is_some());
     let is_in_list = |known: &str| list.is_none_or(|list| known.starts_with(list.path));
     let closest = candidates
         .filter(|known| !is_item(known) && is_in_list(known))
         .min_by_key(|known| distance(known))
         .unwrap_or_default();
-    match LISTS.iter().find_map(|list| list.split(key)) {
+    match SECTION_LISTS.iter().find_map(|list| list.split_key(key)) {
         Some((name, _)) => closest.replace('*', name),
         None => closest.to_owned(),
     }
@@ -349,11 +358,12 @@ fn prefixes(key: &str) -> impl Iterator<Item = &str> {
 }
 
 /// Replaces the list item name in `key` with `*`.
-fn pattern(key: &str) -> String {
-    let Some((list, (_, rest))) = LISTS.iter().find_map(|list| Some((list, list.split(key)?))) else {
+fn wildcard_key(key: &str) -> String {
+    let Some((list, (_, rest))) = SECTION_LISTS.iter().find_map(|list| Some((list, list.split_key(key)?)))
+    else {
         return key.to_owned();
     };
-    if rest.is_empty() { list.item("*") } else { format!("{}.{rest}", list.item("*")) }
+    if rest.is_empty() { list.item_key("*") } else { format!("{}.{rest}", list.item_key("*")) }
 }
 
 #[cfg(test)]
@@ -361,25 +371,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nearest_corrects_typos() {
-        assert_eq!(nearest("cluster.shrads"), "cluster.shards");
-        assert_eq!(nearest("node.2.htp"), "node.2.http");
-        assert_eq!(nearest("node.2.http.lissten"), "node.2.http.listen");
-        assert_eq!(nearest("storag"), "storage");
-        assert_eq!(nearest("auth.token"), "auth.tokens");
-        assert_eq!(nearest("payment.account.eu.secretkey"), "payment.account.eu.secret_key");
-        assert_eq!(nearest("payment.base"), "payment.base_url");
+    fn nearest_key_corrects_typos() {
+        assert_eq!(nearest_key("cluster.shrads"), "cluster.shards");
+        assert_eq!(nearest_key("node.2.htp"), "node.2.http");
+        assert_eq!(nearest_key("node.2.http.lissten"), "node.2.http.listen");
+        assert_eq!(nearest_key("storag"), "storage");
+        assert_eq!(nearest_key("auth.token"), "auth.tokens");
+        assert_eq!(nearest_key("payment.account.eu.secretkey"), "payment.account.eu.secret_key");
+        assert_eq!(nearest_key("payment.base"), "payment.base_url");
     }
 
     #[test]
     fn every_setting_is_found_by_its_own_key() {
         for setting in SETTINGS {
             let key = setting.key.replace('*', "7");
-            assert_eq!(find(&key).map(|found| found.key), Some(setting.key));
+            assert_eq!(find_setting(&key).map(|found| found.key), Some(setting.key));
             assert!(!is_section(&key), "{key}");
         }
         assert!(is_section("node.7.http"));
-        assert!(find("node.7.http").is_none());
+        assert!(find_setting("node.7.http").is_none());
     }
 
     /// The values in `cluster.toml`, including commented-out values, must match the defaults.
@@ -392,12 +402,12 @@ mod tests {
             let (key, value) = table.into_iter().next().unwrap_or_else(|| (String::new(), false.into()));
             if line.starts_with('[') {
                 let name = line.trim_matches(['[', ']']);
-                let is_list = LISTS.iter().any(|list| list.path == name);
+                let is_list = SECTION_LISTS.iter().any(|list| list.path == name);
                 section = if is_list { format!("{name}.x") } else { name.to_owned() };
                 continue;
             }
-            let Some(setting) = find(&format!("{section}.{key}")) else { continue };
-            if matches!(setting.default, Required | EMPTY | Derived(_)) {
+            let Some(setting) = find_setting(&format!("{section}.{key}")) else { continue };
+            if matches!(setting.default, Required | EMPTY_LIST | Derived(_)) {
                 continue;
             }
             assert_eq!(serde_json::json!(value), setting.default_value(), "{section}.{key}");

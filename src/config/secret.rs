@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use serde::Deserialize;
 
 /// Maximum length of a secret that is sent in an HTTP header.
-const LENGTH_MAX: usize = 256;
+const HEADER_SECRET_BYTES_MAX: usize = 256;
 /// Maximum size of a free-text secret, such as a password or a connection string.
-const TEXT_BYTES_MAX: usize = 4_096;
+const TEXT_SECRET_BYTES_MAX: usize = 4_096;
 
 /// A secret string, redacted in `Debug` output. Deserialize it only from the result of [`Secret::resolve`].
 #[derive(Clone, PartialEq, Eq, Deserialize)]
@@ -32,27 +32,27 @@ pub(crate) enum Error {
 }
 
 impl Secret {
-    /// Resolves `text`, which is a literal secret, `file:PATH` (relative to `base`) or `env:NAME`.
-    pub(super) fn resolve(text: &str, base: &Path) -> Result<Secret, Error> {
-        Secret::new(&Secret::read(text, base)?)
+    /// Resolves `text`, which is a literal secret, `file:PATH` (relative to `base_dir`) or `env:NAME`.
+    pub(super) fn resolve(text: &str, base_dir: &Path) -> Result<Secret, Error> {
+        Secret::new(&Secret::read(text, base_dir)?)
     }
 
     /// Like [`Secret::resolve`], for a secret that is not sent in an HTTP header and so may be any line of text.
-    pub(super) fn resolve_text(text: &str, base: &Path) -> Result<Secret, Error> {
-        match Secret::read(text, base)?.trim_start_matches('\u{feff}').trim() {
+    pub(super) fn resolve_text(text: &str, base_dir: &Path) -> Result<Secret, Error> {
+        match Secret::read(text, base_dir)?.trim_start_matches('\u{feff}').trim() {
             "" => Err(Error::Empty),
-            line if line.len() > TEXT_BYTES_MAX || line.contains(char::is_control) => {
+            line if line.len() > TEXT_SECRET_BYTES_MAX || line.contains(char::is_control) => {
                 Err(Error::MalformedText)
             }
             line => Ok(Secret(line.to_owned())),
         }
     }
 
-    fn read(text: &str, base: &Path) -> Result<String, Error> {
+    fn read(text: &str, base_dir: &Path) -> Result<String, Error> {
         Ok(if !is_reference(text) {
             text.to_owned()
         } else if let Some(path) = text.strip_prefix("file:") {
-            let path = base.join(path);
+            let path = base_dir.join(path);
             catalog::text::read(&path).map_err(|source| Error::File { path, source })?
         } else {
             let name = text.trim_start_matches("env:");
@@ -66,7 +66,9 @@ impl Secret {
         let text = text.trim_start_matches('\u{feff}').trim();
         match text {
             "" => Err(Error::Empty),
-            _ if text.len() <= LENGTH_MAX && text.bytes().all(|byte| byte.is_ascii_graphic()) => {
+            _ if text.len() <= HEADER_SECRET_BYTES_MAX
+                && text.bytes().all(|byte| byte.is_ascii_graphic()) =>
+            {
                 Ok(Secret(text.to_owned()))
             }
             _ => Err(Error::Malformed),

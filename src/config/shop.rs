@@ -3,17 +3,17 @@
 use std::collections::BTreeSet;
 
 use engine::GroupId;
-use gateway::{CaptchaService, CaptchaWidget, ContactDetails, PaymentForm, ShopConfig, ShopProfile};
+use gateway::{CaptchaService, CaptchaWidget, ContactDetails, PaymentFormKind, SalePageConfig, ShopProfile};
 use payment::config::Accounts;
 use reqwest::Url;
 use serde::{Deserialize, Deserializer};
 
 use super::auth::BuyerAuthConfig;
+use super::deserializers::deserialize_and_convert;
 use super::error::Error;
 use super::limits::CaptchaConfig;
 use super::model::Config;
-use super::settings::Settings;
-use super::values::convert;
+use super::settings::RawSettings;
 
 const NAME_CHARACTERS_MAX: usize = 200;
 const URL_BYTES_MAX: usize = 2_048;
@@ -41,37 +41,38 @@ struct ShopSection {
 
 /// Reads `[shop]`, or returns `None` if the sale page is off. `config` holds the other sections, already
 /// read.
-pub(super) fn read(settings: &Settings, config: &Config) -> Result<Option<ShopConfig>, Error> {
+pub(super) fn read(settings: &RawSettings, config: &Config) -> Result<Option<SalePageConfig>, Error> {
     let ShopSection { enabled, groups, name, logo_url, color, login_url, checkout_url, contact, captcha } =
-        settings.section("shop")?;
+        settings.parse_section("shop")?;
     if !enabled {
         return Ok(None);
     }
     if matches!(config.auth.buyers, BuyerAuthConfig::Service) {
         let message = "`shop.enabled` is true, but with `auth.buyers` = \"service\" a browser cannot buy; set \
                        `auth.buyers` = \"jwt\" and configure [auth.jwt]";
-        return Err(settings.reject("shop.enabled", message));
+        return Err(settings.error_at("shop.enabled", message));
     }
     let widget = |verifier: &CaptchaConfig| {
         let service = captcha.or_else(|| captcha_service(verifier.url.host()?));
-        let service = service.ok_or_else(|| settings.missing("shop.captcha", "limits.verifier.url"))?;
+        let service =
+            service.ok_or_else(|| settings.missing_key_error("shop.captcha", "limits.verifier.url"))?;
         Ok::<_, Error>(CaptchaWidget { service, action: verifier.action.clone() })
     };
-    if captcha.is_some() && config.limits.verifier.is_none() {
-        return Err(settings.missing("limits.verifier.url", "shop.captcha"));
+    if captcha.is_some() && config.limits.captcha.is_none() {
+        return Err(settings.missing_key_error("limits.verifier.url", "shop.captcha"));
     }
-    Ok(Some(ShopConfig {
+    Ok(Some(SalePageConfig {
         groups,
         profile: ShopProfile { name, logo_url, color, login_url, checkout_url, contact },
         payment_form: config.payment.as_ref().map(|payment| payment_form(&payment.accounts)),
-        captcha: config.limits.verifier.as_ref().map(widget).transpose()?,
+        captcha: config.limits.captcha.as_ref().map(widget).transpose()?,
     }))
 }
 
-fn payment_form(accounts: &Accounts) -> PaymentForm {
+fn payment_form(accounts: &Accounts) -> PaymentFormKind {
     let is_simulator =
         accounts.iter().all(|account| account.publishable_key.starts_with(SIMULATOR_KEY_PREFIX));
-    if is_simulator { PaymentForm::TestCards } else { PaymentForm::Stripe }
+    if is_simulator { PaymentFormKind::TestCards } else { PaymentFormKind::Stripe }
 }
 
 /// Recognizes a service by the host of its `siteverify` endpoint.
@@ -86,7 +87,7 @@ fn captcha_service(host: &str) -> Option<CaptchaService> {
 
 /// Rejects an empty list, which could mean all groups or none.
 fn groups<'de, D: Deserializer<'de>>(input: D) -> Result<Option<BTreeSet<GroupId>>, D::Error> {
-    convert(input, |names: Option<Vec<String>>| match names {
+    deserialize_and_convert(input, |names: Option<Vec<String>>| match names {
         None => Some(None),
         Some(names) if names.is_empty() => None,
         Some(names) => names.iter().map(|name| name.parse().ok()).collect::<Option<_>>().map(Some),
@@ -99,7 +100,7 @@ fn optional_text<'de, D: Deserializer<'de>>(
     input: D,
     parse: fn(&str) -> Option<String>,
 ) -> Result<Option<String>, D::Error> {
-    convert(input, |text: Option<String>| match text.as_deref().map(str::trim) {
+    deserialize_and_convert(input, |text: Option<String>| match text.as_deref().map(str::trim) {
         None | Some("") => Some(None),
         Some(text) => parse(text).map(Some),
     })

@@ -5,15 +5,15 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use sinks::{kafka, postgres};
 
+use super::deserializers::{consumer_name, non_empty};
 use super::error::Error;
-use super::schema::{self, SINKS, WEBHOOKS};
+use super::schema::{self, SINK_SECTIONS, WEBHOOK_SECTIONS};
 use super::secret::Secret;
-use super::settings::Settings;
-use super::values::{consumer_name, non_empty};
-use super::webhook::COUNT_MAX;
+use super::settings::RawSettings;
+use super::webhook::WEBHOOKS_AND_SINKS_MAX;
 
-const POSTGRES: &str = "postgres";
-const KAFKA: &str = "kafka";
+const POSTGRES_TYPE: &str = "postgres";
+const KAFKA_TYPE: &str = "kafka";
 
 /// A database or message broker that receives events.
 #[derive(Clone, Debug)]
@@ -37,50 +37,50 @@ struct KafkaSection {
 }
 
 /// Reads all sinks in file order.
-pub(super) fn read(settings: &Settings) -> Result<Vec<SinkConfig>, Error> {
-    let (names, webhooks) = (settings.items(&SINKS), settings.items(&WEBHOOKS));
+pub(super) fn read(settings: &RawSettings) -> Result<Vec<SinkConfig>, Error> {
+    let (names, webhooks) = (settings.item_names(&SINK_SECTIONS), settings.item_names(&WEBHOOK_SECTIONS));
     let count = names.len() + webhooks.len();
-    if count > COUNT_MAX {
+    if count > WEBHOOKS_AND_SINKS_MAX {
         let message = format!(
-            "found {count} [[webhook]] and [[sink]] sections; at most {COUNT_MAX} are allowed in total"
+            "found {count} [[webhook]] and [[sink]] sections; at most {WEBHOOKS_AND_SINKS_MAX} are allowed in total"
         );
-        return Err(settings.reject("sink", message));
+        return Err(settings.error_at("sink", message));
     }
     if let Some(name) = names.iter().find(|name| webhooks.contains(name)) {
         let message = format!("{name} is the name of a [[sink]] and of a [[webhook]]; rename the newer one");
-        return Err(settings.reject(&format!("{}.name", SINKS.item(name)), message));
+        return Err(settings.error_at(&format!("{}.name", SINK_SECTIONS.item_key(name)), message));
     }
-    names.iter().map(|name| read_sink(settings, &SINKS.item(name))).collect()
+    names.iter().map(|name| read_sink(settings, &SINK_SECTIONS.item_key(name))).collect()
 }
 
 /// Returns the type of sink that has the setting `name`, or `None` if every sink has it.
-fn type_with_setting(name: &str) -> Option<&'static str> {
+fn sink_type_with_setting(name: &str) -> Option<&'static str> {
     match name {
         "name" | "type" => None,
-        "url" => Some(POSTGRES),
-        _ => Some(KAFKA),
+        "url" => Some(POSTGRES_TYPE),
+        _ => Some(KAFKA_TYPE),
     }
 }
 
 /// Returns whether `key` is a setting of a sink whose type does not have that setting.
-pub(super) fn is_for_other_type(settings: &Settings, key: &str) -> bool {
-    let Some((sink, name)) = SINKS.split(key) else { return false };
-    let sink_type = settings.value(&format!("{}.type", SINKS.item(sink)), non_empty);
-    type_with_setting(name).is_some_and(|owner| sink_type.is_ok_and(|sink_type| sink_type != owner))
+pub(super) fn is_for_other_sink_type(settings: &RawSettings, key: &str) -> bool {
+    let Some((sink, name)) = SINK_SECTIONS.split_key(key) else { return false };
+    let sink_type = settings.parse_value(&format!("{}.type", SINK_SECTIONS.item_key(sink)), non_empty);
+    sink_type_with_setting(name).is_some_and(|owner| sink_type.is_ok_and(|sink_type| sink_type != owner))
 }
 
-fn read_sink(settings: &Settings, section: &str) -> Result<SinkConfig, Error> {
-    let name = settings.value(&format!("{section}.name"), consumer_name)?;
+fn read_sink(settings: &RawSettings, section: &str) -> Result<SinkConfig, Error> {
+    let name = settings.parse_value(&format!("{section}.name"), consumer_name)?;
     let type_key = format!("{section}.type");
-    let sink_type = settings.value(&type_key, non_empty)?;
+    let sink_type = settings.parse_value(&type_key, non_empty)?;
     let read_kind = match sink_type.as_str() {
-        POSTGRES => read_postgres,
-        KAFKA => read_kafka,
-        _ => return Err(settings.invalid(&type_key)),
+        POSTGRES_TYPE => read_postgres,
+        KAFKA_TYPE => read_kafka,
+        _ => return Err(settings.invalid_value_error(&type_key)),
     };
     for setting in schema::setting_names(section) {
         let key = format!("{section}.{setting}");
-        if let Some(owner) = type_with_setting(setting)
+        if let Some(owner) = sink_type_with_setting(setting)
             && owner != sink_type
             && settings.is_set(&key)
         {
@@ -88,20 +88,20 @@ fn read_sink(settings: &Settings, section: &str) -> Result<SinkConfig, Error> {
                 "`{key}` is a setting of {owner} sinks, but this sink's type is {sink_type:?}; remove it or \
                  change `type`"
             );
-            return Err(settings.reject(&key, message));
+            return Err(settings.error_at(&key, message));
         }
     }
     Ok(SinkConfig { name, kind: read_kind(settings, section)? })
 }
 
-fn read_postgres(settings: &Settings, section: &str) -> Result<SinkKind, Error> {
+fn read_postgres(settings: &RawSettings, section: &str) -> Result<SinkKind, Error> {
     let key = format!("{section}.url");
-    let options = settings.value(&key, Secret::deserialize)?.expose().parse();
-    options.map(SinkKind::Postgres).map_err(|error| settings.reject(&key, format!("`{key}`: {error}")))
+    let options = settings.parse_value(&key, Secret::deserialize)?.expose().parse();
+    options.map(SinkKind::Postgres).map_err(|error| settings.error_at(&key, format!("`{key}`: {error}")))
 }
 
-fn read_kafka(settings: &Settings, section: &str) -> Result<SinkKind, Error> {
-    let KafkaSection { brokers, topics, tls } = settings.section(section)?;
+fn read_kafka(settings: &RawSettings, section: &str) -> Result<SinkKind, Error> {
+    let KafkaSection { brokers, topics, tls } = settings.parse_section(section)?;
     let options = kafka::Options {
         brokers,
         topics: parse_topics(settings, &format!("{section}.topics"), &topics)?,
@@ -110,27 +110,31 @@ fn read_kafka(settings: &Settings, section: &str) -> Result<SinkKind, Error> {
     };
     options.validate().map_err(|kafka::InvalidOptions { key, message }| {
         let key = format!("{section}.{key}");
-        settings.reject(&key, format!("`{key}`: {message}"))
+        settings.error_at(&key, format!("`{key}`: {message}"))
     })?;
     if !kafka::IS_AVAILABLE {
         let message = format!(
             "`{section}.type` is \"kafka\", but this build of flashsale has no Kafka support; install a \
              package, or build with `cargo build --release --features kafka`"
         );
-        return Err(settings.reject(&format!("{section}.type"), message));
+        return Err(settings.error_at(&format!("{section}.type"), message));
     }
     Ok(SinkKind::Kafka(options))
 }
 
 /// Parses `TYPE=TOPIC` pairs.
-fn parse_topics(settings: &Settings, key: &str, pairs: &[String]) -> Result<BTreeMap<String, String>, Error> {
+fn parse_topics(
+    settings: &RawSettings,
+    key: &str,
+    pairs: &[String],
+) -> Result<BTreeMap<String, String>, Error> {
     let mut topics = BTreeMap::new();
     for pair in pairs {
-        let (event_type, topic) = pair.split_once('=').ok_or_else(|| settings.invalid(key))?;
+        let (event_type, topic) = pair.split_once('=').ok_or_else(|| settings.invalid_value_error(key))?;
         let event_type = event_type.trim();
         if topics.insert(event_type.to_owned(), topic.trim().to_owned()).is_some() {
             let message = format!("`{key}` lists the type {event_type:?} twice; give each type one topic");
-            return Err(settings.reject(key, message));
+            return Err(settings.error_at(key, message));
         }
     }
     Ok(topics)
@@ -138,29 +142,36 @@ fn parse_topics(settings: &Settings, key: &str, pairs: &[String]) -> Result<BTre
 
 /// Reads a Kafka sink's TLS settings. Setting a PEM file enables TLS, so that a forgotten `tls = true` cannot
 /// cause a plaintext connection.
-fn read_tls(settings: &Settings, section: &str, flag: Option<bool>) -> Result<Option<kafka::Tls>, Error> {
+fn read_tls(
+    settings: &RawSettings,
+    section: &str,
+    tls_enabled: Option<bool>,
+) -> Result<Option<kafka::TlsFiles>, Error> {
     let path = |name: &str| {
         let key = format!("{section}.{name}");
-        if flag == Some(false) && settings.is_set(&key) {
+        if tls_enabled == Some(false) && settings.is_set(&key) {
             let message = format!("`{key}` is set, but `tls` is false; remove one of them");
-            return Err(settings.reject(&key, message));
+            return Err(settings.error_at(&key, message));
         }
-        settings.is_set(&key).then(|| settings.path(&key)).transpose()
+        settings.is_set(&key).then(|| settings.resolve_path(&key)).transpose()
     };
-    let tls = kafka::Tls { ca: path("ca")?, certificate: path("certificate")?, key: path("key")? };
-    Ok((flag == Some(true) || tls != kafka::Tls::default()).then_some(tls))
+    let tls = kafka::TlsFiles { ca: path("ca")?, certificate: path("certificate")?, key: path("key")? };
+    Ok((tls_enabled == Some(true) || tls != kafka::TlsFiles::default()).then_some(tls))
 }
 
-fn read_sasl(settings: &Settings, section: &str) -> Result<Option<kafka::Sasl>, Error> {
+fn read_sasl(settings: &RawSettings, section: &str) -> Result<Option<kafka::SaslCredentials>, Error> {
     let keys = ["mechanism", "username", "password"].map(|name| format!("{section}.sasl_{name}"));
     let Some(present) = keys.iter().find(|key| settings.is_set(key)) else { return Ok(None) };
     if let Some(absent) = keys.iter().find(|key| !settings.is_set(key)) {
-        return Err(settings.missing(absent, present));
+        return Err(settings.missing_key_error(absent, present));
     }
     let [mechanism, username, password] = &keys;
-    Ok(Some(kafka::Sasl {
-        mechanism: settings.value(mechanism, non_empty)?.parse().map_err(|_| settings.invalid(mechanism))?,
-        username: settings.value(username, non_empty)?,
-        password: settings.value(password, non_empty)?,
+    Ok(Some(kafka::SaslCredentials {
+        mechanism: settings
+            .parse_value(mechanism, non_empty)?
+            .parse()
+            .map_err(|_| settings.invalid_value_error(mechanism))?,
+        username: settings.parse_value(username, non_empty)?,
+        password: settings.parse_value(password, non_empty)?,
     }))
 }

@@ -7,19 +7,19 @@ use std::path::Path;
 use serde_json::Value as Json;
 use toml::de::{DeTable, DeValue};
 
-use super::error::{Error, Origin};
-use super::schema::{self, Kind, LISTS, SectionList};
+use super::error::{Error, SettingOrigin};
+use super::schema::{self, SECTION_LISTS, SectionList, SettingType};
 use super::secret;
-use super::settings::{HIDDEN, Settings, quote};
+use super::settings::{RawSettings, SECRET_PLACEHOLDER, format_quoted};
 
 const ENV_PREFIX: &str = "FLASHSALE__";
 
 /// Reads the file at `path` and applies environment overrides.
-pub(super) fn read(path: &Path) -> Result<Settings, Error> {
+pub(super) fn read(path: &Path) -> Result<RawSettings, Error> {
     let text =
         catalog::text::read(path).map_err(|source| Error::Unreadable { path: path.to_owned(), source })?;
     let mut reader =
-        FileReader { text: &text, settings: Settings { path: path.to_owned(), ..Settings::default() } };
+        FileReader { text: &text, settings: RawSettings { path: path.to_owned(), ..RawSettings::default() } };
     let root = DeTable::parse(&text).map_err(|error| {
         let offset = error.span().map_or(0, |span| span.start);
         let (problem, hint) =
@@ -33,35 +33,44 @@ pub(super) fn read(path: &Path) -> Result<Settings, Error> {
     let variables: BTreeMap<String, String> = std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, secret::decode_env_value(&value))))
         .collect();
-    variables.iter().try_for_each(|(name, text)| apply_variable(name, text, &mut settings))?;
+    variables.iter().try_for_each(|(name, text)| apply_env_override(name, text, &mut settings))?;
     Ok(settings)
 }
 
 /// Overrides a setting if the variable's name starts with `ENV_PREFIX`.
-fn apply_variable(name: &str, text: &str, settings: &mut Settings) -> Result<(), Error> {
+fn apply_env_override(name: &str, text: &str, settings: &mut RawSettings) -> Result<(), Error> {
     let Some(key) = name.strip_prefix(ENV_PREFIX) else { return Ok(()) };
-    let (key, origin) = (key.to_ascii_lowercase().replace("__", "."), Origin::Env(name.to_owned()));
-    let item = LISTS.iter().find_map(|list| Some((list, list.split(&key)?)));
+    let (key, origin) = (key.to_ascii_lowercase().replace("__", "."), SettingOrigin::EnvVar(name.to_owned()));
+    let item = SECTION_LISTS.iter().find_map(|list| Some((list, list.split_key(&key)?)));
     // A variable can change a list item, but not rename or add one.
     let renames_item = item.is_some_and(|(list, (_, rest))| rest == list.name_key);
-    let Some(setting) = schema::find(&key).filter(|_| !renames_item) else {
-        return Err(Error::Unknown { origin, nearest: schema::nearest(&key), key });
+    let Some(setting) = schema::find_setting(&key).filter(|_| !renames_item) else {
+        return Err(Error::UnknownKey { origin, nearest: schema::nearest_key(&key), key });
     };
     if let Some((list, (item, _))) = item
-        && !settings.items(list).iter().any(|known| known == item)
+        && !settings.item_names(list).iter().any(|known| known == item)
     {
-        let known = settings.items(list);
-        let known = if known.is_empty() { "none".to_owned() } else { known.join(", ") };
-        let expected =
-            format!("the {} of a [[{}]] in {}: {known}", list.name_key, list.path, settings.path.display());
-        return Err(Error::Invalid { origin, key: list.item(list.name_key), got: item.to_owned(), expected });
+        let item_names = settings.item_names(list);
+        let item_names_text = if item_names.is_empty() { "none".to_owned() } else { item_names.join(", ") };
+        let expected = format!(
+            "the {} of a [[{}]] in {}: {item_names_text}",
+            list.name_key,
+            list.path,
+            settings.path.display()
+        );
+        return Err(Error::InvalidValue {
+            origin,
+            key: list.item_key(list.name_key),
+            got: item.to_owned(),
+            expected,
+        });
     }
     let Some(value) = setting.kind.parse(text) else {
-        return Err(Error::Invalid {
+        return Err(Error::InvalidValue {
             origin,
             key,
             got: format!("{text:?}"),
-            expected: setting.expected.to_owned(),
+            expected: setting.accepted_values.to_owned(),
         });
     };
     settings.entries.insert(key, (value, origin));
@@ -82,7 +91,7 @@ fn pasted_text_hint(text: &str, offset: usize) -> Option<&'static str> {
 /// The file's text and the settings read so far. Each `start` below is a byte offset in the text.
 struct FileReader<'t> {
     text: &'t str,
-    settings: Settings,
+    settings: RawSettings,
 }
 
 impl FileReader<'_> {
@@ -93,34 +102,37 @@ impl FileReader<'_> {
     }
 
     fn read_value(&mut self, key: String, start: usize, value: &DeValue<'_>) -> Result<(), Error> {
-        if let Some(list) = LISTS.iter().find(|list| list.path == key) {
-            let items = value.as_array().ok_or_else(|| self.wrong_type(start, &key, value, list.expected))?;
+        if let Some(list) = SECTION_LISTS.iter().find(|list| list.path == key) {
+            let items =
+                value.as_array().ok_or_else(|| self.wrong_type_error(start, &key, value, list.expected))?;
             return items.iter().try_for_each(|item| self.read_item(list, item.span().start, item.get_ref()));
         }
         if schema::is_section(&key) {
             let table = value
                 .as_table()
-                .ok_or_else(|| self.wrong_type(start, &key, value, "a section of settings"))?;
+                .ok_or_else(|| self.wrong_type_error(start, &key, value, "a section of settings"))?;
             return self.read_table(&format!("{key}."), table);
         }
         let origin = self.origin(start);
-        let Some(setting) = schema::find(&key) else {
-            return Err(Error::Unknown { origin, nearest: schema::nearest(&key), key });
+        let Some(setting) = schema::find_setting(&key) else {
+            return Err(Error::UnknownKey { origin, nearest: schema::nearest_key(&key), key });
         };
-        let pairs = value.as_table().filter(|_| matches!(setting.kind, Kind::Pairs)).and_then(to_pairs);
+        let pairs =
+            value.as_table().filter(|_| matches!(setting.kind, SettingType::KeyValueList)).and_then(to_pairs);
         let Some(value) = pairs.or_else(|| to_json(value)).filter(|value| setting.kind.accepts(value)) else {
-            return Err(self.wrong_type(start, &key, value, setting.expected));
+            return Err(self.wrong_type_error(start, &key, value, setting.accepted_values));
         };
         self.settings.entries.insert(key, (value, origin));
         Ok(())
     }
 
     fn read_item(&mut self, list: &SectionList, start: usize, item: &DeValue<'_>) -> Result<(), Error> {
-        let table = item.as_table().ok_or_else(|| self.wrong_type(start, list.path, item, list.expected))?;
-        let (origin, key) = (self.origin(start), list.item(list.name_key));
-        let expected = schema::expected(&format!("{}.{}", list.item("*"), list.name_key));
+        let table =
+            item.as_table().ok_or_else(|| self.wrong_type_error(start, list.path, item, list.expected))?;
+        let (origin, key) = (self.origin(start), list.item_key(list.name_key));
+        let expected = schema::accepted_values(&format!("{}.{}", list.item_key("*"), list.name_key));
         let Some(name) = table.get(list.name_key) else {
-            return Err(Error::Missing { origin, key, expected });
+            return Err(Error::MissingKey { origin, key, expected });
         };
         let name = match to_json(name.get_ref()) {
             Some(id) if id.as_u64().is_some_and(|id| (1..=u64::from(u32::MAX)).contains(&id)) => {
@@ -128,37 +140,54 @@ impl FileReader<'_> {
             }
             Some(Json::String(name)) if is_valid_item_name(&name) => name,
             // An item name is safe to print, even though its section may hold secrets.
-            _ => return Err(self.invalid(name.span().start, &key, describe(name.get_ref()), expected)),
+            _ => {
+                return Err(self.invalid_value_error(
+                    name.span().start,
+                    &key,
+                    describe_toml_value(name.get_ref()),
+                    expected,
+                ));
+            }
         };
-        if self.settings.items(list).contains(&name) {
+        if self.settings.item_names(list).contains(&name) {
             let SectionList { path, name_key: key, .. } = list;
             let message = format!("{path} {name} is defined twice; each [[{path}]] needs a unique `{key}`");
             return Err(Error::Rejected { origin, message });
         }
-        self.read_table(&format!("{}.", list.item(&name)), table)?;
-        self.settings.items.entry(list.path).or_default().push(name);
+        self.read_table(&format!("{}.", list.item_key(&name)), table)?;
+        self.settings.item_names.entry(list.path).or_default().push(name);
         Ok(())
     }
 
-    fn wrong_type(&self, start: usize, key: &str, value: &DeValue<'_>, expected: &str) -> Error {
-        let got = describe(value);
+    fn wrong_type_error(&self, start: usize, key: &str, value: &DeValue<'_>, expected: &str) -> Error {
+        let got = describe_toml_value(value);
         // The value may be a URL with credentials.
         let is_secret = got.contains('@') || (schema::may_hold_secrets(key) && to_json(value).is_some());
-        self.invalid(start, key, if is_secret { HIDDEN.to_owned() } else { got }, expected)
+        self.invalid_value_error(
+            start,
+            key,
+            if is_secret { SECRET_PLACEHOLDER.to_owned() } else { got },
+            expected,
+        )
     }
 
-    fn invalid(&self, start: usize, key: &str, got: String, expected: &str) -> Error {
-        Error::Invalid { origin: self.origin(start), key: key.to_owned(), got, expected: expected.to_owned() }
+    fn invalid_value_error(&self, start: usize, key: &str, got: String, expected: &str) -> Error {
+        Error::InvalidValue {
+            origin: self.origin(start),
+            key: key.to_owned(),
+            got,
+            expected: expected.to_owned(),
+        }
     }
 
-    fn origin(&self, start: usize) -> Origin {
+    fn origin(&self, start: usize) -> SettingOrigin {
         let line = 1 + self.text.bytes().take(start).filter(|&byte| byte == b'\n').count();
-        Origin::Line(self.settings.path.clone(), line)
+        SettingOrigin::FileLine(self.settings.path.clone(), line)
     }
 }
 
-fn describe(value: &DeValue<'_>) -> String {
-    to_json(value).map_or_else(|| format!("a TOML {}", value.type_str()), |value| quote(&value))
+fn describe_toml_value(value: &DeValue<'_>) -> String {
+    to_json(value).map_or_else(|| format!("a TOML {}", value.type_str()), |value| format_quoted(&value))
 }
 
 /// Returns whether `text` can be part of an environment variable name and survive case folding.

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use serde::Deserialize;
 
 use super::error::Error;
-use super::schema::{DEFAULT_CA, DEFAULT_CERTIFICATE, DEFAULT_KEY};
-use super::settings::Settings;
+use super::schema::{DEFAULT_CA_FILE, DEFAULT_CERTIFICATE_FILE, DEFAULT_KEY_FILE};
+use super::settings::RawSettings;
 
 /// TLS settings. The files have not been read or checked yet. In their names, `{node}` stands for the node id.
 #[derive(Clone, Debug, Deserialize)]
@@ -41,14 +41,15 @@ pub(crate) struct CertKeyPaths {
 }
 
 /// Reads the section, if present.
-pub(super) fn read(settings: &Settings) -> Result<Option<TlsConfig>, Error> {
+pub(super) fn read(settings: &RawSettings) -> Result<Option<TlsConfig>, Error> {
     if !settings.is_set("tls") {
         return Ok(None);
     }
-    let tls = TlsConfig { directory: settings.path("tls.directory")?, ..settings.section("tls")? };
+    let tls =
+        TlsConfig { directory: settings.resolve_path("tls.directory")?, ..settings.parse_section("tls")? };
     match (&tls.http_certificate, &tls.http_key) {
-        (None, Some(_)) if tls.http => Err(settings.invalid("tls.http_certificate")),
-        (Some(_), None) if tls.http => Err(settings.invalid("tls.http_key")),
+        (None, Some(_)) if tls.http => Err(settings.invalid_value_error("tls.http_certificate")),
+        (Some(_), None) if tls.http => Err(settings.invalid_value_error("tls.http_key")),
         _ => Ok(Some(tls)),
     }
 }
@@ -56,7 +57,8 @@ pub(super) fn read(settings: &Settings) -> Result<Option<TlsConfig>, Error> {
 impl Default for TlsConfig {
     /// Uses the default file names in the current directory.
     fn default() -> TlsConfig {
-        let [ca, certificate, key] = [DEFAULT_CA, DEFAULT_CERTIFICATE, DEFAULT_KEY].map(str::to_owned);
+        let [ca, certificate, key] =
+            [DEFAULT_CA_FILE, DEFAULT_CERTIFICATE_FILE, DEFAULT_KEY_FILE].map(str::to_owned);
         let directory = PathBuf::new();
         TlsConfig { directory, ca, certificate, key, http: true, http_certificate: None, http_key: None }
     }

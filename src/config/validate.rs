@@ -6,22 +6,22 @@ use super::auth::{AuthConfig, BuyerAuthConfig};
 use super::error::Error;
 use super::model::Config;
 use super::nodes::NodeSection;
-use super::settings::Settings;
+use super::settings::RawSettings;
 
 /// Minimum token length on non-loopback listeners. On loopback, a shorter token causes a warning.
 pub(super) const TOKEN_LENGTH_MIN: usize = 16;
 
 /// Validates the configuration as a whole.
-pub(super) fn check(config: &Config, settings: &Settings) -> Result<(), Error> {
+pub(super) fn check(config: &Config, settings: &RawSettings) -> Result<(), Error> {
     let (count, max) = (config.nodes.len(), node::Config::NODES_MAX);
     if !(1..=max).contains(&count) {
         let message = format!("found {count} [[node]] sections; a cluster must have 1 to {max} nodes");
-        return Err(settings.reject("node", message));
+        return Err(settings.error_at("node", message));
     }
     if config.storage_node_count() == 0 {
         let message =
             "every [[node]] is a gateway, which holds no data; list the cluster's storage nodes too";
-        return Err(settings.reject("node", message));
+        return Err(settings.error_at("node", message));
     }
     check_timeouts(config, settings)?;
     check_addresses(config, settings)?;
@@ -30,7 +30,7 @@ pub(super) fn check(config: &Config, settings: &Settings) -> Result<(), Error> {
     config.nodes.iter().try_for_each(|node| check_exposed_listeners(node, config, settings))
 }
 
-fn check_timeouts(config: &Config, settings: &Settings) -> Result<(), Error> {
+fn check_timeouts(config: &Config, settings: &RawSettings) -> Result<(), Error> {
     let cluster = &config.cluster;
     let (min, max) = (cluster.election_timeout_min, cluster.election_timeout_max);
     let lower_bounds = [
@@ -41,7 +41,7 @@ fn check_timeouts(config: &Config, settings: &Settings) -> Result<(), Error> {
         if got <= min {
             let [got, min] = [got, min].map(humantime::format_duration);
             let message = format!("`{key}` = {got} is too short; it must be more than {min} ({reason})");
-            return Err(settings.reject(key, message));
+            return Err(settings.error_at(key, message));
         }
     }
     Ok(())
@@ -50,12 +50,12 @@ fn check_timeouts(config: &Config, settings: &Settings) -> Result<(), Error> {
 /// Checks that advertised addresses are unique in the cluster and listen addresses are unique per node.
 /// Different nodes may share a listen address such as `0.0.0.0:8080`, because they can run on different
 /// machines.
-fn check_addresses(config: &Config, settings: &Settings) -> Result<(), Error> {
+fn check_addresses(config: &Config, settings: &RawSettings) -> Result<(), Error> {
     let claim_address = |keys_by_address: &mut BTreeMap<String, String>, key: String, address: String| {
         let Some(other_key) = keys_by_address.insert(address.clone(), key.clone()) else { return Ok(()) };
         let message =
             format!("`{key}` is {address}, the same as `{other_key}`; each listener needs its own address");
-        Err(settings.reject(&key, message))
+        Err(settings.error_at(&key, message))
     };
     let mut advertised = BTreeMap::new();
     for node in &config.nodes {
@@ -70,7 +70,7 @@ fn check_addresses(config: &Config, settings: &Settings) -> Result<(), Error> {
     Ok(())
 }
 
-fn check_peers(config: &Config, settings: &Settings) -> Result<(), Error> {
+fn check_peers(config: &Config, settings: &RawSettings) -> Result<(), Error> {
     let allows_remote_peers = config.cluster.insecure || config.tls.is_some();
     let mut peers = config.nodes.iter().filter_map(|node| Some((node, node.peer.as_ref()?)));
     let Some((node, peer)) = peers.find(|(_, peer)| !allows_remote_peers && !peer.is_loopback()) else {
@@ -81,35 +81,35 @@ fn check_peers(config: &Config, settings: &Settings) -> Result<(), Error> {
         "`{key}` is {listen}, which is not loopback, and peer traffic is unencrypted without `tls.directory`; \
          create certificates with `flashsale certs`, or set cluster.insecure = true on a dedicated network"
     );
-    Err(settings.reject(&key, message))
+    Err(settings.error_at(&key, message))
 }
 
 /// Checks that each token has one role, and that some client can buy.
-fn check_tokens(config: &Config, settings: &Settings) -> Result<(), Error> {
+fn check_tokens(config: &Config, settings: &RawSettings) -> Result<(), Error> {
     let mut keys_by_token = BTreeMap::new();
-    for (key, token) in tokens(config) {
+    for (key, token) in api_tokens(config) {
         if let Some(other_key) = keys_by_token.insert(token, key) {
             let message =
                 format!("`{key}` has a token that is also in `{other_key}`; each token may appear only once");
-            return Err(settings.reject(key, message));
+            return Err(settings.error_at(key, message));
         }
     }
     let auth = &config.auth;
     if matches!(auth.buyers, BuyerAuthConfig::Service) && auth.service.is_empty() && auth.admin.is_empty() {
         let message = "`auth.buyers` = \"service\", but `auth.tokens.service` and `auth.tokens.admin` are empty, \
                        so no client can buy; add at least one service token";
-        return Err(settings.reject("auth", message));
+        return Err(settings.error_at("auth", message));
     }
     Ok(())
 }
 
 /// Checks the authentication requirements for a node with a non-loopback HTTP or admin listener.
-fn check_exposed_listeners(node: &NodeSection, config: &Config, settings: &Settings) -> Result<(), Error> {
+fn check_exposed_listeners(node: &NodeSection, config: &Config, settings: &RawSettings) -> Result<(), Error> {
     let mut listeners = [&node.http].into_iter().chain(&node.admin);
     let Some(listener) = listeners.find(|listener| !listener.is_loopback()) else { return Ok(()) };
     let reject = |key, problem: &str, remedy: &str| {
         let exposure = format!("node {} listens on {}, which is not loopback", node.id, listener.listen);
-        Err(settings.reject(key, format!("{problem}, and {exposure}; {remedy}")))
+        Err(settings.error_at(key, format!("{problem}, and {exposure}; {remedy}")))
     };
     if matches!(config.auth.buyers, BuyerAuthConfig::Open) && !config.cluster.insecure {
         let problem = "`auth.buyers` = \"open\" lets anyone buy as any buyer";
@@ -124,7 +124,7 @@ fn check_exposed_listeners(node: &NodeSection, config: &Config, settings: &Setti
 }
 
 /// Returns every token with the key of its setting.
-pub(super) fn tokens(config: &Config) -> impl Iterator<Item = (&'static str, &str)> {
+pub(super) fn api_tokens(config: &Config) -> impl Iterator<Item = (&'static str, &str)> {
     let AuthConfig { viewer, service, admin, .. } = &config.auth;
     [("auth.tokens.viewer", viewer), ("auth.tokens.service", service), ("auth.tokens.admin", admin)]
         .into_iter()
@@ -133,5 +133,5 @@ pub(super) fn tokens(config: &Config) -> impl Iterator<Item = (&'static str, &st
 
 /// Returns the key and length of every token that is too short for a non-loopback listener.
 pub(super) fn short_tokens(config: &Config) -> impl Iterator<Item = (&'static str, usize)> {
-    tokens(config).map(|(key, token)| (key, token.len())).filter(|&(_, length)| length < TOKEN_LENGTH_MIN)
+    api_tokens(config).map(|(key, token)| (key, token.len())).filter(|&(_, length)| length < TOKEN_LENGTH_MIN)
 }

@@ -1,15 +1,15 @@
 //! Warnings about valid but risky configurations.
 
-use gateway::PaymentForm;
+use gateway::PaymentFormKind;
 use payment::config::{Accounts, KeyMode};
-use sinks::kafka::Mechanism;
+use sinks::kafka::SaslMechanism;
 
 use super::auth::BuyerAuthConfig;
 use super::model::Config;
 use super::nodes::NodeSection;
 use super::sink::{SinkConfig, SinkKind};
 use super::tls::TlsConfig;
-use super::validate::{TOKEN_LENGTH_MIN, short_tokens, tokens};
+use super::validate::{TOKEN_LENGTH_MIN, api_tokens, short_tokens};
 
 /// Shown wherever a single node is configured, started or inspected.
 pub(crate) const NO_FAILOVER_WARNING: &str = "a single node has no failover: sales stop while it is down, and its disk holds the \
@@ -25,7 +25,7 @@ impl Config {
 /// Returns the warnings for `config` that apply to `nodes`.
 pub(super) fn collect(config: &Config, nodes: &[&NodeSection]) -> Vec<String> {
     let token_warnings = short_tokens(config).map(|(key, length)| short_token_warning(key, length));
-    let has_tokens = tokens(config).next().is_some();
+    let has_tokens = api_tokens(config).next().is_some();
     let is_plain_http = !config.tls.as_ref().is_some_and(TlsConfig::is_https_enabled);
     let listener_warnings =
         nodes.iter().filter(|_| has_tokens && is_plain_http).flat_map(|node| plaintext_warnings(node));
@@ -83,7 +83,7 @@ fn key_mode_warnings(accounts: &Accounts) -> impl Iterator<Item = String> {
 
 fn plain_password_warning(sink: &SinkConfig) -> Option<String> {
     let SinkKind::Kafka(options) = &sink.kind else { return None };
-    (options.sasl.as_ref()?.mechanism == Mechanism::Plain && options.tls.is_none()).then(|| {
+    (options.sasl.as_ref()?.mechanism == SaslMechanism::Plain && options.tls.is_none()).then(|| {
         format!(
             "the sink {} sends its SASL password unencrypted; set `tls = true` or use a SCRAM mechanism",
             sink.name
@@ -97,10 +97,10 @@ fn single_node_warnings(config: &Config) -> Vec<String> {
     // silently starts empty. Look for another node's data directory next to its own.
     let siblings =
         node.data_dir.parent().and_then(|parent| parent.read_dir().ok()).into_iter().flatten().flatten();
-    let unused = siblings
+    let unused_data_dirs = siblings
         .map(|entry| entry.path())
         .filter(|path| *path != node.data_dir && path.join("identity").is_file());
-    let unused = unused.min().map(|path| {
+    let unused_data_warning = unused_data_dirs.min().map(|path| {
         format!(
             "{} holds another node's data, which node {} does not use; if you need it, start it with its previous \
              [[node]] sections and move it with `flashsale backup` and `flashsale restore`",
@@ -108,10 +108,14 @@ fn single_node_warnings(config: &Config) -> Vec<String> {
             node.id
         )
     });
-    let closed_port = config.closed_peer_port.as_ref().map(|problem| {
+    let closed_port_warning = config.peer_port_error.as_ref().map(|problem| {
         format!("node {} does not open its peer port, so no node can be added to it: {problem}", node.id)
     });
-    [NO_FAILOVER_WARNING.to_owned()].into_iter().chain(unused).chain(closed_port).collect()
+    [NO_FAILOVER_WARNING.to_owned()]
+        .into_iter()
+        .chain(unused_data_warning)
+        .chain(closed_port_warning)
+        .collect()
 }
 
 fn short_token_warning(key: &str, length: usize) -> String {
@@ -133,8 +137,8 @@ fn audience_warning(config: &Config) -> Option<String> {
 
 /// Warns if another company's script on the sale page could use an operator's session.
 fn shared_origin_warning(config: &Config, node: &NodeSection) -> Option<String> {
-    let shop = config.shop.as_ref()?;
-    let loads_scripts = shop.captcha.is_some() || matches!(shop.payment_form, Some(PaymentForm::Stripe));
+    let shop = config.sale_page.as_ref()?;
+    let loads_scripts = shop.captcha.is_some() || matches!(shop.payment_form, Some(PaymentFormKind::Stripe));
     (loads_scripts && node.admin.is_none()).then(|| {
         format!(
             "node {0} serves the console on the same listener as the sale page, whose payment or CAPTCHA scripts \

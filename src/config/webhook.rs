@@ -2,24 +2,24 @@
 
 use gateway::EventType;
 use http::Uri;
-use node::webhooks::Endpoint;
+use node::webhooks::WebhookEndpoint;
 use serde::{Deserialize, Deserializer};
 
+use super::deserializers::{consumer_name, deserialize_and_convert, has_credentials, number};
 use super::error::Error;
-use super::schema::WEBHOOKS;
+use super::schema::WEBHOOK_SECTIONS;
 use super::secret::{self, Secret};
-use super::settings::Settings;
-use super::values::{consumer_name, convert, has_credentials, number};
+use super::settings::RawSettings;
 
 /// Maximum total number of webhooks and sinks (PostgreSQL or Kafka destinations). A shard tracks a limited
 /// number of event consumers. Each webhook or sink is a consumer, and so is `GET /v1/events`.
-pub(super) const COUNT_MAX: usize = engine::limits::CONSUMERS_MAX - 1;
+pub(super) const WEBHOOKS_AND_SINKS_MAX: usize = engine::limits::CONSUMERS_MAX - 1;
 
 /// An outbound webhook.
 #[derive(Clone, Debug)]
 pub(crate) struct WebhookConfig {
     /// Name, URL and signing keys.
-    pub(crate) endpoint: Endpoint,
+    pub(crate) endpoint: WebhookEndpoint,
     /// Event types to deliver.
     pub(crate) events: Vec<EventType>,
     /// Maximum number of events in a delivery.
@@ -40,36 +40,41 @@ struct WebhookSection {
 }
 
 /// Reads all webhooks in file order.
-pub(super) fn read(settings: &Settings) -> Result<Vec<WebhookConfig>, Error> {
-    let names = settings.items(&WEBHOOKS);
-    if names.len() > COUNT_MAX {
-        let message = format!("found {} [[webhook]] sections; at most {COUNT_MAX} are allowed", names.len());
-        return Err(settings.reject("webhook", message));
+pub(super) fn read(settings: &RawSettings) -> Result<Vec<WebhookConfig>, Error> {
+    let names = settings.item_names(&WEBHOOK_SECTIONS);
+    if names.len() > WEBHOOKS_AND_SINKS_MAX {
+        let message = format!(
+            "found {} [[webhook]] sections; at most {WEBHOOKS_AND_SINKS_MAX} are allowed",
+            names.len()
+        );
+        return Err(settings.error_at("webhook", message));
     }
-    names.iter().map(|name| read_webhook(settings, &WEBHOOKS.item(name))).collect()
+    names.iter().map(|name| read_webhook(settings, &WEBHOOK_SECTIONS.item_key(name))).collect()
 }
 
-fn read_webhook(settings: &Settings, section: &str) -> Result<WebhookConfig, Error> {
-    let WebhookSection { name, url, secrets, events, batch_size } = settings.section(section)?;
+fn read_webhook(settings: &RawSettings, section: &str) -> Result<WebhookConfig, Error> {
+    let WebhookSection { name, url, secrets, events, batch_size } = settings.parse_section(section)?;
     let key = format!("{section}.secrets");
     if secrets.is_empty() {
-        return Err(settings.invalid(&key));
+        return Err(settings.invalid_value_error(&key));
     }
     let keys = secrets.iter().map(|secret| secret.expose().parse()).collect::<Result<_, _>>();
-    let keys = keys.map_err(|_| settings.secret_error(&key, secret::Error::InvalidSigningKey))?;
-    Ok(WebhookConfig { endpoint: Endpoint { name, url, keys }, events, batch_size })
+    let signing_keys = keys.map_err(|_| settings.secret_error(&key, secret::Error::InvalidSigningKey))?;
+    Ok(WebhookConfig { endpoint: WebhookEndpoint { name, url, signing_keys }, events, batch_size })
 }
 
 /// Deserializes an HTTP or HTTPS URL. Rejects credentials in the URL, because they would not be sent.
 fn url<'de, D: Deserializer<'de>>(input: D) -> Result<Uri, D::Error> {
     let is_http = |url: &Uri| matches!(url.scheme_str(), Some("http" | "https")) && url.host().is_some();
-    convert(input, |text: String| text.parse().ok().filter(|url| is_http(url) && !has_credentials(url)))
+    deserialize_and_convert(input, |text: String| {
+        text.parse().ok().filter(|url| is_http(url) && !has_credentials(url))
+    })
 }
 
 /// Deserializes the event types to deliver. An empty list selects the default types rather than all types, so
 /// that an existing receiver is not sent types that were added later.
 fn events<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<EventType>, D::Error> {
-    convert(input, |names: Vec<String>| match names.is_empty() {
+    deserialize_and_convert(input, |names: Vec<String>| match names.is_empty() {
         true => Some(EventType::DEFAULT.to_vec()),
         false => names.iter().map(|name| name.parse().ok()).collect(),
     })

@@ -9,41 +9,47 @@ use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 
 use super::plan::DemoPlan;
-use crate::loadgen::{LoadGenerator, LoadProgress, Schedule, Visit, start_reservation};
+use crate::loadgen::{ArrivalSchedule, BuyerAttempt, LoadGenerator, LoadProgress, start_reservation};
 
 /// Interval between groups of arrivals.
-const TICK: Duration = Duration::from_millis(1);
+const TICK_INTERVAL: Duration = Duration::from_millis(1);
 /// Duration of the ramp from the warm-up rate to the peak rate.
 const RAMP_SECONDS: f64 = 0.6;
 /// Peak arrivals per second. On a slower machine, backpressure limits the rate.
-const PEAK_RATE: f64 = 60_000.0;
-const BATCHED_PEAK_RATE: f64 = 250_000.0;
+const PEAK_ARRIVALS_PER_SEC: f64 = 60_000.0;
+const BATCHED_PEAK_ARRIVALS_PER_SEC: f64 = 250_000.0;
 /// Duration of the warm-up if no leader is killed.
-const WARM_UP: Duration = Duration::from_millis(500);
+const WARM_UP_DURATION: Duration = Duration::from_millis(500);
 /// Maximum duration of the warm-up while waiting for the leader to be killed.
-const WARM_UP_MAX: Duration = Duration::from_secs(10);
+const WARM_UP_DURATION_MAX: Duration = Duration::from_secs(10);
 /// Interval between checks for available units, once only returning buyers are left.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Maximum reservation requests waiting for a connection, in addition to one batch. Arrivals slow down while
 /// the queue is full.
-const QUEUE_MAX: usize = 256;
+const QUEUED_REQUESTS_MAX: usize = 256;
 
 /// Sends buyers until the stock is sold, no buyers are left or the sale times out.
-pub(super) async fn drive(plan: DemoPlan, generator: &Rc<LoadGenerator>) {
+pub(super) async fn run_buyers(plan: DemoPlan, generator: &Rc<LoadGenerator>) {
     let started_at = generator.stats.borrow().started_at;
     let arrived = send_new_buyers(&plan, generator, started_at).await;
-    if let Some(rate) = plan.rate {
-        let (attempts, buyers) = ((plan.buyers - arrived).into(), arrived.into()..plan.buyers.into());
-        let schedule = Schedule { rate: rate.into(), attempts, buyers, stop: CancellationToken::new() };
+    if let Some(rate) = plan.arrivals_per_sec {
+        let (attempts, buyer_numbers) = ((plan.buyers - arrived).into(), arrived.into()..plan.buyers.into());
+        let schedule = ArrivalSchedule {
+            attempts_per_sec: rate.into(),
+            attempts,
+            buyer_numbers,
+            stop: CancellationToken::new(),
+        };
         schedule.run_arrivals(generator).await;
     } else {
         // Wait for the outstanding requests before ending the phase, or the measured rate would omit them.
         // With batches, thousands can be in flight.
-        let LoadProgress { arrived, completed, .. } = &*generator.progress;
-        while generator.waiting_count() > 0 || (plan.batch_size.is_some() && completed.get() < arrived.get())
+        let LoadProgress { arrivals, completed_attempts, .. } = &*generator.progress;
+        while generator.waiting_count() > 0
+            || (plan.batch_size.is_some() && completed_attempts.get() < arrivals.get())
         {
-            tokio::time::sleep(TICK).await;
+            tokio::time::sleep(TICK_INTERVAL).await;
         }
         generator.stats.borrow_mut().end_arrival_phase();
     }
@@ -53,8 +59,9 @@ pub(super) async fn drive(plan: DemoPlan, generator: &Rc<LoadGenerator>) {
 /// Sends first-time buyers and returns how many were sent: all buyers, or with `--rate` only the warm-up's
 /// buyers.
 async fn send_new_buyers(plan: &DemoPlan, generator: &Rc<LoadGenerator>, started_at: Instant) -> u32 {
-    let peak_rate = if plan.batch_size.is_some() { BATCHED_PEAK_RATE } else { PEAK_RATE };
-    let mut ticks = interval(TICK);
+    let peak_rate =
+        if plan.batch_size.is_some() { BATCHED_PEAK_ARRIVALS_PER_SEC } else { PEAK_ARRIVALS_PER_SEC };
+    let mut ticks = interval(TICK_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let (mut rate, mut last_tick, mut next_buyer) = (ArrivalRate::new(plan.stock, peak_rate), started_at, 0);
     let mut warming_up = true;
@@ -63,22 +70,22 @@ async fn send_new_buyers(plan: &DemoPlan, generator: &Rc<LoadGenerator>, started
         let now = Instant::now();
         warming_up = warming_up && is_warming_up(plan, generator, started_at);
         // With `--rate`, the warm-up runs only to give the demo time to kill the leader.
-        if plan.rate.is_some() && !(warming_up && plan.kills_leader) {
+        if plan.arrivals_per_sec.is_some() && !(warming_up && plan.kills_leader) {
             break;
         }
         // Pause arrivals while checkout is backlogged, or reservations would expire before they are paid.
-        let capacity = if generator.is_backlogged() { 0 } else { free_capacity(generator) };
-        let due = match plan.pace {
+        let capacity = if generator.is_checkout_backlogged() { 0 } else { free_capacity(generator) };
+        let due_arrivals = match plan.watch_pace {
             Some(pace) => pace
                 .arrivals_by(now - started_at, plan.stock, plan.buyers)
                 .saturating_sub(next_buyer as usize),
             None => rate.arrivals_in(now - last_tick, warming_up),
         };
         last_tick = now;
-        for _ in 0..due.min(capacity) {
+        for _ in 0..due_arrivals.min(capacity) {
             if next_buyer < plan.buyers {
-                generator.progress.arrived.add(1);
-                start_reservation(generator, Visit::first(next_buyer.into()));
+                generator.progress.arrivals.add(1);
+                start_reservation(generator, BuyerAttempt::first(next_buyer.into()));
                 next_buyer += 1;
             }
         }
@@ -91,8 +98,9 @@ async fn send_new_buyers(plan: &DemoPlan, generator: &Rc<LoadGenerator>, started
 /// It lasts until the leader is killed, so that the kill interrupts an active sale. It also ends after a
 /// timeout, or when only a fifth of the stock is available.
 fn is_warming_up(plan: &DemoPlan, generator: &LoadGenerator, started_at: Instant) -> bool {
-    let timeout = if plan.kills_leader { WARM_UP_MAX } else { WARM_UP };
-    let has_enough_stock = generator.progress.available(generator.workload.stock) * 5 > i64::from(plan.stock);
+    let timeout = if plan.kills_leader { WARM_UP_DURATION_MAX } else { WARM_UP_DURATION };
+    let has_enough_stock =
+        generator.progress.available_units(generator.workload.stock) * 5 > i64::from(plan.stock);
     has_enough_stock && !generator.outage.has_started() && started_at.elapsed() < timeout
 }
 
@@ -100,15 +108,15 @@ fn is_warming_up(plan: &DemoPlan, generator: &LoadGenerator, started_at: Instant
 async fn send_returning_buyers(generator: &Rc<LoadGenerator>, deadline: Instant) {
     while Instant::now() < deadline {
         tokio::time::sleep(POLL_INTERVAL).await;
-        let is_sold_out = generator.progress.sold.get().unsigned_abs() >= generator.workload.stock;
-        let has_no_buyers = generator.returning.borrow().is_empty();
+        let is_sold_out = generator.progress.sold_units.get().unsigned_abs() >= generator.workload.stock;
+        let has_no_buyers = generator.returning_buyers.borrow().is_empty();
         if generator.is_idle() && (is_sold_out || has_no_buyers) {
             return;
         }
-        let available = generator.progress.available(generator.workload.stock);
+        let available = generator.progress.available_units(generator.workload.stock);
         let limit = usize::try_from(available.max(0) * 2).unwrap_or(0).min(free_capacity(generator));
-        let returning: Vec<Visit> = {
-            let mut queued = generator.returning.borrow_mut();
+        let returning: Vec<BuyerAttempt> = {
+            let mut queued = generator.returning_buyers.borrow_mut();
             let count = limit.min(queued.len());
             queued.drain(..count).collect()
         };
@@ -118,7 +126,11 @@ async fn send_returning_buyers(generator: &Rc<LoadGenerator>, deadline: Instant)
 
 /// Returns how many more reservation requests may wait for a connection.
 fn free_capacity(generator: &LoadGenerator) -> usize {
-    let limit = if generator.is_full() { 0 } else { QUEUE_MAX + generator.workload.batch_size.unwrap_or(0) };
+    let limit = if generator.is_attempt_queue_full() {
+        0
+    } else {
+        QUEUED_REQUESTS_MAX + generator.workload.batch_size.unwrap_or(0)
+    };
     limit.saturating_sub(generator.waiting_count())
 }
 
@@ -129,7 +141,7 @@ struct ArrivalRate {
     /// Seconds since the ramp started.
     ramp_secs: f64,
     /// The fractional arrival carried over from the last tick.
-    carry: f64,
+    fractional_arrivals: f64,
 }
 
 impl ArrivalRate {
@@ -139,7 +151,7 @@ impl ArrivalRate {
             warm_up_rate: f64::from(stock.clamp(10, 5_000) * 2),
             peak_rate,
             ramp_secs: 0.0,
-            carry: 0.0,
+            fractional_arrivals: 0.0,
         }
     }
 
@@ -152,8 +164,8 @@ impl ArrivalRate {
         let ramp_fraction = (self.ramp_secs / RAMP_SECONDS).min(1.0);
         let rate =
             self.warm_up_rate + (self.peak_rate - self.warm_up_rate).max(0.0) * ramp_fraction * ramp_fraction;
-        let due = self.carry + rate * seconds;
-        self.carry = due.fract();
+        let due = self.fractional_arrivals + rate * seconds;
+        self.fractional_arrivals = due.fract();
         due as usize
     }
 }
@@ -164,9 +176,9 @@ mod tests {
 
     #[test]
     fn rate_ramps_from_warm_up_to_peak() {
-        let mut rate = ArrivalRate::new(100, PEAK_RATE);
+        let mut rate = ArrivalRate::new(100, PEAK_ARRIVALS_PER_SEC);
         let one_second_total = |rate: &mut ArrivalRate, warming_up| {
-            (0..1_000).map(|_| rate.arrivals_in(TICK, warming_up)).sum::<usize>()
+            (0..1_000).map(|_| rate.arrivals_in(TICK_INTERVAL, warming_up)).sum::<usize>()
         };
         assert!((199..=201).contains(&one_second_total(&mut rate, true)));
         assert!((30_000..40_000).contains(&one_second_total(&mut rate, false)));

@@ -13,16 +13,16 @@ pub(crate) enum Error {
     TooFewBuyers { buyers: u32, stock: u32, min: u32 },
     /// The sale is too large for `--access`, which sells through a queue (waiting room) or a draw (lottery).
     #[error("--access allows at most --stock {stock} and --buyers {buyers}, so that the demo ends in time")]
-    TooLargeForAccess { stock: u32, buyers: u32 },
+    TooLargeForQueueOrDraw { stock: u32, buyers: u32 },
     #[error(
         "--rate {rate}: {buyers} buyers would take over an hour to arrive; use a higher rate or fewer buyers"
     )]
     RateTooLow { rate: u32, buyers: u32 },
     /// The data needed to verify the draw (lottery) cannot be read.
     #[error("cannot read the draw's proof or the beacon's chain: {source}")]
-    Proof { source: std::io::Error },
+    ReadDrawProof { source: std::io::Error },
     #[error("invalid provider fault script: {source}")]
-    Faults { source: simulator::ScriptError },
+    InvalidFaultScript { source: simulator::ScriptError },
     #[error("cannot create a temporary directory: {source}")]
     TemporaryDirectory { source: std::io::Error },
     #[error(transparent)]
@@ -34,7 +34,7 @@ pub(crate) enum Error {
     #[error("interrupted")]
     Interrupted,
     #[error(transparent)]
-    Up(#[from] up::Error),
+    LocalCluster(#[from] up::Error),
     #[error(transparent)]
     Client(#[from] client::Error),
     #[error(transparent)]
@@ -44,9 +44,11 @@ pub(crate) enum Error {
 impl Error {
     pub(crate) fn is_usage_error(&self) -> bool {
         match self {
-            Error::TooFewBuyers { .. } | Error::TooLargeForAccess { .. } | Error::RateTooLow { .. } => true,
+            Error::TooFewBuyers { .. } | Error::TooLargeForQueueOrDraw { .. } | Error::RateTooLow { .. } => {
+                true
+            }
             Error::LoadGenerator(error) => error.is_usage_error(),
-            Error::Up(error) => error.is_usage_error(),
+            Error::LocalCluster(error) => error.is_usage_error(),
             _ => false,
         }
     }

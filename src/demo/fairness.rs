@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use draw::{Chain, Proof, VerifyOptions};
+use draw::{BeaconChain, Proof, VerifyOptions};
 use serde::Serialize;
 
 use super::Error;
-use super::access::group_path;
 use super::plan::{AccessMode, DemoPlan};
-use crate::client::Call;
-use crate::loadgen::{self, AccessStats, BuyerRecord, ClientStats};
+use super::queue_or_draw::group_path;
+use crate::client::ApiRequest;
+use crate::loadgen::{self, ClientStats, EntrantRecord, QueueOrDrawStats};
 use crate::up::LocalCluster;
 
 /// Maximum number of violations to report, because one fault can affect every buyer.
@@ -41,17 +41,19 @@ pub(super) async fn verify(
     cluster: &LocalCluster,
     stats: &ClientStats,
 ) -> Result<FairnessReport, Error> {
-    let (api, access) = (cluster.api()?, &stats.access);
-    let orders = loadgen::fetch_orders(&api, DemoPlan::PRODUCT).await?;
+    let (api, access) = (cluster.api_client()?, &stats.queue_or_draw);
+    let orders = loadgen::fetch_orders(&api, DemoPlan::PRODUCT_ID).await?;
     let mut bypassed: BTreeSet<_> =
-        orders.iter().map(|order| &*order.buyer_id).chain(stats.holders()).collect();
-    bypassed.retain(|&id| !access.buyers.get(id).is_some_and(|buyer| buyer.is_selected || buyer.has_offer));
+        orders.iter().map(|order| &*order.buyer_id).chain(stats.buyers_with_holds()).collect();
+    bypassed.retain(|&id| {
+        !access.buyers.get(id).is_some_and(|buyer| buyer.was_admitted_or_won || buyer.has_offer)
+    });
     let mut violations: Vec<_> =
         bypassed.iter().map(|id| format!("{id} got a unit without admission")).collect();
     if mode == AccessMode::Draw {
         let path = cluster.directory.file_path("proof.json");
-        api.download(&Call::get(group_path("/draw/proof")), &path).await?;
-        let read = |path| std::fs::read(path).map_err(|source| Error::Proof { source });
+        api.download(&ApiRequest::get(group_path("/draw/proof")), &path).await?;
+        let read = |path| std::fs::read(path).map_err(|source| Error::ReadDrawProof { source });
         let (proof, chain) = (read(path)?, read(cluster.directory.beacon_chain_path())?);
         violations.extend(check_proof(&proof, &chain, access).err().map(|error| format!("draw: {error}")));
     }
@@ -63,7 +65,7 @@ pub(super) async fn verify(
         violations,
         joined: access.buyers.len(),
         polls: access.polls,
-        selected: access.buyers.values().filter(|buyer| buyer.is_selected).count(),
+        selected: access.buyers.values().filter(|buyer| buyer.was_admitted_or_won).count(),
         offers: access.buyers.values().filter(|buyer| buyer.has_offer).count(),
         bypassed: bypassed.len(),
         timing_checked: (mode == AccessMode::Draw).then_some(access.commitment.is_some()),
@@ -71,24 +73,29 @@ pub(super) async fn verify(
 }
 
 /// Verifies the proof, and compares its ranking with the tickets, wins and offers that the buyers got.
-fn check_proof(proof: &[u8], chain: &[u8], access: &AccessStats) -> Result<(), Box<dyn std::error::Error>> {
+fn check_proof(
+    proof: &[u8],
+    chain: &[u8],
+    access: &QueueOrDrawStats,
+) -> Result<(), Box<dyn std::error::Error>> {
     let mut proof = Proof::from_json(proof)?;
     let commitment = access.commitment.as_deref().map(draw::parse_hex).transpose()?;
-    let report = proof.verify(&Chain::from_info_json(chain)?, &VerifyOptions { ticket: None, commitment })?;
-    let ranking = proof.draw(proof.signature.ok_or("the proof has no signature")?)?;
-    let ranked: Vec<_> =
+    let report =
+        proof.verify(&BeaconChain::from_info_json(chain)?, &VerifyOptions { ticket: None, commitment })?;
+    let ranking = proof.draw_winners(proof.signature.ok_or("the proof has no signature")?)?;
+    let ranked_tickets: Vec<_> =
         ranking.iter().map(|&index| hex::encode(proof.entries[index as usize].ticket)).collect();
     // Every entry is for one unit, so the winners are the first tickets.
-    let (winners, losers) = ranked.split_at(report.winners);
-    let tickets = |filter: fn(&BuyerRecord) -> bool| -> BTreeSet<&String> {
+    let (winners, losers) = ranked_tickets.split_at(report.winner_count);
+    let tickets = |filter: fn(&EntrantRecord) -> bool| -> BTreeSet<&String> {
         access.buyers.values().filter(|buyer| filter(buyer)).flat_map(|buyer| &buyer.ticket).collect()
     };
-    let offered = tickets(|buyer| buyer.has_offer);
-    if tickets(|_| true) != ranked.iter().collect() {
+    let offered_tickets = tickets(|buyer| buyer.has_offer);
+    if tickets(|_| true) != ranked_tickets.iter().collect() {
         Err("the proof's tickets differ from those that the buyers got".into())
-    } else if tickets(|buyer| buyer.is_selected) != winners.iter().collect() {
+    } else if tickets(|buyer| buyer.was_admitted_or_won) != winners.iter().collect() {
         Err("the proof's winners differ from the buyers who were told that they won".into())
-    } else if offered != losers.iter().take(offered.len()).collect() {
+    } else if offered_tickets != losers.iter().take(offered_tickets.len()).collect() {
         Err("the offers did not go to the losers in ranking order".into())
     } else {
         Ok(())
@@ -129,12 +136,13 @@ mod tests {
         let manifest = Manifest { group: "a".to_owned(), chain, round: 5, closes_at_ms: 0, stock };
         let entries = (0..3).map(|byte| Entry { ticket: [byte; 32], product_id: "a".into(), quantity: 1 });
         let mut proof = Proof::commit(&manifest, entries.collect());
-        let ranking = proof.draw(beacon.sign(5)).expect("a valid manifest");
+        let ranking = proof.draw_winners(beacon.sign(5)).expect("a valid manifest");
         let check = |buyer_count: usize, winner: usize, offered: usize| {
-            let mut access = AccessStats::default();
+            let mut access = QueueOrDrawStats::default();
             for (rank, &index) in ranking.iter().enumerate().take(buyer_count) {
                 let ticket = Some(hex::encode(proof.entries[index as usize].ticket));
-                let buyer = BuyerRecord { ticket, is_selected: rank == winner, has_offer: rank == offered };
+                let buyer =
+                    EntrantRecord { ticket, was_admitted_or_won: rank == winner, has_offer: rank == offered };
                 access.buyers.insert(rank.to_string(), buyer);
             }
             let result = check_proof(&proof.to_json(), beacon.to_info_json().as_bytes(), &access);

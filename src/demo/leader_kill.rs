@@ -6,10 +6,10 @@ use engine::{ProductId, ShardId};
 use rustix::process::Signal;
 
 use super::Error;
-use super::pace::Pace;
 use super::plan::{AccessMode, DemoPlan};
-use crate::client::{Api, Call, ClusterStatus};
-use crate::loadgen::{LoadProgress, Outage};
+use super::watch_pace::WatchPace;
+use crate::client::{ApiClient, ApiRequest, ClusterStatus};
+use crate::loadgen::{LeaderOutage, LoadProgress};
 use crate::up::LocalCluster;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
@@ -26,14 +26,15 @@ pub(super) async fn kill_and_restart(
     plan: &DemoPlan,
     cluster: &mut LocalCluster,
     progress: &LoadProgress,
-    outage: &Outage,
+    outage: &LeaderOutage,
     spared_node: Option<u64>,
 ) -> Result<Option<u64>, Error> {
-    let api = cluster.api()?;
+    let api = cluster.api_client()?;
     // At full speed, the right moment to kill passes faster than a request, so look up the leader early. In a
     // slow sale, look it up just before the kill, because it could change in the meantime.
-    let is_time_to_find_leader =
-        || if plan.pace.is_some() { should_kill(plan, progress) } else { progress.granted.get() > 0 };
+    let is_time_to_find_leader = || {
+        if plan.watch_pace.is_some() { should_kill(plan, progress) } else { progress.granted_holds.get() > 0 }
+    };
     if !plan.kills_leader || !wait_until(plan, is_time_to_find_leader).await {
         return Ok(None);
     }
@@ -48,7 +49,7 @@ pub(super) async fn kill_and_restart(
     let _ = node.wait().await;
     outage.record_exit();
     wait_until(plan, || outage.is_over()).await;
-    tokio::time::sleep(plan.delay(Pace::downtime)).await;
+    tokio::time::sleep(plan.watch_delay(WatchPace::leader_downtime)).await;
     cluster.restart(leader)?;
     Ok(Some(leader))
 }
@@ -59,25 +60,25 @@ pub(super) async fn kill_and_restart(
 /// must be available, and some but not all holds must be in payment. In a slow sale without a draw (lottery),
 /// half of the stock must have been granted.
 fn should_kill(plan: &DemoPlan, progress: &LoadProgress) -> bool {
-    if plan.pace.is_some() && plan.access != Some(AccessMode::Draw) {
-        return progress.granted.get() * 2 >= i64::from(plan.stock);
+    if plan.watch_pace.is_some() && plan.access_mode != Some(AccessMode::Draw) {
+        return progress.granted_holds.get() * 2 >= i64::from(plan.stock);
     }
     // A queue or a draw grants many holds at once, so only a payment in progress is certain to be observed.
-    if plan.access.is_some() {
-        return progress.paying.get() > 0;
+    if plan.access_mode.is_some() {
+        return progress.units_in_payment.get() > 0;
     }
     let stock = i64::from(plan.stock);
-    let (granted, paying) = (progress.granted.get(), progress.paying.get());
+    let (granted, paying) = (progress.granted_holds.get(), progress.units_in_payment.get());
     granted * 3 >= stock
-        && progress.available(plan.stock.into()) * 5 > stock
+        && progress.available_units(plan.stock.into()) * 5 > stock
         && paying > 0
-        && progress.held.get() > paying
+        && progress.held_units.get() > paying
 }
 
 async fn wait_until(plan: &DemoPlan, condition: impl Fn() -> bool) -> bool {
     let start = Instant::now();
     while !condition() {
-        if start.elapsed() > WAIT_TIMEOUT + plan.delay(Pace::duration) {
+        if start.elapsed() > WAIT_TIMEOUT + plan.watch_delay(WatchPace::duration) {
             return false;
         }
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -87,7 +88,7 @@ async fn wait_until(plan: &DemoPlan, condition: impl Fn() -> bool) -> bool {
 
 /// Waits for a leader other than `spared_node`. That node leads only temporarily, until leadership returns to
 /// the shard's preferred leader.
-async fn wait_for_leader(api: &Api, spared_node: Option<u64>) -> Result<Option<u64>, Error> {
+async fn wait_for_leader(api: &ApiClient, spared_node: Option<u64>) -> Result<Option<u64>, Error> {
     let start = Instant::now();
     while start.elapsed() < WAIT_TIMEOUT {
         match find_leader(api).await? {
@@ -99,9 +100,9 @@ async fn wait_for_leader(api: &Api, spared_node: Option<u64>) -> Result<Option<u
 }
 
 /// Returns the product's shard and its leader.
-pub(super) async fn find_leader(api: &Api) -> Result<(ShardId, Option<u64>), Error> {
-    let status: ClusterStatus = api.call(Call::get("/v1/cluster")).await?.json()?;
-    let product = ProductId::new(DemoPlan::PRODUCT).expect("the product id is valid");
+pub(super) async fn find_leader(api: &ApiClient) -> Result<(ShardId, Option<u64>), Error> {
+    let status: ClusterStatus = api.call(ApiRequest::get("/v1/cluster")).await?.json()?;
+    let product = ProductId::new(DemoPlan::PRODUCT_ID).expect("the product id is valid");
     let shard_count = u16::try_from(status.shards.len()).unwrap_or(u16::MAX);
     let shard = product.shard(shard_count);
     Ok((shard, status.shards.iter().find(|status| status.id == shard.0).and_then(|status| status.leader)))

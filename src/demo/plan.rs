@@ -7,16 +7,16 @@ use std::time::Duration;
 use simulator::FaultScript;
 
 use super::Error;
-use super::pace::Pace;
+use super::watch_pace::WatchPace;
 use crate::loadgen::{BatchArgs, BuyerBehavior, THINK_TIME_MAX, Workload, parse_rate};
 use crate::up::SimulatorOptions;
 
 /// Minimum buyers per unit, because not every granted hold is paid for.
-const BUYERS_PER_UNIT: u32 = 5;
+const BUYERS_PER_UNIT_MIN: u32 = 5;
 /// Maximum stock and buyers of a sale through a queue or a draw. They are low because every buyer needs a
 /// write to join, and many holds are granted at once.
-const ACCESS_STOCK_MAX: u32 = 500;
-const ACCESS_BUYERS_MAX: u32 = 10_000;
+const QUEUE_OR_DRAW_STOCK_MAX: u32 = 500;
+const QUEUE_OR_DRAW_BUYERS_MAX: u32 = 10_000;
 /// The longest time over which buyers may arrive with `--rate`.
 const ARRIVAL_SECS_MAX: u32 = 3_600;
 /// Maximum requests per second for each provider endpoint. It keeps the provider's rate limits within the
@@ -24,7 +24,7 @@ const ARRIVAL_SECS_MAX: u32 = 3_600;
 const ENDPOINT_RATE_MAX: u32 = 25_000;
 
 /// The faults injected at the provider simulator.
-const FAULTS: &str = r#"
+const PROVIDER_FAULT_SCRIPT: &str = r#"
 [[fault]]
 kind = "reset_before"
 probability = 0.01
@@ -99,8 +99,8 @@ pub(crate) struct Args {
     #[arg(long, value_name = "MODE", value_enum, ignore_case = true, conflicts_with = "batch")]
     access: Option<AccessMode>,
     /// Slow the sale down to about DURATION, from 2s to 30m, and print a link to the console [default: 60s].
-    #[arg(long, value_name = "DURATION", num_args = 0..=1, default_missing_value = "60s", value_parser = Pace::parse)]
-    watch: Option<Pace>,
+    #[arg(long, value_name = "DURATION", num_args = 0..=1, default_missing_value = "60s", value_parser = WatchPace::parse)]
+    watch: Option<WatchPace>,
     /// Do not kill the leader.
     #[arg(long)]
     no_kill_leader: bool,
@@ -122,12 +122,12 @@ pub(super) enum AccessMode {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct DemoPlan {
     /// `None` for a sale in open mode.
-    pub(super) access: Option<AccessMode>,
+    pub(super) access_mode: Option<AccessMode>,
     /// `None` for a sale at full speed.
-    pub(super) pace: Option<Pace>,
+    pub(super) watch_pace: Option<WatchPace>,
     /// Arrivals per second in open loop. With `None`, arrivals follow `pace`, or else the rate that the
     /// cluster can serve.
-    pub(super) rate: Option<u32>,
+    pub(super) arrivals_per_sec: Option<u32>,
     pub(super) batch_size: Option<usize>,
     pub(super) stock: u32,
     pub(super) buyers: u32,
@@ -136,7 +136,7 @@ pub(super) struct DemoPlan {
 }
 
 impl DemoPlan {
-    pub(super) const PRODUCT: &'static str = "demo-sneaker";
+    pub(super) const PRODUCT_ID: &'static str = "demo-sneaker";
     /// The unit price in minor units.
     pub(super) const PRICE: u64 = 12_900;
     pub(super) const CURRENCY: &'static str = "usd";
@@ -146,29 +146,35 @@ impl DemoPlan {
     /// limits are raised to match.
     const PAYMENT_WINDOW_SECS: u32 = 60;
     /// Maximum reservation requests in flight across all nodes.
-    const CONCURRENCY: usize = 192;
+    const CONCURRENT_REQUESTS_MAX: usize = 192;
     /// Timeout for a whole sale at full speed.
     const SALE_TIMEOUT: Duration = Duration::from_secs(120);
 
     pub(super) fn from_args(args: &Args) -> Result<DemoPlan, Error> {
-        let Args { access, watch: pace, rate, batch, .. } = *args;
+        let Args { access: access_mode, watch: watch_pace, rate: arrivals_per_sec, batch, .. } = *args;
         // In open mode, few buyers arrive before the units are gone, so a slow sale needs more units.
-        let watched_stock = args.buyers.map_or(500, |buyers| (buyers / BUYERS_PER_UNIT).min(500));
-        let stock =
-            args.stock.unwrap_or(if pace.is_some() && access.is_none() { watched_stock } else { 100 });
-        let buyers = args.buyers.unwrap_or(match (access, pace) {
+        let watched_stock = args.buyers.map_or(500, |buyers| (buyers / BUYERS_PER_UNIT_MIN).min(500));
+        let stock = args.stock.unwrap_or(if watch_pace.is_some() && access_mode.is_none() {
+            watched_stock
+        } else {
+            100
+        });
+        let buyers = args.buyers.unwrap_or(match (access_mode, watch_pace) {
             (Some(_), _) => 2_500,
-            (None, Some(_)) => stock.saturating_mul(BUYERS_PER_UNIT).max(5_000),
+            (None, Some(_)) => stock.saturating_mul(BUYERS_PER_UNIT_MIN).max(5_000),
             (None, None) => 100_000,
         });
-        if access.is_some() && (stock > ACCESS_STOCK_MAX || buyers > ACCESS_BUYERS_MAX) {
-            return Err(Error::TooLargeForAccess { stock: ACCESS_STOCK_MAX, buyers: ACCESS_BUYERS_MAX });
+        if access_mode.is_some() && (stock > QUEUE_OR_DRAW_STOCK_MAX || buyers > QUEUE_OR_DRAW_BUYERS_MAX) {
+            return Err(Error::TooLargeForQueueOrDraw {
+                stock: QUEUE_OR_DRAW_STOCK_MAX,
+                buyers: QUEUE_OR_DRAW_BUYERS_MAX,
+            });
         }
-        let min = stock.saturating_mul(BUYERS_PER_UNIT);
+        let min = stock.saturating_mul(BUYERS_PER_UNIT_MIN);
         if buyers < min {
             return Err(Error::TooFewBuyers { buyers, stock, min });
         }
-        if let Some(rate) = rate {
+        if let Some(rate) = arrivals_per_sec {
             batch.check_rate(rate)?;
             if buyers.div_ceil(rate) > ARRIVAL_SECS_MAX {
                 return Err(Error::RateTooLow { rate, buyers });
@@ -177,9 +183,9 @@ impl DemoPlan {
         // Six digits, so that the seed is easy to retype.
         let seed = args.seed.unwrap_or_else(|| RandomState::new().hash_one(buyers) % 1_000_000);
         Ok(DemoPlan {
-            access,
-            pace,
-            rate,
+            access_mode,
+            watch_pace,
+            arrivals_per_sec,
             batch_size: batch.size(),
             stock,
             buyers,
@@ -189,39 +195,43 @@ impl DemoPlan {
     }
 
     /// Returns one of the pace's delays, or zero at full speed.
-    pub(super) fn delay(&self, of_pace: fn(Pace) -> Duration) -> Duration {
-        self.pace.map_or(Duration::ZERO, of_pace)
+    pub(super) fn watch_delay(&self, select_delay: fn(WatchPace) -> Duration) -> Duration {
+        self.watch_pace.map_or(Duration::ZERO, select_delay)
     }
 
     pub(super) fn sale_timeout(&self) -> Duration {
-        let arrival_seconds = self.rate.map_or(0, |rate| self.buyers / rate);
-        DemoPlan::SALE_TIMEOUT + self.delay(Pace::duration) * 3 + Duration::from_secs(arrival_seconds.into())
+        let arrival_seconds = self.arrivals_per_sec.map_or(0, |rate| self.buyers / rate);
+        DemoPlan::SALE_TIMEOUT
+            + self.watch_delay(WatchPace::duration) * 3
+            + Duration::from_secs(arrival_seconds.into())
     }
 
     pub(super) fn hold_duration(&self) -> Duration {
-        let extra_seconds = match self.access {
+        let extra_seconds = match self.access_mode {
             // A winner's hold starts at the draw, so it must also last while all buyers read their results.
             Some(AccessMode::Draw) => self.buyers / 1_000,
             // Thousands of holds can be granted at once, and their buyers then queue to pay.
-            None if self.rate.is_some() || self.batch_size.is_some() => (self.stock / 1_000).min(30),
+            None if self.arrivals_per_sec.is_some() || self.batch_size.is_some() => {
+                (self.stock / 1_000).min(30)
+            }
             _ => 0,
         };
-        let think_seconds = (self.delay(Pace::think_time_max) * 3 / 2).as_secs();
+        let think_seconds = (self.watch_delay(WatchPace::think_time_max) * 3 / 2).as_secs();
         DemoPlan::HOLD_DURATION + Duration::from_secs(u64::from(extra_seconds) + think_seconds)
     }
 
     pub(super) fn workload(&self) -> Workload {
         Workload {
-            product: DemoPlan::PRODUCT.to_owned(),
+            product: DemoPlan::PRODUCT_ID.to_owned(),
             stock: self.stock.into(),
             hold_duration: self.hold_duration(),
-            think_time_max: self.delay(Pace::think_time_max).max(THINK_TIME_MAX),
+            think_time_max: self.watch_delay(WatchPace::think_time_max).max(THINK_TIME_MAX),
             max_per_buyer: 1,
             behavior: BuyerBehavior::Realistic,
             buyer_prefix: "buyer".to_owned(),
             token: None,
             seed: self.seed,
-            concurrency: DemoPlan::CONCURRENCY,
+            concurrency: DemoPlan::CONCURRENT_REQUESTS_MAX,
             batch_size: self.batch_size,
         }
     }
@@ -229,12 +239,14 @@ impl DemoPlan {
     /// Returns provider options with low fault rates, and rate limits high enough to pay for the whole stock
     /// within a minute, or as fast as a `--watch` sale needs.
     pub(super) fn provider_options(&self) -> Result<SimulatorOptions, Error> {
-        let faults = FaultScript::parse(&format!("seed = {}\n{FAULTS}", self.seed));
+        let faults = FaultScript::parse(&format!("seed = {}\n{PROVIDER_FAULT_SCRIPT}", self.seed));
         let defaults = SimulatorOptions::default();
         let needed_rate = self.stock / DemoPlan::PAYMENT_WINDOW_SECS;
-        let paced_rate = self.pace.map_or(0, |pace| pace.payment_rate(self.stock).min(ENDPOINT_RATE_MAX));
+        let paced_rate = self
+            .watch_pace
+            .map_or(0, |pace| pace.provider_requests_per_sec(self.stock).min(ENDPOINT_RATE_MAX));
         let endpoint_rate = defaults.endpoint_rate.max(needed_rate).max(paced_rate);
-        let faults = faults.map_err(|source| Error::Faults { source })?;
+        let faults = faults.map_err(|source| Error::InvalidFaultScript { source })?;
         Ok(SimulatorOptions {
             faults,
             endpoint_rate,

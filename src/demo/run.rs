@@ -8,15 +8,16 @@ use serde_json::json;
 
 use super::fairness::{self, FairnessReport};
 use super::plan::DemoPlan;
-use super::spectator::Spectator;
-use super::{Args, Error, access, arrivals, leader_kill, ledger};
-use crate::client::Call;
+use super::watch_prompts::WatchPrompts;
+use super::{Args, Error, arrivals, leader_kill, provider_ledger, queue_or_draw};
+use crate::client::ApiRequest;
 use crate::loadgen::{
-    self, ClientStats, LoadConfig, LoadProgress, LoadReport, NodeToVerify, Outage, RunConditions, SalesTotals,
+    self, ClientStats, LeaderOutage, LoadConfig, LoadProgress, LoadReport, NodeToVerify, RunConditions,
+    SalesTotals,
 };
 use crate::output;
-use crate::signals::Signals;
-use crate::up::{ClusterDir, DEFAULT_NODES, LocalCluster, LocalClusterOptions, Ports};
+use crate::signals::ShutdownSignals;
+use crate::up::{ClusterDir, ClusterPorts, DEFAULT_NODE_COUNT, LocalCluster, LocalClusterOptions};
 
 #[derive(Serialize)]
 struct DemoReport<'a> {
@@ -36,21 +37,21 @@ impl fmt::Display for DemoReport<'_> {
 /// Runs the demo in a temporary directory, which is kept on failure.
 pub(crate) async fn run(args: &Args) -> Result<(), Error> {
     let plan = DemoPlan::from_args(args)?;
-    let mut signals = Signals::install()?;
+    let mut signals = ShutdownSignals::install()?;
     let temp_dir = tempfile::Builder::new().prefix("flashsale-demo-").tempdir();
     let temp_dir = temp_dir.map_err(|source| Error::TemporaryDirectory { source })?;
-    output::note(format_args!("{} units, {} buyers, --seed {}", plan.stock, plan.buyers, plan.seed));
-    let ports = Ports::pick_free(DEFAULT_NODES)?;
+    output::print_note(format_args!("{} units, {} buyers, --seed {}", plan.stock, plan.buyers, plan.seed));
+    let ports = ClusterPorts::pick_free(DEFAULT_NODE_COUNT)?;
     let (directory, options) = (ClusterDir::open(temp_dir.path(), false)?, LocalClusterOptions::default());
     let mut cluster = LocalCluster::start(directory, ports, plan.provider_options()?, &options).await?;
-    let mut spectator = plan.pace.map(Spectator::new);
+    let mut prompts = plan.watch_pace.map(WatchPrompts::new);
     let result = tokio::select! {
-        result = sell_and_verify(&plan, &mut cluster, spectator.as_mut(), args.json) => result,
+        result = sell_and_verify(&plan, &mut cluster, prompts.as_mut(), args.json) => result,
         () = signals.recv() => Err(Error::Interrupted),
     };
-    if let (Some(spectator), Ok(_)) = (&mut spectator, &result) {
+    if let (Some(prompts), Ok(_)) = (&mut prompts, &result) {
         tokio::select! {
-            () = spectator.linger() => {}
+            () = prompts.wait_before_shutdown() => {}
             () = signals.recv() => {}
         }
     }
@@ -72,42 +73,45 @@ pub(crate) async fn run(args: &Args) -> Result<(), Error> {
 async fn sell_and_verify(
     plan: &DemoPlan,
     cluster: &mut LocalCluster,
-    spectator: Option<&mut Spectator>,
+    prompts: Option<&mut WatchPrompts>,
     as_json: bool,
 ) -> Result<Vec<String>, Error> {
     cluster.wait_ready().await?;
     create_product(plan, cluster).await?;
-    let console_node = match spectator {
-        Some(spectator) => Some(spectator.invite(cluster).await?),
+    let console_node = match prompts {
+        Some(prompts) => Some(prompts.print_link_and_wait(cluster).await?),
         None => None,
     };
-    if let Some(mode) = plan.access {
-        access::set_mode(plan, mode, &cluster.api()?).await?;
+    if let Some(mode) = plan.access_mode {
+        queue_or_draw::set_access_mode(plan, mode, &cluster.api_client()?).await?;
     }
     let outage = Arc::default();
-    let (stats, killed_node) = sell(plan, cluster, &outage, console_node).await?;
-    loadgen::warn_if_late(&stats);
-    let ledger = ledger::verify(&cluster.provider, &cluster.api()?).await?;
+    let (stats, killed_node) = run_sale(plan, cluster, &outage, console_node).await?;
+    loadgen::warn_if_behind_schedule(&stats);
+    let ledger = provider_ledger::verify(&cluster.provider, &cluster.api_client()?).await?;
     cluster.wait_ready().await?;
     let workload = plan.workload();
     let verification = loadgen::verify(&workload, &nodes_to_verify(cluster)?, &stats, true).await?;
-    let unreachable = verification.unreachable.clone();
+    let unreachable = verification.unreachable_errors.clone();
     let verification = verification.with_violations(&ledger.violations).with_violations(&unreachable);
-    let sold = loadgen::fetch_stock(&cluster.api()?, DemoPlan::PRODUCT).await?.sold;
+    let sold = loadgen::fetch_stock(&cluster.api_client()?, DemoPlan::PRODUCT_ID).await?.sold;
     let totals = SalesTotals {
         sold,
         oversold: verification.orders.max(sold).saturating_sub(workload.stock),
-        captured: ledger.captured,
-        refunded: ledger.refunded,
+        captured: ledger.captured_payments,
+        refunded: ledger.successful_refunds,
     };
-    let conditions =
-        RunConditions { buyers: plan.buyers.into(), provider_faults: Some(ledger.faults), killed_node };
+    let conditions = RunConditions {
+        buyers: plan.buyers.into(),
+        provider_faults: Some(ledger.injected_faults),
+        killed_node,
+    };
     let report = LoadReport::new(&workload, conditions, &stats, &outage, totals, verification);
-    let fairness = match plan.access {
+    let fairness = match plan.access_mode {
         Some(mode) => Some(fairness::verify(mode, cluster, &stats).await?),
         None => None,
     };
-    output::report(&DemoReport { load: &report, access: fairness.as_ref() }, as_json);
+    output::print_report(&DemoReport { load: &report, access: fairness.as_ref() }, as_json);
     let mut violations = report.violations();
     violations.extend(fairness.into_iter().flat_map(|fairness| fairness.violations));
     if sold != workload.stock {
@@ -125,7 +129,7 @@ async fn sell_and_verify(
 fn nodes_to_verify(cluster: &LocalCluster) -> Result<Vec<NodeToVerify>, Error> {
     let nodes = cluster.nodes.iter();
     let nodes = nodes.map(|node| {
-        Ok(NodeToVerify { name: format!("node {}", node.id), api: Arc::new(cluster.api_at(node)?) })
+        Ok(NodeToVerify { name: format!("node {}", node.id), api: Arc::new(cluster.api_client_for(node)?) })
     });
     nodes.collect()
 }
@@ -137,18 +141,21 @@ async fn create_product(plan: &DemoPlan, cluster: &LocalCluster) -> Result<(), E
         "stock": plan.stock,
         "hold_seconds": plan.hold_duration().as_secs(),
         "payment": "provider",
-        "waitlist": plan.access.is_some(),
+        "waitlist": plan.access_mode.is_some(),
     });
-    cluster.api()?.call(Call::put(format!("/v1/products/{}", DemoPlan::PRODUCT), product)).await?;
+    cluster
+        .api_client()?
+        .call(ApiRequest::put(format!("/v1/products/{}", DemoPlan::PRODUCT_ID), product))
+        .await?;
     Ok(())
 }
 
 /// Runs the load generator on its own thread, while this thread kills the leader and draws the progress bar.
 /// Returns the statistics and the killed node's id.
-async fn sell(
+async fn run_sale(
     plan: &DemoPlan,
     cluster: &mut LocalCluster,
-    outage: &Arc<Outage>,
+    outage: &Arc<LeaderOutage>,
     console_node: Option<u64>,
 ) -> Result<(ClientStats, Option<u64>), Error> {
     let progress = Arc::new(LoadProgress::default());
@@ -159,10 +166,10 @@ async fn sell(
         progress: Arc::clone(&progress),
         outage: Arc::clone(outage),
     };
-    let (owned_plan, api) = (*plan, cluster.api()?);
-    let stats = loadgen::spawn(config, async move |generator| match owned_plan.access {
-        Some(mode) => access::drive(owned_plan, mode, &api, generator).await,
-        None => arrivals::drive(owned_plan, generator).await,
+    let (owned_plan, api) = (*plan, cluster.api_client()?);
+    let stats = loadgen::spawn(config, async move |generator| match owned_plan.access_mode {
+        Some(mode) => queue_or_draw::run_buyers(owned_plan, mode, &api, generator).await,
+        None => arrivals::run_buyers(owned_plan, generator).await,
     })?;
     let sale = async {
         let (stats, killed_node) = tokio::join!(

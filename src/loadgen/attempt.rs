@@ -5,10 +5,10 @@ use std::time::Instant;
 
 use serde::Deserialize;
 
-use super::buyer::Visit;
+use super::buyer::BuyerAttempt;
 use super::checkout;
 use super::connection::RawResponse;
-use super::failover::RetryTimeout;
+use super::failover::RetriesExhausted;
 use super::generator::LoadGenerator;
 use super::workload::BuyerBehavior;
 
@@ -39,14 +39,14 @@ impl<'a> AttemptResult<'a> {
             result.reservation = response.str_field("id").map(|id| GrantedHold { id });
         } else {
             result.code = response.str_field("code");
-            result.may_return = result.code == Some("sold_out") && response.is_true("may_return");
+            result.may_return = result.code == Some("sold_out") && response.is_field_true("may_return");
         }
         result
     }
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Timing {
+pub(super) struct AttemptTiming {
     /// Latency is measured from here.
     pub(super) started_at: Instant,
     pub(super) last_sent_at: Instant,
@@ -54,94 +54,94 @@ pub(super) struct Timing {
 }
 
 /// Starts the attempt for one visit of a buyer, in the next batch or in a task of its own.
-pub(crate) fn start_reservation(generator: &Rc<LoadGenerator>, visit: Visit) {
+pub(crate) fn start_reservation(generator: &Rc<LoadGenerator>, attempt: BuyerAttempt) {
     generator.task_started();
     if let Some(queue) = &generator.batch_queue {
-        return queue.push(visit);
+        return queue.push(attempt);
     }
     let generator = Rc::clone(generator);
     tokio::task::spawn_local(async move {
-        reserve(&generator, visit).await;
+        reserve(&generator, attempt).await;
         generator.task_finished();
     });
 }
 
 /// Sends a reservation request, and starts the checkout of a granted hold. Returns the final response, or
 /// `None` if the retries timed out.
-pub(crate) async fn reserve(generator: &Rc<LoadGenerator>, visit: Visit) -> Option<RawResponse> {
-    let build_request = || generator.requests.reserve(visit, &visit.buyer_id(&generator.workload));
+pub(crate) async fn reserve(generator: &Rc<LoadGenerator>, attempt: BuyerAttempt) -> Option<RawResponse> {
+    let build_request = || generator.request_factory.reserve(attempt, &attempt.buyer_id(&generator.workload));
     let retry_rejected = generator.workload.behavior == BuyerBehavior::Realistic;
     let outcome = generator.reservation_pool.send(build_request, retry_rejected).await;
-    let timing = Timing {
-        started_at: visit.scheduled_at.unwrap_or(outcome.first_sent_at),
+    let timing = AttemptTiming {
+        started_at: attempt.scheduled_at.unwrap_or(outcome.first_sent_at),
         last_sent_at: outcome.last_sent_at,
         done_at: Instant::now(),
     };
     let result = outcome.response.as_ref().map(AttemptResult::from_response).map_err(|timeout| *timeout);
-    record_result(generator, visit, timing, result);
+    record_result(generator, attempt, timing, result);
     outcome.response.ok()
 }
 
 /// Records a reservation request that the load generator dropped because its own queue was full.
 pub(super) fn record_not_sent(generator: &LoadGenerator) {
-    generator.progress.completed.add(1);
+    generator.progress.completed_attempts.add(1);
     generator.stats.borrow_mut().attempts += 1;
-    generator.stats.borrow_mut().unserved += 1;
-    on_refused(generator, "not_sent");
+    generator.stats.borrow_mut().unserved_attempts += 1;
+    record_refusal(generator, "not_sent");
 }
 
 /// Records the final result of an attempt, and starts the checkout of a granted hold.
 pub(super) fn record_result(
     generator: &Rc<LoadGenerator>,
-    visit: Visit,
-    timing: Timing,
-    result: Result<AttemptResult<'_>, RetryTimeout>,
+    attempt: BuyerAttempt,
+    timing: AttemptTiming,
+    result: Result<AttemptResult<'_>, RetriesExhausted>,
 ) {
-    generator.progress.completed.add(1);
+    generator.progress.completed_attempts.add(1);
     generator.stats.borrow_mut().record_attempt(timing.started_at, timing.done_at, &generator.outage);
     if matches!(result, Err(_) | Ok(AttemptResult { status: 429 | 500.., .. })) {
-        generator.stats.borrow_mut().unserved += 1;
+        generator.stats.borrow_mut().unserved_attempts += 1;
     } else {
         generator.outage.record_response(timing.last_sent_at, timing.done_at);
     }
     match result {
-        Err(RetryTimeout::Unknown) => generator.stats.borrow_mut().unknown_outcomes += 1,
-        Err(RetryTimeout::NotExecuted) => on_refused(generator, "unavailable"),
+        Err(RetriesExhausted::OutcomeUnknown) => generator.stats.borrow_mut().unknown_outcomes += 1,
+        Err(RetriesExhausted::NotExecuted) => record_refusal(generator, "unavailable"),
         Ok(AttemptResult { status: 201, reservation, .. }) => {
-            start_checkout(generator, visit, reservation.map_or("", |granted| granted.id));
+            start_checkout(generator, attempt, reservation.map_or("", |granted| granted.id));
         }
-        Ok(AttemptResult { status, code: None, .. }) => on_refused(generator, &format!("http_{status}")),
+        Ok(AttemptResult { status, code: None, .. }) => record_refusal(generator, &format!("http_{status}")),
         Ok(AttemptResult { code: Some(code), may_return, .. }) => {
-            on_refused(generator, code);
+            record_refusal(generator, code);
             if may_return {
-                return_later(generator, visit);
+                queue_returning_buyer(generator, attempt);
             }
         }
     }
 }
 
 /// Records a granted hold, and spawns the task that follows it to its end.
-pub(super) fn start_checkout(generator: &Rc<LoadGenerator>, visit: Visit, reservation: &str) {
+pub(super) fn start_checkout(generator: &Rc<LoadGenerator>, attempt: BuyerAttempt, reservation: &str) {
     generator.stats.borrow_mut().record_grant(Instant::now(), &generator.outage);
-    generator.progress.granted.add(1);
-    generator.progress.held.add(1);
+    generator.progress.granted_holds.add(1);
+    generator.progress.held_units.add(1);
     generator.task_started();
-    tokio::task::spawn_local(checkout::run(Rc::clone(generator), visit, reservation.to_owned()));
+    tokio::task::spawn_local(checkout::run(Rc::clone(generator), attempt, reservation.to_owned()));
 }
 
-fn on_refused(generator: &LoadGenerator, code: &str) {
-    generator.progress.refused.add(1);
+fn record_refusal(generator: &LoadGenerator, code: &str) {
+    generator.progress.refused_attempts.add(1);
     generator.stats.borrow_mut().record_refusal(code);
 }
 
 /// Queues the buyer to try again when units become available, unless too many are queued or the buyer has no
 /// repeat visits left.
-fn return_later(generator: &LoadGenerator, visit: Visit) {
+fn queue_returning_buyer(generator: &LoadGenerator, attempt: BuyerAttempt) {
     let capacity = usize::try_from(generator.workload.stock).unwrap_or(usize::MAX).saturating_mul(4);
-    let mut returning = generator.returning.borrow_mut();
+    let mut returning = generator.returning_buyers.borrow_mut();
     if generator.workload.behavior == BuyerBehavior::Realistic
         && returning.len() < capacity.max(1_000)
-        && let Some(next) = visit.next_visit()
+        && let Some(next) = attempt.next_attempt()
     {
         returning.push_back(next);
     }

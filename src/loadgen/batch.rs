@@ -14,43 +14,43 @@ use tokio::task::spawn_local;
 use tokio::time::{sleep, timeout_at};
 
 use super::Error;
-use super::attempt::{self, AttemptResult, Timing};
-use super::buyer::Visit;
+use super::attempt::{self, AttemptResult, AttemptTiming};
+use super::buyer::BuyerAttempt;
 use super::connection::{Connection, RawResponse};
 use super::failover::{
-    FailoverClient, RETRY_DELAY, RETRY_TIMEOUT, RetryOutcome, RetryTimeout, TargetNodes, should_retry,
+    FailoverClient, RETRY_DELAY, RETRY_TIMEOUT, RetriesExhausted, RetryOutcome, TargetNodes, should_retry,
 };
 use super::generator::LoadGenerator;
 use super::request::RequestFactory;
 use super::workload::{BuyerBehavior, Workload};
-use crate::client::Endpoint;
+use crate::client::NodeEndpoint;
 
 /// How long the oldest attempt waits for its batch to fill.
-const LINGER: Duration = Duration::from_millis(2);
+const BATCH_FILL_TIMEOUT: Duration = Duration::from_millis(2);
 /// The approximate number of attempts in flight when every sender has a full batch.
 const IN_FLIGHT_TARGET: usize = 8_192;
 const SENDERS_MIN: usize = 12;
 const SENDERS_MAX: usize = 128;
 /// Maximum attempts waiting to be sent or retried. That many use 64 MB of memory.
-const WAITING_MAX: usize = 1_000_000;
+const WAITING_ATTEMPTS_MAX: usize = 1_000_000;
 
 /// The attempts that are not in flight.
 pub(super) struct BatchQueue {
     /// Maximum number of attempts in a batch.
-    size: usize,
-    ready: RefCell<VecDeque<PendingAttempt>>,
+    batch_size: usize,
+    ready_attempts: RefCell<VecDeque<PendingAttempt>>,
     /// The number of attempts that are waiting for the time of their retry.
-    delayed: Cell<usize>,
+    delayed_count: Cell<usize>,
     /// Held by the sender whose turn it is. The lock is fair, which spreads the batches over the nodes.
-    turn: Mutex<()>,
-    /// Wakes the sender that holds `turn` when a batch may be ready.
-    changed: Notify,
+    sender_lock: Mutex<()>,
+    /// Wakes the sender that holds `sender_lock` when a batch may be ready.
+    batch_ready: Notify,
 }
 
 /// An attempt without a final result.
 #[derive(Clone, Copy)]
 struct PendingAttempt {
-    visit: Visit,
+    attempt: BuyerAttempt,
     /// Latency is measured from here.
     arrived_at: Instant,
     first_sent_at: Option<Instant>,
@@ -65,55 +65,56 @@ struct BatchResponse<'a> {
 }
 
 impl BatchQueue {
-    pub(super) fn new(size: usize) -> BatchQueue {
-        let (ready, delayed, turn, changed) = Default::default();
-        BatchQueue { size, ready, delayed, turn, changed }
+    pub(super) fn new(batch_size: usize) -> BatchQueue {
+        let (ready_attempts, delayed_count, sender_lock, batch_ready) = Default::default();
+        BatchQueue { batch_size, ready_attempts, delayed_count, sender_lock, batch_ready }
     }
 
-    pub(super) fn push(&self, visit: Visit) {
-        let arrived_at = visit.scheduled_at.unwrap_or_else(Instant::now);
-        let mut ready = self.ready.borrow_mut();
-        ready.push_back(PendingAttempt { visit, arrived_at, first_sent_at: None, may_have_applied: false });
-        if ready.len() == 1 || ready.len() == self.size {
-            self.changed.notify_one();
+    pub(super) fn push(&self, attempt: BuyerAttempt) {
+        let arrived_at = attempt.scheduled_at.unwrap_or_else(Instant::now);
+        let mut ready = self.ready_attempts.borrow_mut();
+        ready.push_back(PendingAttempt { attempt, arrived_at, first_sent_at: None, may_have_applied: false });
+        if ready.len() == 1 || ready.len() == self.batch_size {
+            self.batch_ready.notify_one();
         }
     }
 
     /// Returns the number of attempts that are waiting for a sender.
     pub(super) fn ready_count(&self) -> usize {
-        self.ready.borrow().len()
+        self.ready_attempts.borrow().len()
     }
 
     pub(super) fn is_full(&self) -> bool {
-        self.ready_count() + self.delayed.get() >= WAITING_MAX
+        self.ready_count() + self.delayed_count.get() >= WAITING_ATTEMPTS_MAX
     }
 
-    /// Waits until a batch is full or its oldest attempt has waited for [`LINGER`], and moves the attempts
+    /// Waits until a batch is full or its oldest attempt has waited for [`BATCH_FILL_TIMEOUT`], and moves the attempts
     /// into `batch`.
-    async fn take(&self, batch: &mut Vec<PendingAttempt>) {
-        let _turn = self.turn.lock().await;
-        while self.ready_count() < self.size {
-            let send_at = self.ready.borrow().front().map(|oldest| oldest.arrived_at + LINGER);
+    async fn take_batch(&self, batch: &mut Vec<PendingAttempt>) {
+        let _guard = self.sender_lock.lock().await;
+        while self.ready_count() < self.batch_size {
+            let send_at =
+                self.ready_attempts.borrow().front().map(|oldest| oldest.arrived_at + BATCH_FILL_TIMEOUT);
             match send_at {
-                None => self.changed.notified().await,
+                None => self.batch_ready.notified().await,
                 Some(send_at) if send_at <= Instant::now() => break,
-                Some(send_at) => drop(timeout_at(send_at.into(), self.changed.notified()).await),
+                Some(send_at) => drop(timeout_at(send_at.into(), self.batch_ready.notified()).await),
             }
         }
-        let count = self.ready_count().min(self.size);
-        batch.extend(self.ready.borrow_mut().drain(..count));
+        let count = self.ready_count().min(self.batch_size);
+        batch.extend(self.ready_attempts.borrow_mut().drain(..count));
     }
 
     /// Puts `attempts` at the front of the queue after `delay`. Their sender is free in the meantime.
     fn retry_after(self: &Rc<Self>, delay: Duration, attempts: Vec<PendingAttempt>) {
-        self.delayed.set(self.delayed.get() + attempts.len());
+        self.delayed_count.set(self.delayed_count.get() + attempts.len());
         let queue = Rc::clone(self);
         spawn_local(async move {
             sleep(delay).await;
-            queue.delayed.set(queue.delayed.get() - attempts.len());
-            let mut ready = queue.ready.borrow_mut();
+            queue.delayed_count.set(queue.delayed_count.get() - attempts.len());
+            let mut ready = queue.ready_attempts.borrow_mut();
             attempts.into_iter().rev().for_each(|attempt| ready.push_front(attempt));
-            queue.changed.notify_one();
+            queue.batch_ready.notify_one();
         });
     }
 }
@@ -121,8 +122,8 @@ impl BatchQueue {
 /// Spawns the senders if the workload uses batches. They end with the load generator's runtime.
 pub(super) fn spawn_senders(generator: &Rc<LoadGenerator>, nodes: &Rc<TargetNodes>) {
     let Some(queue) = &generator.batch_queue else { return };
-    for home_node in 0..(IN_FLIGHT_TARGET / queue.size).clamp(SENDERS_MIN, SENDERS_MAX) {
-        let client = FailoverClient::new(Rc::clone(nodes), home_node);
+    for preferred_node in 0..(IN_FLIGHT_TARGET / queue.batch_size).clamp(SENDERS_MIN, SENDERS_MAX) {
+        let client = FailoverClient::new(Rc::clone(nodes), preferred_node);
         spawn_local(send_batches(Rc::clone(generator), Rc::clone(queue), client));
     }
 }
@@ -130,9 +131,9 @@ pub(super) fn spawn_senders(generator: &Rc<LoadGenerator>, nodes: &Rc<TargetNode
 async fn send_batches(generator: Rc<LoadGenerator>, queue: Rc<BatchQueue>, mut client: FailoverClient) {
     let mut batch = Vec::new();
     loop {
-        queue.take(&mut batch).await;
+        queue.take_batch(&mut batch).await;
         generator.stats.borrow_mut().batches += 1;
-        let request = generator.requests.reserve_batch(batch.iter().map(|attempt| attempt.visit));
+        let request = generator.request_factory.reserve_batch(batch.iter().map(|pending| pending.attempt));
         let outcome = client.send(&request, false).await;
         let delay = record_results(&generator, &mut batch, &outcome);
         if !batch.is_empty() {
@@ -158,7 +159,7 @@ fn record_results(
         index += 1;
         let first_sent_at = *pending.first_sent_at.get_or_insert(outcome.first_sent_at);
         pending.may_have_applied |=
-            outcome.had_unknown_send || result.is_ok_and(|result| result.status == 504);
+            outcome.may_have_applied || result.is_ok_and(|result| result.status == 504);
         // After an unknown outcome, a 429 or 503 does not show whether the earlier send took effect.
         let is_final = match result {
             Ok(result) if should_retry(result.status, retries_rejected || pending.may_have_applied) => {
@@ -172,10 +173,11 @@ fn record_results(
             result => result.is_ok(),
         };
         if !is_final && pending.may_have_applied {
-            result = Err(RetryTimeout::Unknown);
+            result = Err(RetriesExhausted::OutcomeUnknown);
         }
-        let timing = Timing { started_at: pending.arrived_at, last_sent_at: outcome.last_sent_at, done_at };
-        attempt::record_result(generator, pending.visit, timing, result);
+        let timing =
+            AttemptTiming { started_at: pending.arrived_at, last_sent_at: outcome.last_sent_at, done_at };
+        attempt::record_result(generator, pending.attempt, timing, result);
         generator.task_finished();
         false
     });
@@ -199,12 +201,12 @@ fn parse_results(response: &RawResponse, count: usize) -> Vec<AttemptResult<'_>>
 
 /// Checks that every node that responds accepts batches. During a rolling upgrade, older nodes may lack the
 /// endpoint.
-pub(crate) async fn check_batch_route(workload: &Workload, nodes: &[Endpoint]) -> Result<(), Error> {
+pub(crate) async fn check_batch_route(workload: &Workload, nodes: &[NodeEndpoint]) -> Result<(), Error> {
     // The batch has one invalid attempt, so nothing is reserved. It is padded to the size of a full batch, to
     // detect a proxy whose body size limit is too low.
     let requests = RequestFactory::new(workload);
-    let bytes = requests.batch_bytes(workload.batch_size.unwrap_or(1));
-    let request = requests.batch(&format!(r#"{{"attempts":[{{}}]}}{}"#, " ".repeat(bytes)));
+    let bytes = requests.estimate_batch_bytes(workload.batch_size.unwrap_or(1));
+    let request = requests.batch_request(&format!(r#"{{"attempts":[{{}}]}}{}"#, " ".repeat(bytes)));
     for endpoint in nodes {
         let Ok(mut connection) = Connection::open(endpoint).await else { continue };
         let Ok(response) = connection.send(&request).await else { continue };

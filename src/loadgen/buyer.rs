@@ -6,10 +6,10 @@ use super::workload::{BuyerBehavior, Workload};
 
 /// One visit of a buyer, which makes one reservation request.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Visit {
+pub(crate) struct BuyerAttempt {
     /// The buyer's number.
-    pub(super) buyer: u64,
-    pub(super) earlier_visits: u64,
+    pub(super) buyer_number: u64,
+    pub(super) earlier_attempts: u64,
     /// The scheduled send time. If set, latency is measured from here instead of from the first send.
     pub(super) scheduled_at: Option<Instant>,
     /// If false, the buyer tries to pay and every card is declined.
@@ -17,7 +17,7 @@ pub(crate) struct Visit {
 }
 
 /// The maximum number of visits after a buyer's first.
-const REVISITS_MAX: u64 = 8;
+const REPEAT_ATTEMPTS_MAX: u64 = 8;
 /// The percentage of `BuyerBehavior::Pay` buyers whose first card is declined.
 const DECLINED_PERCENT: u64 = 5;
 
@@ -31,69 +31,69 @@ pub(super) enum HoldAction {
     /// Keeps the hold until all buyers have arrived, then cancels it.
     CancelAtEnd,
     /// Pays after `think_time`, and spends `auth_time` on the card authentication page if redirected there.
-    Pay { think_time: Duration, auth_time: Duration, wallet: Wallet },
+    Pay { think_time: Duration, auth_time: Duration, cards: CardSequence },
 }
 
-impl Visit {
-    pub(crate) fn first(buyer: u64) -> Visit {
-        Visit { buyer, earlier_visits: 0, scheduled_at: None, has_valid_card: true }
+impl BuyerAttempt {
+    pub(crate) fn first(buyer_number: u64) -> BuyerAttempt {
+        BuyerAttempt { buyer_number, earlier_attempts: 0, scheduled_at: None, has_valid_card: true }
     }
 
-    pub(crate) fn scheduled_at(buyer: u64, earlier_visits: u64, scheduled_at: Instant) -> Visit {
-        Visit { earlier_visits, scheduled_at: Some(scheduled_at), ..Visit::first(buyer) }
+    pub(crate) fn scheduled_at(buyer: u64, earlier_attempts: u64, scheduled_at: Instant) -> BuyerAttempt {
+        BuyerAttempt { earlier_attempts, scheduled_at: Some(scheduled_at), ..BuyerAttempt::first(buyer) }
     }
 
-    /// Returns the buyer's next visit, or `None` after `REVISITS_MAX` repeat visits.
-    pub(super) fn next_visit(self) -> Option<Visit> {
-        (self.earlier_visits < REVISITS_MAX).then_some(Visit {
-            earlier_visits: self.earlier_visits + 1,
+    /// Returns the buyer's next visit, or `None` after `REPEAT_ATTEMPTS_MAX` repeat visits.
+    pub(super) fn next_attempt(self) -> Option<BuyerAttempt> {
+        (self.earlier_attempts < REPEAT_ATTEMPTS_MAX).then_some(BuyerAttempt {
+            earlier_attempts: self.earlier_attempts + 1,
             scheduled_at: None,
             ..self
         })
     }
 
     /// Chooses the buyer's action on a hold, deterministically from `seed`.
-    pub(super) fn hold_action(
+    pub(super) fn choose_hold_action(
         self,
         behavior: BuyerBehavior,
         seed: u64,
         think_time_max: Duration,
     ) -> HoldAction {
-        let mut random = Random::new(seed, self.buyer);
+        let mut random = SeededRng::new(seed, self.buyer_number);
         let think_time = think_time_max * u32::try_from(random.below(100)).unwrap_or(0) / 100;
         let auth_time = Duration::from_millis(40 + random.below(260));
         let roll = random.below(100);
         match behavior {
             _ if !self.has_valid_card => {
-                HoldAction::Pay { think_time, auth_time, wallet: [Card::Declined; 3] }
+                HoldAction::Pay { think_time, auth_time, cards: [TestCard::Declined; 3] }
             }
             BuyerBehavior::HoldOnly => HoldAction::CancelAtEnd,
             BuyerBehavior::Pay => {
-                let first_card = if roll < DECLINED_PERCENT { Card::Declined } else { Card::Good };
-                HoldAction::Pay { think_time, auth_time, wallet: [first_card, Card::Good, Card::Good] }
+                let first_card = if roll < DECLINED_PERCENT { TestCard::Declined } else { TestCard::Good };
+                HoldAction::Pay { think_time, auth_time, cards: [first_card, TestCard::Good, TestCard::Good] }
             }
             // A returning buyer always pays.
             BuyerBehavior::Realistic => match roll {
-                0..15 if self.earlier_visits == 0 => HoldAction::Abandon,
-                15..25 if self.earlier_visits == 0 => HoldAction::Cancel { think_time },
-                _ => HoldAction::Pay { think_time, auth_time, wallet: random_wallet(&mut random) },
+                0..15 if self.earlier_attempts == 0 => HoldAction::Abandon,
+                15..25 if self.earlier_attempts == 0 => HoldAction::Cancel { think_time },
+                _ => HoldAction::Pay { think_time, auth_time, cards: random_card_sequence(&mut random) },
             },
         }
     }
 
     pub(super) fn buyer_id(self, workload: &Workload) -> String {
-        format!("{}-{}", workload.buyer_prefix, self.buyer)
+        format!("{}-{}", workload.buyer_prefix, self.buyer_number)
     }
 
     /// Returns the idempotency key of this visit's reservation request.
     pub(super) fn idempotency_key(self) -> String {
-        format!("visit-{}-{}", self.buyer, self.earlier_visits)
+        format!("visit-{}-{}", self.buyer_number, self.earlier_attempts)
     }
 }
 
 /// A test card, and the buyer's response if it requires authentication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Card {
+pub(super) enum TestCard {
     /// The payment succeeds.
     Good,
     Declined,
@@ -104,11 +104,11 @@ pub(super) enum Card {
 }
 
 /// The cards that a buyer tries, in order: one for each payment attempt that a reservation allows.
-pub(super) type Wallet = [Card; 3];
+pub(super) type CardSequence = [TestCard; 3];
 
 /// Returns a random sequence of cards, of which the last always succeeds.
-fn random_wallet(random: &mut Random) -> Wallet {
-    use Card::{AuthFails, AuthSucceeds, Declined, Good};
+fn random_card_sequence(random: &mut SeededRng) -> CardSequence {
+    use TestCard::{AuthFails, AuthSucceeds, Declined, Good};
     match random.below(100) {
         0..70 => [Good; 3],
         70..80 => [Declined, Good, Good],
@@ -118,29 +118,29 @@ fn random_wallet(random: &mut Random) -> Wallet {
     }
 }
 
-impl Card {
+impl TestCard {
     /// Returns the provider's payment method id.
     pub(super) fn payment_method(self) -> &'static str {
         match self {
-            Card::Good => "pm_card_visa",
-            Card::Declined => "pm_card_visa_chargeDeclinedInsufficientFunds",
-            Card::AuthSucceeds | Card::AuthFails => "pm_card_authenticationRequired",
+            TestCard::Good => "pm_card_visa",
+            TestCard::Declined => "pm_card_visa_chargeDeclinedInsufficientFunds",
+            TestCard::AuthSucceeds | TestCard::AuthFails => "pm_card_authenticationRequired",
         }
     }
 
     /// Returns the form body that the buyer submits on the authentication page.
     pub(super) fn auth_form(self) -> &'static str {
-        if self == Card::AuthFails { "outcome=fail" } else { "outcome=succeed" }
+        if self == TestCard::AuthFails { "outcome=fail" } else { "outcome=succeed" }
     }
 }
 
 /// A stream of seeded pseudorandom numbers (SplitMix64).
-struct Random(u64);
+struct SeededRng(u64);
 
-impl Random {
+impl SeededRng {
     /// Creates the generator for stream number `stream` of `seed`.
-    fn new(seed: u64, stream: u64) -> Random {
-        let mut random = Random(seed ^ stream.wrapping_mul(0xd6e8_feb8_6659_fd93));
+    fn new(seed: u64, stream: u64) -> SeededRng {
+        let mut random = SeededRng(seed ^ stream.wrapping_mul(0xd6e8_feb8_6659_fd93));
         random.next();
         random
     }
@@ -165,8 +165,9 @@ mod tests {
 
     #[test]
     fn same_seed_gives_same_actions() {
-        let action =
-            |buyer, seed| Visit::first(buyer).hold_action(BuyerBehavior::Realistic, seed, THINK_TIME_MAX);
+        let action = |buyer, seed| {
+            BuyerAttempt::first(buyer).choose_hold_action(BuyerBehavior::Realistic, seed, THINK_TIME_MAX)
+        };
         let actions = |seed| (0..1_000).map(|buyer| action(buyer, seed)).collect::<Vec<_>>();
         assert_eq!(actions(7), actions(7));
         assert_ne!(actions(7), actions(8));
@@ -175,29 +176,29 @@ mod tests {
     }
 
     #[test]
-    fn returning_buyer_pays_and_revisits_are_bounded() {
-        let mut visit = Visit::first(3);
-        let mut visits = 1;
-        while let Some(next) = visit.next_visit() {
+    fn returning_buyer_pays_and_repeat_attempts_are_bounded() {
+        let mut attempt = BuyerAttempt::first(3);
+        let mut attempt_count = 1;
+        while let Some(next) = attempt.next_attempt() {
             assert!(matches!(
-                next.hold_action(BuyerBehavior::Realistic, 7, THINK_TIME_MAX),
+                next.choose_hold_action(BuyerBehavior::Realistic, 7, THINK_TIME_MAX),
                 HoldAction::Pay { .. }
             ));
-            (visit, visits) = (next, visits + 1);
+            (attempt, attempt_count) = (next, attempt_count + 1);
         }
-        assert_eq!(visits, 9);
+        assert_eq!(attempt_count, 9);
     }
 
     #[test]
     fn paying_buyer_has_valid_second_card() {
-        let wallets = (0..1_000).map(|buyer| {
-            match Visit::first(buyer).hold_action(BuyerBehavior::Pay, 7, THINK_TIME_MAX) {
-                HoldAction::Pay { wallet, .. } => wallet,
+        let card_sequences = (0..1_000).map(|buyer| {
+            match BuyerAttempt::first(buyer).choose_hold_action(BuyerBehavior::Pay, 7, THINK_TIME_MAX) {
+                HoldAction::Pay { cards, .. } => cards,
                 action => panic!("{action:?}"),
             }
         });
-        let declined = wallets.inspect(|wallet| assert_eq!(wallet[1], Card::Good));
-        let declined = declined.filter(|wallet| wallet[0] == Card::Declined).count();
+        let declined = card_sequences.inspect(|cards| assert_eq!(cards[1], TestCard::Good));
+        let declined = declined.filter(|cards| cards[0] == TestCard::Declined).count();
         assert!((20..80).contains(&declined), "{declined}");
     }
 }

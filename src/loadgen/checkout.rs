@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use serde::Deserialize;
 use tokio::time::sleep;
 
-use super::buyer::{Card, HoldAction, Visit, Wallet};
+use super::buyer::{BuyerAttempt, CardSequence, HoldAction, TestCard};
 use super::connection::RawResponse;
 use super::generator::LoadGenerator;
 use super::request::{RawRequest, RequestFactory};
@@ -21,11 +21,11 @@ const POLL_INTERVAL: Duration = Duration::from_millis(60);
 const POLL_TIMEOUT: Duration = Duration::from_secs(100);
 
 /// Performs the buyer's action on a hold and records the outcome.
-pub(super) async fn run(generator: Rc<LoadGenerator>, visit: Visit, reservation: String) {
-    let buyer = visit.buyer_id(&generator.workload);
-    let active_hold = ActiveHold { generator: &generator, visit, buyer: &buyer, reservation: &reservation };
+pub(super) async fn run(generator: Rc<LoadGenerator>, attempt: BuyerAttempt, reservation: String) {
+    let buyer = attempt.buyer_id(&generator.workload);
+    let active_hold = ActiveHold { generator: &generator, attempt, buyer: &buyer, reservation: &reservation };
     let Workload { behavior, seed, think_time_max, .. } = generator.workload;
-    let outcome = match visit.hold_action(behavior, seed, think_time_max) {
+    let outcome = match attempt.choose_hold_action(behavior, seed, think_time_max) {
         HoldAction::Abandon => {
             sleep(generator.workload.hold_duration + EXPIRY_MARGIN).await;
             HoldOutcome::Expired
@@ -38,18 +38,18 @@ pub(super) async fn run(generator: Rc<LoadGenerator>, visit: Visit, reservation:
             sleep(think_time).await;
             active_hold.cancel().await
         }
-        HoldAction::Pay { think_time, auth_time, wallet } => {
+        HoldAction::Pay { think_time, auth_time, cards } => {
             sleep(think_time).await;
-            active_hold.pay(wallet, auth_time).await
+            active_hold.pay(cards, auth_time).await
         }
     };
     let hold = HoldRecord { reservation, buyer, outcome };
-    generator.progress.held.add(-1);
+    generator.progress.held_units.add(-1);
     match hold.outcome {
-        HoldOutcome::Paid { .. } => generator.progress.sold.add(1),
+        HoldOutcome::Paid { .. } => generator.progress.sold_units.add(1),
         // A buyer whose hold expired during checkout tries again.
         HoldOutcome::TooLate if generator.workload.behavior == BuyerBehavior::Realistic => {
-            generator.returning.borrow_mut().extend(visit.next_visit());
+            generator.returning_buyers.borrow_mut().extend(attempt.next_attempt());
         }
         HoldOutcome::TooLate | HoldOutcome::Expired | HoldOutcome::Cancelled | HoldOutcome::Unknown => {}
     }
@@ -60,24 +60,24 @@ pub(super) async fn run(generator: Rc<LoadGenerator>, visit: Visit, reservation:
 /// A hold that its buyer has not yet paid or cancelled.
 struct ActiveHold<'c> {
     generator: &'c LoadGenerator,
-    visit: Visit,
+    attempt: BuyerAttempt,
     buyer: &'c str,
     reservation: &'c str,
 }
 
 impl ActiveHold<'_> {
     /// Tries each card in turn, and cancels the hold if all are declined.
-    async fn pay(&self, wallet: Wallet, auth_time: Duration) -> HoldOutcome {
-        for (try_number, card) in (1..).zip(wallet) {
-            self.generator.progress.paying.add(1);
+    async fn pay(&self, cards: CardSequence, auth_time: Duration) -> HoldOutcome {
+        for (try_number, card) in (1..).zip(cards) {
+            self.generator.progress.units_in_payment.add(1);
             let build_request = |requests: &RequestFactory| {
-                requests.pay(self.visit, self.buyer, self.reservation, try_number, card)
+                requests.pay(self.attempt, self.buyer, self.reservation, try_number, card)
             };
             let outcome = match self.send(build_request).await {
                 Some(response) if response.status == 202 => self.await_payment(card, auth_time).await,
                 response => Some(outcome_of_failure(response)),
             };
-            self.generator.progress.paying.add(-1);
+            self.generator.progress.units_in_payment.add(-1);
             if let Some(outcome) = outcome {
                 return outcome;
             }
@@ -88,7 +88,7 @@ impl ActiveHold<'_> {
 
     /// Polls the payment until it resolves, completing card authentication when required. Returns `None` if
     /// the card was declined and the hold is still active.
-    async fn await_payment(&self, card: Card, auth_time: Duration) -> Option<HoldOutcome> {
+    async fn await_payment(&self, card: TestCard, auth_time: Duration) -> Option<HoldOutcome> {
         let (started_at, mut authenticated_url) = (Instant::now(), None);
         while started_at.elapsed() < POLL_TIMEOUT {
             sleep(POLL_INTERVAL).await;
@@ -118,9 +118,12 @@ impl ActiveHold<'_> {
         serde_json::from_slice(&response.body).ok()
     }
 
-    async fn authenticate(&self, url: &str, card: Card) {
-        let form =
-            self.generator.auth_client.post(url).header("Content-Type", "application/x-www-form-urlencoded");
+    async fn authenticate(&self, url: &str, card: TestCard) {
+        let form = self
+            .generator
+            .card_auth_client
+            .post(url)
+            .header("Content-Type", "application/x-www-form-urlencoded");
         if let Err(error) = form.body(card.auth_form()).send().await {
             tracing::warn!(%error, "cannot submit the card authentication form");
         }
@@ -138,7 +141,7 @@ impl ActiveHold<'_> {
 
     /// Sends a request, also retrying on 429 and 503. Returns `None` if the retries time out.
     async fn send(&self, build: impl FnOnce(&RequestFactory) -> RawRequest) -> Option<RawResponse> {
-        self.generator.checkout_pool.send(|| build(&self.generator.requests), true).await.response.ok()
+        self.generator.checkout_pool.send(|| build(&self.generator.request_factory), true).await.response.ok()
     }
 }
 

@@ -10,7 +10,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
 use super::request::RawRequest;
-use crate::client::{Endpoint, Stream};
+use crate::client::{NodeEndpoint, NodeStream};
 
 /// Timeout for connecting and for each request, slightly above the node's own request timeout.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(6);
@@ -22,10 +22,10 @@ const READ_BUFFER_BYTES: usize = 4_096;
 /// A connection to a node. It must not be reused after an error.
 #[derive(Debug)]
 pub(super) struct Connection {
-    stream: Stream,
+    stream: NodeStream,
     host: String,
     send_buffer: Vec<u8>,
-    received: BytesMut,
+    receive_buffer: BytesMut,
 }
 
 #[derive(Clone, Debug)]
@@ -39,11 +39,11 @@ pub(crate) struct RawResponse {
 pub(super) struct NoResponse;
 
 impl Connection {
-    pub(super) async fn open(node: &Endpoint) -> Result<Connection, NoResponse> {
+    pub(super) async fn open(node: &NodeEndpoint) -> Result<Connection, NoResponse> {
         let opened = timeout(REQUEST_TIMEOUT, node.connect()).await.map_err(|_| NoResponse)?;
         let stream = opened.map_err(|_| NoResponse)?;
         let host = node.host().to_owned();
-        Ok(Connection { stream, host, send_buffer: Vec::new(), received: BytesMut::new() })
+        Ok(Connection { stream, host, send_buffer: Vec::new(), receive_buffer: BytesMut::new() })
     }
 
     pub(super) async fn send(&mut self, request: &RawRequest) -> Result<RawResponse, NoResponse> {
@@ -55,12 +55,12 @@ impl Connection {
         request.write(&self.host, &mut self.send_buffer);
         self.stream.write_all(&self.send_buffer).await.map_err(|_| NoResponse)?;
         loop {
-            self.received.reserve(READ_BUFFER_BYTES);
-            let bytes_read = self.stream.read_buf(&mut self.received).await.map_err(|_| NoResponse)?;
-            if let Some((response, length)) = RawResponse::parse(&self.received)? {
+            self.receive_buffer.reserve(READ_BUFFER_BYTES);
+            let bytes_read = self.stream.read_buf(&mut self.receive_buffer).await.map_err(|_| NoResponse)?;
+            if let Some((response, length)) = RawResponse::parse(&self.receive_buffer)? {
                 // Requests are not pipelined, so trailing bytes are a protocol error.
-                let is_exact = length == self.received.len();
-                self.received.clear();
+                let is_exact = length == self.receive_buffer.len();
+                self.receive_buffer.clear();
                 return if is_exact { Ok(response) } else { Err(NoResponse) };
             }
             if bytes_read == 0 {
@@ -95,7 +95,7 @@ impl RawResponse {
         value.split('"').next()
     }
 
-    pub(super) fn is_true(&self, field: &str) -> bool {
+    pub(super) fn is_field_true(&self, field: &str) -> bool {
         let text = std::str::from_utf8(&self.body).unwrap_or_default();
         text.contains(&format!("\"{field}\":true"))
     }
@@ -111,8 +111,8 @@ mod tests {
         let response = RawResponse { status: 409, body };
         assert_eq!(response.str_field("code"), Some("sold_out"));
         assert_eq!(response.str_field("title"), None);
-        assert!(response.is_true("may_return"));
-        assert!(!response.is_true("available"));
+        assert!(response.is_field_true("may_return"));
+        assert!(!response.is_field_true("available"));
     }
 
     #[test]

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use super::connection::{Connection, NoResponse, RawResponse};
 use super::request::RawRequest;
-use crate::client::Endpoint;
+use crate::client::NodeEndpoint;
 
 /// How long a request is retried.
 pub(super) const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -21,7 +21,7 @@ pub(super) struct TargetNodes(Vec<TargetNode>);
 
 #[derive(Debug)]
 struct TargetNode {
-    endpoint: Endpoint,
+    endpoint: NodeEndpoint,
     backoff_until: Cell<Option<Instant>>,
 }
 
@@ -31,30 +31,30 @@ pub(super) struct FailoverClient {
     nodes: Rc<TargetNodes>,
     connections: Vec<Option<Connection>>,
     /// Index of the node that each request is sent to first.
-    home_node: usize,
+    preferred_node: usize,
 }
 
 /// The result of a request after all retries.
 #[derive(Debug)]
 pub(super) struct RetryOutcome {
-    pub(super) response: Result<RawResponse, RetryTimeout>,
+    pub(super) response: Result<RawResponse, RetriesExhausted>,
     pub(super) first_sent_at: Instant,
     pub(super) last_sent_at: Instant,
     /// Whether any send got no response or a 504, and so may have taken effect.
-    pub(super) had_unknown_send: bool,
+    pub(super) may_have_applied: bool,
 }
 
 /// The state of a request whose retries timed out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum RetryTimeout {
+pub(super) enum RetriesExhausted {
     /// The request definitely had no effect.
     NotExecuted,
     /// The request may have taken effect.
-    Unknown,
+    OutcomeUnknown,
 }
 
 impl TargetNodes {
-    pub(super) fn new(endpoints: Vec<Endpoint>) -> TargetNodes {
+    pub(super) fn new(endpoints: Vec<NodeEndpoint>) -> TargetNodes {
         let target = |endpoint| TargetNode { endpoint, backoff_until: Cell::new(None) };
         TargetNodes(endpoints.into_iter().map(target).collect())
     }
@@ -65,19 +65,19 @@ impl TargetNodes {
 }
 
 impl FailoverClient {
-    /// Creates a client that sends to the node at index `home_node` first.
-    pub(super) fn new(nodes: Rc<TargetNodes>, home_node: usize) -> FailoverClient {
+    /// Creates a client that sends to the node at index `preferred_node` first.
+    pub(super) fn new(nodes: Rc<TargetNodes>, preferred_node: usize) -> FailoverClient {
         let connections = nodes.0.iter().map(|_| None).collect();
-        let home_node = home_node % nodes.0.len();
-        FailoverClient { nodes, connections, home_node }
+        let preferred_node = preferred_node % nodes.0.len();
+        FailoverClient { nodes, connections, preferred_node }
     }
 
-    /// Sends a request to `home_node`, then to the other nodes in turn with the same idempotency key, until
+    /// Sends a request to `preferred_node`, then to the other nodes in turn with the same idempotency key, until
     /// its outcome is known. With `retry_rejected`, also retries on 429 and 503.
     pub(super) async fn send(&mut self, request: &RawRequest, retry_rejected: bool) -> RetryOutcome {
         let first_sent_at = Instant::now();
         let (mut last_sent_at, mut node, mut failure) =
-            (first_sent_at, self.home_node, RetryTimeout::NotExecuted);
+            (first_sent_at, self.preferred_node, RetriesExhausted::NotExecuted);
         let response = loop {
             while self.nodes.is_in_backoff(node) && !self.nodes.is_in_backoff(self.next_node(node)) {
                 node = self.next_node(node);
@@ -86,11 +86,11 @@ impl FailoverClient {
             if let Ok(connection) = self.connection(node).await {
                 // After an unknown outcome, a 429 or 503 does not show whether the earlier send took effect,
                 // so keep retrying.
-                let retry_rejected = retry_rejected || failure == RetryTimeout::Unknown;
+                let retry_rejected = retry_rejected || failure == RetriesExhausted::OutcomeUnknown;
                 match connection.send(request).await {
                     Ok(response) if !should_retry(response.status, retry_rejected) => break Ok(response),
                     Ok(response) if response.status != 504 => {}
-                    Ok(_) | Err(NoResponse) => failure = RetryTimeout::Unknown,
+                    Ok(_) | Err(NoResponse) => failure = RetriesExhausted::OutcomeUnknown,
                 }
             }
             // Close the connection on failover, so that a client does not keep a connection to every node.
@@ -105,7 +105,7 @@ impl FailoverClient {
             response,
             first_sent_at,
             last_sent_at,
-            had_unknown_send: failure == RetryTimeout::Unknown,
+            may_have_applied: failure == RetriesExhausted::OutcomeUnknown,
         }
     }
 

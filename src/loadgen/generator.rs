@@ -13,38 +13,38 @@ use tokio_util::sync::CancellationToken;
 
 use super::Error;
 use super::batch::{self, BatchQueue};
-use super::buyer::Visit;
+use super::buyer::BuyerAttempt;
 use super::failover::TargetNodes;
-use super::outage::Outage;
+use super::outage::LeaderOutage;
 use super::pool::ClientPool;
 use super::progress::LoadProgress;
 use super::request::RequestFactory;
 use super::stats::ClientStats;
 use super::workload::Workload;
-use crate::client::Endpoint;
+use crate::client::NodeEndpoint;
 
 /// Maximum concurrent checkout requests (pay, poll, cancel), separate from the limit on reservation requests.
 const CHECKOUT_CONCURRENCY: usize = 48;
 /// Checkout queue length above which new arrivals are paused.
 const CHECKOUT_QUEUE_MAX: usize = 200;
 /// Maximum reservation requests waiting for a connection. At this limit, they use about 100 MB of memory.
-const WAITING_MAX: usize = 100_000;
+const WAITING_ATTEMPTS_MAX: usize = 100_000;
 
 /// State shared by all simulated buyers.
 pub(crate) struct LoadGenerator {
     pub(crate) workload: Workload,
-    pub(super) requests: RequestFactory,
+    pub(super) request_factory: RequestFactory,
     pub(crate) reservation_pool: ClientPool,
     /// Queue of attempts to send in batches. It replaces `reservation_pool` if the workload uses batches.
     pub(super) batch_queue: Option<Rc<BatchQueue>>,
     /// Clients for paying, polling and cancelling holds.
     pub(super) checkout_pool: ClientPool,
     /// Client for the provider's card authentication pages.
-    pub(super) auth_client: reqwest::Client,
+    pub(super) card_auth_client: reqwest::Client,
     pub(crate) progress: Arc<LoadProgress>,
-    pub(crate) outage: Arc<Outage>,
+    pub(crate) outage: Arc<LeaderOutage>,
     /// Buyers who will try again if units become available.
-    pub(crate) returning: RefCell<VecDeque<Visit>>,
+    pub(crate) returning_buyers: RefCell<VecDeque<BuyerAttempt>>,
     /// The number of unfinished reservation requests and holds.
     in_flight: Cell<usize>,
     /// Cancelled by the arrival schedule to signal that all buyers have arrived.
@@ -57,18 +57,18 @@ pub(crate) struct LoadGenerator {
 #[derive(Debug)]
 pub(crate) struct LoadConfig {
     pub(crate) workload: Workload,
-    pub(crate) nodes: Vec<Endpoint>,
+    pub(crate) nodes: Vec<NodeEndpoint>,
     pub(crate) progress: Arc<LoadProgress>,
-    pub(crate) outage: Arc<Outage>,
+    pub(crate) outage: Arc<LeaderOutage>,
 }
 
 /// Starts the load generator on a dedicated thread, so that other work cannot delay it.
 ///
-/// `drive` schedules the arrivals and returns when all buyers have finished. The returned future then yields
+/// `run_buyers` schedules the arrivals and returns when all buyers have finished. The returned future then yields
 /// the statistics.
 pub(crate) fn spawn<F>(
     config: LoadConfig,
-    drive: F,
+    run_buyers: F,
 ) -> Result<impl Future<Output = Result<ClientStats, Error>>, Error>
 where
     F: AsyncFnOnce(&Rc<LoadGenerator>) + Send + 'static,
@@ -78,7 +78,7 @@ where
     let runtime = runtime.map_err(|source| Error::Runtime { source })?;
     let thread = std::thread::Builder::new().name("loadgen".to_owned());
     let spawned = thread.spawn(move || {
-        let stats = LocalSet::new().block_on(&runtime, run(config, drive));
+        let stats = LocalSet::new().block_on(&runtime, run(config, run_buyers));
         // The receiver is gone only if the command was interrupted.
         let _ = sender.send(stats);
     });
@@ -87,21 +87,24 @@ where
     Ok(async move { receiver.await.unwrap_or_else(|_| Err(exited_early())) })
 }
 
-async fn run(config: LoadConfig, drive: impl AsyncFnOnce(&Rc<LoadGenerator>)) -> Result<ClientStats, Error> {
+async fn run(
+    config: LoadConfig,
+    run_buyers: impl AsyncFnOnce(&Rc<LoadGenerator>),
+) -> Result<ClientStats, Error> {
     let LoadConfig { workload, nodes, progress, outage } = config;
     let nodes = Rc::new(TargetNodes::new(nodes));
     let auth_client = crate::outbound::client([], None);
-    let auth_client = auth_client.map_err(|error| Error::Thread { reason: error.to_string() })?;
+    let card_auth_client = auth_client.map_err(|error| Error::Thread { reason: error.to_string() })?;
     let generator = Rc::new(LoadGenerator {
-        requests: RequestFactory::new(&workload),
+        request_factory: RequestFactory::new(&workload),
         reservation_pool: ClientPool::new(Rc::clone(&nodes), workload.concurrency),
         batch_queue: workload.batch_size.map(|size| Rc::new(BatchQueue::new(size))),
         checkout_pool: ClientPool::new(Rc::clone(&nodes), CHECKOUT_CONCURRENCY),
         workload,
-        auth_client,
+        card_auth_client,
         progress,
         outage,
-        returning: RefCell::default(),
+        returning_buyers: RefCell::default(),
         in_flight: Cell::new(0),
         arrivals_done: CancellationToken::new(),
         sale_ended: CancellationToken::new(),
@@ -109,7 +112,7 @@ async fn run(config: LoadConfig, drive: impl AsyncFnOnce(&Rc<LoadGenerator>)) ->
     });
     batch::spawn_senders(&generator, &nodes);
     generator.stats.borrow_mut().started_at = Instant::now();
-    drive(&generator).await;
+    run_buyers(&generator).await;
     let mut stats = generator.stats.replace(ClientStats::new());
     stats.finished_at = Instant::now();
     Ok(stats)
@@ -136,12 +139,14 @@ impl LoadGenerator {
     }
 
     /// Returns whether the waiting attempts have reached their memory limit.
-    pub(crate) fn is_full(&self) -> bool {
-        self.batch_queue.as_ref().map_or(self.waiting_count() >= WAITING_MAX, |queue| queue.is_full())
+    pub(crate) fn is_attempt_queue_full(&self) -> bool {
+        self.batch_queue
+            .as_ref()
+            .map_or(self.waiting_count() >= WAITING_ATTEMPTS_MAX, |queue| queue.is_full())
     }
 
     /// Returns whether the checkout queue is so long that holds could expire while their requests wait.
-    pub(crate) fn is_backlogged(&self) -> bool {
+    pub(crate) fn is_checkout_backlogged(&self) -> bool {
         self.checkout_pool.waiter_count() > CHECKOUT_QUEUE_MAX
     }
 }

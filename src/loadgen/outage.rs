@@ -4,18 +4,18 @@ use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 /// How long after the outage requests are still excluded from the latency statistics.
-const WARM_UP: Duration = Duration::from_secs(1);
+const RECOVERY_PERIOD: Duration = Duration::from_secs(1);
 
 /// The timestamps of an outage, each set once when it is observed.
 #[derive(Debug, Default)]
-pub(crate) struct Outage {
+pub(crate) struct LeaderOutage {
     killed_at: OnceLock<Instant>,
     /// When the killed process was seen to have exited. It cannot have served any request sent after this.
     exited_at: OnceLock<Instant>,
     recovered_at: OnceLock<Instant>,
 }
 
-impl Outage {
+impl LeaderOutage {
     /// Records that the leader is about to be killed.
     pub(crate) fn record_kill(&self) {
         let _ = self.killed_at.set(Instant::now());
@@ -50,11 +50,11 @@ impl Outage {
         self.recovered_at.get().is_some()
     }
 
-    /// Returns whether a request overlapped the outage or the `WARM_UP` period after it.
+    /// Returns whether a request overlapped the outage or the `RECOVERY_PERIOD` period after it.
     pub(crate) fn overlaps(&self, sent_at: Instant, done_at: Instant) -> bool {
-        let is_after_warm_up =
-            self.recovered_at.get().is_some_and(|recovered_at| sent_at > *recovered_at + WARM_UP);
-        self.started_before(done_at) && !is_after_warm_up
+        let is_after_recovery_period =
+            self.recovered_at.get().is_some_and(|recovered_at| sent_at > *recovered_at + RECOVERY_PERIOD);
+        self.started_before(done_at) && !is_after_recovery_period
     }
 
     /// Returns the time from the kill to the new leader's first definite response.
@@ -69,7 +69,7 @@ mod tests {
 
     #[test]
     fn detects_requests_overlapping_outage() {
-        let outage = Outage::default();
+        let outage = LeaderOutage::default();
         let before = Instant::now();
         assert!(!outage.overlaps(before, before));
         std::thread::sleep(Duration::from_millis(2));

@@ -15,7 +15,7 @@ pub(crate) struct ClientPool {
     permits: Semaphore,
     waiters: Cell<usize>,
     /// Idle clients, reused in LIFO order to keep the number of open connections low.
-    idle: RefCell<Vec<FailoverClient>>,
+    idle_clients: RefCell<Vec<FailoverClient>>,
     /// The number of clients created. It assigns each new client its first node, round-robin.
     client_count: Cell<usize>,
 }
@@ -27,7 +27,7 @@ impl ClientPool {
             nodes,
             permits: Semaphore::new(size),
             waiters: Cell::new(0),
-            idle: RefCell::default(),
+            idle_clients: RefCell::default(),
             client_count: Cell::new(0),
         }
     }
@@ -42,9 +42,9 @@ impl ClientPool {
         self.waiters.set(self.waiters.get() + 1);
         let _permit = self.permits.acquire().await;
         self.waiters.set(self.waiters.get() - 1);
-        let mut client = self.idle.borrow_mut().pop().unwrap_or_else(|| self.create_client());
+        let mut client = self.idle_clients.borrow_mut().pop().unwrap_or_else(|| self.create_client());
         let outcome = client.send(&build(), retry_rejected).await;
-        self.idle.borrow_mut().push(client);
+        self.idle_clients.borrow_mut().push(client);
         outcome
     }
 
@@ -53,7 +53,7 @@ impl ClientPool {
     }
 
     fn create_client(&self) -> FailoverClient {
-        let home = self.client_count.replace(self.client_count.get() + 1);
-        FailoverClient::new(Rc::clone(&self.nodes), home)
+        let preferred_node = self.client_count.replace(self.client_count.get() + 1);
+        FailoverClient::new(Rc::clone(&self.nodes), preferred_node)
     }
 }

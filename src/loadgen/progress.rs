@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
 
-use super::outage::Outage;
+use super::outage::LeaderOutage;
 
 const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -14,16 +14,16 @@ const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 #[derive(Debug, Default)]
 pub(crate) struct LoadProgress {
     /// Completed reservation requests.
-    pub(crate) completed: SharedCounter,
-    pub(crate) refused: SharedCounter,
-    pub(crate) granted: SharedCounter,
+    pub(crate) completed_attempts: SharedCounter,
+    pub(crate) refused_attempts: SharedCounter,
+    pub(crate) granted_holds: SharedCounter,
     /// Units that are reserved but not yet sold, including those being paid for.
-    pub(crate) held: SharedCounter,
+    pub(crate) held_units: SharedCounter,
     /// Units with a payment in progress.
-    pub(crate) paying: SharedCounter,
-    pub(crate) sold: SharedCounter,
+    pub(crate) units_in_payment: SharedCounter,
+    pub(crate) sold_units: SharedCounter,
     /// Arrivals so far, excluding buyers who return to try again.
-    pub(crate) arrived: SharedCounter,
+    pub(crate) arrivals: SharedCounter,
 }
 
 /// A counter that one thread writes and others read.
@@ -42,29 +42,29 @@ impl SharedCounter {
 
 impl LoadProgress {
     /// Returns the number of units that are neither held nor sold.
-    pub(crate) fn available(&self, stock: u64) -> i64 {
-        i64::try_from(stock).unwrap_or(i64::MAX) - self.held.get() - self.sold.get()
+    pub(crate) fn available_units(&self, stock: u64) -> i64 {
+        i64::try_from(stock).unwrap_or(i64::MAX) - self.held_units.get() - self.sold_units.get()
     }
 }
 
 /// Draws the progress bar on stderr, if it is a terminal, until the future is dropped. `total` is the expected
 /// number of arrivals.
-pub(crate) async fn show_progress(total: u64, progress: &LoadProgress, outage: &Outage) -> Infallible {
+pub(crate) async fn show_progress(total: u64, progress: &LoadProgress, outage: &LeaderOutage) -> Infallible {
     let bar = ProgressBar::new(total);
     let style = ProgressStyle::with_template("{bar:32} {pos}/{len} buyers  {msg}");
     bar.set_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
     let (mut last_tick, mut last_completed) = (Instant::now(), 0);
     loop {
         tokio::time::sleep(REFRESH_INTERVAL).await;
-        let completed = progress.completed.get();
+        let completed = progress.completed_attempts.get();
         let rate = per_second(completed.abs_diff(last_completed), last_tick.elapsed());
         (last_tick, last_completed) = (Instant::now(), completed);
-        bar.set_position(progress.arrived.get().unsigned_abs());
+        bar.set_position(progress.arrivals.get().unsigned_abs());
         bar.set_message(format_message(progress, outage, rate));
     }
 }
 
-fn format_message(progress: &LoadProgress, outage: &Outage, rate: u64) -> String {
+fn format_message(progress: &LoadProgress, outage: &LeaderOutage, rate: u64) -> String {
     let outage_note = match (outage.has_started(), outage.duration()) {
         (false, _) => String::new(),
         (true, None) => "  leader killed".to_owned(),
@@ -72,10 +72,10 @@ fn format_message(progress: &LoadProgress, outage: &Outage, rate: u64) -> String
     };
     format!(
         "{rate}/s  held {} (paying {})  sold {}  refused {}{outage_note}",
-        progress.held.get(),
-        progress.paying.get(),
-        progress.sold.get(),
-        progress.refused.get()
+        progress.held_units.get(),
+        progress.units_in_payment.get(),
+        progress.sold_units.get(),
+        progress.refused_attempts.get()
     )
 }
 

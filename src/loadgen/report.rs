@@ -9,7 +9,7 @@ use std::time::Duration;
 use hdrhistogram::Histogram;
 use serde::Serialize;
 
-use super::outage::Outage;
+use super::outage::LeaderOutage;
 use super::progress::per_second;
 use super::schedule::RateReport;
 use super::stats::ClientStats;
@@ -49,7 +49,7 @@ pub(crate) struct LoadReport {
     rate: Option<RateReport>,
     #[serde(skip_serializing_if = "Option::is_none")]
     batch: Option<BatchReport>,
-    latency_ms: Latency,
+    latency_ms: LatencyPercentiles,
     /// Reservation requests included in the latencies.
     measured: u64,
     /// Reservation requests excluded from the latencies because they overlapped the time between the kill and
@@ -89,7 +89,7 @@ pub(crate) struct RunConditions {
 /// Latencies in milliseconds, from a reservation request's scheduled time or first send to its definite
 /// response.
 #[derive(Debug, Serialize)]
-struct Latency {
+struct LatencyPercentiles {
     p50: f64,
     p90: f64,
     p99: f64,
@@ -97,11 +97,11 @@ struct Latency {
     max: f64,
 }
 
-impl Latency {
-    fn from_histogram(micros: &Histogram<u64>) -> Latency {
+impl LatencyPercentiles {
+    fn from_histogram(micros: &Histogram<u64>) -> LatencyPercentiles {
         let millis_at = |quantile| millis(Duration::from_micros(micros.value_at_quantile(quantile)));
         let max = millis(Duration::from_micros(micros.max()));
-        Latency {
+        LatencyPercentiles {
             p50: millis_at(0.5),
             p90: millis_at(0.9),
             p99: millis_at(0.99),
@@ -116,7 +116,7 @@ impl LoadReport {
         workload: &Workload,
         conditions: RunConditions,
         stats: &ClientStats,
-        outage: &Outage,
+        outage: &LeaderOutage,
         totals: SalesTotals,
         verification: VerificationReport,
     ) -> LoadReport {
@@ -128,7 +128,7 @@ impl LoadReport {
             seed: workload.seed,
             attempts: stats.attempts,
             granted: stats.grants_before_kill + stats.grants_after_kill,
-            refused: stats.refused.clone(),
+            refused: stats.refusals_by_code.clone(),
             unknown: stats.unknown_outcomes,
             totals,
             declined: stats.declined_cards,
@@ -144,7 +144,7 @@ impl LoadReport {
             attempts_in_best_second: stats.peak_rate(),
             rate: stats.rate,
             batch: workload.batch_size.map(|size| BatchReport { size, requests: stats.batches }),
-            latency_ms: Latency::from_histogram(&stats.latency),
+            latency_ms: LatencyPercentiles::from_histogram(&stats.latency),
             measured: stats.latency.len(),
             excluded: stats.excluded_latencies,
             audit: verification,
@@ -185,7 +185,7 @@ impl LoadReport {
 
 impl fmt::Display for LoadReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Latency { p50, p90, p99, p999, max } = &self.latency_ms;
+        let LatencyPercentiles { p50, p90, p99, p999, max } = &self.latency_ms;
         let SalesTotals { sold, oversold, captured, refunded } = self.totals;
         writeln!(f, "attempts   {} by {} buyers in {:.1} s", self.attempts, self.buyers, self.seconds)?;
         let (mean, peak) = (self.attempts_per_second, self.attempts_in_best_second);

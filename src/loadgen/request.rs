@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use super::buyer::{Card, Visit};
+use super::buyer::{BuyerAttempt, TestCard};
 use super::workload::Workload;
 
 /// A serialized HTTP/1.1 request without its `Host` header.
@@ -10,13 +10,13 @@ use super::workload::Workload;
 pub(super) struct RawRequest {
     request_line: String,
     /// The remaining headers and the body.
-    rest: String,
+    headers_and_body: String,
 }
 
 impl RawRequest {
     /// Appends the request to `buffer`, with the given `Host` header.
     pub(super) fn write(&self, host: &str, buffer: &mut Vec<u8>) {
-        for part in [&self.request_line, "host: ", host, "\r\n", &self.rest] {
+        for part in [&self.request_line, "host: ", host, "\r\n", &self.headers_and_body] {
             buffer.extend_from_slice(part.as_bytes());
         }
     }
@@ -26,7 +26,7 @@ impl RawRequest {
 pub(super) struct RequestFactory {
     reservations_path: String,
     /// The JSON prefix of every attempt in a batch. It ends just before the number in the buyer's id.
-    attempt_start: String,
+    attempt_json_prefix: String,
     /// Header lines included in every request.
     headers: String,
 }
@@ -39,7 +39,9 @@ impl RequestFactory {
         let token = token.map(|token| format!("authorization: Bearer {}\r\n", token.expose()));
         let (product, buyer_prefix) = (serde_json::json!(workload.product), &workload.buyer_prefix);
         RequestFactory {
-            attempt_start: format!(r#"{{"product_id":{product},"quantity":1,"buyer_id":"{buyer_prefix}-"#),
+            attempt_json_prefix: format!(
+                r#"{{"product_id":{product},"quantity":1,"buyer_id":"{buyer_prefix}-"#
+            ),
             reservations_path: format!("/v1/products/{}/reservations", workload.product),
             headers: token.unwrap_or_default(),
         }
@@ -49,47 +51,51 @@ impl RequestFactory {
     fn build(&self, method: &str, path: &str, buyer: &str, headers: &str, body: &str) -> RawRequest {
         let (shared_headers, length) = (&self.headers, body.len());
         let request_line = format!("{method} {path} HTTP/1.1\r\n");
-        let rest =
+        let headers_and_body =
             format!("{shared_headers}buyer-id: {buyer}\r\n{headers}content-length: {length}\r\n\r\n{body}");
-        RawRequest { request_line, rest }
+        RawRequest { request_line, headers_and_body }
     }
 
     /// Builds a reservation request for one unit.
-    pub(super) fn reserve(&self, visit: Visit, buyer: &str) -> RawRequest {
-        let headers = format!("idempotency-key: {}\r\n{JSON_CONTENT_TYPE}", visit.idempotency_key());
+    pub(super) fn reserve(&self, attempt: BuyerAttempt, buyer: &str) -> RawRequest {
+        let headers = format!("idempotency-key: {}\r\n{JSON_CONTENT_TYPE}", attempt.idempotency_key());
         self.build("POST", &self.reservations_path, buyer, &headers, "{\"quantity\":1}")
     }
 
     /// Builds a batch of attempts for one unit each, with the buyer ids and keys of [`RequestFactory::reserve`].
-    pub(super) fn reserve_batch(&self, visits: impl ExactSizeIterator<Item = Visit>) -> RawRequest {
-        let mut body = String::with_capacity(self.batch_bytes(visits.len()));
+    pub(super) fn reserve_batch(&self, attempts: impl ExactSizeIterator<Item = BuyerAttempt>) -> RawRequest {
+        let mut body = String::with_capacity(self.estimate_batch_bytes(attempts.len()));
         body.push_str(r#"{"attempts":["#);
-        for (index, Visit { buyer, earlier_visits, .. }) in visits.enumerate() {
+        for (index, BuyerAttempt { buyer_number, earlier_attempts, .. }) in attempts.enumerate() {
             if index > 0 {
                 body.push(',');
             }
-            body.push_str(&self.attempt_start);
+            body.push_str(&self.attempt_json_prefix);
             // Writing to a string cannot fail.
-            let _ = write!(body, r#"{buyer}","idempotency_key":"visit-{buyer}-{earlier_visits}"}}"#);
+            let _ = write!(
+                body,
+                r#"{buyer_number}","idempotency_key":"visit-{buyer_number}-{earlier_attempts}"}}"#
+            );
         }
         body.push_str("]}");
-        self.batch(&body)
+        self.batch_request(&body)
     }
 
     /// Returns a slight overestimate of the body length of a batch of `count` attempts.
-    pub(super) fn batch_bytes(&self, count: usize) -> usize {
-        count * (self.attempt_start.len() + 64)
+    pub(super) fn estimate_batch_bytes(&self, count: usize) -> usize {
+        count * (self.attempt_json_prefix.len() + 64)
     }
 
-    pub(super) fn batch(&self, body: &str) -> RawRequest {
+    pub(super) fn batch_request(&self, body: &str) -> RawRequest {
         let (shared_headers, length) = (&self.headers, body.len());
         let request_line = "POST /v1/reservations/batch HTTP/1.1\r\n".to_owned();
-        let rest = format!("{shared_headers}{JSON_CONTENT_TYPE}content-length: {length}\r\n\r\n{body}");
-        RawRequest { request_line, rest }
+        let headers_and_body =
+            format!("{shared_headers}{JSON_CONTENT_TYPE}content-length: {length}\r\n\r\n{body}");
+        RawRequest { request_line, headers_and_body }
     }
 
     /// Builds a request that needs no idempotency key. `body` is JSON or empty.
-    pub(super) fn json(&self, method: &str, path: &str, buyer: &str, body: &str) -> RawRequest {
+    pub(super) fn json_request(&self, method: &str, path: &str, buyer: &str, body: &str) -> RawRequest {
         self.build(method, path, buyer, if body.is_empty() { "" } else { JSON_CONTENT_TYPE }, body)
     }
 
@@ -100,14 +106,14 @@ impl RequestFactory {
     /// Builds a payment request for a reservation. Each `try_number` has its own idempotency key.
     pub(super) fn pay(
         &self,
-        visit: Visit,
+        attempt: BuyerAttempt,
         buyer: &str,
         reservation: &str,
         try_number: u8,
-        card: Card,
+        card: TestCard,
     ) -> RawRequest {
         let headers =
-            format!("idempotency-key: pay-{}-{try_number}\r\n{JSON_CONTENT_TYPE}", visit.idempotency_key());
+            format!("idempotency-key: pay-{}-{try_number}\r\n{JSON_CONTENT_TYPE}", attempt.idempotency_key());
         let payment_method = card.payment_method();
         let body =
             format!("{{\"payment_method\":\"{payment_method}\",\"return_url\":\"http://localhost/thanks\"}}");

@@ -10,24 +10,24 @@ use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 
 use super::attempt::{record_not_sent, start_reservation};
-use super::buyer::Visit;
+use super::buyer::BuyerAttempt;
 use super::generator::LoadGenerator;
 use super::progress::per_second;
 use super::stats::ClientStats;
 use crate::output;
 
 /// Interval between groups of arrivals.
-const TICK: Duration = Duration::from_millis(1);
+const TICK_INTERVAL: Duration = Duration::from_millis(1);
 /// Scheduling lag above which the load generator distorts the measured latencies.
 const LAG_WARNING_MS: u64 = 50;
 
 #[derive(Clone, Debug)]
-pub(crate) struct Schedule {
+pub(crate) struct ArrivalSchedule {
     /// Reservation requests per second.
-    pub(crate) rate: u64,
+    pub(crate) attempts_per_sec: u64,
     pub(crate) attempts: u64,
     /// The numbers of the buyers, which are used in rotation.
-    pub(crate) buyers: Range<u64>,
+    pub(crate) buyer_numbers: Range<u64>,
     /// Cancelled to stop further arrivals.
     pub(crate) stop: CancellationToken,
 }
@@ -43,13 +43,13 @@ pub(super) struct RateReport {
     lag_ms: u64,
 }
 
-impl Schedule {
+impl ArrivalSchedule {
     /// Sends all reservation requests, then waits until each granted hold is paid, cancelled or expired.
-    pub(crate) async fn drive(self, generator: &Rc<LoadGenerator>) {
+    pub(crate) async fn run_to_completion(self, generator: &Rc<LoadGenerator>) {
         self.run_arrivals(generator).await;
         generator.arrivals_done.cancel();
         while !generator.is_idle() {
-            tokio::time::sleep(TICK).await;
+            tokio::time::sleep(TICK_INTERVAL).await;
         }
     }
 
@@ -57,8 +57,8 @@ impl Schedule {
     pub(crate) async fn run_arrivals(&self, generator: &Rc<LoadGenerator>) {
         let started_at = Instant::now();
         let (arrived, lag) = self.send_attempts(generator, started_at).await;
-        while generator.progress.completed.get() < generator.progress.arrived.get() {
-            tokio::time::sleep(TICK).await;
+        while generator.progress.completed_attempts.get() < generator.progress.arrivals.get() {
+            tokio::time::sleep(TICK_INTERVAL).await;
         }
         // Measure at least until the next arrival would have been due. Otherwise a short run could report a
         // higher rate than was offered.
@@ -66,15 +66,15 @@ impl Schedule {
         let mut stats = generator.stats.borrow_mut();
         stats.end_arrival_phase();
         stats.rate = Some(RateReport {
-            offered: self.rate,
-            achieved: per_second(arrived.saturating_sub(stats.unserved), elapsed),
+            offered: self.attempts_per_sec,
+            achieved: per_second(arrived.saturating_sub(stats.unserved_attempts), elapsed),
             lag_ms: u64::try_from(lag.as_millis()).unwrap_or(u64::MAX),
         });
     }
 
     /// Starts the attempts on schedule. Returns their number, and the longest time by which any was late.
     async fn send_attempts(&self, generator: &Rc<LoadGenerator>, started_at: Instant) -> (u64, Duration) {
-        let mut ticks = interval(TICK);
+        let mut ticks = interval(TICK_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let (mut arrived, mut lag, mut due_at) = (0, Duration::ZERO, started_at);
         while arrived < self.attempts {
@@ -85,9 +85,9 @@ impl Schedule {
             let now = Instant::now();
             lag = lag.max(now.saturating_duration_since(due_at));
             while arrived < self.attempts && due_at <= now {
-                generator.progress.arrived.add(1);
-                match generator.is_full() {
-                    false => start_reservation(generator, self.visit(arrived, due_at)),
+                generator.progress.arrivals.add(1);
+                match generator.is_attempt_queue_full() {
+                    false => start_reservation(generator, self.build_attempt(arrived, due_at)),
                     true => record_not_sent(generator),
                 }
                 arrived += 1;
@@ -98,19 +98,19 @@ impl Schedule {
     }
 
     fn scheduled_at(&self, started_at: Instant, index: u64) -> Instant {
-        started_at + Duration::from_nanos(index.saturating_mul(1_000_000_000) / self.rate)
+        started_at + Duration::from_nanos(index.saturating_mul(1_000_000_000) / self.attempts_per_sec)
     }
 
-    fn visit(&self, index: u64, scheduled_at: Instant) -> Visit {
-        let buyers = self.buyers.end - self.buyers.start;
-        Visit::scheduled_at(self.buyers.start + index % buyers, index / buyers, scheduled_at)
+    fn build_attempt(&self, index: u64, scheduled_at: Instant) -> BuyerAttempt {
+        let buyers = self.buyer_numbers.end - self.buyer_numbers.start;
+        BuyerAttempt::scheduled_at(self.buyer_numbers.start + index % buyers, index / buyers, scheduled_at)
     }
 }
 
 /// Prints a note if the load generator fell behind its schedule.
-pub(crate) fn warn_if_late(stats: &ClientStats) {
+pub(crate) fn warn_if_behind_schedule(stats: &ClientStats) {
     if let Some(RateReport { lag_ms, .. }) = stats.rate.filter(|rate| rate.lag_ms > LAG_WARNING_MS) {
-        output::note(format_args!(
+        output::print_note(format_args!(
             "this machine sent attempts up to {lag_ms} ms late, which inflates the latencies; use another \
              machine or a lower --rate"
         ));
@@ -131,7 +131,7 @@ mod tests {
     const RESPONSE_DELAY: Duration = Duration::from_millis(20);
 
     /// Starts a fake node that refuses requests one at a time.
-    async fn slow_node() -> SocketAddr {
+    async fn start_slow_node() -> SocketAddr {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address");
         tokio::spawn(async move {
@@ -167,12 +167,18 @@ mod tests {
         };
         let config = LoadConfig {
             workload: workload.clone(),
-            nodes: vec![slow_node().await.into()],
+            nodes: vec![start_slow_node().await.into()],
             progress: Arc::default(),
             outage: Arc::default(),
         };
-        let schedule = Schedule { rate: 100, attempts: 40, buyers: 0..10, stop: CancellationToken::new() };
-        let stats = loadgen::spawn(config, async move |generator| schedule.drive(generator).await);
+        let schedule = ArrivalSchedule {
+            attempts_per_sec: 100,
+            attempts: 40,
+            buyer_numbers: 0..10,
+            stop: CancellationToken::new(),
+        };
+        let stats =
+            loadgen::spawn(config, async move |generator| schedule.run_to_completion(generator).await);
         let stats = stats.expect("a thread").await.expect("the run succeeds");
         let (conditions, outage, totals, audit) = Default::default();
         let report = LoadReport::new(&workload, conditions, &stats, &outage, totals, audit);

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use hdrhistogram::Histogram;
 
-use super::access::AccessStats;
-use super::outage::Outage;
+use super::outage::LeaderOutage;
+use super::queue_or_draw::QueueOrDrawStats;
 use super::schedule::RateReport;
 
 /// Upper bound of the latency histogram. Longer latencies are clamped to it.
@@ -24,10 +24,10 @@ pub(crate) struct ClientStats {
     /// Reservation requests completed in each second since the start.
     attempts_by_second: Vec<u64>,
     /// Refusal counts by problem code.
-    pub(super) refused: BTreeMap<String, u64>,
+    pub(super) refusals_by_code: BTreeMap<String, u64>,
     pub(super) unknown_outcomes: u64,
     /// Attempts that were not sent, or that ended with no response, a 429 or a 5xx.
-    pub(super) unserved: u64,
+    pub(super) unserved_attempts: u64,
     /// Number of batch requests sent, including batches that retry attempts.
     pub(super) batches: u64,
     /// The offered and achieved request rates, set when an open-loop schedule ends.
@@ -39,7 +39,7 @@ pub(crate) struct ClientStats {
     pub(super) holds: Vec<HoldRecord>,
     pub(super) declined_cards: u64,
     /// Results of the buyers who go through a queue, a waitlist or a draw (lottery).
-    pub(crate) access: AccessStats,
+    pub(crate) queue_or_draw: QueueOrDrawStats,
     pub(crate) started_at: Instant,
     /// The number of reservation requests and the time at the end of the arrival phase.
     pub(super) arrivals_end: Option<(u64, Instant)>,
@@ -53,9 +53,9 @@ impl ClientStats {
             grants_before_kill: 0,
             grants_after_kill: 0,
             attempts_by_second: Vec::new(),
-            refused: BTreeMap::new(),
+            refusals_by_code: BTreeMap::new(),
             unknown_outcomes: 0,
-            unserved: 0,
+            unserved_attempts: 0,
             batches: 0,
             rate: None,
             latency: Histogram::new_with_bounds(1, LATENCY_MAX_MICROS, 3)
@@ -63,7 +63,7 @@ impl ClientStats {
             excluded_latencies: 0,
             holds: Vec::new(),
             declined_cards: 0,
-            access: AccessStats::default(),
+            queue_or_draw: QueueOrDrawStats::default(),
             started_at: Instant::now(),
             arrivals_end: None,
             finished_at: Instant::now(),
@@ -71,7 +71,7 @@ impl ClientStats {
     }
 
     /// Counts a completed reservation request, and records its latency unless it overlapped the outage.
-    pub(super) fn record_attempt(&mut self, sent_at: Instant, done_at: Instant, outage: &Outage) {
+    pub(super) fn record_attempt(&mut self, sent_at: Instant, done_at: Instant, outage: &LeaderOutage) {
         self.attempts += 1;
         self.count_by_second(done_at);
         if outage.overlaps(sent_at, done_at) {
@@ -93,7 +93,7 @@ impl ClientStats {
         self.attempts_by_second.iter().copied().max().unwrap_or(0)
     }
 
-    pub(super) fn record_grant(&mut self, done_at: Instant, outage: &Outage) {
+    pub(super) fn record_grant(&mut self, done_at: Instant, outage: &LeaderOutage) {
         match outage.started_before(done_at) {
             true => self.grants_after_kill += 1,
             false => self.grants_before_kill += 1,
@@ -101,14 +101,14 @@ impl ClientStats {
     }
 
     pub(super) fn record_refusal(&mut self, code: &str) {
-        match self.refused.get_mut(code) {
+        match self.refusals_by_code.get_mut(code) {
             Some(count) => *count += 1,
-            None => drop(self.refused.insert(code.to_owned(), 1)),
+            None => drop(self.refusals_by_code.insert(code.to_owned(), 1)),
         }
     }
 
     /// Returns the buyer of each acknowledged hold.
-    pub(crate) fn holders(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn buyers_with_holds(&self) -> impl Iterator<Item = &str> {
         self.holds.iter().map(|hold| hold.buyer.as_str())
     }
 

@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 use super::Error;
 use super::stats::{ClientStats, HoldOutcome, HoldRecord};
 use super::workload::Workload;
-use crate::client::{self, Api, AuditReport, Call, List, Order, Stock};
+use crate::client::{self, ApiClient, ApiRequest, AuditReport, ListPage, Order, Stock};
 
 /// How long a restarted node may take to catch up.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(15);
@@ -22,7 +22,7 @@ const HOLD_CHECK_CONCURRENCY: usize = 32;
 pub(crate) struct NodeToVerify {
     /// The name used in messages.
     pub(crate) name: String,
-    pub(crate) api: Arc<Api>,
+    pub(crate) api: Arc<ApiClient>,
 }
 
 #[derive(Debug, Default, Serialize)]
@@ -33,7 +33,7 @@ pub(crate) struct VerificationReport {
     pub(super) nodes: usize,
     /// The error for each node that did not respond.
     #[serde(rename = "unheard")]
-    pub(crate) unreachable: Vec<String>,
+    pub(crate) unreachable_errors: Vec<String>,
     /// The number of acknowledged holds that were checked.
     pub(super) holds: usize,
     /// The number of orders placed by this run's buyers.
@@ -60,10 +60,14 @@ pub(crate) async fn verify(
     let mut report = VerificationReport { holds: holds.len(), ..VerificationReport::default() };
     let mut reachable = Vec::new();
     for node in nodes {
-        match retry_check(CATCH_UP_TIMEOUT, async || audit_violations(&node.api, workload).await).await {
+        match retry_until_no_violations(CATCH_UP_TIMEOUT, async || {
+            audit_violations(&node.api, workload).await
+        })
+        .await
+        {
             Err(Error::Client(
                 client::Error::NoResponse { reasons } | client::Error::Unavailable { reasons },
-            )) => report.unreachable.push(reasons),
+            )) => report.unreachable_errors.push(reasons),
             violations => {
                 let name = &node.name;
                 let violations = violations?.into_iter().map(|violation| format!("{name}: {violation}"));
@@ -73,12 +77,12 @@ pub(crate) async fn verify(
         }
     }
     if reachable.is_empty() {
-        return Err(client::Error::NoResponse { reasons: report.unreachable.join("; ") }.into());
+        return Err(client::Error::NoResponse { reasons: report.unreachable_errors.join("; ") }.into());
     }
     report.nodes = reachable.len();
     report.violations.extend(check_holds(&reachable, holds).await?);
     for NodeToVerify { name, api } in &reachable {
-        let violations = retry_check(CATCH_UP_TIMEOUT, async || {
+        let violations = retry_until_no_violations(CATCH_UP_TIMEOUT, async || {
             let mut orders = self::fetch_orders(api, &workload.product).await?;
             orders.retain(|order| workload.has_buyer(&order.buyer_id));
             report.orders = report.orders.max(orders.len() as u64);
@@ -91,12 +95,12 @@ pub(crate) async fn verify(
     Ok(report)
 }
 
-pub(crate) async fn fetch_stock(api: &Api, product: &str) -> Result<Stock, Error> {
-    Ok(api.call(Call::get(format!("/v1/products/{product}/stock"))).await?.json()?)
+pub(crate) async fn fetch_stock(api: &ApiClient, product: &str) -> Result<Stock, Error> {
+    Ok(api.call(ApiRequest::get(format!("/v1/products/{product}/stock"))).await?.json()?)
 }
 
 /// Repeats `check` until it finds no violations or `timeout` elapses, because a node may be lagging.
-pub(crate) async fn retry_check(
+pub(crate) async fn retry_until_no_violations(
     timeout: Duration,
     mut check: impl AsyncFnMut() -> Result<Vec<String>, Error>,
 ) -> Result<Vec<String>, Error> {
@@ -110,8 +114,8 @@ pub(crate) async fn retry_check(
     }
 }
 
-async fn audit_violations(api: &Api, workload: &Workload) -> Result<Vec<String>, Error> {
-    let call = Call::get("/v1/audit").query("product_id", Some(workload.product.as_str()));
+async fn audit_violations(api: &ApiClient, workload: &Workload) -> Result<Vec<String>, Error> {
+    let call = ApiRequest::get("/v1/audit").query("product_id", Some(workload.product.as_str()));
     let report: AuditReport = api.call(call).await?.json()?;
     match report.ok {
         true => Ok(Vec::new()),
@@ -140,14 +144,15 @@ async fn check_holds(nodes: &[NodeToVerify], holds: &[HoldRecord]) -> Result<Vec
 }
 
 #[derive(Debug, Deserialize)]
-struct Reservation {
+struct ReservationResponse {
     status: String,
     order_id: Option<String>,
 }
 
-async fn check_hold(api: &Api, hold: &HoldRecord) -> Result<Option<String>, Error> {
-    let call = Call::get(format!("/v1/reservations/{}", hold.reservation)).header("Buyer-Id", &hold.buyer);
-    let actual: Reservation = match api.call(call).await {
+async fn check_hold(api: &ApiClient, hold: &HoldRecord) -> Result<Option<String>, Error> {
+    let call =
+        ApiRequest::get(format!("/v1/reservations/{}", hold.reservation)).header("Buyer-Id", &hold.buyer);
+    let actual: ReservationResponse = match api.call(call).await {
         Ok(reply) => reply.json()?,
         Err(client::Error::Refused { status: 404, .. }) => {
             return Ok(Some(format!("acknowledged hold {} of {} is missing", hold.reservation, hold.buyer)));
@@ -179,23 +184,23 @@ fn check_orders(
     }
     let over_limit = units_by_buyer.into_iter().filter(|(_, units)| *units > workload.max_per_buyer);
     violations.extend(over_limit.map(|(buyer, units)| format!("{buyer} bought {units} units")));
-    let listed: BTreeSet<&str> = orders.iter().map(|order| order.id.as_str()).collect();
+    let listed_order_ids: BTreeSet<&str> = orders.iter().map(|order| order.id.as_str()).collect();
     let acknowledged = holds.iter().filter_map(|hold| match &hold.outcome {
         HoldOutcome::Paid { order } => Some(order.as_str()),
         _ => None,
     });
-    let missing = acknowledged.filter(|order| !listed.contains(order));
+    let missing = acknowledged.filter(|order| !listed_order_ids.contains(order));
     violations.extend(missing.map(|order| format!("acknowledged order {order} is missing from the list")));
     violations
 }
 
 /// Fetches every page of a product's orders.
-pub(crate) async fn fetch_orders(api: &Api, product: &str) -> Result<Vec<Order>, Error> {
+pub(crate) async fn fetch_orders(api: &ApiClient, product: &str) -> Result<Vec<Order>, Error> {
     let mut orders = Vec::new();
     let mut after = None;
     loop {
-        let call = Call::get(format!("/v1/products/{product}/orders")).query("limit", Some("100"));
-        let page: List<Order> = api.call(call.query("after", after)).await?.json()?;
+        let call = ApiRequest::get(format!("/v1/products/{product}/orders")).query("limit", Some("100"));
+        let page: ListPage<Order> = api.call(call.query("after", after)).await?.json()?;
         orders.extend(page.data);
         match page.next_cursor.filter(|_| page.has_more) {
             Some(cursor) => after = Some(cursor),

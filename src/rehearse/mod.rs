@@ -2,8 +2,8 @@
 //!
 //! [`run`](mod@run) sequences the steps, and the [load generator](crate::loadgen) sends buyers at a fixed rate.
 
-mod copy;
 mod error;
+mod product_copy;
 mod run;
 
 pub(crate) use error::Error;

@@ -7,18 +7,18 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 use super::Error;
-use super::copy::ProductCopy;
-use crate::client::{self, Api, Call, Order, Product, SinkList, Target};
+use super::product_copy::ProductCopy;
+use crate::client::{self, ApiClient, ApiRequest, ConnectionArgs, Order, Product, SinkList};
 use crate::loadgen::{
-    self, BatchArgs, BuyerBehavior, ClientStats, LoadConfig, LoadProgress, LoadReport, NodeToVerify, Outage,
-    RunConditions, SalesTotals, Schedule, Workload,
+    self, ArrivalSchedule, BatchArgs, BuyerBehavior, ClientStats, LeaderOutage, LoadConfig, LoadProgress,
+    LoadReport, NodeToVerify, RunConditions, SalesTotals, Workload,
 };
 use crate::output;
-use crate::signals::Signals;
+use crate::signals::ShutdownSignals;
 
 /// Maximum reservation requests in flight. Each request needs a connection, and the open file limit is often
 /// 1,024.
-const CONCURRENCY: usize = 500;
+const CONCURRENT_REQUESTS_MAX: usize = 500;
 /// How long pending captures may take to finish after the test.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -71,7 +71,7 @@ pub(crate) struct Args {
     #[arg(long = "buyers-url", value_name = "URL")]
     buyers_urls: Vec<String>,
     #[command(flatten)]
-    target: Target,
+    target: ConnectionArgs,
 }
 
 fn parse_duration(text: &str) -> Result<u64, String> {
@@ -84,17 +84,17 @@ fn parse_duration(text: &str) -> Result<u64, String> {
 /// Runs the load test, prints the report, and fails if verification finds violations.
 pub(crate) async fn run(args: &Args) -> Result<(), Error> {
     args.batch.check_rate(args.rate)?;
-    let mut signals = Signals::install()?;
-    let api = args.target.api()?;
+    let mut signals = ShutdownSignals::install()?;
+    let api = args.target.api_client()?;
     if !args.allow_sinks {
         tokio::select! {
             checked = check_no_sinks(&api) => checked?,
             () = signals.recv() => return Err(Error::Interrupted),
         }
     }
-    note_access_mode(&api, args).await;
+    warn_about_access_mode(&api, args).await;
     if !args.copy {
-        return rehearse(args, &args.product, &api, &mut signals).await;
+        return run_load_test(args, &args.product, &api, &mut signals).await;
     }
     let copy = tokio::select! {
         copy = ProductCopy::prepare(&api, &args.product, Duration::from_secs(args.duration), args.pay) => copy?,
@@ -103,7 +103,7 @@ pub(crate) async fn run(args: &Args) -> Result<(), Error> {
     // Do not cancel this request on a signal: it could still take effect after the request that archives the
     // copy.
     let result = match copy.create(&api).await {
-        Ok(()) => rehearse(args, &copy.id, &api, &mut signals).await,
+        Ok(()) => run_load_test(args, &copy.id, &api, &mut signals).await,
         Err(refused @ client::Error::Refused { status: 400..500, .. }) => return Err(refused.into()),
         Err(error) => Err(error.into()),
     };
@@ -113,7 +113,7 @@ pub(crate) async fn run(args: &Args) -> Result<(), Error> {
     };
     let Err(reason) = archived else { return result };
     if let Err(error) = result {
-        output::note(error);
+        output::print_note(error);
     }
     Err(Error::NotArchived { id: copy.id, reason: reason.to_string() })
 }
@@ -121,19 +121,19 @@ pub(crate) async fn run(args: &Args) -> Result<(), Error> {
 /// Prints a note if the product is sold through a queue (waiting room) or a draw (lottery), because the
 /// test's buyers join neither. Prints nothing if the cluster reports no mode, as an older release or a
 /// cluster that is being upgraded does.
-async fn note_access_mode(api: &Api, args: &Args) {
+async fn warn_about_access_mode(api: &ApiClient, args: &Args) {
     let id = &args.product;
     let Ok(product) = id.parse::<engine::ProductId>() else { return };
-    let call = api.call(Call::get(format!("/v1/groups/{}/access", product.group())));
+    let call = api.call(ApiRequest::get(format!("/v1/groups/{}/access", product.group())));
     let Ok(Ok(reply)) = tokio::time::timeout(Duration::from_secs(2), call).await else { return };
     let access: serde_json::Value = reply.json().unwrap_or_default();
     let Some(mode @ ("queue" | "draw")) = access["mode"].as_str() else { return };
     if args.copy {
-        output::note(format_args!(
+        output::print_note(format_args!(
             "{id} is in {mode} mode, but its copy is in open mode: the {mode} is not tested"
         ));
     } else {
-        output::note(format_args!(
+        output::print_note(format_args!(
             "{id} is in {mode} mode, so attempts will be refused with `not_admitted`; add --copy to test a copy \
              in open mode"
         ));
@@ -142,8 +142,8 @@ async fn note_access_mode(api: &Api, args: &Args) {
 
 /// Fails if the cluster has sinks (PostgreSQL databases or Kafka clusters that receive its events), because
 /// the test's holds and orders would stay there permanently.
-async fn check_no_sinks(api: &Api) -> Result<(), Error> {
-    let SinkList { sinks } = match api.call(Call::get("/v1/sinks")).await {
+async fn check_no_sinks(api: &ApiClient) -> Result<(), Error> {
+    let SinkList { sinks } = match api.call(ApiRequest::get("/v1/sinks")).await {
         // A release without this route has no sinks.
         Err(client::Error::Refused { status: 404, .. }) => return Ok(()),
         reply => reply?.json()?,
@@ -153,18 +153,30 @@ async fn check_no_sinks(api: &Api) -> Result<(), Error> {
     if names.is_empty() { Ok(()) } else { Err(Error::HasSinks { names: names.join(", ") }) }
 }
 
-async fn rehearse(args: &Args, product: &str, api: &Api, signals: &mut Signals) -> Result<(), Error> {
-    let buyer_api =
-        if args.buyers_urls.is_empty() { args.target.api() } else { args.target.api_at(&args.buyers_urls) }?;
+async fn run_load_test(
+    args: &Args,
+    product: &str,
+    api: &ApiClient,
+    signals: &mut ShutdownSignals,
+) -> Result<(), Error> {
+    let buyer_api = if args.buyers_urls.is_empty() {
+        args.target.api_client()
+    } else {
+        args.target.api_client_for(&args.buyers_urls)
+    }?;
     let workload = tokio::select! {
         workload = prepare_workload(args, product, api, &buyer_api) => workload?,
         () = signals.recv() => return Err(Error::Interrupted),
     };
     let attempts = u64::from(args.rate) * args.duration;
     let buyers = args.buyers.unwrap_or(attempts).min(attempts);
-    let schedule =
-        Schedule { rate: args.rate.into(), attempts, buyers: 0..buyers, stop: CancellationToken::new() };
-    output::note(format_args!(
+    let schedule = ArrivalSchedule {
+        attempts_per_sec: args.rate.into(),
+        attempts,
+        buyer_numbers: 0..buyers,
+        stop: CancellationToken::new(),
+    };
+    output::print_note(format_args!(
         "{} units of {}, {} attempts per second for {} s by {buyers} buyers",
         workload.stock, workload.product, args.rate, args.duration
     ));
@@ -177,8 +189,13 @@ async fn rehearse(args: &Args, product: &str, api: &Api, signals: &mut Signals) 
 
 /// Checks the product and credentials up front, so that a mistake fails once instead of on every reservation
 /// request.
-async fn prepare_workload(args: &Args, id: &str, api: &Api, buyer_api: &Api) -> Result<Workload, Error> {
-    let product: Product = api.call(Call::get(client::product_path(id, ""))).await?.json()?;
+async fn prepare_workload(
+    args: &Args,
+    id: &str,
+    api: &ApiClient,
+    buyer_api: &ApiClient,
+) -> Result<Workload, Error> {
+    let product: Product = api.call(ApiRequest::get(client::product_path(id, ""))).await?.json()?;
     if product.payment == "none" {
         return Err(Error::NoPaymentStep { product: product.id });
     }
@@ -186,16 +203,16 @@ async fn prepare_workload(args: &Args, id: &str, api: &Api, buyer_api: &Api) -> 
         return Err(Error::NotPayable { product: product.id, payment: product.payment });
     }
     if matches!(product.status.as_str(), "scheduled" | "paused" | "closed") {
-        output::note(format_args!(
+        output::print_note(format_args!(
             "{id} is {}, so attempts will be refused; add --copy to test an open copy of it",
             product.status
         ));
     }
     let workload = build_workload(args, &product)?;
     // Check that the token has the role needed for the final audit.
-    api.call(Call::get("/v1/cluster")).await?;
+    api.call(ApiRequest::get("/v1/cluster")).await?;
     let buyer = format!("{}-0", workload.buyer_prefix);
-    match buyer_api.call(Call::get("/v1/payment-config").header("Buyer-Id", buyer)).await {
+    match buyer_api.call(ApiRequest::get("/v1/payment-config").header("Buyer-Id", buyer)).await {
         // A 404 means that the buyer was authenticated, but no provider is configured.
         Ok(_) | Err(client::Error::Refused { status: 404, .. }) => {}
         Err(client::Error::NoResponse { reasons }) if !args.buyers_urls.is_empty() => {
@@ -213,21 +230,24 @@ async fn prepare_workload(args: &Args, id: &str, api: &Api, buyer_api: &Api) -> 
 async fn verify_and_report(
     args: &Args,
     workload: &Workload,
-    api: &Api,
+    api: &ApiClient,
     stats: &ClientStats,
     buyers: u64,
 ) -> Result<(), Error> {
-    let nodes =
-        args.target.node_apis()?.into_iter().map(|(name, api)| NodeToVerify { name, api: Arc::new(api) });
+    let nodes = args
+        .target
+        .api_client_per_node()?
+        .into_iter()
+        .map(|(name, api)| NodeToVerify { name, api: Arc::new(api) });
     let nodes: Vec<_> = nodes.collect();
     let verification = loadgen::verify(workload, &nodes, stats, false).await?;
-    for failure in &verification.unreachable {
-        output::note(format_args!("unreachable node excluded from the audit: {failure}"));
+    for failure in &verification.unreachable_errors {
+        output::print_note(format_args!("unreachable node excluded from the audit: {failure}"));
     }
     let totals = sales_totals(workload, api).await?;
     let conditions = RunConditions { buyers, ..RunConditions::default() };
-    let report = LoadReport::new(workload, conditions, stats, &Outage::default(), totals, verification);
-    output::report(&report, args.target.json);
+    let report = LoadReport::new(workload, conditions, stats, &LeaderOutage::default(), totals, verification);
+    output::print_report(&report, args.target.json);
     match report.violations() {
         violations if violations.is_empty() => Ok(()),
         violations => Err(Error::VerificationFailed { reasons: violations.join("; ") }),
@@ -245,9 +265,9 @@ fn build_workload(args: &Args, product: &Product) -> Result<Workload, Error> {
         max_per_buyer: product.max_per_buyer,
         behavior: if args.pay { BuyerBehavior::Pay } else { BuyerBehavior::HoldOnly },
         buyer_prefix: format!("rehearsal-{seed}"),
-        token: Target::token()?,
+        token: ConnectionArgs::token_from_env()?,
         seed,
-        concurrency: CONCURRENCY,
+        concurrency: CONCURRENT_REQUESTS_MAX,
         batch_size: args.batch.size(),
     })
 }
@@ -256,11 +276,11 @@ fn build_workload(args: &Args, product: &Product) -> Result<Workload, Error> {
 /// stops arrivals; the second aborts.
 async fn run_load(
     workload: &Workload,
-    buyer_api: &Api,
-    schedule: Schedule,
-    signals: &mut Signals,
+    buyer_api: &ApiClient,
+    schedule: ArrivalSchedule,
+    signals: &mut ShutdownSignals,
 ) -> Result<ClientStats, Error> {
-    let (progress, outage) = (Arc::new(LoadProgress::default()), Arc::new(Outage::default()));
+    let (progress, outage) = (Arc::new(LoadProgress::default()), Arc::new(LeaderOutage::default()));
     let (attempts, stop) = (schedule.attempts, schedule.stop.clone());
     let config = LoadConfig {
         workload: workload.clone(),
@@ -268,7 +288,7 @@ async fn run_load(
         progress: Arc::clone(&progress),
         outage: Arc::clone(&outage),
     };
-    let stats = loadgen::spawn(config, async move |generator| schedule.drive(generator).await)?;
+    let stats = loadgen::spawn(config, async move |generator| schedule.run_to_completion(generator).await)?;
     let interrupted = async {
         signals.recv().await;
         stop.cancel();
@@ -279,14 +299,14 @@ async fn run_load(
         never = loadgen::show_progress(attempts, &progress, &outage) => match never {},
         () = interrupted => return Err(Error::HoldsAbandoned { hold_duration: workload.hold_duration }),
     };
-    loadgen::warn_if_late(&stats);
+    loadgen::warn_if_behind_schedule(&stats);
     Ok(stats)
 }
 
 /// Waits for pending captures, then totals this run's orders.
-async fn sales_totals(workload: &Workload, api: &Api) -> Result<SalesTotals, Error> {
+async fn sales_totals(workload: &Workload, api: &ApiClient) -> Result<SalesTotals, Error> {
     let mut orders: Vec<Order> = Vec::new();
-    let pending = loadgen::retry_check(SETTLE_TIMEOUT, async || {
+    let pending = loadgen::retry_until_no_violations(SETTLE_TIMEOUT, async || {
         orders = loadgen::fetch_orders(api, &workload.product).await?;
         orders.retain(|order| workload.has_buyer(&order.buyer_id));
         let pending = orders.iter().filter(|order| order.capture == "pending");
@@ -294,7 +314,7 @@ async fn sales_totals(workload: &Workload, api: &Api) -> Result<SalesTotals, Err
     });
     let pending = pending.await?.len();
     if pending > 0 {
-        output::note(format_args!("{pending} orders are still awaiting capture"));
+        output::print_note(format_args!("{pending} orders are still awaiting capture"));
     }
     let stock = loadgen::fetch_stock(api, &workload.product).await?;
     let count = |predicate: fn(&&Order) -> bool| orders.iter().filter(predicate).count() as u64;

@@ -12,10 +12,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) use collect::run;
 use engine::snapshot::{
-    CappedList, Mismatch, MismatchKind, OpenAlarms, PaymentStats, ProductAudit as EngineAudit,
+    CappedList, MismatchKind, OpenAlarms, PaymentMismatch, PaymentStats, ProductAudit as EngineAudit,
 };
 use engine::{ShardId, Stock};
-use gateway::port::{AuditReport, PaymentAudit, PaymentCounts, ProductAudit, ReplicaHash, ShardAudit};
+use gateway::backend_api::{AuditReport, PaymentAudit, PaymentCounts, ProductAudit, ReplicaHash, ShardAudit};
 use node::{AuditResult, ReplicaReport};
 
 /// The reports of a shard's reachable voters.
@@ -27,18 +27,18 @@ struct ShardReports {
 
 impl ShardReports {
     /// Returns the audit with the highest applied index, and its node.
-    fn latest(&self) -> Option<(u64, &AuditResult)> {
+    fn latest_audit(&self) -> Option<(u64, &AuditResult)> {
         let audits = self.reports.iter().filter_map(|report| Some((report.node, audit_result(report)?)));
         audits.max_by_key(|(_, audit)| audit.index)
     }
 
-    fn is_missing(&self, node: u64) -> bool {
+    fn is_voter_unreached(&self, node: u64) -> bool {
         self.voters.contains(&node) && self.reports.iter().all(|report| report.node != node)
     }
 }
 
 /// Returns the highest log index for which every report has a state hash.
-fn common_index(reports: &[ReplicaReport]) -> Option<u64> {
+fn highest_common_hash_index(reports: &[ReplicaReport]) -> Option<u64> {
     let mut indexes = reports
         .iter()
         .filter_map(audit_result)
@@ -48,9 +48,9 @@ fn common_index(reports: &[ReplicaReport]) -> Option<u64> {
 }
 
 /// Combines the replicas' reports into one audit report.
-fn build_report(audited: &[ShardReports]) -> AuditReport {
+fn build_report(shard_reports: &[ShardReports]) -> AuditReport {
     let (mut violations, mut products, mut shards) = (Vec::new(), Vec::new(), Vec::new());
-    for ShardReports { shard, voters, reports } in audited {
+    for ShardReports { shard, voters, reports } in shard_reports {
         if reports.len() * 2 <= voters.len() {
             let (reached, total) = (reports.len(), voters.len());
             violations.push(format!("shard {shard}: only {reached} of {total} replicas could be reached"));
@@ -68,18 +68,18 @@ fn build_report(audited: &[ShardReports]) -> AuditReport {
             violations.extend(payment_violations(node, audit));
         }
     }
-    products.extend(lanes::by_product(audited).values().filter_map(|lanes| lanes::merge(lanes)));
-    let nodes: BTreeSet<u64> = audited.iter().flat_map(|shard| &shard.voters).copied().collect();
+    products.extend(lanes::group_by_product(shard_reports).values().filter_map(|lanes| lanes::merge(lanes)));
+    let nodes: BTreeSet<u64> = shard_reports.iter().flat_map(|shard| &shard.voters).copied().collect();
     let (not_reached, reached) =
-        nodes.into_iter().partition(|&node| audited.iter().any(|shard| shard.is_missing(node)));
-    let (ok, payments) = (violations.is_empty(), sum_payments(audited));
+        nodes.into_iter().partition(|&node| shard_reports.iter().any(|shard| shard.is_voter_unreached(node)));
+    let (ok, payments) = (violations.is_empty(), sum_payments(shard_reports));
     AuditReport { ok, violations, reached, not_reached, products, shards, payments }
 }
 
 /// Sums payments and alarms over the shards, using each shard's replica with the highest applied index.
-fn sum_payments(audited: &[ShardReports]) -> PaymentAudit {
+fn sum_payments(shard_reports: &[ShardReports]) -> PaymentAudit {
     let (mut totals, mut alarms) = (PaymentStats::default(), OpenAlarms::default());
-    for (_, latest) in audited.iter().filter_map(ShardReports::latest) {
+    for (_, latest) in shard_reports.iter().filter_map(ShardReports::latest_audit) {
         latest.products.iter().for_each(|product| totals.add(&product.payments));
         alarms.append(latest.payments.alarms.clone());
     }
@@ -91,7 +91,7 @@ fn audit_result(report: &ReplicaReport) -> Option<&AuditResult> {
 }
 
 fn compare_hashes(shard: ShardId, reports: &[ReplicaReport], violations: &mut Vec<String>) -> ShardAudit {
-    let index = common_index(reports);
+    let index = highest_common_hash_index(reports);
     let hash_at_index = |report: &ReplicaReport| {
         let &(_, hash) =
             audit_result(report)?.hashes.iter().find(|(hash_index, _)| Some(*hash_index) == index)?;
@@ -118,7 +118,8 @@ fn audit_product(
     product_audit: &EngineAudit,
     violations: &mut Vec<String>,
 ) -> ProductAudit {
-    let EngineAudit { ref product, stock, counted_held, counted_sold, orders, frozen, .. } = *product_audit;
+    let EngineAudit { ref product, stock, counted_held, counted_sold, order_count, frozen, .. } =
+        *product_audit;
     let Stock { total, available, held, sold, .. } = stock;
     let mut add_violation = |message: &str| {
         let lane =
@@ -149,7 +150,7 @@ fn audit_product(
         sold,
         counted_held,
         counted_sold,
-        orders,
+        orders: order_count,
         frozen,
         payments: PaymentCounts::from(&product_audit.payments),
     }
@@ -165,7 +166,10 @@ fn payment_violations(node: u64, audit: &AuditResult) -> impl Iterator<Item = St
     listed.iter().map(move |mismatch| describe_mismatch(mismatch, &location)).chain(more)
 }
 
-fn describe_mismatch(Mismatch { reservation, order, kind }: &Mismatch, location: &str) -> String {
+fn describe_mismatch(
+    PaymentMismatch { reservation, order, kind }: &PaymentMismatch,
+    location: &str,
+) -> String {
     let order = order.map_or("without an order".to_owned(), |order| format!("with order {order}"));
     format!("reservation {reservation} {order} {location}: {}", describe_kind(*kind))
 }

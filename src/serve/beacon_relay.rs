@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use draw::{Chain, Signature};
+use draw::{BeaconChain, Signature};
 use futures_util::future::BoxFuture;
 use http::header::{ACCEPT, USER_AGENT};
 use http::{StatusCode, Uri};
-use node::access::{Beacon, Relay};
+use node::waiting_lists::{Beacon, BeaconRelay};
 use reqwest::{Client, Proxy};
 use tokio::sync::OnceCell;
 
@@ -16,9 +16,9 @@ use crate::outbound;
 /// Maximum size of a relay's response. A valid response is about 250 bytes.
 const RESPONSE_BYTES_MAX: usize = 4 << 10;
 
-pub(super) fn beacon(config: &Config) -> Beacon {
+pub(super) fn build_beacon(config: &Config) -> Beacon {
     let (chain, proxy) = (&config.draw.chain, &config.outbound.proxy);
-    let relay = |url: &Uri| -> Arc<dyn Relay> {
+    let relay = |url: &Uri| -> Arc<dyn BeaconRelay> {
         Arc::new(HttpRelay {
             url: url.clone(),
             chain: chain.clone(),
@@ -31,19 +31,19 @@ pub(super) fn beacon(config: &Config) -> Beacon {
 
 struct HttpRelay {
     url: Uri,
-    chain: Chain,
+    chain: BeaconChain,
     proxy: Option<Proxy>,
     /// Built on first use, so that a node without draws starts even if the host has no root certificates.
     client: OnceCell<Client>,
 }
 
 impl HttpRelay {
-    async fn get(&self, round: u64) -> Result<Signature, String> {
+    async fn fetch_signature(&self, round: u64) -> Result<Signature, String> {
         let client = self.client.get_or_try_init(|| self.build_client()).await?;
         let url = format!("{}{}", self.url.to_string().trim_end_matches('/'), self.chain.round_path(round));
         let request = client.get(url).header(ACCEPT, "application/json").header(USER_AGENT, "flashsale");
-        match outbound::send_bounded(request, RESPONSE_BYTES_MAX).await? {
-            (StatusCode::OK, body) => draw::Beacon::from_json(&body)
+        match outbound::send_with_response_limit(request, RESPONSE_BYTES_MAX).await? {
+            (StatusCode::OK, body) => draw::SignedRound::from_json(&body)
                 .map(|beacon| beacon.signature)
                 .map_err(|error| error.to_string()),
             (status, _) => Err(format!("responded with {status}")),
@@ -58,9 +58,9 @@ impl HttpRelay {
     }
 }
 
-impl Relay for HttpRelay {
+impl BeaconRelay for HttpRelay {
     fn fetch(&self, round: u64) -> BoxFuture<'_, Result<Signature, String>> {
-        Box::pin(self.get(round))
+        Box::pin(self.fetch_signature(round))
     }
 }
 
@@ -75,7 +75,7 @@ mod tests {
     async fn fetch_uses_the_proxy_and_rejects_bad_responses() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let proxy = Proxy::all(format!("http://{}", listener.local_addr().expect("an address")));
-        let (chain, round) = (Chain::quicknet(), draw::Beacon { round: 1, signature: [9; 48] });
+        let (chain, round) = (BeaconChain::quicknet(), draw::SignedRound { round: 1, signature: [9; 48] });
         let path = |round| format!("/drand{}", chain.round_path(round));
         let app = Router::new()
             .route(&path(1), get(async move || round.to_json()))

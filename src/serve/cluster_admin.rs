@@ -7,13 +7,15 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use engine::{ProductId, ShardId};
-use gateway::port::{
-    AuditReport, ClusterAdmin, ClusterChange, ClusterChangeError, ClusterChangeStatus, ClusterStatus, Cut,
-    CutShard, Replacement, ReplacementError, ReplacementShard, ReplacementStage, ReplacementStatus,
-    ShardSnapshot, SnapshotExportError,
+use gateway::backend_api::{
+    AuditReport, ClusterAdmin, ClusterChange, ClusterChangeError, ClusterChangeStatus, ClusterStatus,
+    ConsistentCut, CutShardSnapshot, NodeReplacement, ReplacementError, ReplacementStage, ReplacementStatus,
+    ShardReplacementStatus, ShardSnapshot, SnapshotExportError,
 };
 use node::restore::BackupReadError;
-use node::{BackupSnapshotError, CaptureId, ChangeError, Node, ReplaceError, ReplaceStage, SnapshotDownload};
+use node::{
+    BackupSnapshotError, ChangeError, CutSnapshotId, Node, ReplaceError, ReplaceStage, SnapshotDownload,
+};
 use tokio::sync::Semaphore;
 
 use super::{audit, cluster_status};
@@ -61,55 +63,77 @@ impl ClusterAdmin for NodeClusterAdmin {
         }
     }
 
-    async fn replace_node(&self, replacement: Replacement) -> Result<ReplacementStatus, ReplacementError> {
-        let Replacement { old, new, peer } = replacement;
-        let result = self.node.replace(&node::Replacement { old, new, address: peer }).await;
+    async fn replace_node(
+        &self,
+        replacement: NodeReplacement,
+    ) -> Result<ReplacementStatus, ReplacementError> {
+        let NodeReplacement { old_node, new_node, peer_address } = replacement;
+        let result = self
+            .node
+            .replace_node(&node::NodeReplacement { old: old_node, new: new_node, address: peer_address })
+            .await;
         let progress = result.map_err(|error| match error {
             ReplaceError::Refused(reason) => ReplacementError::Refused(reason),
             ReplaceError::WrongNode => ReplacementError::WrongNode,
         })?;
         let shards = progress.shards.into_iter();
-        let shards =
-            shards.map(|(shard, stage)| ReplacementShard { id: shard.0, stage: map_stage(stage) }).collect();
-        Ok(ReplacementStatus { old, new, done: progress.is_done, shards, waiting: progress.wait_reason })
+        let shards = shards
+            .map(|(shard, stage)| ShardReplacementStatus { id: shard.0, stage: map_stage(stage) })
+            .collect();
+        Ok(ReplacementStatus {
+            old: old_node,
+            new: new_node,
+            done: progress.is_done,
+            shards,
+            waiting: progress.wait_reason,
+        })
     }
 
     /// Streams a snapshot that includes every write acknowledged so far.
-    async fn snapshot(&self, shard: u16, deadline: Instant) -> Result<ShardSnapshot, SnapshotExportError> {
+    async fn export_snapshot(
+        &self,
+        shard: u16,
+        deadline: Instant,
+    ) -> Result<ShardSnapshot, SnapshotExportError> {
         to_shard_snapshot(shard, self.node.download_snapshot(ShardId(shard), deadline.into()).await)
     }
 
     /// Takes a cut: simultaneous snapshots of the shards that share a product's stock. Returns the snapshots'
     /// names. The caller must check that the snapshots agree on the stock moved between the shards.
-    async fn cut(&self) -> Result<Cut, SnapshotExportError> {
-        let captures = self.node.cut_lanes().await.map_err(|error| {
+    async fn take_consistent_cut(&self) -> Result<ConsistentCut, SnapshotExportError> {
+        let captures = self.node.take_consistent_cut().await.map_err(|error| {
             tracing::warn!(%error, "cannot take a cut across lanes");
             SnapshotExportError::Unavailable
         })?;
         let shards =
-            captures.into_iter().map(|(shard, id)| CutShard { id: shard.0, capture: id.to_string() });
-        Ok(Cut { shards: shards.collect() })
+            captures.into_iter().map(|(shard, id)| CutShardSnapshot { id: shard.0, capture: id.to_string() });
+        Ok(ConsistentCut { shards: shards.collect() })
     }
 
-    /// Streams the snapshot that `cut` took under `name`.
-    async fn capture(
+    /// Streams the snapshot that `take_consistent_cut` took under `name`.
+    async fn export_cut_snapshot(
         &self,
         shard: u16,
         name: &str,
         deadline: Instant,
     ) -> Result<ShardSnapshot, SnapshotExportError> {
-        let id = CaptureId::parse(name).ok_or(SnapshotExportError::CaptureNotFound)?;
-        to_shard_snapshot(shard, self.node.download_capture(ShardId(shard), id, deadline.into()).await)
+        let id = CutSnapshotId::parse(name).ok_or(SnapshotExportError::CutSnapshotNotFound)?;
+        to_shard_snapshot(shard, self.node.download_cut_snapshot(ShardId(shard), id, deadline.into()).await)
     }
 
-    async fn journal_page(&self, shard: u16, after: u64, through: u64) -> Result<Bytes, SnapshotExportError> {
+    async fn read_journal_page(
+        &self,
+        shard: u16,
+        after: u64,
+        through: u64,
+    ) -> Result<Bytes, SnapshotExportError> {
         self.node
             .journal_page(ShardId(shard), after, through)
             .await
             .map_err(|error| export_error(shard, &error))
     }
 
-    async fn archive_file(
+    async fn read_archive_file(
         &self,
         shard: u16,
         name: &str,
@@ -117,7 +141,7 @@ impl ClusterAdmin for NodeClusterAdmin {
     ) -> Result<Bytes, SnapshotExportError> {
         let id = node::archive::parse_file_name(name).ok_or(SnapshotExportError::InvalidFileName)?;
         self.node
-            .archive_file(ShardId(shard), id, log_index)
+            .archive_file_for_backup(ShardId(shard), id, log_index)
             .await
             .map_err(|error| export_error(shard, &error))
     }
@@ -142,7 +166,7 @@ impl ClusterAdmin for NodeClusterAdmin {
         if !self.node.can_reach_quorum() {
             return Err("this node cannot reach a quorum".into());
         }
-        if !self.was_ready.load(Ordering::Acquire) && !self.node.is_mirror_loaded() {
+        if !self.was_ready.load(Ordering::Acquire) && !self.node.is_remote_cache_loaded() {
             return Err("this node is loading the products of the shards that it does not hold".into());
         }
         // After a process pause, such as a VM suspend, new requests are timestamped with the start of the
@@ -172,11 +196,11 @@ fn to_shard_snapshot(
     result: Result<SnapshotDownload, BackupSnapshotError>,
 ) -> Result<ShardSnapshot, SnapshotExportError> {
     match result {
-        Ok(SnapshotDownload { index, size_bytes, content }) => {
-            Ok(ShardSnapshot { index, size_bytes, content })
+        Ok(SnapshotDownload { index: last_log_index, size_bytes, content }) => {
+            Ok(ShardSnapshot { last_log_index, size_bytes, content })
         }
         Err(BackupSnapshotError::UnknownShard) => Err(SnapshotExportError::ShardNotFound),
-        Err(BackupSnapshotError::UnknownCapture) => Err(SnapshotExportError::CaptureNotFound),
+        Err(BackupSnapshotError::UnknownCutSnapshot) => Err(SnapshotExportError::CutSnapshotNotFound),
         Err(error) => {
             tracing::warn!(shard, %error, "cannot provide a snapshot");
             Err(SnapshotExportError::Unavailable)

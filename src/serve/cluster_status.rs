@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use engine::ShardId;
 use futures_util::future::join_all;
-use gateway::port::{
+use gateway::backend_api::{
     ClusterChange, ClusterChangeStatus, ClusterStatus, MemberRole, MemberStatus, MoveStage, NewNode,
     NodeRole, NodeStatus, ReplicaStatus, ShardMove, ShardStatus,
 };
@@ -20,9 +20,9 @@ const LAYOUT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Returns the status as seen by `node`. `configured_http` has the HTTP address of each configured node.
 pub(super) async fn collect(node: &Node, configured_http: &BTreeMap<u64, String>) -> ClusterStatus {
     let config = node.config();
-    let requests = (0..config.shards)
+    let requests = (0..config.shard_count)
         .map(ShardId)
-        .map(|shard| async move { (shard, node.reports(shard, false, None).await) });
+        .map(|shard| async move { (shard, node.replica_reports(shard, false, None).await) });
     let layout = tokio::time::timeout(LAYOUT_TIMEOUT, node.cluster_layout());
     let (reports, topology, layout) = tokio::join!(join_all(requests), node.topology(), layout);
     let (layout, progress) = layout.ok().and_then(Result::ok).unzip();
@@ -33,17 +33,21 @@ pub(super) async fn collect(node: &Node, configured_http: &BTreeMap<u64, String>
 
     // Combine both sources. A node without replicas is only in the layout, and the new node of an unfinished
     // replacement is only in the memberships.
-    let listed =
-        layout.iter().flat_map(|layout| &layout.nodes).map(|(&id, listed)| (id, listed.peer.clone()));
+    let layout_peers = layout
+        .iter()
+        .flat_map(|layout| &layout.nodes)
+        .map(|(&id, layout_node)| (id, layout_node.peer_address.clone()));
     let members = topology.members.values().flat_map(|members| members.addresses.clone());
-    let peers: BTreeMap<u64, String> = members.chain(listed).collect();
+    let peers: BTreeMap<u64, String> = members.chain(layout_peers).collect();
     let nodes = peers.into_iter().map(|(id, peer)| {
-        let listed = layout.as_ref().and_then(|layout| layout.nodes.get(&id));
+        let layout_node = layout.as_ref().and_then(|layout| layout.nodes.get(&id));
         let configured = config.attributes.get(&id).cloned().unwrap_or_default();
-        let (role, zone) =
-            listed.map_or((configured.role, configured.zone), |listed| (listed.role, listed.zone.clone()));
+        let (role, zone) = layout_node
+            .map_or((configured.role, configured.zone), |listed| (listed.role, listed.zone.clone()));
         let reported_http = topology.http_addresses.get(&id);
-        let http = reported_http.or_else(|| configured_http.get(&id)).or(listed.map(|listed| &listed.http));
+        let http = reported_http
+            .or_else(|| configured_http.get(&id))
+            .or(layout_node.map(|listed| &listed.http_address));
         let configured_peer = config.members.get(&id);
         let is_overridden = !peer.is_empty() && configured_peer.is_some_and(|configured| *configured != peer);
         NodeStatus {
@@ -74,9 +78,9 @@ pub(super) async fn collect(node: &Node, configured_http: &BTreeMap<u64, String>
         shards: shards.collect(),
         replicas: layout
             .as_ref()
-            .map(|layout| layout.replicas)
+            .map(|layout| layout.replica_count)
             .or_else(voter_count)
-            .unwrap_or(config.replicas),
+            .unwrap_or(config.replica_count),
         change: progress
             .filter(|progress| !progress.is_done)
             .and_then(|progress| Some(change_status(progress.change.clone()?, progress))),
@@ -123,7 +127,10 @@ fn shard_status(shard: ShardId, members: &Members, reports: &[ReplicaReport]) ->
         id: shard.0,
         leader: leader.filter(|leader| has_quorum && is_reached(leader)),
         term: newest.map_or(0, |report| report.term),
-        members: members.nodes().map(|node| MemberStatus { node, role: role(members, node) }).collect(),
+        members: members
+            .nodes()
+            .map(|node| MemberStatus { node, role: member_role(members, node) })
+            .collect(),
         replicas: reports
             .iter()
             .map(|report| ReplicaStatus {
@@ -137,7 +144,7 @@ fn shard_status(shard: ShardId, members: &Members, reports: &[ReplicaReport]) ->
     }
 }
 
-fn role(members: &Members, node: u64) -> MemberRole {
+fn member_role(members: &Members, node: u64) -> MemberRole {
     let target_voters = members.target_voters();
     match (members.is_voter(node), target_voters.contains(&node)) {
         (false, _) => MemberRole::Learner,
@@ -163,7 +170,7 @@ mod tests {
     fn roles_reflect_joint_consensus() {
         let mut changing = members(&[&[1, 2, 3], &[1, 3, 4]]);
         changing.addresses.insert(5, String::new());
-        let roles = changing.nodes().map(|node| role(&changing, node)).collect::<Vec<_>>();
+        let roles = changing.nodes().map(|node| member_role(&changing, node)).collect::<Vec<_>>();
         use MemberRole::{Joining, Learner, Leaving, Voter};
         assert_eq!(roles, [Voter, Leaving, Voter, Joining, Learner]);
     }

@@ -20,11 +20,11 @@ pub(crate) enum Error {
     #[error("cannot create the trace exporter: {0}")]
     TraceExporter(#[source] opentelemetry_otlp::ExporterBuildError),
     #[error("cannot create the payment provider client: {0}")]
-    Provider(#[source] outbound::Error),
+    PaymentProviderClient(#[source] outbound::Error),
     #[error("cannot create the `limits.verifier` client: {0}")]
-    Verifier(#[source] outbound::Error),
+    CaptchaClient(#[source] outbound::Error),
     #[error("[[webhook]]: cannot create the HTTP client: {0}")]
-    Webhooks(#[source] outbound::Error),
+    WebhookClient(#[source] outbound::Error),
     #[error("cannot start a runtime: {0}")]
     Runtime(#[source] io::Error),
     #[error(transparent)]

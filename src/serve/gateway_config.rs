@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use gateway::port::CaptchaVerifier;
+use gateway::backend_api::CaptchaVerifier;
 use gateway::{
-    BuyerAuth, ChallengeConfig, Config as GatewayConfig, ConnectionConfig, HttpsAcceptor, OperatorRoutes,
-    Role, Tokens,
+    ApiTokens, BuyerAuth, ChallengeConfig, Config as GatewayConfig, ConnectionConfig, HttpsAcceptor,
+    OperatorListener, Role,
 };
 use tokio::runtime::Handle;
 
@@ -14,13 +14,13 @@ use crate::config::{self, Config};
 
 /// Builds the gateway's configuration.
 ///
-/// With `has_admin_listener`, operator routes are served only on that listener. `workers` are the runtimes
+/// With `has_admin_listener`, operator routes are served only on that listener. `worker_runtimes` are the runtimes
 /// that serve connections in addition to the node's main thread.
 pub(super) fn build(
     config: &Config,
     has_admin_listener: bool,
     tls: Option<HttpsAcceptor>,
-    workers: Vec<Handle>,
+    worker_runtimes: Vec<Handle>,
     captcha_verifier: Option<Arc<dyn CaptchaVerifier>>,
 ) -> GatewayConfig {
     let buyer_auth = match &config.auth.buyers {
@@ -28,7 +28,7 @@ pub(super) fn build(
         config::BuyerAuthConfig::Service => BuyerAuth::Service,
         config::BuyerAuthConfig::Jwt(settings) => BuyerAuth::Jwt(jwt_keys::build_verifier(settings)),
     };
-    let fetching_verifier = match &buyer_auth {
+    let key_fetching_verifier = match &buyer_auth {
         BuyerAuth::Jwt(verifier) if verifier.fetches_keys() => Some(verifier.clone()),
         _ => None,
     };
@@ -42,35 +42,35 @@ pub(super) fn build(
         body_bytes_max: config.limits.body_bytes,
         limits: config.limits.rate_limits.clone(),
         challenges: ChallengeConfig { captcha_verifier, ..config.limits.challenges.clone() },
-        operator_routes: if has_admin_listener {
-            OperatorRoutes::AdminListener
+        operator_listener: if has_admin_listener {
+            OperatorListener::AdminListener
         } else {
-            OperatorRoutes::PublicListener
+            OperatorListener::PublicListener
         },
         cors: config.cors.clone(),
         assets: assets::embedded(),
-        shop: config.shop.clone(),
+        sale_page: config.sale_page.clone(),
         connection_config: ConnectionConfig {
             tls,
-            workers,
+            worker_runtimes,
             connections_max: open_files::connection_limit(config.limits.connections),
             drain_notice: config.limits.drain_notice,
             header_read_timeout: config.limits.client_timeout,
             response_read_timeout: config.limits.client_timeout,
             idle_timeout: config.limits.idle_timeout,
-            fetching_verifier,
+            key_fetching_verifier,
             ..ConnectionConfig::default()
         },
     }
 }
 
-fn tokens(config: &Config) -> Tokens {
+fn tokens(config: &Config) -> ApiTokens {
     let roles = [
         (Role::Viewer, &config.auth.viewer),
         (Role::Service, &config.auth.service),
         (Role::Admin, &config.auth.admin),
     ];
-    let mut tokens = Tokens::default();
+    let mut tokens = ApiTokens::default();
     for (role, secrets) in roles {
         for secret in secrets {
             tokens

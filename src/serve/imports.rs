@@ -2,24 +2,26 @@
 
 use std::fmt::Display;
 
-use catalog::{Action, Catalog, Cluster, Limits, Options, Plan, Step};
-use gateway::port::{
+use catalog::{Catalog, ClusterState, ImportAction, ImportPlan, ParseOptions, PlannedProduct, SizeLimits};
+use gateway::backend_api::{
     ImportOptions, ImportPlanner, ImportPreview, ImportRow, ImportTarget, ImportWarning, InvalidImportRow,
 };
 
-use crate::product_input::{charge_limits, now, parse_decimal_separator, parse_stock_meaning, parse_time};
+use crate::product_input::{
+    now, parse_decimal_separator, parse_stock_meaning, parse_time, provider_charge_limits,
+};
 
 /// Limits on an imported file. They are far below the command's limits, because a node shares its memory with
 /// a running sale.
-const LIMITS: Limits =
-    Limits { file_bytes: 16 << 20, expanded_bytes: 32 << 20, rows: 20_000, cells: 1_000_000 };
+const IMPORT_LIMITS: SizeLimits =
+    SizeLimits { file_bytes: 16 << 20, expanded_bytes: 32 << 20, rows: 20_000, cells: 1_000_000 };
 /// Maximum number of products in a cluster that can preview an import. Planning copies every existing
 /// product.
 const PRODUCTS_MAX: usize = 50_000;
 
 /// Text replacements, applied in order, that adapt `catalog`'s messages to the API. The original messages
 /// suggest command-line flags and commands.
-const REMEDIES: [(&str, &str); 20] = [
+const MESSAGE_REPLACEMENTS: [(&str, &str); 20] = [
     ("pass --", "set --"),
     ("--stock-is total or --stock-is on-hand to set it", "--stock-is to total or on_hand to change it"),
     ("use --payment external or --payment none", "set --payment to external or none"),
@@ -51,9 +53,9 @@ impl ImportPlanner for CatalogPlanner {
         options: ImportOptions,
         target: ImportTarget<'_>,
     ) -> Result<ImportPreview, String> {
-        let catalog = Catalog::parse(file, parse_options(options)?, now()).map_err(reword)?;
+        let catalog = Catalog::parse(file, parse_options(options)?, now()).map_err(reword_for_api)?;
         let products: Vec<_> = target
-            .products
+            .existing_products
             .take(PRODUCTS_MAX + 1)
             .map(|product| serde_json::from_value(product).expect("`catalog` reads the API's products"))
             .collect();
@@ -62,17 +64,17 @@ impl ImportPlanner for CatalogPlanner {
                 "the cluster has more than {PRODUCTS_MAX} products; use `flashsale product import`"
             ));
         }
-        Ok(preview(catalog.plan(Cluster {
+        Ok(to_preview(catalog.plan(ClusterState {
             products: &products,
-            shards: target.shards,
-            charge_limits: target.has_payment_provider.then_some(charge_limits as fn(&str) -> _),
+            shards: target.shard_count,
+            charge_limits: target.has_payment_provider.then_some(provider_charge_limits as fn(&str) -> _),
         })))
     }
 }
 
-fn parse_options(options: ImportOptions) -> Result<Options, String> {
+fn parse_options(options: ImportOptions) -> Result<ParseOptions, String> {
     let timezone = parse_option("timezone", options.timezone, catalog::time::parse_zone)?;
-    Ok(Options {
+    Ok(ParseOptions {
         currency: options.currency,
         payment: options.payment,
         stock: options.stock,
@@ -86,7 +88,7 @@ fn parse_options(options: ImportOptions) -> Result<Options, String> {
         )?,
         encoding: options.encoding,
         sheet: options.sheet,
-        limits: LIMITS,
+        limits: IMPORT_LIMITS,
     })
 }
 
@@ -95,36 +97,42 @@ fn parse_option<T, E: Display>(
     text: Option<String>,
     parse: impl FnOnce(&str) -> Result<T, E>,
 ) -> Result<Option<T>, String> {
-    text.map(|text| parse(text.trim())).transpose().map_err(|error| format!("`{name}`: {}", reword(error)))
+    text.map(|text| parse(text.trim()))
+        .transpose()
+        .map_err(|error| format!("`{name}`: {}", reword_for_api(error)))
 }
 
-fn reword(message: impl Display) -> String {
-    REMEDIES.iter().fold(message.to_string(), |message, (from, to)| message.replace(from, to))
+fn reword_for_api(message: impl Display) -> String {
+    MESSAGE_REPLACEMENTS.iter().fold(message.to_string(), |message, (from, to)| message.replace(from, to))
 }
 
-fn preview(Plan { report, products }: Plan) -> ImportPreview {
+fn to_preview(ImportPlan { report, products }: ImportPlan) -> ImportPreview {
     let warnings = report.warnings.into_iter();
     let invalid = report.invalid.into_iter().map(|issue| InvalidImportRow {
         row: issue.row,
         column: issue.column,
-        message: reword(issue.message),
+        message: reword_for_api(issue.message),
     });
     ImportPreview {
         layout: format!("{:?}", report.layout).to_lowercase(),
         encoding: report.encoding.map(str::to_owned),
         ignored_columns: report.ignored_columns,
-        warnings: warnings.map(|(message, rows)| ImportWarning { message: reword(message), rows }).collect(),
+        warnings: warnings
+            .map(|(message, rows)| ImportWarning { message: reword_for_api(message), rows })
+            .collect(),
         invalid: invalid.collect(),
         products: products.into_iter().map(preview_row).collect(),
     }
 }
 
-fn preview_row(Step { row, id, sku, action }: Step) -> ImportRow {
+fn preview_row(PlannedProduct { row, id, sku, action }: PlannedProduct) -> ImportRow {
     let unchanged = ImportRow { row, id, sku, action: "unchanged", ..ImportRow::default() };
     match action {
-        Action::Unchanged => unchanged,
-        Action::Create { product } => ImportRow { action: "create", product: Some(product), ..unchanged },
-        Action::Update { changes, revision, patch, adjustment } => {
+        ImportAction::Unchanged => unchanged,
+        ImportAction::Create { product } => {
+            ImportRow { action: "create", product: Some(product), ..unchanged }
+        }
+        ImportAction::Update { changes, revision, patch, adjustment } => {
             let changes = changes.iter().map(ToString::to_string).collect();
             ImportRow { action: "update", revision: Some(revision), patch, adjustment, changes, ..unchanged }
         }
@@ -136,7 +144,7 @@ mod tests {
     use std::fs;
     use std::path::Path;
 
-    use super::REMEDIES;
+    use super::MESSAGE_REPLACEMENTS;
 
     /// Returns the source code under `path` that can produce an import's messages, without comments.
     fn source_code(path: &Path) -> String {
@@ -150,17 +158,20 @@ mod tests {
         text.split_inclusive('\n').filter(|line| !line.trim_start().starts_with("//")).collect()
     }
 
-    /// Checks [`REMEDIES`] against `catalog`'s source. The messages are plain strings, so the compiler cannot
+    /// Checks [`MESSAGE_REPLACEMENTS`] against `catalog`'s source. The messages are plain strings, so the compiler cannot
     /// tell when a replacement no longer matches.
     #[test]
-    fn remedies_match_the_messages_of_catalog() {
+    fn replacements_match_catalog_messages() {
         let mut text = source_code(&Path::new(env!("CARGO_MANIFEST_DIR")).join("catalog/src"));
-        for (from, to) in REMEDIES {
-            assert!(text.contains(from), "no message contains {from:?}; update REMEDIES");
+        for (from, to) in MESSAGE_REPLACEMENTS {
+            assert!(text.contains(from), "no message contains {from:?}; update MESSAGE_REPLACEMENTS");
             text = text.replace(from, to);
         }
         let missed: Vec<_> =
             text.lines().filter(|line| line.contains("--") || line.contains("`product ")).collect();
-        assert!(missed.is_empty(), "these messages name a flag or a command; extend REMEDIES: {missed:#?}");
+        assert!(
+            missed.is_empty(),
+            "these messages name a flag or a command; extend MESSAGE_REPLACEMENTS: {missed:#?}"
+        );
     }
 }

@@ -7,10 +7,10 @@ use engine::view::ProductView;
 use engine::{
     BuyerId, CommandResult, ProductFilter, ProductId, Query, Refusal, ShardId, ShardResponse, SubmitError,
 };
-use gateway::port::{
-    BatchSubmission, EventPage, EventPosition, Inventory, ReadEventsError, StateChanges, Submission,
+use gateway::backend_api::{
+    BatchSubmission, CommandSubmission, EventPage, EventPosition, Inventory, ReadEventsError, StateChanges,
 };
-use node::journal::ReadError;
+use node::journal::JournalReadError;
 use node::shard::request::ShardOp;
 use node::{Node, changes};
 
@@ -24,33 +24,42 @@ pub(super) struct NodeInventory {
 
 impl Inventory for NodeInventory {
     fn shard_count(&self) -> u16 {
-        self.node.config().shards
+        self.node.config().shard_count
     }
 
-    fn submit(&self, submission: Submission) -> impl Future<Output = Result<CommandResult, SubmitError>> {
-        let Submission { shard, command, scope, arrived_at, deadline } = submission;
+    fn submit(
+        &self,
+        submission: CommandSubmission,
+    ) -> impl Future<Output = Result<CommandResult, SubmitError>> {
+        let CommandSubmission { shard, command, idempotency_scope, arrived_at, deadline } = submission;
         self.node.record_gateway_latency(shard, arrived_at.elapsed(), 1);
-        self.node.router().request_without_timeout(shard, ShardOp::Command(command, scope), deadline.into())
+        self.node.router().request_without_timeout(
+            shard,
+            ShardOp::Command(command, idempotency_scope),
+            deadline.into(),
+        )
     }
 
-    async fn submit_delayed(&self, submission: Submission) -> Result<CommandResult, SubmitError> {
-        let Submission { shard, command, scope, arrived_at, deadline } = submission;
-        let (op, age) = (ShardOp::Command(command, scope), arrived_at.elapsed());
+    async fn submit_delayed(&self, submission: CommandSubmission) -> Result<CommandResult, SubmitError> {
+        let CommandSubmission { shard, command, idempotency_scope, arrived_at, deadline } = submission;
+        let (op, age) = (ShardOp::Command(command, idempotency_scope), arrived_at.elapsed());
         self.node.record_gateway_latency(shard, age, 1);
         self.node.router().request_delayed(shard, op, age, deadline.into()).await
     }
 
-    async fn submit_all(&self, submission: BatchSubmission) -> Vec<Result<CommandResult, SubmitError>> {
+    async fn submit_batch(&self, submission: BatchSubmission) -> Vec<Result<CommandResult, SubmitError>> {
         let BatchSubmission { shard, commands, arrived_at, deadline } = submission;
         self.node.record_gateway_latency(shard, arrived_at.elapsed(), commands.len());
         let ops = commands.into_iter().map(|(command, scope)| ShardOp::Command(command, Some(scope)));
         self.node.router().request_all(shard, ops.collect(), deadline.into()).await
     }
 
-    async fn submit_for_order(&self, submission: Submission) -> Result<CommandResult, SubmitError> {
-        let Submission { shard, command, scope, arrived_at, deadline } = submission;
+    async fn submit_for_order(&self, submission: CommandSubmission) -> Result<CommandResult, SubmitError> {
+        let CommandSubmission { shard, command, idempotency_scope, arrived_at, deadline } = submission;
         self.node.record_gateway_latency(shard, arrived_at.elapsed(), 1);
-        self.node.request_with_archive(shard, ShardOp::Command(command, scope), deadline.into()).await
+        self.node
+            .request_with_archive(shard, ShardOp::Command(command, idempotency_scope), deadline.into())
+            .await
     }
 
     async fn erase_buyer(
@@ -104,7 +113,7 @@ impl Inventory for NodeInventory {
         stats.map_or(Duration::ZERO, |(_, stats)| stats.queue_delay())
     }
 
-    fn product(&self, product: &ProductId) -> Option<Arc<ProductView>> {
+    fn cached_product(&self, product: &ProductId) -> Option<Arc<ProductView>> {
         self.node.product_cache().product(product)
     }
 
@@ -112,7 +121,7 @@ impl Inventory for NodeInventory {
         self.node.product_cache().lane_count(product)
     }
 
-    fn products(
+    fn cached_products(
         &self,
         filter: &ProductFilter,
         after: Option<&ProductId>,
@@ -121,9 +130,9 @@ impl Inventory for NodeInventory {
         self.node.product_cache().search(filter, after, limit)
     }
 
-    async fn catch_up(&self, shard: ShardId, sequence: u64) -> Option<()> {
-        self.node.require_sequence(shard, sequence);
-        self.node.catch_up(shard, sequence).await?;
+    async fn wait_for_event_sequence(&self, shard: ShardId, sequence: u64) -> Option<()> {
+        self.node.require_event_sequence(shard, sequence);
+        self.node.wait_for_event_sequence(shard, sequence).await?;
         self.lists.invalidate();
         Some(())
     }
@@ -137,15 +146,15 @@ impl Inventory for NodeInventory {
         }
     }
 
-    async fn events(
+    async fn read_events(
         &self,
         shard: ShardId,
         position: EventPosition,
         limit: usize,
     ) -> Result<EventPage, ReadEventsError> {
         let read_error = |error| match error {
-            ReadError::Missed { .. } => ReadEventsError::Missed,
-            ReadError::Unavailable => ReadEventsError::Unavailable,
+            JournalReadError::Missed { .. } => ReadEventsError::NoLongerRetained,
+            JournalReadError::Unavailable => ReadEventsError::Unavailable,
         };
         let after = match position {
             EventPosition::Oldest => self.node.oldest_shared_event_cursor(shard).await.map_err(read_error)?,
@@ -161,7 +170,7 @@ impl Inventory for NodeInventory {
         Ok(EventPage { after, events: self.node.read_events(shard, after, limit).await.map_err(read_error)? })
     }
 
-    async fn ticket_key(&self, shard: ShardId) -> Option<[u8; 32]> {
+    async fn stream_url_key(&self, shard: ShardId) -> Option<[u8; 32]> {
         self.node.derive_key(shard, "tickets to streams")
     }
 }

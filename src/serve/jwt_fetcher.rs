@@ -9,7 +9,7 @@ use http::{StatusCode, Uri};
 use reqwest::{Client, Proxy};
 use serde::Deserialize;
 
-use crate::config::{KeyLocation, is_loopback_url, parse_key_url};
+use crate::config::{JwtKeyLocation, is_loopback_url, parse_key_url};
 use crate::outbound;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -22,19 +22,19 @@ pub(super) enum FetchError {
     #[error("{url} responded with {status}; check the URL, which must not redirect")]
     Status { url: Uri, status: StatusCode },
     #[error("{0} is not an OpenID Connect discovery document; for a key set, use `auth.jwt.keys_url`")]
-    NotDiscovery(Uri),
+    NotDiscoveryDocument(Uri),
     #[error(
         "the discovery document names the issuer {0:?}; if that is correct, list it in `auth.jwt.issuers`"
     )]
-    Issuer(String),
+    UnexpectedIssuer(String),
     #[error("the discovery document's `jwks_uri` is {0:?}, but must be an https:// URL of the provider")]
     InsecureKeysUrl(String),
     #[error("{url}: {cause}")]
-    Keys { url: Uri, cause: KeyError },
+    InvalidKeys { url: Uri, cause: KeyError },
 }
 
-pub(super) struct KeyFetcher {
-    location: KeyLocation,
+pub(super) struct JwtKeyFetcher {
+    location: JwtKeyLocation,
     /// The issuers that a discovery document may name.
     issuers: Vec<String>,
     client: Client,
@@ -44,34 +44,34 @@ pub(super) struct KeyFetcher {
 
 /// The relevant part of a discovery document (OpenID Connect Discovery 1.0, section 3).
 #[derive(Deserialize)]
-struct Discovery {
+struct DiscoveryDocument {
     issuer: String,
     jwks_uri: String,
 }
 
-impl KeyFetcher {
+impl JwtKeyFetcher {
     pub(super) fn new(
-        location: &KeyLocation,
+        location: &JwtKeyLocation,
         issuers: &[String],
         proxy: Option<&Proxy>,
-    ) -> Result<KeyFetcher, outbound::Error> {
-        let (KeyLocation::Keys(url) | KeyLocation::Discovery(url)) = location;
+    ) -> Result<JwtKeyFetcher, outbound::Error> {
+        let (JwtKeyLocation::KeysUrl(url) | JwtKeyLocation::DiscoveryUrl(url)) = location;
         let client = outbound::discovery_client(url, proxy)?;
-        Ok(KeyFetcher { location: location.clone(), issuers: issuers.to_vec(), client, last_body: None })
+        Ok(JwtKeyFetcher { location: location.clone(), issuers: issuers.to_vec(), client, last_body: None })
     }
 
     /// Fetches the keys. Returns `None` if they are unchanged, because replacing them empties the token cache.
     pub(super) async fn fetch(&mut self) -> Result<Option<KeySet>, FetchError> {
         let url = match &self.location {
-            KeyLocation::Keys(url) => url.clone(),
-            KeyLocation::Discovery(url) => self.discover(url).await?,
+            JwtKeyLocation::KeysUrl(url) => url.clone(),
+            JwtKeyLocation::DiscoveryUrl(url) => self.discover(url).await?,
         };
         let body = self.get(&url).await?;
         if self.last_body.as_ref() == Some(&body) {
             return Ok(None);
         }
-        let keys = KeySet::parse_published(&KeyFile::decode(&body));
-        let keys = keys.map_err(|cause| FetchError::Keys { url, cause })?;
+        let keys = KeySet::parse_published(&KeyFile::normalize_encoding(&body));
+        let keys = keys.map_err(|cause| FetchError::InvalidKeys { url, cause })?;
         self.last_body = Some(body);
         Ok(Some(keys))
     }
@@ -79,9 +79,10 @@ impl KeyFetcher {
     /// Returns the URL of the keys that the discovery document at `url` names.
     async fn discover(&self, url: &Uri) -> Result<Uri, FetchError> {
         let document = serde_json::from_slice(&self.get(url).await?);
-        let Discovery { issuer, jwks_uri } = document.map_err(|_| FetchError::NotDiscovery(url.clone()))?;
+        let DiscoveryDocument { issuer, jwks_uri } =
+            document.map_err(|_| FetchError::NotDiscoveryDocument(url.clone()))?;
         if !self.issuers.contains(&issuer) {
-            return Err(FetchError::Issuer(issuer));
+            return Err(FetchError::UnexpectedIssuer(issuer));
         }
         // A remote provider must not direct the node to a service on the node's own machine.
         let keys_url =
@@ -93,7 +94,7 @@ impl KeyFetcher {
         let request = self.client.get(url.to_string()).timeout(REQUEST_TIMEOUT);
         // Firewalls in front of identity providers often reject requests without a user agent.
         let request = request.header(ACCEPT, "application/json").header(USER_AGENT, "flashsale");
-        match outbound::send_bounded(request, RESPONSE_BYTES_MAX).await {
+        match outbound::send_with_response_limit(request, RESPONSE_BYTES_MAX).await {
             Ok((StatusCode::OK, body)) => Ok(body),
             Ok((status, _)) => Err(FetchError::Status { url: url.clone(), status }),
             Err(cause) => Err(FetchError::Request { url: url.clone(), cause }),
@@ -130,20 +131,20 @@ mod tests {
             .route("/not-https", discovery("shop", base.replace("http", "ftp")));
         let server = tokio::spawn(axum::serve(listener, app).into_future());
         let url = |path: &str| format!("{base}{path}").parse().expect("a URL");
-        let fetcher = |location| KeyFetcher::new(&location, &["shop".to_owned()], None).expect("a client");
-        for location in [KeyLocation::Keys(url("/keys")), KeyLocation::Discovery(url("/good"))] {
+        let fetcher = |location| JwtKeyFetcher::new(&location, &["shop".to_owned()], None).expect("a client");
+        for location in [JwtKeyLocation::KeysUrl(url("/keys")), JwtKeyLocation::DiscoveryUrl(url("/good"))] {
             let mut fetcher = fetcher(location);
             assert!(matches!(fetcher.fetch().await, Ok(Some(_))));
             assert!(matches!(fetcher.fetch().await, Ok(None)), "the keys are unchanged");
         }
         for (location, expected) in [
-            (KeyLocation::Keys(url("/large")), "length limit exceeded"),
-            (KeyLocation::Keys(url("/moved")), "307"),
-            (KeyLocation::Keys(url("/empty")), "no signature key"),
-            (KeyLocation::Keys(url("/good")), "neither a JWKS"),
-            (KeyLocation::Discovery(url("/keys")), "use `auth.jwt.keys_url`"),
-            (KeyLocation::Discovery(url("/other-issuer")), "the issuer \"other\""),
-            (KeyLocation::Discovery(url("/not-https")), "must be an https:// URL"),
+            (JwtKeyLocation::KeysUrl(url("/large")), "length limit exceeded"),
+            (JwtKeyLocation::KeysUrl(url("/moved")), "307"),
+            (JwtKeyLocation::KeysUrl(url("/empty")), "no signature key"),
+            (JwtKeyLocation::KeysUrl(url("/good")), "neither a JWKS"),
+            (JwtKeyLocation::DiscoveryUrl(url("/keys")), "use `auth.jwt.keys_url`"),
+            (JwtKeyLocation::DiscoveryUrl(url("/other-issuer")), "the issuer \"other\""),
+            (JwtKeyLocation::DiscoveryUrl(url("/not-https")), "must be an https:// URL"),
         ] {
             let error = fetcher(location).fetch().await.expect_err(expected).to_string();
             assert!(error.contains(expected), "{error}");

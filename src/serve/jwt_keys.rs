@@ -10,8 +10,8 @@ use prometheus_client::registry::Registry;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use super::jwt_fetcher::KeyFetcher;
-use crate::config::{BuyerAuthConfig, Config, JwtConfig, KeySource};
+use super::jwt_fetcher::JwtKeyFetcher;
+use crate::config::{BuyerAuthConfig, Config, JwtConfig, JwtKeySource};
 use crate::outbound;
 
 /// Interval between reads of the key file. It is polled because not every file system supports change
@@ -23,13 +23,13 @@ pub(super) fn build_verifier(settings: &JwtConfig) -> JwtVerifier {
     let (policy, secrets) = (settings.policy.clone(), settings.secrets.clone());
     match &settings.key_source {
         None => JwtVerifier::new(policy, secrets),
-        Some(KeySource::File(_, keys)) => JwtVerifier::new(policy, secrets.merge(keys)),
-        Some(KeySource::Provider { .. }) => JwtVerifier::with_fetched_keys(policy, secrets),
+        Some(JwtKeySource::File(_, keys)) => JwtVerifier::new(policy, secrets.merge(keys)),
+        Some(JwtKeySource::IdentityProvider { .. }) => JwtVerifier::with_fetched_keys(policy, secrets),
     }
 }
 
 /// Updates the verifier's keys while the node runs.
-pub(super) struct KeyWatcher {
+pub(super) struct JwtKeyWatcher {
     source: Option<WatchedSource>,
     secrets: KeySet,
     fetches_succeeded: Counter,
@@ -40,32 +40,35 @@ pub(super) struct KeyWatcher {
 enum WatchedSource {
     File(KeyFile),
     /// A fetcher and its refresh interval.
-    Provider(KeyFetcher, Duration),
+    IdentityProvider(JwtKeyFetcher, Duration),
 }
 
-impl KeyWatcher {
+impl JwtKeyWatcher {
     /// Does not contact the identity provider, so that a node can start during an outage.
-    pub(super) fn new(config: &Config) -> Result<KeyWatcher, outbound::Error> {
+    pub(super) fn new(config: &Config) -> Result<JwtKeyWatcher, outbound::Error> {
         let (mut source, mut secrets) = (None, KeySet::default());
         if let BuyerAuthConfig::Jwt(settings) = &config.auth.buyers {
             secrets = settings.secrets.clone();
             source = match &settings.key_source {
                 None => None,
-                Some(KeySource::File(file, _)) => Some(WatchedSource::File(file.clone())),
-                Some(KeySource::Provider { location, refresh_interval }) => {
-                    let fetcher =
-                        KeyFetcher::new(location, &settings.policy.issuers, config.outbound.proxy.as_ref())?;
-                    Some(WatchedSource::Provider(fetcher, *refresh_interval))
+                Some(JwtKeySource::File(file, _)) => Some(WatchedSource::File(file.clone())),
+                Some(JwtKeySource::IdentityProvider { location, refresh_interval }) => {
+                    let fetcher = JwtKeyFetcher::new(
+                        location,
+                        &settings.policy.issuers,
+                        config.outbound.proxy.as_ref(),
+                    )?;
+                    Some(WatchedSource::IdentityProvider(fetcher, *refresh_interval))
                 }
             };
         }
         let fetches = Family::<_, Counter>::default();
         let [fetches_succeeded, fetches_failed] =
             ["succeeded", "failed"].map(|outcome| fetches.get_or_create_owned(&[("outcome", outcome)]));
-        Ok(KeyWatcher { source, secrets, fetches_succeeded, fetches_failed, fetches })
+        Ok(JwtKeyWatcher { source, secrets, fetches_succeeded, fetches_failed, fetches })
     }
 
-    pub(super) fn register(&self, registry: &mut Registry) {
+    pub(super) fn register_metrics(&self, registry: &mut Registry) {
         let help = "Fetches of the identity provider's keys, by outcome";
         registry.register("flashsale_jwt_key_fetches", help, self.fetches.clone());
     }
@@ -77,7 +80,7 @@ impl KeyWatcher {
             WatchedSource::File(file) => {
                 poll_key_file(file, &self.secrets, verifier, POLL_INTERVAL, stop).await
             }
-            WatchedSource::Provider(mut fetcher, interval) => {
+            WatchedSource::IdentityProvider(mut fetcher, interval) => {
                 let fetches =
                     verifier.run_fetches(interval, async || self.fetch(&mut fetcher, verifier).await);
                 stop.run_until_cancelled(Box::pin(fetches)).await;
@@ -86,7 +89,7 @@ impl KeyWatcher {
     }
 
     /// Fetches and installs the keys, and returns whether that succeeded.
-    async fn fetch(&self, fetcher: &mut KeyFetcher, verifier: &JwtVerifier) -> bool {
+    async fn fetch(&self, fetcher: &mut JwtKeyFetcher, verifier: &JwtVerifier) -> bool {
         match fetcher.fetch().await {
             Ok(None) => {}
             Ok(Some(keys)) => {
@@ -157,7 +160,7 @@ mod tests {
         let write = |text: &str| std::fs::write(&path, text).expect("written");
         write(OTHER_KEYS);
         let (mut file, keys) = KeyFile::open(&path).expect("keys");
-        let key_source = Some(KeySource::File(file.clone(), keys));
+        let key_source = Some(JwtKeySource::File(file.clone(), keys));
         let settings = JwtConfig { policy: ClaimsPolicy::default(), secrets: KeySet::default(), key_source };
         let verifier = build_verifier(&settings);
         let is_valid = || verifier.verify(TOKEN.as_bytes(), LogTime(1_790_000_000_000)).is_ok();

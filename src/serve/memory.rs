@@ -12,29 +12,29 @@ use tracing::{info, warn};
 
 use crate::config::StorageConfig;
 
-/// The environment variable that, when set to [`NEVER`], stops mimalloc from returning memory to the OS.
+/// The environment variable that, when set to [`NEVER_PURGE`], stops mimalloc from returning memory to the OS.
 /// mimalloc reads it before `main`; changing the option later requires unsafe code.
 const PURGE_DELAY_VAR: &str = "MIMALLOC_PURGE_DELAY";
-const NEVER: &str = "-1";
+const NEVER_PURGE: &str = "-1";
 /// One block size per mimalloc size class (small, medium, large, huge). Each class allocates from its own
 /// regions and fills the current one first. If only one size were prefaulted, a sale's first reservations
 /// would still allocate from untouched regions.
 const BLOCK_BYTES: [usize; 4] = [4 << 10, 32 << 10, 256 << 10, 2 << 20];
 /// Margin subtracted from the rlimits. They count reserved address space, and the allocator reserves this
 /// much at a time.
-const ADDRESS_HEADROOM: u64 = 1 << 30;
+const ADDRESS_SPACE_HEADROOM_BYTES: u64 = 1 << 30;
 
 /// If the configuration file at `path` enables prefaulting, re-executes the process so that mimalloc never
 /// returns memory to the OS.
 ///
 /// Call this before consuming any input that can be read only once, such as a secret in a pipe. Configuration
 /// errors are ignored here and reported when the whole configuration is loaded.
-pub(crate) fn prepare_prefault(path: &Path) {
+pub(crate) fn reexec_if_prefault_enabled(path: &Path) {
     let is_enabled =
         || path.is_file() && StorageConfig::load(path).is_ok_and(|storage| storage.prefault_bytes > 0);
     if env::var_os(PURGE_DELAY_VAR).is_none() && is_enabled() {
-        let error = match platform::current().own_command() {
-            Ok(mut command) => command.env(PURGE_DELAY_VAR, NEVER).exec(),
+        let error = match platform::current().reexec_command() {
+            Ok(mut command) => command.env(PURGE_DELAY_VAR, NEVER_PURGE).exec(),
             Err(error) => error,
         };
         warn!(%error, "cannot re-execute the process");
@@ -52,10 +52,10 @@ pub(super) async fn prefault(requested: u64, limit: Option<u64>) {
             "`storage.prefault_bytes` has no effect because the memory limit is unknown; set `limits.memory_bytes`"
         );
     };
-    if env::var_os(PURGE_DELAY_VAR).is_none_or(|delay| delay != NEVER) {
+    if env::var_os(PURGE_DELAY_VAR).is_none_or(|delay| delay != NEVER_PURGE) {
         return warn!(
             "`storage.prefault_bytes` has no effect because freed memory is returned to the OS; start the \
-             node with {PURGE_DELAY_VAR}={NEVER}"
+             node with {PURGE_DELAY_VAR}={NEVER_PURGE}"
         );
     }
     let (bytes, started_at) = (cap_to_limit(requested, limit.min(address_space_limit())), Instant::now());
@@ -103,7 +103,11 @@ pub(super) fn limit(configured: u64) -> Option<u64> {
 /// Returns how much the process can allocate under its rlimits.
 fn address_space_limit() -> u64 {
     let limits = [Resource::As, Resource::Data].map(|resource| getrlimit(resource).current);
-    limits.into_iter().flatten().map(|limit| limit.saturating_sub(ADDRESS_HEADROOM)).fold(u64::MAX, u64::min)
+    limits
+        .into_iter()
+        .flatten()
+        .map(|limit| limit.saturating_sub(ADDRESS_SPACE_HEADROOM_BYTES))
+        .fold(u64::MAX, u64::min)
 }
 
 /// Disables transparent huge pages for future page faults. Prefaulted huge pages are kept.
@@ -122,7 +126,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn leaves_a_quarter_of_the_limit() {
+    fn prefault_leaves_a_quarter_of_the_memory_limit() {
         let capped = [100, 750, 751, u64::MAX].map(|requested| cap_to_limit(requested, 1_000));
         assert_eq!(capped, [100, 750, 750, 750]);
     }

@@ -19,7 +19,7 @@ pub(super) struct MemoryMonitor {
     /// `None` if unknown, in which case there is never a shortage.
     limit_bytes: Option<u64>,
     used_bytes: Gauge,
-    shortage: Gauge,
+    shortage_gauge: Gauge,
 }
 
 impl MemoryMonitor {
@@ -33,20 +33,20 @@ impl MemoryMonitor {
             register("flashsale_memory_limit_bytes", "Memory that this process may use").set(to_i64(bytes));
         }
         let used_bytes = register("flashsale_memory_used_bytes", "Resident memory that no file backs");
-        let shortage =
+        let shortage_gauge =
             register("flashsale_memory_shortage", "1 while this node's memory usage stops new holds, else 0");
-        MemoryMonitor { limit_bytes, used_bytes, shortage }
+        MemoryMonitor { limit_bytes, used_bytes, shortage_gauge }
     }
 
     /// Polls the memory usage until cancelled.
     pub(super) async fn run(self, node: &Node) {
-        let mut was_short = false;
+        let mut had_shortage = false;
         let mut has_warned = false;
         loop {
             match platform::current().memory_used() {
                 Ok(used_bytes) => {
-                    was_short = self.update(used_bytes, was_short);
-                    node.set_memory_shortage(was_short);
+                    had_shortage = self.update(used_bytes, had_shortage);
+                    node.set_memory_shortage(had_shortage);
                 }
                 // A read also fails while the process is out of file descriptors, so keep trying.
                 Err(error) if !std::mem::replace(&mut has_warned, true) => {
@@ -59,13 +59,13 @@ impl MemoryMonitor {
     }
 
     /// Records a reading, and returns whether the node is short of memory.
-    fn update(&self, used_bytes: u64, was_short: bool) -> bool {
+    fn update(&self, used_bytes: u64, had_shortage: bool) -> bool {
         let limit_bytes = self.limit_bytes.unwrap_or(u64::MAX);
-        let is_short =
-            used_bytes >= limit_bytes / 100 * if was_short { RECOVERY_PERCENT } else { SHORTAGE_PERCENT };
+        let has_shortage =
+            used_bytes >= limit_bytes / 100 * if had_shortage { RECOVERY_PERCENT } else { SHORTAGE_PERCENT };
         self.used_bytes.set(to_i64(used_bytes));
-        self.shortage.set(is_short.into());
-        match (was_short, is_short) {
+        self.shortage_gauge.set(has_shortage.into());
+        match (had_shortage, has_shortage) {
             (false, true) => error!(
                 used_bytes,
                 limit_bytes,
@@ -76,7 +76,7 @@ impl MemoryMonitor {
             (true, false) => info!(used_bytes, limit_bytes, "this node has enough memory again"),
             _ => {}
         }
-        is_short
+        has_shortage
     }
 }
 
@@ -91,9 +91,9 @@ mod tests {
     #[test]
     fn shortage_starts_at_90_percent_and_ends_below_85() {
         let monitor = MemoryMonitor::new(Some(1_000), &mut Registry::default());
-        let states = [899, 900, 850, 849, 899].into_iter().scan(false, |is_short, used_bytes| {
-            *is_short = monitor.update(used_bytes, *is_short);
-            Some(*is_short)
+        let states = [899, 900, 850, 849, 899].into_iter().scan(false, |has_shortage, used_bytes| {
+            *has_shortage = monitor.update(used_bytes, *has_shortage);
+            Some(*has_shortage)
         });
         assert_eq!(states.collect::<Vec<_>>(), [false, true, true, false, false]);
     }

@@ -1,13 +1,14 @@
 //! `flashsale serve`: wires up one node, runs it and shuts it down.
 
-mod access;
 mod assets;
 mod audit;
 mod beacon_relay;
+mod captcha;
 mod cluster_admin;
 mod cluster_status;
 mod error;
 mod events;
+mod fair_access;
 mod gateway_config;
 mod imports;
 mod inventory;
@@ -25,7 +26,6 @@ mod stats;
 mod test_node;
 mod threads;
 mod trace_export;
-mod verifier;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -34,17 +34,18 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use captcha::CaptchaClient;
 pub(crate) use error::Error;
-use events::EventFeed;
+use events::EventDeliveryTasks;
 use gateway::{Backend, Gateway};
-use jwt_keys::KeyWatcher;
+use jwt_keys::JwtKeyWatcher;
 use lists::NodeLists;
 use memory_monitor::MemoryMonitor;
 use node::payments::{PaymentWorker, ProviderHandle};
 use node::shard::payment_admission::{AdmitAll, SharedPaymentAdmission};
 use node::{Env, Node};
 use prometheus_client::registry::Registry;
-use threads::Workers;
+use threads::HttpWorkerThreads;
 use tokio::net::TcpListener;
 use tokio::runtime::{self, Handle, LocalOptions};
 use tokio::sync::Semaphore;
@@ -52,7 +53,6 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use trace_export::TraceExporter;
 use tracing::info;
-use verifier::SiteVerify;
 
 use crate::config::{self, Config, NodeSection as NodeSettings};
 use crate::tls::NodeCertificates;
@@ -60,16 +60,16 @@ use crate::{outbound, signals};
 
 /// Interval between checks, at shutdown, that the worker for list queries has dropped its reference to the
 /// node.
-const RELEASE_POLL_INTERVAL: Duration = Duration::from_millis(5);
+const NODE_RELEASE_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Runs node `id` until SIGTERM or SIGINT, then shuts it down gracefully.
 pub(crate) fn run(config: Config, id: u64) -> Result<(), Error> {
     threads::install_abort_hook();
     log_platform();
-    let workers = Workers::start(config.limits.threads - 1).map_err(Error::Runtime)?;
+    let workers = HttpWorkerThreads::start(config.limits.threads - 1).map_err(Error::Runtime)?;
     let mut runtime = runtime::Builder::new_current_thread();
     let runtime = runtime.enable_all().build_local(LocalOptions::default()).map_err(Error::Runtime)?;
-    let result = runtime.block_on(serve(&config, id, workers.handles()));
+    let result = runtime.block_on(serve(&config, id, workers.runtime_handles()));
     drop((runtime, workers));
     if matches!(result, Ok(()) | Err(Error::RejectedByPeer { .. })) {
         info!(node = id, "node has stopped");
@@ -108,17 +108,17 @@ async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Err
     let provider = config.payment.as_ref().map(|payment| {
         outbound::provider_transport(payment, proxy).map(|transport| ProviderHandle::new(transport, payment))
     });
-    let provider = provider.transpose().map_err(Error::Provider)?;
-    let verifier = config.limits.verifier.as_ref().map(|verifier| SiteVerify::open(verifier, proxy));
-    let verifier = verifier.transpose().map_err(Error::Verifier)?;
-    let key_watcher = KeyWatcher::new(config).map_err(config::Error::KeyClient)?;
+    let provider = provider.transpose().map_err(Error::PaymentProviderClient)?;
+    let verifier = config.limits.captcha.as_ref().map(|verifier| CaptchaClient::open(verifier, proxy));
+    let verifier = verifier.transpose().map_err(Error::CaptchaClient)?;
+    let key_watcher = JwtKeyWatcher::new(config).map_err(config::Error::JwtKeyClient)?;
     let webhook_client = events::webhook_client(config)?;
     let admission = provider
         .as_ref()
         .map_or_else(|| Arc::new(AdmitAll) as SharedPaymentAdmission, ProviderHandle::admission);
     let env = Env {
-        tls: certificates.as_ref().and_then(NodeCertificates::peer),
-        beacon: beacon_relay::beacon(config),
+        tls: certificates.as_ref().and_then(NodeCertificates::peer_tls),
+        beacon: beacon_relay::build_beacon(config),
         ..Env::real()
     };
     let node = Node::start_with_env(env, node_config::build(config, settings), listeners.peer, admission)
@@ -131,21 +131,23 @@ async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Err
     let is_draining = Arc::new(AtomicBool::new(false));
     let payment_worker = provider.map(|provider| Arc::new(PaymentWorker::start(provider, &node)));
     let mut registry = build_registry(&node, payment_worker.as_ref(), certificates.as_ref());
-    key_watcher.register(&mut registry);
+    key_watcher.register_metrics(&mut registry);
     let memory_monitor = MemoryMonitor::new(memory_limit, &mut registry);
     let webhook_runtime = workers.first().cloned().unwrap_or_else(Handle::current);
-    let feed = EventFeed::start(config, &node, &mut registry, webhook_runtime, webhook_client);
+    let delivery_tasks =
+        EventDeliveryTasks::start(config, &node, &mut registry, webhook_runtime, webhook_client);
     let (tls, has_admin_listener) =
-        (certificates.as_ref().and_then(NodeCertificates::http), settings.admin.is_some());
+        (certificates.as_ref().and_then(NodeCertificates::https_acceptor), settings.admin.is_some());
     let gateway_settings = gateway_config::build(config, has_admin_listener, tls, workers, verifier);
-    let backend = build_backend(config, &node, lists.clone(), &is_draining, payment_worker.as_ref(), &feed);
+    let backend =
+        build_backend(config, &node, lists.clone(), &is_draining, payment_worker.as_ref(), &delivery_tasks);
     let gateway = Gateway::new(gateway_settings, backend, Arc::new(Mutex::new(registry)));
-    stats::share_counters(&node, gateway.attempt_counters());
+    stats::share_attempt_counters(&node, gateway.attempt_counters());
     let peer = settings.peer.as_ref().map(|peer| tracing::field::display(peer.listen));
     info!(node = id, http = %settings.http.listen, peer, "serving requests");
 
     let shutdown = CancellationToken::new();
-    let public = gateway::serve(listeners.http, gateway.app(), shutdown.clone().cancelled_owned());
+    let public = gateway::serve(listeners.http, gateway.public_app(), shutdown.clone().cancelled_owned());
     let admin = async {
         if let Some(listener) = listeners.admin {
             gateway::serve(listener, gateway.admin_app(), shutdown.clone().cancelled_owned()).await;
@@ -169,11 +171,11 @@ async fn serve(config: &Config, id: u64, workers: Vec<Handle>) -> Result<(), Err
     };
     let key_watcher = key_watcher.run(gateway.buyer_auth(), shutdown.clone());
     let memory_monitor = shutdown.run_until_cancelled(memory_monitor.run(&node));
-    let reads = shutdown.run_until_cancelled(Box::pin(node.serve_reads(&lists)));
+    let reads = shutdown.run_until_cancelled(Box::pin(node.serve_remote_reads(&lists)));
     let (_drained, (), (), (), _, _, eviction) =
         tokio::join!(public, admin, key_watcher, certificates, memory_monitor, reads, drain);
     drop((gateway, lists));
-    feed.shutdown().await;
+    delivery_tasks.shutdown().await;
     if let Some(payment_worker) = payment_worker {
         payment_worker.shutdown().await;
     }
@@ -192,7 +194,7 @@ async fn stop_node(node: Arc<Node>, list_worker: JoinHandle<()>) {
             Ok(node) => break node,
             Err(shared) => node = shared,
         }
-        tokio::time::sleep(RELEASE_POLL_INTERVAL).await;
+        tokio::time::sleep(NODE_RELEASE_POLL_INTERVAL).await;
     };
     node.stop().await;
     list_worker.await.expect("the list worker catches its panics");
@@ -210,7 +212,7 @@ fn build_registry(
         metrics::payments::register(&mut registry, payment_worker);
     }
     if let Some(certificates) = certificates {
-        certificates.register(&mut registry);
+        certificates.register_metrics(&mut registry);
     }
     registry
 }
@@ -224,7 +226,7 @@ fn build_backend(
     lists: NodeLists,
     is_draining: &Arc<AtomicBool>,
     payment_worker: Option<&Arc<PaymentWorker>>,
-    feed: &EventFeed,
+    delivery_tasks: &EventDeliveryTasks,
 ) -> NodeBackend {
     let http_addresses: BTreeMap<u64, String> =
         config.nodes.iter().map(|node| (node.id, node.http.advertise.clone())).collect();
@@ -243,9 +245,9 @@ fn build_backend(
             node: Arc::clone(node),
             provider_handle: payment_worker.map(|worker| worker.provider_handle.clone()),
         }),
-        sinks: feed.sinks(),
+        sinks: delivery_tasks.sink_admin(),
         imports: Arc::new(imports::CatalogPlanner),
-        access: Arc::new(access::NodeFairAccess::new(node)),
+        waiting_lists: Arc::new(fair_access::NodeFairAccess::new(node)),
         statistics: Arc::new(stats::NodeStatistics::new(node)),
     }
 }
@@ -258,7 +260,7 @@ struct Listeners {
 }
 
 impl Listeners {
-    async fn bind(node: &NodeSettings, is_single: bool) -> Result<Listeners, Error> {
+    async fn bind(node: &NodeSettings, is_single_node: bool) -> Result<Listeners, Error> {
         let admin = match &node.admin {
             Some(admin) => Some(listen("admin", node.id, admin.listen).await?),
             None => None,
@@ -267,7 +269,7 @@ impl Listeners {
             http: listen("http", node.id, node.http.listen).await?,
             peer: match &node.peer {
                 Some(peer) => match listen("peer", node.id, peer.listen).await {
-                    Err(error) if is_single => {
+                    Err(error) if is_single_node => {
                         tracing::warn!(%error, "running without a peer port, so no node can be added");
                         None
                     }

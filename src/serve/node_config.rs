@@ -1,6 +1,6 @@
 //! Maps the configuration file to the node's settings.
 
-use node::{Config as NodeConfig, Timing};
+use node::{Config as NodeConfig, RaftTiming};
 
 use crate::config::{Config, NodeSection};
 
@@ -8,13 +8,13 @@ pub(crate) fn build(config: &Config, node: &NodeSection) -> NodeConfig {
     NodeConfig {
         cluster: config.cluster.name.clone(),
         node: node.id,
-        http: node.http.advertise.clone(),
-        members: config.members(),
+        http_address: node.http.advertise.clone(),
+        members: config.peer_addresses(),
         attributes: config.nodes.iter().map(|node| (node.id, node.attributes.clone())).collect(),
-        replicas: config.replicas(),
-        shards: config.cluster.shards,
+        replica_count: config.replicas(),
+        shard_count: config.cluster.shards,
         data_dir: node.data_dir.clone(),
-        timing: Timing {
+        timing: RaftTiming {
             heartbeat: config.cluster.heartbeat,
             election_min: config.cluster.election_timeout_min,
             election_max: config.cluster.election_timeout_max,
@@ -23,7 +23,7 @@ pub(crate) fn build(config: &Config, node: &NodeSection) -> NodeConfig {
         cache_bytes: usize::try_from(config.storage.cache_bytes).unwrap_or(usize::MAX),
         snapshot_log_bytes: config.storage.snapshot_log_bytes,
         retained_entries: NodeConfig::RETAINED_ENTRIES,
-        journal: config.journal,
+        journal_retention: config.journal_retention,
         archive_after: config.archive_after,
         max_rules_version: engine::MAX_RULES_VERSION,
     }

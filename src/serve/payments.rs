@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use engine::{AccountName, AmountLimits, BuyerId, Currency};
-use gateway::port::{PaymentAccount, Payments, ProviderWebhookError, ProviderWebhookOutcome};
+use gateway::backend_api::{PaymentAccount, PaymentProvider, ProviderWebhookError, ProviderWebhookOutcome};
 use node::Node;
 use node::payments::ProviderHandle;
 use node::provider_events::{self, EventOutcome};
@@ -17,7 +17,7 @@ pub(super) struct NodePayments {
     pub(super) provider_handle: Option<ProviderHandle>,
 }
 
-impl Payments for NodePayments {
+impl PaymentProvider for NodePayments {
     fn is_configured(&self) -> bool {
         self.provider_handle.is_some()
     }
@@ -53,7 +53,9 @@ impl Payments for NodePayments {
                 debug!("rejected a provider event: {rejection}");
                 ProviderWebhookError::Invalid { reason: rejection.to_string() }
             })?;
-        match provider_events::record(&self.node, &provider_handle.provider, &event, deadline.into()).await {
+        match provider_events::record_event(&self.node, &provider_handle.provider, &event, deadline.into())
+            .await
+        {
             Ok(EventOutcome::Recorded | EventOutcome::RecordedWithoutOrder) => {
                 Ok(ProviderWebhookOutcome::Recorded)
             }

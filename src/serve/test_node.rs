@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use engine::{LogDuration, LogTime, Money, PaymentMode, SaleTerms};
 use node::shard::payment_admission::AdmitAll;
-use node::{Config, Node, Timing};
+use node::{Config, Node, RaftTiming};
 use tokio::net::TcpListener;
 
 /// Starts the nodes of a single-shard cluster.
@@ -31,18 +31,22 @@ fn config(id: u64, members: &BTreeMap<u64, String>, data: &Path) -> Config {
     Config {
         cluster: "test".to_owned(),
         node: id,
-        http: String::new(),
+        http_address: String::new(),
         members: members.clone(),
         attributes: BTreeMap::new(),
-        replicas: Config::default_replicas(members.len()),
-        shards: 1,
+        replica_count: Config::default_replicas(members.len()),
+        shard_count: 1,
         data_dir: data.join(id.to_string()),
-        timing: Timing { heartbeat: millis(100), election_min: millis(1_000), election_max: millis(2_000) },
+        timing: RaftTiming {
+            heartbeat: millis(100),
+            election_min: millis(1_000),
+            election_max: millis(2_000),
+        },
         segment_bytes: 1 << 20,
         cache_bytes: 1 << 20,
         snapshot_log_bytes: 1 << 20,
         retained_entries: Config::RETAINED_ENTRIES,
-        journal: node::journal::Retention::default(),
+        journal_retention: node::journal::JournalRetention::default(),
         archive_after: None,
         max_rules_version: engine::MAX_RULES_VERSION,
     }
@@ -55,10 +59,10 @@ pub(super) fn sale_terms() -> SaleTerms {
         stock: 10,
         max_per_buyer: 10,
         max_per_buyer_in_group: None,
-        hold: LogDuration::from_secs(600),
+        hold_duration: LogDuration::from_secs(600),
         opens_at: LogTime(0),
         closes_at: None,
-        payment: PaymentMode::External,
-        lanes: 1,
+        payment_mode: PaymentMode::External,
+        lane_count: 1,
     }
 }

@@ -9,19 +9,19 @@ use tokio_util::sync::CancellationToken;
 
 /// Worker threads, each with its own runtime. Dropping this stops and joins them.
 #[derive(Default)]
-pub(super) struct Workers {
+pub(super) struct HttpWorkerThreads {
     stop: CancellationToken,
     threads: Vec<JoinHandle<()>>,
-    handles: Vec<Handle>,
+    runtime_handles: Vec<Handle>,
 }
 
-impl Workers {
+impl HttpWorkerThreads {
     /// Starts `count` threads, which may be zero.
-    pub(super) fn start(count: usize) -> io::Result<Workers> {
-        let mut workers = Workers::default();
+    pub(super) fn start(count: usize) -> io::Result<HttpWorkerThreads> {
+        let mut workers = HttpWorkerThreads::default();
         for number in 1..=count {
             let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
-            workers.handles.push(runtime.handle().clone());
+            workers.runtime_handles.push(runtime.handle().clone());
             let stop = workers.stop.clone();
             let run = move || runtime.block_on(stop.cancelled());
             workers.threads.push(Builder::new().name(format!("http-{number}")).spawn(run)?);
@@ -29,12 +29,12 @@ impl Workers {
         Ok(workers)
     }
 
-    pub(super) fn handles(&self) -> Vec<Handle> {
-        self.handles.clone()
+    pub(super) fn runtime_handles(&self) -> Vec<Handle> {
+        self.runtime_handles.clone()
     }
 }
 
-impl Drop for Workers {
+impl Drop for HttpWorkerThreads {
     fn drop(&mut self) {
         self.stop.cancel();
         for thread in self.threads.drain(..) {

@@ -21,7 +21,7 @@ pub(super) struct TraceExporter(SdkTracerProvider);
 /// built on another thread because it must not be created inside a runtime.
 fn http_client() -> reqwest::blocking::Client {
     let build = || {
-        reqwest::blocking::ClientBuilder::from(outbound::base_builder(outbound::tls_config(
+        reqwest::blocking::ClientBuilder::from(outbound::base_client_builder(outbound::tls_config(
             RootCertStore::empty(),
         )))
         .build()
@@ -48,7 +48,7 @@ impl TraceExporter {
         let provider =
             SdkTracerProvider::builder().with_batch_exporter(exporter).with_resource(resource).build();
         global::set_tracer_provider(provider.clone());
-        telemetry::traces::set_sample_interval(traces.one_in);
+        telemetry::traces::set_sample_interval(traces.sample_interval);
         Ok(Some(TraceExporter(provider)))
     }
 

@@ -12,7 +12,7 @@ use rustls::crypto::ring;
 use rustls::sign::CertifiedKey;
 use tokio_util::sync::CancellationToken;
 
-use super::reloader::Reloader;
+use super::reloader::FileReloader;
 use super::x509::EXPIRY_WARNING_DAYS;
 use super::{CertificateInfo, Error, pem};
 use crate::config::{CertKeyPaths, Config, TlsPaths};
@@ -24,8 +24,8 @@ const WARN_INTERVAL: Duration = Duration::from_secs(86_400);
 
 /// Reloadable peer and client-facing certificates of a running node.
 pub(crate) struct NodeCertificates {
-    peer: Option<Reloader<Arc<Credentials>>>,
-    http: Option<Reloader<Arc<CertifiedKey>>>,
+    peer: Option<FileReloader<Arc<Credentials>>>,
+    http: Option<FileReloader<Arc<CertifiedKey>>>,
     expiry: ExpiryMetric,
 }
 
@@ -47,7 +47,7 @@ impl NodeCertificates {
         let TlsPaths { ca, peer: CertKeyPaths { certificate, key }, http } = paths.clone();
         let metric = expiry.clone();
         let peer = config.nodes.iter().any(|node| node.peer.is_some()).then(|| {
-            Reloader::open("the peer certificates", vec![ca, certificate, key], move || {
+            FileReloader::open("the peer certificates", vec![ca, certificate, key], move || {
                 let (credentials, certificate) = load_peer_credentials(&paths, &cluster, id)?;
                 metric.record("nodes", &certificate);
                 Ok(Arc::new(credentials))
@@ -56,7 +56,7 @@ impl NodeCertificates {
         let metric = expiry.clone();
         let http = http.map(|pair| {
             let files = vec![pair.certificate.clone(), pair.key.clone()];
-            Reloader::open("the HTTPS certificate", files, move || {
+            FileReloader::open("the HTTPS certificate", files, move || {
                 let (certified_key, certificate) = load_https_certificate(&pair)?;
                 metric.record("clients", &certificate);
                 Ok(Arc::new(certified_key))
@@ -66,16 +66,16 @@ impl NodeCertificates {
     }
 
     /// Returns the mutual TLS configuration for peer connections, or `None` without a peer port.
-    pub(crate) fn peer(&self) -> Option<raft::peer::Tls> {
+    pub(crate) fn peer_tls(&self) -> Option<raft::peer::Tls> {
         self.peer.as_ref().map(|reloader| raft::peer::Tls::new(reloader.subscribe()))
     }
 
     /// Returns the TLS acceptor for client connections, if HTTPS is enabled.
-    pub(crate) fn http(&self) -> Option<gateway::HttpsAcceptor> {
+    pub(crate) fn https_acceptor(&self) -> Option<gateway::HttpsAcceptor> {
         self.http.as_ref().map(|reloader| gateway::HttpsAcceptor::new(reloader.subscribe()))
     }
 
-    pub(crate) fn register(&self, registry: &mut Registry) {
+    pub(crate) fn register_metrics(&self, registry: &mut Registry) {
         let help = "Expiry time of the presented certificate, in seconds since the Unix epoch";
         registry.register("flashsale_certificate_expiry_timestamp_seconds", help, self.expiry.0.clone());
     }
@@ -94,8 +94,8 @@ impl NodeCertificates {
                 () = stop.cancelled() => return,
             }
             let task = tokio::task::spawn_blocking(move || {
-                self.peer.iter_mut().for_each(Reloader::poll);
-                self.http.iter_mut().for_each(Reloader::poll);
+                self.peer.iter_mut().for_each(FileReloader::reload_if_changed);
+                self.http.iter_mut().for_each(FileReloader::reload_if_changed);
                 self
             });
             self = task.await.expect("reading files does not panic");
@@ -110,28 +110,30 @@ pub(crate) fn load_peer_credentials(
     id: u64,
 ) -> Result<(Credentials, CertificateInfo), Error> {
     let path = &paths.peer.certificate;
-    let (chain, key) = (pem::certificates(path)?, pem::key(&paths.peer.key)?);
+    let (chain, key) = (pem::read_certificates(path)?, pem::read_private_key(&paths.peer.key)?);
     let certificate = CertificateInfo::parse(&chain[0], path)?;
-    let credentials = Credentials::new(cluster, id, chain, key, pem::certificates(&paths.ca)?);
-    let credentials = credentials.map_err(|source| Error::Credentials { path: path.clone(), source })?;
+    let credentials = Credentials::new(cluster, id, chain, key, pem::read_certificates(&paths.ca)?);
+    let credentials =
+        credentials.map_err(|source| Error::InvalidPeerCredentials { path: path.clone(), source })?;
     Ok((credentials, certificate))
 }
 
 /// Loads and parses the certificate presented to clients. Blocks.
 pub(super) fn load_https_certificate(pair: &CertKeyPaths) -> Result<(CertifiedKey, CertificateInfo), Error> {
     let path = &pair.certificate;
-    let (chain, key) = (pem::certificates(path)?, pem::key(&pair.key)?);
+    let (chain, key) = (pem::read_certificates(path)?, pem::read_private_key(&pair.key)?);
     let certificate = CertificateInfo::parse(&chain[0], path)?;
     let certified_key = CertifiedKey::from_der(chain, key, &ring::default_provider());
-    let certified_key = certified_key.map_err(|source| Error::Key { path: path.clone(), source })?;
+    let certified_key =
+        certified_key.map_err(|source| Error::UnusableKeyPair { path: path.clone(), source })?;
     Ok((certified_key, certificate))
 }
 
 impl ExpiryMetric {
     /// Records the expiry of the certificate that is presented to `to`: "nodes" or "clients".
-    fn record(&self, to: &'static str, certificate: &CertificateInfo) {
+    fn record(&self, audience: &'static str, certificate: &CertificateInfo) {
         let expires_at = i64::try_from(certificate.not_after.as_secs()).unwrap_or(i64::MAX);
-        self.0.get_or_create(&ExpiryLabel { to }).set(expires_at);
+        self.0.get_or_create(&ExpiryLabel { to: audience }).set(expires_at);
     }
 
     /// Logs certificates that have expired or expire soon.

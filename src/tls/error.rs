@@ -11,11 +11,11 @@ pub(crate) enum Error {
     #[error("{path}: larger than {max} bytes, which is too large for a certificate or key")]
     TooLarge { path: PathBuf, max: u64 },
     #[error("{path}: no PEM {expected} found")]
-    Missing { path: PathBuf, expected: &'static str },
+    MissingPemBlock { path: PathBuf, expected: &'static str },
     #[error("{path}: {source}")]
-    Credentials { path: PathBuf, source: raft::peer::tls::CredentialsError },
+    InvalidPeerCredentials { path: PathBuf, source: raft::peer::tls::CredentialsError },
     #[error("{path}: unusable certificate or key: {source}")]
-    Key { path: PathBuf, source: rustls::Error },
+    UnusableKeyPair { path: PathBuf, source: rustls::Error },
     #[error("{path}: invalid certificate: {reason}")]
     Malformed { path: PathBuf, reason: String },
 }

@@ -23,7 +23,7 @@ pub(crate) struct CertificateSummary {
 
 /// Loads the certificates of `nodes` and returns their summaries and warnings. Skips nodes whose certificate
 /// is not on this machine, unless `require_all` is set. Blocks.
-pub(crate) fn certificates(
+pub(crate) fn summarize_certificates(
     config: &Config,
     nodes: &[&NodeSection],
     require_all: bool,
@@ -44,7 +44,7 @@ pub(crate) fn certificates(
                 node: node.id,
                 shown_to,
                 file,
-                names: certificate.names,
+                names: certificate.subject_alt_names,
                 expires,
             });
         };
@@ -68,7 +68,7 @@ pub(crate) fn certificates(
 
 fn expiry_warning(certificate: &CertificateInfo, path: &Path) -> Option<String> {
     let path = path.display();
-    match certificate.days_left() {
+    match certificate.days_until_expiry() {
         None => Some(format!("{path} has expired and is no longer trusted")),
         Some(days) if days < EXPIRY_WARNING_DAYS => Some(format!("{path} expires in {days} days; renew it")),
         Some(_) => None,

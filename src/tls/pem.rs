@@ -13,13 +13,13 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use super::Error;
 
 /// Maximum file size, enough for thousands of certificates.
-const BYTES_MAX: u64 = 4 << 20;
+const FILE_BYTES_MAX: u64 = 4 << 20;
 /// Base64 characters per line.
 const LINE_LENGTH: usize = 64;
 
 /// Reads the certificates in a file, and fails if there are none. Blocks.
-pub(crate) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Error> {
-    let missing = || Error::Missing { path: path.to_owned(), expected: "certificate" };
+pub(crate) fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Error> {
+    let missing = || Error::MissingPemBlock { path: path.to_owned(), expected: "certificate" };
     let text = read(path)?;
     let parsed: Vec<_> =
         CertificateDer::pem_slice_iter(&text).collect::<Result<_, _>>().map_err(|_| missing())?;
@@ -27,8 +27,8 @@ pub(crate) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, 
 }
 
 /// Reads the first private key in a file. Blocks.
-pub(crate) fn key(path: &Path) -> Result<PrivateKeyDer<'static>, Error> {
-    let missing = |_| Error::Missing { path: path.to_owned(), expected: "private key" };
+pub(crate) fn read_private_key(path: &Path) -> Result<PrivateKeyDer<'static>, Error> {
+    let missing = |_| Error::MissingPemBlock { path: path.to_owned(), expected: "private key" };
     PrivateKeyDer::from_pem_slice(&read(path)?).map_err(missing)
 }
 
@@ -45,9 +45,11 @@ pub(crate) fn encode(certificates: &[CertificateDer<'_>]) -> String {
 fn read(path: &Path) -> Result<Vec<u8>, Error> {
     let unreadable = |source| Error::Unreadable { path: path.to_owned(), source };
     let mut text = Vec::new();
-    File::open(path).and_then(|file| file.take(BYTES_MAX + 1).read_to_end(&mut text)).map_err(unreadable)?;
-    if text.len() as u64 > BYTES_MAX {
-        return Err(Error::TooLarge { path: path.to_owned(), max: BYTES_MAX });
+    File::open(path)
+        .and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut text))
+        .map_err(unreadable)?;
+    if text.len() as u64 > FILE_BYTES_MAX {
+        return Err(Error::TooLarge { path: path.to_owned(), max: FILE_BYTES_MAX });
     }
-    Ok(KeyFile::decode(&text))
+    Ok(KeyFile::normalize_encoding(&text))
 }

@@ -9,35 +9,35 @@ use tokio::sync::watch;
 use super::Error;
 
 /// Value loaded from files. If a reload fails, the error is logged once and the previous value stays in use.
-pub(super) struct Reloader<T> {
+pub(super) struct FileReloader<T> {
     description: &'static str,
     files: Vec<PathBuf>,
     load: Box<dyn Fn() -> Result<T, Error> + Send>,
     /// File stamps at the last load.
-    loaded_stamps: Vec<Option<FileStamp>>,
+    loaded_fingerprints: Vec<Option<FileFingerprint>>,
     /// File stamps at the last poll.
-    polled_stamps: Vec<Option<FileStamp>>,
+    polled_fingerprints: Vec<Option<FileFingerprint>>,
     latest: watch::Sender<T>,
 }
 
 /// Inode, length and modification time (seconds and nanoseconds) of a file.
-type FileStamp = (u64, u64, i64, i64);
+type FileFingerprint = (u64, u64, i64, i64);
 
-impl<T: Send + Sync + 'static> Reloader<T> {
+impl<T: Send + Sync + 'static> FileReloader<T> {
     /// Loads the initial value. Blocks.
     pub(super) fn open(
         description: &'static str,
         files: Vec<PathBuf>,
         load: impl Fn() -> Result<T, Error> + Send + 'static,
-    ) -> Result<Reloader<T>, Error> {
-        let stamps = read_stamps(&files);
+    ) -> Result<FileReloader<T>, Error> {
+        let fingerprints = read_fingerprints(&files);
         let latest = watch::Sender::new(load()?);
-        Ok(Reloader {
+        Ok(FileReloader {
             description,
             files,
             load: Box::new(load),
-            loaded_stamps: stamps.clone(),
-            polled_stamps: stamps,
+            loaded_fingerprints: fingerprints.clone(),
+            polled_fingerprints: fingerprints,
             latest,
         })
     }
@@ -49,14 +49,14 @@ impl<T: Send + Sync + 'static> Reloader<T> {
 
     /// Reloads if the files have changed and were stable since the previous poll. Waiting avoids reading a
     /// partly copied file, or a new certificate with its old key. Blocks.
-    pub(super) fn poll(&mut self) {
-        let current_stamps = read_stamps(&self.files);
-        let is_stable = current_stamps == self.polled_stamps;
-        self.polled_stamps.clone_from(&current_stamps);
-        if current_stamps == self.loaded_stamps || !is_stable {
+    pub(super) fn reload_if_changed(&mut self) {
+        let current_fingerprints = read_fingerprints(&self.files);
+        let is_stable = current_fingerprints == self.polled_fingerprints;
+        self.polled_fingerprints.clone_from(&current_fingerprints);
+        if current_fingerprints == self.loaded_fingerprints || !is_stable {
             return;
         }
-        self.loaded_stamps = current_stamps;
+        self.loaded_fingerprints = current_fingerprints;
         let description = self.description;
         match (self.load)() {
             Ok(value) => {
@@ -70,9 +70,9 @@ impl<T: Send + Sync + 'static> Reloader<T> {
     }
 }
 
-fn read_stamps(files: &[PathBuf]) -> Vec<Option<FileStamp>> {
-    let stamp = |file: Metadata| (file.ino(), file.len(), file.mtime(), file.mtime_nsec());
-    files.iter().map(|file| file.metadata().ok().map(stamp)).collect()
+fn read_fingerprints(files: &[PathBuf]) -> Vec<Option<FileFingerprint>> {
+    let fingerprint = |file: Metadata| (file.ino(), file.len(), file.mtime(), file.mtime_nsec());
+    files.iter().map(|file| file.metadata().ok().map(fingerprint)).collect()
 }
 
 #[cfg(test)]
@@ -93,12 +93,13 @@ mod tests {
         let path = file.clone();
         let load = move || {
             let text = std::fs::read_to_string(&path).expect("file exists");
-            text.parse::<u32>().map_err(|_| Error::Missing { path: path.clone(), expected: "number" })
+            text.parse::<u32>().map_err(|_| Error::MissingPemBlock { path: path.clone(), expected: "number" })
         };
-        let mut reloader = Reloader::open("a number", vec![file.clone()], load).expect("valid initial value");
+        let mut reloader =
+            FileReloader::open("a number", vec![file.clone()], load).expect("valid initial value");
         let latest = reloader.subscribe();
         let mut poll_and_get = || {
-            reloader.poll();
+            reloader.reload_if_changed();
             *latest.borrow()
         };
         assert_eq!(poll_and_get(), 1);

@@ -17,7 +17,7 @@ pub(super) const EXPIRY_WARNING_DAYS: u64 = 30;
 #[derive(Clone, Debug)]
 pub(crate) struct CertificateInfo {
     /// Subject alternative names: hosts, IP addresses and node URIs.
-    pub(crate) names: Vec<String>,
+    pub(crate) subject_alt_names: Vec<String>,
     /// Expiry, as time since the Unix epoch.
     pub(crate) not_after: Duration,
     subject_key_id: Option<Vec<u8>>,
@@ -31,7 +31,7 @@ impl CertificateInfo {
         let (_, parsed) =
             X509Certificate::from_der(certificate).map_err(|error| malformed(error.to_string()))?;
         let names = parsed.subject_alternative_name().map_err(|error| malformed(error.to_string()))?;
-        let names =
+        let subject_alt_names =
             names.iter().flat_map(|names| &names.value.general_names).filter_map(format_name).collect();
         let not_after = u64::try_from(parsed.validity().not_after.timestamp()).unwrap_or(0);
         let (mut subject_key_id, mut authority_key_id) = (None, None);
@@ -45,7 +45,7 @@ impl CertificateInfo {
             }
         }
         Ok(CertificateInfo {
-            names,
+            subject_alt_names,
             not_after: Duration::from_secs(not_after),
             subject_key_id,
             authority_key_id,
@@ -65,7 +65,7 @@ impl CertificateInfo {
     }
 
     /// Returns the number of whole days until expiry, or `None` if the certificate has expired.
-    pub(crate) fn days_left(&self) -> Option<u64> {
+    pub(crate) fn days_until_expiry(&self) -> Option<u64> {
         Some(self.not_after.checked_sub(telemetry::wall_clock::now())?.as_secs() / 86_400)
     }
 }

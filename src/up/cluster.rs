@@ -10,8 +10,10 @@ use simulator::RunningSimulator;
 use tokio::time::timeout;
 
 use super::node::NodeProcess;
-use super::{ClusterDir, Error, LocalClusterOptions, Ports, SimulatorOptions, beacon, provider, settings};
-use crate::client::{Api, Call, ClusterStatus};
+use super::{
+    ClusterDir, ClusterPorts, Error, LocalClusterOptions, SimulatorOptions, beacon, cluster_config, provider,
+};
+use crate::client::{ApiClient, ApiRequest, ClusterStatus};
 use crate::config::{Config, Secret, env_var};
 use crate::output;
 
@@ -24,16 +26,16 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 /// A cluster of child processes, which are killed on drop.
 pub(crate) struct LocalCluster {
     pub(crate) directory: ClusterDir,
-    pub(crate) ports: Ports,
+    pub(crate) ports: ClusterPorts,
     pub(crate) nodes: Vec<NodeProcess>,
     pub(crate) admin_token: Secret,
     pub(crate) viewer_token: Secret,
     pub(crate) provider: RunningSimulator,
     _beacon_relay: LocalRelay,
     /// The path of the CA certificate, if TLS is enabled.
-    pub(crate) ca: Option<PathBuf>,
+    pub(crate) ca_path: Option<PathBuf>,
     /// Whether the nodes serve the sale page.
-    pub(super) has_shop: bool,
+    pub(super) has_sale_page: bool,
 }
 
 impl LocalCluster {
@@ -41,22 +43,24 @@ impl LocalCluster {
     /// provider simulator and the nodes.
     pub(crate) async fn start(
         directory: ClusterDir,
-        ports: Ports,
+        ports: ClusterPorts,
         provider_options: SimulatorOptions,
         options: &LocalClusterOptions,
     ) -> Result<LocalCluster, Error> {
         let relay = beacon::start(&directory)?;
-        let write_config = |has_shop| {
-            directory
-                .write("cluster.toml", &settings::render(ports, &provider_options, &relay, options, has_shop))
+        let write_config = |has_sale_page| {
+            directory.write(
+                "cluster.toml",
+                &cluster_config::render(ports, &provider_options, &relay, options, has_sale_page),
+            )
         };
         write_config(true)?;
-        if options.webhook.is_some() {
-            settings::ensure_webhook_key(&directory)?;
+        if options.webhook_url.is_some() {
+            cluster_config::ensure_webhook_key(&directory)?;
         }
         let uses_tls = options.uses_tls;
-        let ca = uses_tls.then(|| settings::issue_certificates(&directory)).transpose()?;
-        let provider = provider::start(&directory, ports, &provider_options, ca.clone()).await?;
+        let ca_path = uses_tls.then(|| cluster_config::issue_certificates(&directory)).transpose()?;
+        let provider = provider::start(&directory, ports, &provider_options, ca_path.clone()).await?;
         let admin_token = directory.ensure_token("admin.token", env_var("FLASHSALE_ADMIN_TOKEN"))?;
         directory.ensure_token("service.token", None)?;
         let viewer_token = directory.ensure_token("viewer.token", None)?;
@@ -66,18 +70,18 @@ impl LocalCluster {
             // with it.
             write_config(false)?;
             let config = Config::load(&directory.config_path()).map_err(Box::new)?;
-            output::note(format_args!("warning: the sale page is off: {shop_error}"));
+            output::print_note(format_args!("warning: the sale page is off: {shop_error}"));
             Ok::<_, Error>(config)
         })?;
-        let has_shop = config.shop.is_some();
+        let has_sale_page = config.sale_page.is_some();
         if let Some(limitations) = platform::current().limitations() {
             tracing::warn!("{limitations}");
         }
         if let Err(error) = platform::current().use_batch_scheduling() {
             tracing::warn!(%error, "cannot set the scheduling policy; nodes will preempt each other and use more CPU time");
         }
-        let nodes =
-            (1..=ports.node_count).map(|id| NodeProcess::start(&directory, id, ports.http(id), uses_tls));
+        let nodes = (1..=ports.node_count)
+            .map(|id| NodeProcess::start(&directory, id, ports.http_address(id), uses_tls));
         let nodes = nodes.collect::<Result<_, _>>()?;
         Ok(LocalCluster {
             directory,
@@ -87,14 +91,15 @@ impl LocalCluster {
             viewer_token,
             provider,
             _beacon_relay: relay,
-            ca,
-            has_shop,
+            ca_path,
+            has_sale_page,
         })
     }
 
     /// Restarts a node that has exited.
     pub(crate) fn restart(&mut self, id: u64) -> Result<(), Error> {
-        let node = NodeProcess::start(&self.directory, id, self.ports.http(id), self.ca.is_some())?;
+        let node =
+            NodeProcess::start(&self.directory, id, self.ports.http_address(id), self.ca_path.is_some())?;
         match self.nodes.iter_mut().find(|old| old.id == id) {
             Some(old) => *old = node,
             None => self.nodes.push(node),
@@ -107,19 +112,19 @@ impl LocalCluster {
     }
 
     /// Returns an admin client for all nodes.
-    pub(crate) fn api(&self) -> Result<Api, Error> {
+    pub(crate) fn api_client(&self) -> Result<ApiClient, Error> {
         let urls: Vec<String> = self.nodes.iter().map(NodeProcess::url).collect();
-        Ok(Api::new(&urls, Some(self.admin_token.clone()), self.ca.as_deref())?)
+        Ok(ApiClient::new(&urls, Some(self.admin_token.clone()), self.ca_path.as_deref())?)
     }
 
     /// Returns an admin client for one node.
-    pub(crate) fn api_at(&self, node: &NodeProcess) -> Result<Api, Error> {
-        Ok(Api::new(&[node.url()], Some(self.admin_token.clone()), self.ca.as_deref())?)
+    pub(crate) fn api_client_for(&self, node: &NodeProcess) -> Result<ApiClient, Error> {
+        Ok(ApiClient::new(&[node.url()], Some(self.admin_token.clone()), self.ca_path.as_deref())?)
     }
 
     /// Waits until every node responds and every shard has a leader. Fails if a node exits first.
     pub(crate) async fn wait_ready(&mut self) -> Result<(), Error> {
-        let apis = self.nodes.iter().map(|node| self.api_at(node)).collect::<Result<Vec<_>, _>>()?;
+        let apis = self.nodes.iter().map(|node| self.api_client_for(node)).collect::<Result<Vec<_>, _>>()?;
         tokio::select! {
             ready = poll_until_ready(&apis) => ready,
             (node, status) = self.next_exit() => {
@@ -160,7 +165,7 @@ impl LocalCluster {
     }
 }
 
-async fn poll_until_ready(apis: &[Api]) -> Result<(), Error> {
+async fn poll_until_ready(apis: &[ApiClient]) -> Result<(), Error> {
     let start = Instant::now();
     loop {
         let Some(reason) = not_ready_reason(apis).await else { return Ok(()) };
@@ -172,12 +177,12 @@ async fn poll_until_ready(apis: &[Api]) -> Result<(), Error> {
 }
 
 /// Returns the reason why the cluster is not ready, or `None` if it is.
-async fn not_ready_reason(apis: &[Api]) -> Option<String> {
+async fn not_ready_reason(apis: &[ApiClient]) -> Option<String> {
     for api in apis {
-        if let Err(error) = api.call(Call::get("/readyz")).await {
+        if let Err(error) = api.call(ApiRequest::get("/readyz")).await {
             return Some(error.to_string());
         }
-        match api.call(Call::get("/v1/cluster")).await.and_then(|reply| reply.json::<ClusterStatus>()) {
+        match api.call(ApiRequest::get("/v1/cluster")).await.and_then(|reply| reply.json::<ClusterStatus>()) {
             Err(error) => return Some(error.to_string()),
             Ok(status) => {
                 if let Some(shard) = status.shards.iter().find(|shard| shard.leader.is_none()) {

@@ -6,11 +6,11 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use super::Error;
-use crate::backup::private;
+use crate::backup::owner_only;
 use crate::config::Secret;
 
 /// The size of a new local cluster, unless `--nodes` is given.
-pub(crate) const DEFAULT_NODES: u64 = 3;
+pub(crate) const DEFAULT_NODE_COUNT: u64 = 3;
 pub(super) const NODES_MAX: u64 = 32;
 
 /// The files that `up` writes, besides [`managed_dirs`] and the nodes' logs. `up` never deletes anything
@@ -48,7 +48,7 @@ impl ClusterDir {
         if path.is_file() {
             return Err(Error::NotADirectory { path: path.to_owned() });
         }
-        private::create_dir(path).map_err(Error::file(path))?;
+        owner_only::create_dir(path).map_err(Error::file(path))?;
         check_managed(path)?;
         let lock = lock(path)?;
         let path = std::path::absolute(path).map_err(Error::file(path))?;
@@ -61,9 +61,14 @@ impl ClusterDir {
 
     /// Returns the numbers of nodes and replicas to run. If the directory has node data, the requested
     /// numbers must match those of the previous run.
-    pub(super) fn size(&self, nodes: Option<u64>, replicas: Option<u16>) -> Result<(u64, u16), Error> {
-        let Some((stored_nodes, stored_replicas)) = self.stored_size() else {
-            let nodes = nodes.unwrap_or(replicas.map_or(DEFAULT_NODES, u64::from).max(DEFAULT_NODES));
+    pub(super) fn resolve_cluster_size(
+        &self,
+        nodes: Option<u64>,
+        replicas: Option<u16>,
+    ) -> Result<(u64, u16), Error> {
+        let Some((stored_nodes, stored_replicas)) = self.stored_cluster_size() else {
+            let nodes =
+                nodes.unwrap_or(replicas.map_or(DEFAULT_NODE_COUNT, u64::from).max(DEFAULT_NODE_COUNT));
             let replicas = replicas.unwrap_or_else(|| default_replicas(nodes));
             if nodes < u64::from(replicas) {
                 return Err(Error::TooFewNodes { nodes, replicas });
@@ -71,7 +76,11 @@ impl ClusterDir {
             return Ok((nodes, replicas));
         };
         if let Some(requested) = nodes.filter(|&nodes| nodes != stored_nodes) {
-            return Err(Error::SizeMismatch { path: self.path.clone(), stored: stored_nodes, requested });
+            return Err(Error::NodeCountMismatch {
+                path: self.path.clone(),
+                stored: stored_nodes,
+                requested,
+            });
         }
         if let Some(requested) = replicas.filter(|&replicas| replicas != stored_replicas) {
             return Err(Error::ReplicasMismatch {
@@ -84,13 +93,13 @@ impl ClusterDir {
     }
 
     /// Returns the numbers of nodes and replicas of the previous run, or `None` if no node has data.
-    fn stored_size(&self) -> Option<(u64, u16)> {
+    fn stored_cluster_size(&self) -> Option<(u64, u16)> {
         let highest = (1..=NODES_MAX).rfind(|node| self.file_path(&format!("node-{node}")).exists())?;
         // The previous run may have stopped before every node had created its directory.
         let text = std::fs::read_to_string(self.config_path()).unwrap_or_default();
         let config: toml::Table = text.parse().unwrap_or_default();
-        let listed = config.get("node").and_then(toml::Value::as_array).map_or(0, Vec::len);
-        let nodes = highest.max(listed as u64);
+        let configured_node_count = config.get("node").and_then(toml::Value::as_array).map_or(0, Vec::len);
+        let nodes = highest.max(configured_node_count as u64);
         let replicas = config.get("cluster").and_then(|cluster| cluster.get("replicas")?.as_integer());
         Some((
             nodes,
@@ -119,15 +128,15 @@ impl ClusterDir {
     /// Writes a file that only its owner can read.
     pub(crate) fn write(&self, name: &str, text: &str) -> Result<(), Error> {
         let path = self.file_path(name);
-        let written = private::create_file(&path).and_then(|mut file| file.write_all(text.as_bytes()));
+        let written = owner_only::create_file(&path).and_then(|mut file| file.write_all(text.as_bytes()));
         written.map_err(Error::file(&path))
     }
 
     /// Writes a token to the file `name` and returns it. The token is `given` if set, else the file's current
     /// token, else a random token.
-    pub(crate) fn ensure_token(&self, name: &str, given: Option<String>) -> Result<Secret, Error> {
+    pub(crate) fn ensure_token(&self, name: &str, token_override: Option<String>) -> Result<Secret, Error> {
         let path = self.file_path(name);
-        let existing = match given {
+        let existing = match token_override {
             None if path.exists() => Some(catalog::text::read(&path).map_err(Error::file(&path))?),
             given => given,
         };
@@ -182,7 +191,7 @@ fn check_managed(path: &Path) -> Result<(), Error> {
     // Known file names without the lock file indicate a cluster that `up` does not manage.
     let unmanaged = names.first().filter(|_| !names.iter().any(|name| name == LOCK_FILE));
     match unknown.or(unmanaged) {
-        Some(entry) => Err(Error::ForeignDirectory { path: path.to_owned(), entry: entry.clone() }),
+        Some(entry) => Err(Error::UnmanagedDirectory { path: path.to_owned(), entry: entry.clone() }),
         None => Ok(()),
     }
 }
@@ -208,13 +217,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn foreign_directory_is_rejected() {
+    fn unmanaged_directory_is_rejected() {
         let dir = tempfile::tempdir().expect("a directory");
         let path = dir.path().join("cluster");
         drop(ClusterDir::open(&path, false).expect("a new directory opens"));
         drop(ClusterDir::open(&path, true).expect("the directory reopens"));
         std::fs::write(path.join("thesis.txt"), "years of work").expect("written");
-        assert!(matches!(ClusterDir::open(&path, true), Err(Error::ForeignDirectory { .. })));
+        assert!(matches!(ClusterDir::open(&path, true), Err(Error::UnmanagedDirectory { .. })));
         assert!(path.join("thesis.txt").exists());
     }
 
@@ -222,7 +231,7 @@ mod tests {
     fn size_of_the_previous_run_is_kept() {
         let dir = tempfile::tempdir().expect("a directory");
         let directory = ClusterDir::open(dir.path(), false).expect("opened");
-        let size = |nodes, replicas| directory.size(nodes, replicas).ok();
+        let size = |nodes, replicas| directory.resolve_cluster_size(nodes, replicas).ok();
         assert_eq!(
             [size(Some(6), None), size(None, Some(5)), size(Some(2), None)],
             [Some((6, 3)), Some((5, 5)), None]

@@ -10,14 +10,14 @@ pub(crate) enum Error {
         "--data {path}: contains `{entry}`, which `flashsale up` did not create; use an empty directory or \
          one from an earlier `up`"
     )]
-    ForeignDirectory { path: PathBuf, entry: String },
+    UnmanagedDirectory { path: PathBuf, entry: String },
     #[error("--data {path}: expected a directory, found a file")]
     NotADirectory { path: PathBuf },
     #[error(
         "--nodes {requested}: {path} holds a {stored}-node cluster; omit --nodes to run it, choose another --data, or \
          add --fresh to delete it; `flashsale backup` and `flashsale restore` move data to another size"
     )]
-    SizeMismatch { path: PathBuf, stored: u64, requested: u64 },
+    NodeCountMismatch { path: PathBuf, stored: u64, requested: u64 },
     #[error(
         "--replicas {requested}: {path} holds a cluster that was created with {stored}; omit --replicas to run it, \
          then change the number with `flashsale cluster rebalance --replicas {requested}`"
@@ -41,7 +41,7 @@ pub(crate) enum Error {
     )]
     PortInUse { port: u16, source: std::io::Error },
     #[error("no free ports were found on 127.0.0.1")]
-    NoPorts,
+    NoFreePorts,
     #[error("cannot start the payment provider simulator: {source}")]
     Provider { source: simulator::Error },
     /// The local randomness beacon, which decides draws (lotteries), failed to start.
@@ -72,9 +72,9 @@ impl Error {
 
     pub(crate) fn is_usage_error(&self) -> bool {
         match self {
-            Error::ForeignDirectory { .. }
+            Error::UnmanagedDirectory { .. }
             | Error::NotADirectory { .. }
-            | Error::SizeMismatch { .. }
+            | Error::NodeCountMismatch { .. }
             | Error::ReplicasMismatch { .. }
             | Error::TooFewNodes { .. }
             | Error::Config(_)

@@ -2,18 +2,18 @@
 
 mod beacon;
 mod cluster;
+mod cluster_config;
 mod directory;
 mod error;
 mod node;
 mod ports;
 mod provider;
-mod settings;
 mod supervisor;
 
 pub(crate) use cluster::LocalCluster;
-pub(crate) use directory::{ClusterDir, DEFAULT_NODES};
+pub(crate) use cluster_config::LocalClusterOptions;
+pub(crate) use directory::{ClusterDir, DEFAULT_NODE_COUNT};
 pub(crate) use error::Error;
-pub(crate) use ports::Ports;
+pub(crate) use ports::ClusterPorts;
 pub(crate) use provider::SimulatorOptions;
-pub(crate) use settings::LocalClusterOptions;
 pub(crate) use supervisor::{Args, run};

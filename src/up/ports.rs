@@ -6,57 +6,57 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use super::Error;
 
 /// Offset of the peer ports from the HTTP ports.
-const PEER_OFFSET: u16 = 1_000;
+const PEER_PORT_OFFSET: u16 = 1_000;
 /// Offset of the provider simulator's port from the first HTTP port.
-const PROVIDER_OFFSET: u16 = 2_000;
+const PROVIDER_PORT_OFFSET: u16 = 2_000;
 
 /// The loopback ports of a local cluster.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Ports {
+pub(crate) struct ClusterPorts {
     first_http: u16,
     pub(super) node_count: u64,
 }
 
-impl Ports {
+impl ClusterPorts {
     /// The highest first HTTP port for which the peer and provider ports are still valid.
-    pub(crate) const HTTP_MAX: u16 = u16::MAX - PROVIDER_OFFSET;
+    pub(crate) const FIRST_HTTP_PORT_MAX: u16 = u16::MAX - PROVIDER_PORT_OFFSET;
 
     /// Returns the ports starting at `first_http`, after checking that all are free. Picks free ports if
     /// `first_http` is 0.
-    pub(crate) fn starting_at(first_http: u16, node_count: u64) -> Result<Ports, Error> {
+    pub(crate) fn starting_at(first_http: u16, node_count: u64) -> Result<ClusterPorts, Error> {
         if first_http == 0 {
-            return Ports::pick_free(node_count);
+            return ClusterPorts::pick_free(node_count);
         }
-        if first_http > Ports::HTTP_MAX {
+        if first_http > ClusterPorts::FIRST_HTTP_PORT_MAX {
             return Err(Error::PortRange { port: first_http });
         }
-        let ports = Ports { first_http, node_count };
+        let ports = ClusterPorts { first_http, node_count };
         ports.check_free()?;
         Ok(ports)
     }
 
     /// Picks free ports below the ephemeral range, so that an outgoing connection cannot take a killed node's
     /// port before it restarts.
-    pub(crate) fn pick_free(node_count: u64) -> Result<Ports, Error> {
+    pub(crate) fn pick_free(node_count: u64) -> Result<ClusterPorts, Error> {
         let mut candidates = (0..100).map(|_| {
             let random = RandomState::new().hash_one(0) % 20_000;
-            Ports { first_http: 10_000 + u16::try_from(random).unwrap_or(0), node_count }
+            ClusterPorts { first_http: 10_000 + u16::try_from(random).unwrap_or(0), node_count }
         });
-        candidates.find(|ports| ports.check_free().is_ok()).ok_or(Error::NoPorts)
+        candidates.find(|ports| ports.check_free().is_ok()).ok_or(Error::NoFreePorts)
     }
 
     /// Returns a node's HTTP address. Ids start at 1.
-    pub(crate) fn http(self, node: u64) -> SocketAddr {
+    pub(crate) fn http_address(self, node: u64) -> SocketAddr {
         self.address(self.first_http, node)
     }
 
     /// Returns a node's peer address. Ids start at 1.
-    pub(crate) fn peer(self, node: u64) -> SocketAddr {
-        self.address(self.first_http + PEER_OFFSET, node)
+    pub(crate) fn peer_address(self, node: u64) -> SocketAddr {
+        self.address(self.first_http + PEER_PORT_OFFSET, node)
     }
 
-    pub(crate) fn provider(self) -> SocketAddr {
-        self.address(self.first_http + PROVIDER_OFFSET, 1)
+    pub(crate) fn provider_address(self) -> SocketAddr {
+        self.address(self.first_http + PROVIDER_PORT_OFFSET, 1)
     }
 
     fn address(self, first: u16, node: u64) -> SocketAddr {
@@ -65,9 +65,9 @@ impl Ports {
     }
 
     fn check_free(self) -> Result<(), Error> {
-        let peers = (1..=self.node_count).filter(|_| self.node_count > 1).map(|node| self.peer(node));
-        let addresses = (1..=self.node_count).map(|node| self.http(node)).chain(peers);
-        addresses.chain([self.provider()]).try_for_each(|address| {
+        let peers = (1..=self.node_count).filter(|_| self.node_count > 1).map(|node| self.peer_address(node));
+        let addresses = (1..=self.node_count).map(|node| self.http_address(node)).chain(peers);
+        addresses.chain([self.provider_address()]).try_for_each(|address| {
             let bound = TcpListener::bind(address);
             bound.map(drop).map_err(|source| Error::PortInUse { port: address.port(), source })
         })
@@ -80,16 +80,16 @@ mod tests {
 
     #[test]
     fn error_names_port_in_use() {
-        let ports = Ports::pick_free(7).expect("free ports");
-        let _taken = TcpListener::bind(ports.peer(7)).expect("bound");
-        let error = Ports::starting_at(ports.http(1).port(), 7).expect_err("a port is in use");
-        assert!(error.to_string().contains(&ports.peer(7).port().to_string()), "{error}");
+        let ports = ClusterPorts::pick_free(7).expect("free ports");
+        let _listener = TcpListener::bind(ports.peer_address(7)).expect("bound");
+        let error = ClusterPorts::starting_at(ports.http_address(1).port(), 7).expect_err("a port is in use");
+        assert!(error.to_string().contains(&ports.peer_address(7).port().to_string()), "{error}");
     }
 
     #[test]
     fn out_of_range_ports_are_rejected() {
         for port in [63_536, u16::MAX] {
-            assert!(matches!(Ports::starting_at(port, 3), Err(Error::PortRange { .. })), "{port}");
+            assert!(matches!(ClusterPorts::starting_at(port, 3), Err(Error::PortRange { .. })), "{port}");
         }
     }
 }

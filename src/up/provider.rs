@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use simulator::{Account, ApiRateLimits, FaultScript, Options, RunningSimulator, Simulator};
 
-use super::{ClusterDir, Error, Ports};
+use super::{ClusterDir, ClusterPorts, Error};
 
 const ACCOUNT_COUNT: u16 = 4;
 
@@ -26,41 +26,43 @@ impl Default for SimulatorOptions {
 }
 
 /// Starts the simulator with its ledger in `directory`, and subscribes the nodes to its webhooks, over
-/// HTTPS if `ca` is set.
+/// HTTPS if `ca_file` is set.
 pub(super) async fn start(
     directory: &ClusterDir,
-    ports: Ports,
+    ports: ClusterPorts,
     provider_options: &SimulatorOptions,
-    ca: Option<PathBuf>,
+    ca_file: Option<PathBuf>,
 ) -> Result<RunningSimulator, Error> {
-    let scheme = if ca.is_some() { "https" } else { "http" };
+    let scheme = if ca_file.is_some() { "https" } else { "http" };
     let options = Options {
-        listen: ports.provider(),
+        listen: ports.provider_address(),
         faults: provider_options.faults.clone(),
-        rates: ApiRateLimits {
-            account: Some(provider_options.account_rate),
-            endpoint: Some(provider_options.endpoint_rate),
+        rate_limits: ApiRateLimits {
+            per_account: Some(provider_options.account_rate),
+            per_endpoint: Some(provider_options.endpoint_rate),
         },
         accounts: (1..=ACCOUNT_COUNT).map(Account::numbered).collect(),
-        ca,
+        ca_file,
         ..Options::new(directory.file_path("provider"))
     };
     let running = Simulator::start(options).await.map_err(|source| Error::Provider { source })?;
     for (number, account) in (1..).zip(running.accounts()) {
         let node = u64::from(number - 1) % ports.node_count + 1;
-        let url = format!("{scheme}://{}/v1/webhooks/stripe", ports.http(node));
-        let secret = running.subscribe(account, url).expect("the account belongs to this simulator");
+        let url = format!("{scheme}://{}/v1/webhooks/stripe", ports.http_address(node));
+        let secret =
+            running.set_webhook_endpoint(account, url).expect("the account belongs to this simulator");
         directory.write(&secret_file(number), &format!("{secret}\n"))?;
     }
     Ok(running)
 }
 
 /// Returns the `[payment]` section of the nodes' configuration.
-pub(super) fn config_section(ports: Ports, provider_options: &SimulatorOptions) -> String {
+pub(super) fn config_section(ports: ClusterPorts, provider_options: &SimulatorOptions) -> String {
     let SimulatorOptions { account_rate, endpoint_rate, .. } = provider_options;
     // Poll for events often, so that a lost webhook is noticed in seconds. Unlike the real provider, the
     // simulator has no monthly limit on reads.
-    let mut text = format!("\n[payment]\nbase_url = \"http://{}\"\nevent_poll = \"5s\"\n", ports.provider());
+    let mut text =
+        format!("\n[payment]\nbase_url = \"http://{}\"\nevent_poll = \"5s\"\n", ports.provider_address());
     for number in 1..=ACCOUNT_COUNT {
         let account = Account::numbered(number);
         let (secret, publishable, file) = (account.secret_key, account.publishable_key, secret_file(number));

@@ -7,13 +7,13 @@ use serde_json::json;
 
 use super::directory::{NODES_MAX, default_replicas};
 use super::node::NodeProcess;
-use super::{ClusterDir, Error, LocalCluster, LocalClusterOptions, Ports, SimulatorOptions};
-use crate::client::{self, Call};
+use super::{ClusterDir, ClusterPorts, Error, LocalCluster, LocalClusterOptions, SimulatorOptions};
+use crate::client::{self, ApiRequest};
 use crate::config::NO_FAILOVER_WARNING;
 use crate::output;
-use crate::signals::Signals;
+use crate::signals::ShutdownSignals;
 
-const SAMPLE_ID: &str = "sample";
+const SAMPLE_PRODUCT_ID: &str = "sample";
 
 /// Runs a cluster on this machine until Ctrl-C.
 ///
@@ -46,7 +46,7 @@ pub(crate) struct Args {
     /// The first node's HTTP port, up to 63535, or 0 to pick free ports. The other nodes use the following
     /// ports, peer traffic uses ports 1000 higher, and the payment provider simulator uses the port 2000
     /// higher.
-    #[arg(long, alias = "port", value_name = "PORT", default_value_t = 8080, value_parser = clap::value_parser!(u16).range(0..=i64::from(Ports::HTTP_MAX)))]
+    #[arg(long, alias = "port", value_name = "PORT", default_value_t = 8080, value_parser = clap::value_parser!(u16).range(0..=i64::from(ClusterPorts::FIRST_HTTP_PORT_MAX)))]
     http_port: u16,
     /// Delete the data of an earlier `up` in DIR before starting.
     #[arg(long)]
@@ -73,18 +73,18 @@ fn parse_replicas(text: &str) -> Result<u16, &'static str> {
 
 /// Runs a local cluster until SIGINT or SIGTERM.
 pub(crate) async fn run(args: &Args) -> Result<(), Error> {
-    let mut signals = Signals::install()?;
+    let mut signals = ShutdownSignals::install()?;
     let directory = ClusterDir::open(&args.data, args.fresh)?;
-    let (node_count, replicas) = directory.size(args.nodes, args.replicas)?;
-    let ports = Ports::starting_at(args.http_port, node_count)?;
+    let (node_count, replicas) = directory.resolve_cluster_size(args.nodes, args.replicas)?;
+    let ports = ClusterPorts::starting_at(args.http_port, node_count)?;
     if ports.node_count == 1 {
-        output::note(format_args!("warning: {NO_FAILOVER_WARNING}"));
+        output::print_note(format_args!("warning: {NO_FAILOVER_WARNING}"));
     }
     let options = LocalClusterOptions {
         applies_limits: args.limits,
         uses_tls: args.tls,
         replicas: (replicas != default_replicas(node_count)).then_some(replicas),
-        webhook: args.webhook.clone(),
+        webhook_url: args.webhook.clone(),
     };
     let mut cluster = LocalCluster::start(directory, ports, SimulatorOptions::default(), &options).await?;
     let result = tokio::select! {
@@ -98,34 +98,34 @@ pub(crate) async fn run(args: &Args) -> Result<(), Error> {
 /// Waits until the cluster is ready, then reports nodes that exit until none is left.
 async fn supervise(cluster: &mut LocalCluster, replicas: u16, as_json: bool) -> Result<(), Error> {
     cluster.wait_ready().await?;
-    create_sample(cluster).await?;
+    create_sample_product(cluster).await?;
     print_ready(cluster, as_json);
     while !cluster.nodes.is_empty() {
         let (node, status) = cluster.next_exit().await;
-        remove_exited(cluster, replicas, node, &status);
+        remove_exited_node(cluster, replicas, node, &status);
     }
     Err(Error::AllNodesExited)
 }
 
 /// Creates the sample product unless it exists.
-async fn create_sample(cluster: &LocalCluster) -> Result<(), Error> {
-    let api = cluster.api()?;
-    let path = format!("/v1/products/{SAMPLE_ID}");
-    match api.call(Call::get(&path)).await {
+async fn create_sample_product(cluster: &LocalCluster) -> Result<(), Error> {
+    let api = cluster.api_client()?;
+    let path = format!("/v1/products/{SAMPLE_PRODUCT_ID}");
+    match api.call(ApiRequest::get(&path)).await {
         Err(client::Error::Refused { status: 404, .. }) => {}
         result => return Ok(result.map(drop)?),
     }
     let product = json!({"name": "A sample", "price": {"amount": 1999, "currency": "usd"}, "stock": 100});
-    api.call(Call::put(path, product)).await?;
+    api.call(ApiRequest::put(path, product)).await?;
     Ok(())
 }
 
 /// Returns a curl command that reserves the sample product.
 fn sample_curl(cluster: &LocalCluster) -> String {
     let url = cluster.nodes.first().map(NodeProcess::url).unwrap_or_default();
-    let ca = cluster.ca.as_ref().map(|ca| format!("--cacert {} ", ca.display())).unwrap_or_default();
+    let ca = cluster.ca_path.as_ref().map(|ca| format!("--cacert {} ", ca.display())).unwrap_or_default();
     format!(
-        "curl -si {ca}{url}/v1/products/{SAMPLE_ID}/reservations -H 'Buyer-Id: alice' -H 'Idempotency-Key: alice-1' \
+        "curl -si {ca}{url}/v1/products/{SAMPLE_PRODUCT_ID}/reservations -H 'Buyer-Id: alice' -H 'Idempotency-Key: alice-1' \
          -H 'Content-Type: application/json' -d '{{\"quantity\": 1}}'"
     )
 }
@@ -137,48 +137,54 @@ fn print_ready(cluster: &LocalCluster, as_json: bool) {
     let viewer_token_path = cluster.directory.file_path("viewer.token");
     let url = cluster.nodes.first().map(NodeProcess::url).unwrap_or_default();
     let console_url = format!("{url}/console");
-    let shop_url = cluster.has_shop.then(|| format!("{url}/shop/{SAMPLE_ID}"));
+    let shop_url = cluster.has_sale_page.then(|| format!("{url}/shop/{SAMPLE_PRODUCT_ID}"));
     if as_json {
         let node = |node: &NodeProcess| json!({"id": node.id, "http": node.url(), "pid": node.pid(), "log": node.log_path});
         let nodes: Vec<_> = cluster.nodes.iter().map(node).collect();
-        return output::json(&json!({
-            "nodes": nodes, "product": SAMPLE_ID, "curl": curl, "admin_token": token_path, "ca": cluster.ca,
+        return output::print_json(&json!({
+            "nodes": nodes, "product": SAMPLE_PRODUCT_ID, "curl": curl, "admin_token": token_path, "ca": cluster.ca_path,
             "beacon_chain": chain_path, "viewer_token": viewer_token_path, "console_url": console_url,
             "shop_url": shop_url, "ready": true,
         }));
     }
     for node in &cluster.nodes {
         let pid = node.pid().unwrap_or_default();
-        output::line(format_args!(
+        output::print_line(format_args!(
             "node {}  {}  pid {pid}  log {}",
             node.id,
             node.url(),
             node.log_path.display()
         ));
     }
-    output::line(format_args!("admin token in {0}: export FLASHSALE_TOKEN=$(cat {0})", token_path.display()));
-    if let Some(ca) = &cluster.ca {
-        output::line(format_args!("CA certificate in {}", ca.display()));
+    output::print_line(format_args!(
+        "admin token in {0}: export FLASHSALE_TOKEN=$(cat {0})",
+        token_path.display()
+    ));
+    if let Some(ca) = &cluster.ca_path {
+        output::print_line(format_args!("CA certificate in {}", ca.display()));
     }
-    output::line(format_args!("draws use a local beacon; verify them with --chain {}", chain_path.display()));
-    output::line(format_args!("product `{SAMPLE_ID}`, 100 units; reserve one:\n  {curl}"));
+    output::print_line(format_args!(
+        "draws use a local beacon; verify them with --chain {}",
+        chain_path.display()
+    ));
+    output::print_line(format_args!("product `{SAMPLE_PRODUCT_ID}`, 100 units; reserve one:\n  {curl}"));
     if let Some(shop_url) = shop_url {
-        output::line(format_args!("sale page  {shop_url}"));
+        output::print_line(format_args!("sale page  {shop_url}"));
     }
-    output::line(format_args!(
+    output::print_line(format_args!(
         "console    {console_url}  (sign in with the admin token, or read-only with the one in {})",
         viewer_token_path.display()
     ));
-    output::line("ready");
+    output::print_line("ready");
 }
 
 /// Removes a node that has exited from the cluster, and prints how to restart it.
-fn remove_exited(cluster: &mut LocalCluster, replicas: u16, node: u64, status: &str) {
+fn remove_exited_node(cluster: &mut LocalCluster, replicas: u16, node: u64, status: &str) {
     let program = std::env::current_exe().unwrap_or_else(|_| env!("CARGO_PKG_NAME").into());
     let config = cluster.directory.config_path();
     let last_error = cluster.node(node).map(|node| node.last_error()).unwrap_or_default();
     cluster.nodes.retain(|other| other.id != node);
-    output::note(format_args!(
+    output::print_note(format_args!(
         "node {node} exited ({status}), {}: {last_error}\nto restart it (you must then stop it yourself):\n  \
          {} serve --config {} --node {node}",
         describe_availability(cluster.nodes.len() as u64, cluster.ports.node_count, replicas.into()),
@@ -199,13 +205,13 @@ fn describe_availability(running: u64, size: u64, replicas: u64) -> &'static str
 
 /// Stops the cluster gracefully. A second signal kills the nodes by dropping them, which is safe because
 /// acknowledged writes are on disk.
-async fn stop(cluster: LocalCluster, signals: &mut Signals) {
-    output::note("stopping; press Ctrl-C again to kill the remaining nodes");
+async fn stop(cluster: LocalCluster, signals: &mut ShutdownSignals) {
+    output::print_note("stopping; press Ctrl-C again to kill the remaining nodes");
     tokio::select! {
         killed = cluster.stop() => for node in killed {
-            output::note(format_args!("node {node} did not stop in time and was killed"));
+            output::print_note(format_args!("node {node} did not stop in time and was killed"));
         },
-        () = signals.recv() => output::note("killed the remaining nodes"),
+        () = signals.recv() => output::print_note("killed the remaining nodes"),
     }
 }
 

@@ -11,28 +11,28 @@ use prometheus_client::metrics::{MetricType, TypedMetric};
 
 /// Bucket layout for integer values. Durations are recorded in microseconds and exported in seconds.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Scale {
+pub struct BucketLayout {
     bounds: &'static [u64],
     /// Recorded units per exported unit.
     export_divisor: f64,
 }
 
-impl Scale {
+impl BucketLayout {
     /// Scale for request latencies from 0.1 ms to 10 s, with three buckets per decade. The latency targets of
     /// 50 ms and 100 ms are bucket bounds.
-    pub const LATENCY: Scale = Scale::micros(&[
+    pub const LATENCY: BucketLayout = BucketLayout::micros(&[
         100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000,
         2_500_000, 5_000_000, 10_000_000,
     ]);
 
     /// Creates a duration scale from ascending upper bounds in microseconds, plus an overflow bucket.
-    pub const fn micros(bounds: &'static [u64]) -> Scale {
-        Scale { bounds, export_divisor: 1e6 }
+    pub const fn micros(bounds: &'static [u64]) -> BucketLayout {
+        BucketLayout { bounds, export_divisor: 1e6 }
     }
 
-    /// Like [`Scale::micros`], for unitless values.
-    pub const fn counts(bounds: &'static [u64]) -> Scale {
-        Scale { bounds, export_divisor: 1.0 }
+    /// Like [`BucketLayout::micros`], for unitless values.
+    pub const fn counts(bounds: &'static [u64]) -> BucketLayout {
+        BucketLayout { bounds, export_divisor: 1.0 }
     }
 
     /// Returns the upper bounds in the recorded unit (microseconds for durations), without the overflow
@@ -52,7 +52,7 @@ impl Scale {
     }
 
     /// Returns the upper bounds of all buckets in the exported unit.
-    fn bounds(&self) -> impl Iterator<Item = f64> {
+    fn exported_bounds(&self) -> impl Iterator<Item = f64> {
         self.bounds.iter().map(|&bound| self.to_exported(bound)).chain([f64::INFINITY])
     }
 
@@ -69,15 +69,15 @@ impl Scale {
 pub struct Histogram(Arc<Inner>);
 
 struct Inner {
-    scale: Scale,
+    layout: BucketLayout,
     counts: Box<[AtomicU64]>,
     sum: AtomicU64,
 }
 
 impl Histogram {
-    pub fn new(scale: Scale) -> Histogram {
-        let counts = (0..scale.bucket_count()).map(|_| AtomicU64::new(0)).collect();
-        Histogram(Arc::new(Inner { scale, counts, sum: AtomicU64::new(0) }))
+    pub fn new(layout: BucketLayout) -> Histogram {
+        let counts = (0..layout.bucket_count()).map(|_| AtomicU64::new(0)).collect();
+        Histogram(Arc::new(Inner { layout, counts, sum: AtomicU64::new(0) }))
     }
 
     pub fn record(&self, value: u64) {
@@ -85,9 +85,9 @@ impl Histogram {
     }
 
     pub fn record_many(&self, value: u64, times: usize) {
-        let Inner { scale, counts, sum } = &*self.0;
+        let Inner { layout, counts, sum } = &*self.0;
         let times = times as u64;
-        counts[scale.bucket_index(value)].fetch_add(times, Ordering::Relaxed);
+        counts[layout.bucket_index(value)].fetch_add(times, Ordering::Relaxed);
         sum.fetch_add(value.saturating_mul(times), Ordering::Relaxed);
     }
 
@@ -111,9 +111,9 @@ impl Histogram {
 
     /// Returns the current counts. Under concurrent updates, the buckets and the sum may disagree.
     pub fn snapshot(&self) -> HistogramSnapshot {
-        let Inner { scale, counts, sum } = &*self.0;
+        let Inner { layout, counts, sum } = &*self.0;
         let counts = counts.iter().map(|count| count.load(Ordering::Relaxed)).collect();
-        HistogramSnapshot { scale: *scale, counts, sum: sum.load(Ordering::Relaxed) }
+        HistogramSnapshot { layout: *layout, counts, sum: sum.load(Ordering::Relaxed) }
     }
 }
 
@@ -143,7 +143,7 @@ impl TypedMetric for Histogram {
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct HistogramSnapshot {
-    scale: Scale,
+    layout: BucketLayout,
     /// Count per bucket, not cumulative.
     counts: Vec<u64>,
     sum: u64,
@@ -151,7 +151,7 @@ pub struct HistogramSnapshot {
 
 impl HistogramSnapshot {
     /// Returns the count per bucket, not cumulative.
-    pub fn counts(&self) -> &[u64] {
+    pub fn bucket_counts(&self) -> &[u64] {
         &self.counts
     }
 
@@ -167,8 +167,14 @@ impl HistogramSnapshot {
 
 impl EncodeMetric for HistogramSnapshot {
     fn encode(&self, mut encoder: MetricEncoder<'_>) -> fmt::Result {
-        let buckets: Vec<(f64, u64)> = self.scale.bounds().zip(self.counts.iter().copied()).collect();
-        encoder.encode_histogram::<NoLabelSet>(self.scale.to_exported(self.sum), self.count(), &buckets, None)
+        let buckets: Vec<(f64, u64)> =
+            self.layout.exported_bounds().zip(self.counts.iter().copied()).collect();
+        encoder.encode_histogram::<NoLabelSet>(
+            self.layout.to_exported(self.sum),
+            self.count(),
+            &buckets,
+            None,
+        )
     }
 
     fn metric_type(&self) -> MetricType {
@@ -185,21 +191,22 @@ mod tests {
 
     #[test]
     fn upper_bounds_are_inclusive() {
-        let scale = Scale::counts(&[1, 10, 100]);
-        let buckets = [0, 1, 2, 10, 11, 100, 101, u64::MAX].map(|value| scale.bucket_index(value));
-        assert_eq!((buckets, scale.bucket_count()), ([0, 0, 1, 1, 2, 2, 3, 3], 4));
+        let layout = BucketLayout::counts(&[1, 10, 100]);
+        let buckets = [0, 1, 2, 10, 11, 100, 101, u64::MAX].map(|value| layout.bucket_index(value));
+        assert_eq!((buckets, layout.bucket_count()), ([0, 0, 1, 1, 2, 2, 3, 3], 4));
     }
 
     #[test]
     fn bounds_export_as_round_seconds() {
-        let exported: Vec<String> = Scale::LATENCY.bounds().map(|bound| bound.to_string()).collect();
+        let exported: Vec<String> =
+            BucketLayout::LATENCY.exported_bounds().map(|bound| bound.to_string()).collect();
         assert_eq!(exported[..4], ["0.0001", "0.00025", "0.0005", "0.001"]);
         assert_eq!(exported[exported.len() - 2..], ["10", "inf"]);
     }
 
     #[test]
     fn repeated_values_count_individually() {
-        let histogram = Histogram::new(Scale::micros(&[5, 10, 1_000]));
+        let histogram = Histogram::new(BucketLayout::micros(&[5, 10, 1_000]));
         let handle = histogram.clone();
         histogram.record(5);
         histogram.record_many(6, 10);
@@ -212,7 +219,7 @@ mod tests {
 
     #[test]
     fn encodes_in_prometheus_format() {
-        let histogram = Histogram::new(Scale::micros(&[100, 1_000]));
+        let histogram = Histogram::new(BucketLayout::micros(&[100, 1_000]));
         [50, 900, 1_000, 7_000].into_iter().for_each(|value| histogram.record(value));
         let mut registry = Registry::default();
         registry.register("wait_seconds", "Waits", histogram);

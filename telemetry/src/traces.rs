@@ -65,7 +65,7 @@ impl Span {
     }
 
     /// Starts a span for a request forwarded by another node.
-    pub fn for_forwarded(parent: TraceParent, name: &'static str) -> Option<Span> {
+    pub fn for_forwarded_request(parent: TraceParent, name: &'static str) -> Option<Span> {
         is_enabled().then(|| Span::start(Some(parent), name, "server"))
     }
 

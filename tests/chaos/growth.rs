@@ -9,11 +9,11 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-use cluster::invariants::{check_settled, unknown_outcomes};
+use cluster::invariants::{check_settled_payments, unknown_outcomes};
 use cluster::{
-    AttemptRecord, AvailabilityProbe, BackgroundTask, Card, CardSale, Checkout, Cluster, Customer,
-    MachineShare, Product, Role, Settings, TestRng, env_number, let_time_pass, short_or_full, until,
-    until_empty,
+    AttemptRecord, AvailabilityProbe, BackgroundTask, CardPaymentFixture, CheckoutClient, Cluster,
+    ClusterSettings, Customer, MachineShare, NodeRole, Product, TestCard, TestRng, env_number, let_time_pass,
+    short_or_full, wait_until, wait_until_empty,
 };
 use futures_util::future::join_all;
 use serde_json::json;
@@ -24,7 +24,7 @@ const STOCK: u64 = 1_000_000;
 const SPARE_NODES: &[u64] = &[4, 5, 6, 7, 8, 9, 10, 11, 12];
 const NODES_MIN: usize = 3;
 const NODES_MAX: usize = 6;
-const CUSTOMERS_AT_ONCE: usize = 4;
+const CONCURRENT_CUSTOMERS: usize = 4;
 /// Upper bound of the random delay between the start of a change and the kill.
 const KILL_DELAY_MS_MAX: u64 = 600;
 /// Upper bound of the random downtime.
@@ -36,21 +36,21 @@ async fn purchases_survive_growing_and_shrinking_under_kills() {
     let changes = env_number("FLASHSALE_CHANGES").unwrap_or(short_or_full(2, 8));
     let mut changes_done = 0;
     while changes_done < changes {
-        changes_done += run_cluster(changes_done, changes - changes_done).await;
+        changes_done += run_membership_changes(changes_done, changes - changes_done).await;
         eprintln!("{changes_done} of {changes} changes");
     }
 }
 
 /// Makes up to `changes_max` changes to a new cluster, checks it, and returns the number of changes.
-async fn run_cluster(rng_stream: u64, changes_max: u64) -> u64 {
-    let settings = Settings {
+async fn run_membership_changes(rng_stream: u64, changes_max: u64) -> u64 {
+    let settings = ClusterSettings {
         spare_nodes: SPARE_NODES,
         has_provider: true,
-        share: MachineShare::Half,
-        ..Settings::small()
+        machine_share: MachineShare::Half,
+        ..ClusterSettings::with_small_log()
     };
-    let CardSale { mut cluster, provider, checkout, sampler } =
-        CardSale::start_with(settings, STOCK, |_| String::new()).await;
+    let CardPaymentFixture { mut cluster, provider, checkout, sampler } =
+        CardPaymentFixture::start_with(settings, STOCK, |_| String::new()).await;
     let mut products = vec![cluster::PRODUCT.to_owned()];
     for shard in (0..cluster.shard_count()).filter(|&shard| shard != cluster.shard_of(cluster::PRODUCT)) {
         let product = Product::on_shard(shard, "boot", STOCK).with_provider_payment();
@@ -59,13 +59,16 @@ async fn run_cluster(rng_stream: u64, changes_max: u64) -> u64 {
     }
     let mut probe = AvailabilityProbe::start(&cluster).await;
     let mut rng = TestRng::new(cluster.seed, u64::MAX - rng_stream);
-    let started = Arc::new(AtomicUsize::new(0));
-    let purchases = start_purchases(checkout, products.clone(), Arc::clone(&started));
+    let customer_count = Arc::new(AtomicUsize::new(0));
+    let purchases = start_purchases(checkout, products.clone(), Arc::clone(&customer_count));
 
     let (mut spare_nodes, mut changes) = (SPARE_NODES, 0);
     while changes < changes_max && !spare_nodes.is_empty() {
-        let goal = started.load(Relaxed) + 2 * CUSTOMERS_AT_ONCE;
-        until("purchases continue", TIMEOUT, || std::future::ready(started.load(Relaxed) >= goal)).await;
+        let goal = customer_count.load(Relaxed) + 2 * CONCURRENT_CUSTOMERS;
+        wait_until("purchases continue", TIMEOUT, || {
+            std::future::ready(customer_count.load(Relaxed) >= goal)
+        })
+        .await;
         let size = cluster.api.client.members().len();
         // Growing and shrinking mostly alternate, so that the shortest run does both.
         if size == NODES_MIN || (size < NODES_MAX && changes % 2 == 0) {
@@ -84,38 +87,39 @@ async fn run_cluster(rng_stream: u64, changes_max: u64) -> u64 {
     provider.assert_no_violations(&unknown_outcomes(&records));
     provider.wait_until_settled().await;
     let products: Vec<&str> = products.iter().map(String::as_str).collect();
-    check_settled(&cluster, &provider, &products, &records).await;
+    check_settled_payments(&cluster, &provider, &products, &records).await;
     check_order_events(&cluster, &records).await;
     changes
 }
 
-/// Buys `products` in turn until it is stopped. `started` counts the customers.
+/// Buys `products` in turn until it is stopped. `customer_count` counts the customers.
 fn start_purchases(
-    checkout: Checkout,
+    checkout: CheckoutClient,
     products: Vec<String>,
-    started: Arc<AtomicUsize>,
+    customer_count: Arc<AtomicUsize>,
 ) -> BackgroundTask<Vec<AttemptRecord>> {
     BackgroundTask::spawn(|stop| async move {
         let buy_repeatedly = |_| async {
             let mut records = Vec::new();
             while !stop.is_set() {
-                let number = started.fetch_add(1, Relaxed);
-                let customer = Customer::new(&products[number % products.len()], number, &[Card::GOOD]);
-                let customer = if number.is_multiple_of(2) { customer.single_request() } else { customer };
+                let number = customer_count.fetch_add(1, Relaxed);
+                let customer = Customer::new(&products[number % products.len()], number, &[TestCard::GOOD]);
+                let customer =
+                    if number.is_multiple_of(2) { customer.with_single_request() } else { customer };
                 records.push(checkout.run(&customer, number as u64).await);
             }
             records
         };
-        join_all((0..CUSTOMERS_AT_ONCE).map(buy_repeatedly)).await.concat()
+        join_all((0..CONCURRENT_CUSTOMERS).map(buy_repeatedly)).await.concat()
     })
 }
 
 async fn grow(cluster: &mut Cluster, probe: &mut AvailabilityProbe, rng: &mut TestRng, added: &[u64]) {
-    cluster.start_joining(added, Role::Storage).await;
-    cluster.start_adding(added).await;
+    cluster.start_joining(added, NodeRole::Storage).await;
+    cluster.start_adding_nodes(added).await;
     kill_and_restart(cluster, probe, rng).await;
     cluster.api.client.set_members([cluster.api.client.members().as_slice(), added].concat());
-    cluster.wait_until_changed().await;
+    cluster.wait_for_cluster_change().await;
 }
 
 async fn shrink(cluster: &mut Cluster, probe: &mut AvailabilityProbe, rng: &mut TestRng) {
@@ -126,9 +130,9 @@ async fn shrink(cluster: &mut Cluster, probe: &mut AvailabilityProbe, rng: &mut 
     if is_lost {
         cluster.kill(&[removed]);
     }
-    cluster.start_change(json!({ "type": "remove_node", "node": removed })).await;
+    cluster.start_cluster_change(json!({ "type": "remove_node", "node": removed })).await;
     kill_and_restart(cluster, probe, rng).await;
-    cluster.wait_until_changed().await;
+    cluster.wait_for_cluster_change().await;
     if !is_lost {
         let status = cluster.node(removed).wait_for_exit().await;
         assert_eq!(status.code(), Some(1), "node {removed} should exit after its removal: {status}");
@@ -155,7 +159,7 @@ async fn check_order_events(cluster: &Cluster, records: &[AttemptRecord]) {
     let orders: Vec<&str> = records.iter().filter_map(AttemptRecord::order).collect();
     assert!(!orders.is_empty(), "nothing was sold");
     for node in cluster.api.client.members() {
-        until_empty(&format!("node {node} serves an event for these orders"), TIMEOUT, || async {
+        wait_until_empty(&format!("node {node} serves an event for these orders"), TIMEOUT, || async {
             let events = cluster.events(node).await.unwrap_or_default();
             let ids: BTreeSet<&str> =
                 events.iter().filter_map(|event| event["data"]["id"].as_str()).collect();

@@ -5,10 +5,10 @@
 
 use std::time::Duration;
 
-use cluster::invariants::{check_replays, check_state};
+use cluster::invariants::{check_cluster_state, check_idempotent_replays};
 use cluster::{
-    AttemptRecord, AvailabilityProbe, BuyerLoad, Cluster, KillCycle, KillTarget, LoadProfile, Product,
-    Settings, TestRng, count_ambiguous, count_granted, env_number, short_or_full,
+    AttemptRecord, AvailabilityProbe, BuyerLoad, Cluster, ClusterSettings, KillCycle, KillTarget,
+    LoadProfile, Product, TestRng, count_ambiguous, count_granted, env_number, short_or_full,
 };
 
 /// Units per product.
@@ -17,15 +17,15 @@ const STOCK: u64 = 60;
 const KILLS_PER_ROUND: u64 = 5;
 /// Default number of kills, which `FLASHSALE_KILLS` overrides. A short run stops after `SHORT_RUN_KILLS` if a
 /// kill has interrupted a request.
-const KILLS: u64 = 10;
+const DEFAULT_KILLS: u64 = 10;
 const SHORT_RUN_KILLS: u64 = 3;
 
 #[tokio::test]
 async fn invariants_hold_under_random_kills() {
     let kills = env_number("FLASHSALE_KILLS");
     let (kills_min, kills_max) =
-        (kills.unwrap_or(short_or_full(SHORT_RUN_KILLS, KILLS)), kills.unwrap_or(KILLS));
-    let mut cluster = Cluster::start(Settings::small()).await;
+        (kills.unwrap_or(short_or_full(SHORT_RUN_KILLS, DEFAULT_KILLS)), kills.unwrap_or(DEFAULT_KILLS));
+    let mut cluster = Cluster::start(ClusterSettings::with_small_log()).await;
     let mut rng = TestRng::new(cluster.seed, u64::MAX);
     let mut probe = AvailabilityProbe::start(&cluster).await;
     let (mut all_records, mut kills_done) = (Vec::new(), 0);
@@ -33,7 +33,7 @@ async fn invariants_hold_under_random_kills() {
         let goal = if kills_done < kills_min { kills_min } else { kills_max };
         let count = KILLS_PER_ROUND.min(goal - kills_done);
         let records = run_round(&mut cluster, &mut probe, &mut rng, kills_done, count).await;
-        check_state(&cluster, &records).await;
+        check_cluster_state(&cluster, &records).await;
         all_records.extend(records);
         kills_done += count;
         let (attempts, granted) = (all_records.len(), count_granted(&all_records));
@@ -44,9 +44,9 @@ async fn invariants_hold_under_random_kills() {
     }
     if kills_done > kills_min.min(KILLS_PER_ROUND) {
         // Writes acknowledged in earlier rounds must have survived all later kills.
-        check_state(&cluster, &all_records).await;
+        check_cluster_state(&cluster, &all_records).await;
     }
-    check_replays(&cluster, &all_records).await;
+    check_idempotent_replays(&cluster, &all_records).await;
     assert!(count_ambiguous(&all_records) > 0, "no kill interrupted a request");
 }
 
@@ -63,7 +63,7 @@ async fn run_round(
     let load = BuyerLoad::start_sampled(cluster, product, profile).await;
     for _ in 0..count {
         load.wait_for_grants(1).await;
-        KillCycle::run(cluster, probe, rng, &load.product(), KillTarget::Random).await;
+        KillCycle::run(cluster, probe, rng, &load.current_product(), KillTarget::Random).await;
     }
     load.stop().await
 }

@@ -5,7 +5,7 @@
 //! the number of clusters. Tests that repeat a fault or run for a set time are shortened unless
 //! `FLASHSALE_FULL=1` is set.
 
-mod access;
+mod fair_access;
 mod faults;
 mod growth;
 mod kills;

@@ -2,11 +2,11 @@
 
 use std::time::{Duration, Instant};
 
-use cluster::invariants::{check_all, grant_order};
+use cluster::invariants::{check_all_invariants, grant_order};
 use cluster::{
-    Api, AttemptRecord, AvailabilityProbe, BuyerLoad, Cluster, ClusterClient, LinkState, LoadProfile,
-    Product, ReserveAttempt, Settings, TestRng, assert_no_violations, count_granted, let_time_pass,
-    run_attempt, shard_of, short_or_full, until,
+    Api, AttemptRecord, AvailabilityProbe, BuyerLoad, Cluster, ClusterClient, ClusterSettings, LinkState,
+    LoadProfile, Product, ReserveAttempt, TestRng, assert_no_violations, count_granted, let_time_pass,
+    run_attempt, shard_of, short_or_full, wait_until,
 };
 use tokio::task::JoinSet;
 
@@ -24,10 +24,10 @@ const PINNED_BUYERS: u64 = 8;
 /// Two nodes cannot reach each other, but both can reach the third.
 #[tokio::test]
 async fn cluster_stays_available_in_bridge_partition() {
-    let mut sale = PartitionSale::start().await;
+    let mut sale = NetworkFaultFixture::start().await;
     for link_state in [LinkState::Blackhole, LinkState::Disconnected] {
         let leader = sale.leader().await;
-        let [one, other] = sale.cluster.others(leader);
+        let [one, other] = sale.cluster.other_nodes(leader);
         // First separate the two followers, so that the leader is the bridge. Then separate the leader from a
         // follower.
         for (left, right) in [(one, other), (leader, other)] {
@@ -37,19 +37,19 @@ async fn cluster_stays_available_in_bridge_partition() {
             sale.heal().await;
         }
     }
-    sale.finish(Vec::new()).await;
+    sale.sell_out_and_check(Vec::new()).await;
 }
 
 #[tokio::test]
 async fn isolated_leader_serves_nothing_while_others_keep_selling() {
-    let mut sale = PartitionSale::start().await;
+    let mut sale = NetworkFaultFixture::start().await;
     let mut extra_records = Vec::new();
     for (number, link_state) in (0..).zip([LinkState::Blackhole, LinkState::Disconnected]) {
         let leader = sale.leader().await;
         sale.cluster.set_node_links(leader, link_state);
         let pinned = start_pinned_buyers(&sale.cluster, leader, number);
         sale.assert_recovers().await;
-        sale.cluster.leader_among(shard_of(PRODUCT), &sale.cluster.others(leader)).await;
+        sale.cluster.leader_among(shard_of(PRODUCT), &sale.cluster.other_nodes(leader)).await;
         sale.wait_for_progress().await;
         let healed_at = Instant::now();
         sale.heal().await;
@@ -60,16 +60,16 @@ async fn isolated_leader_serves_nothing_while_others_keep_selling() {
         }
         sale.wait_for_progress().await;
     }
-    sale.finish(extra_records).await;
+    sale.sell_out_and_check(extra_records).await;
 }
 
 #[tokio::test]
 async fn isolated_follower_rejoins_without_election() {
-    let mut sale = PartitionSale::start_with(Settings::exclusive()).await;
+    let mut sale = NetworkFaultFixture::start_with(ClusterSettings::whole_machine()).await;
     for link_state in [LinkState::Blackhole, LinkState::Disconnected] {
         let leader = sale.leader().await;
         let term = sale.term(leader).await;
-        let follower = sale.cluster.others(leader)[0];
+        let follower = sale.cluster.other_nodes(leader)[0];
         sale.cluster.set_node_links(follower, link_state);
         sale.assert_recovers().await;
         let_time_pass(ISOLATION_TIME).await;
@@ -78,12 +78,12 @@ async fn isolated_follower_rejoins_without_election() {
         sale.wait_for_progress().await;
         assert_eq!(sale.term(leader).await, term, "the rejoining follower must not force an election");
     }
-    sale.finish(Vec::new()).await;
+    sale.sell_out_and_check(Vec::new()).await;
 }
 
 #[tokio::test]
 async fn invariants_hold_under_delay_loss_and_resets() {
-    let mut sale = PartitionSale::start().await;
+    let mut sale = NetworkFaultFixture::start().await;
     // Each link state comes with the totals of delayed chunks and reset connections to wait for.
     for (link_state, delayed_min, resets_min) in [
         (LinkState::Delayed(Duration::from_millis(60)), 0, 0),
@@ -98,18 +98,19 @@ async fn invariants_hold_under_delay_loss_and_resets() {
             let (delayed, resets) = sale.cluster.link_fault_counts();
             delayed >= delayed_min && resets >= resets_min
         };
-        until(&format!("{link_state:?} has injected enough faults"), FAULT_TIMEOUT, has_enough_faults).await;
+        wait_until(&format!("{link_state:?} has injected enough faults"), FAULT_TIMEOUT, has_enough_faults)
+            .await;
         sale.heal().await;
     }
-    sale.finish(Vec::new()).await;
+    sale.sell_out_and_check(Vec::new()).await;
 }
 
 #[tokio::test]
 async fn acknowledged_writes_survive_partition_with_restart() {
-    let mut sale = PartitionSale::start().await;
+    let mut sale = NetworkFaultFixture::start().await;
     for link_state in [LinkState::Blackhole, LinkState::Disconnected] {
         let leader = sale.leader().await;
-        let [isolated, restarted] = sale.cluster.others(leader);
+        let [isolated, restarted] = sale.cluster.other_nodes(leader);
         sale.cluster.set_node_links(isolated, link_state);
         sale.wait_for_progress().await;
         sale.cluster.kill(&[restarted]);
@@ -125,12 +126,12 @@ async fn acknowledged_writes_survive_partition_with_restart() {
         sale.heal().await;
         sale.wait_for_progress().await;
     }
-    sale.finish(Vec::new()).await;
+    sale.sell_out_and_check(Vec::new()).await;
 }
 
 #[tokio::test]
 async fn leadership_transfers_under_load_on_slow_links() {
-    let mut sale = PartitionSale::start().await;
+    let mut sale = NetworkFaultFixture::start().await;
     sale.cluster.set_all_links(LinkState::Delayed(Duration::from_millis(20)));
     for _ in 0..short_or_full(1, 2) {
         let leader = sale.leader().await;
@@ -142,7 +143,7 @@ async fn leadership_transfers_under_load_on_slow_links() {
         sale.wait_for_progress().await;
     }
     sale.heal().await;
-    sale.finish(Vec::new()).await;
+    sale.sell_out_and_check(Vec::new()).await;
 }
 
 #[tokio::test]
@@ -157,12 +158,12 @@ async fn followers_with_broken_links_to_leader_do_not_disrupt() {
 
 /// Breaks one of the two links between the leader and each follower. `link` returns its source and destination.
 async fn break_links(link: fn(u64, u64) -> (u64, u64)) {
-    let mut sale = PartitionSale::start().await;
+    let mut sale = NetworkFaultFixture::start().await;
     // With `OneWay`, the source's requests arrive but it gets no responses. With the other states, it cannot
     // send at all.
     for link_state in [LinkState::Blackhole, LinkState::OneWay, LinkState::Disconnected] {
         let leader = sale.leader().await;
-        for follower in sale.cluster.others(leader) {
+        for follower in sale.cluster.other_nodes(leader) {
             let (from, to) = link(leader, follower);
             sale.cluster.set_link(from, to, link_state);
         }
@@ -171,7 +172,7 @@ async fn break_links(link: fn(u64, u64) -> (u64, u64)) {
         sale.heal().await;
         sale.wait_for_progress().await;
     }
-    sale.finish(Vec::new()).await;
+    sale.sell_out_and_check(Vec::new()).await;
 }
 
 /// Starts buyers that never fail over. Each retries one reservation request on `node` with the same
@@ -190,19 +191,19 @@ fn start_pinned_buyers(cluster: &Cluster, node: u64, round: u64) -> JoinSet<Atte
 }
 
 /// A sale on a cluster with network proxies.
-struct PartitionSale {
+struct NetworkFaultFixture {
     cluster: Cluster,
     probe: AvailabilityProbe,
     load: BuyerLoad,
 }
 
-impl PartitionSale {
+impl NetworkFaultFixture {
     /// Starts the sale and waits for the first grants.
-    async fn start() -> PartitionSale {
-        PartitionSale::start_with(Settings::light()).await
+    async fn start() -> NetworkFaultFixture {
+        NetworkFaultFixture::start_with(ClusterSettings::light_load()).await
     }
 
-    async fn start_with(settings: Settings) -> PartitionSale {
+    async fn start_with(settings: ClusterSettings) -> NetworkFaultFixture {
         let cluster = Cluster::start_with_proxies(settings).await;
         let probe = AvailabilityProbe::start(&cluster).await;
         // The short timeout makes buyers retry elsewhere when a node is isolated. No units are released, so
@@ -210,9 +211,9 @@ impl PartitionSale {
         let timeout = Duration::from_millis(700);
         let pause = Duration::from_millis(100);
         let slow_profile = LoadProfile { buyers: 8, timeout, pause, ..LoadProfile::default() };
-        let profile = LoadProfile { cancel_percent: 0, restock: false, ..slow_profile };
+        let profile = LoadProfile { cancel_percent: 0, replaces_sold_out_product: false, ..slow_profile };
         let load = BuyerLoad::start_sampled(&cluster, Product::new(PRODUCT, STOCK), profile).await;
-        let sale = PartitionSale { cluster, probe, load };
+        let sale = NetworkFaultFixture { cluster, probe, load };
         sale.wait_for_progress().await;
         sale
     }
@@ -245,14 +246,14 @@ impl PartitionSale {
 
     /// Sells the remaining stock and checks all invariants. `extra_records` are reservation requests made
     /// outside the load generator.
-    async fn finish(self, extra_records: Vec<AttemptRecord>) {
-        let PartitionSale { mut cluster, load, .. } = self;
+    async fn sell_out_and_check(self, extra_records: Vec<AttemptRecord>) {
+        let NetworkFaultFixture { mut cluster, load, .. } = self;
         cluster.wait_until_ready().await;
         load.disable_pauses();
         load.wait_for_total_grants(STOCK - count_granted(&extra_records)).await;
         let mut records = load.stop().await;
         records.extend(extra_records);
-        check_all(&cluster, &records).await;
+        check_all_invariants(&cluster, &records).await;
         assert_no_violations(&grant_order::violations(&records));
     }
 }

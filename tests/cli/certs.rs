@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use tempfile::TempDir;
 
-use crate::runner::{CliOutput, assert_usage_error, flashsale, path_str};
+use crate::runner::{CliOutput, assert_usage_error, path_str, run_flashsale};
 
 /// A cluster with non-loopback addresses whose admin token comes from the environment.
 const CONFIG: &str = r#"[cluster]
@@ -44,27 +44,27 @@ impl CertsFixture {
         CertsFixture { dir, config }
     }
 
-    fn file(&self, name: &str) -> PathBuf {
+    fn tls_file_path(&self, name: &str) -> PathBuf {
         self.dir.path().join("tls").join(name)
     }
 
     fn read(&self, name: &str) -> String {
-        std::fs::read_to_string(self.file(name)).expect("read certificate file")
+        std::fs::read_to_string(self.tls_file_path(name)).expect("read certificate file")
     }
 
-    fn certs(&self, args: &[&str]) -> CliOutput {
-        flashsale(&[&["certs", "--config", path_str(&self.config)], args].concat(), &[])
+    fn run_certs(&self, args: &[&str]) -> CliOutput {
+        run_flashsale(&[&["certs", "--config", path_str(&self.config)], args].concat(), &[])
     }
 
     #[track_caller]
     fn issue(&self, args: &[&str]) -> String {
-        let run = self.certs(args);
+        let run = self.run_certs(args);
         assert_eq!((run.status, run.stderr.as_str()), (0, ""));
         run.stdout
     }
 
-    fn check(&self, args: &[&str]) -> CliOutput {
-        flashsale(&[&["config", "check", "--config", path_str(&self.config)], args].concat(), ADMIN_ENV)
+    fn run_config_check(&self, args: &[&str]) -> CliOutput {
+        run_flashsale(&[&["config", "check", "--config", path_str(&self.config)], args].concat(), ADMIN_ENV)
     }
 }
 
@@ -82,15 +82,15 @@ fn issues_ca_and_node_certificates() {
     let stdout = fixture.issue(&["--name", "shop.example.net"]);
     for expected in [
         "flashsale://shop/node/1, node-1.example.net, 192.0.2.1, shop.example.net, localhost",
-        &format!("copy to node 2: {} ", path_str(&fixture.file("ca.crt"))),
+        &format!("copy to node 2: {} ", path_str(&fixture.tls_file_path("ca.crt"))),
         "ca.key, keep it safe and do not copy it to any node",
     ] {
         assert!(stdout.contains(expected), "`{expected}` is not in: {stdout}");
     }
     for key in ["ca.key", "node-1.key", "node-2.key", "node-3.key"] {
-        assert!(is_private(&fixture.file(key)), "{key}");
+        assert!(is_private(&fixture.tls_file_path(key)), "{key}");
     }
-    let run = fixture.check(&["--node", "2"]);
+    let run = fixture.run_config_check(&["--node", "2"]);
     assert_eq!(run.status, 0, "{}", run.stderr);
     assert!(run.stdout.contains("node 2 presents to nodes and clients"), "{}", run.stdout);
     assert!(!run.stdout.contains("warning"), "{}", run.stdout);
@@ -101,10 +101,10 @@ fn existing_files_are_replaced_only_on_request() {
     let fixture = CertsFixture::new();
     fixture.issue(&["--node", "1", "--node", "2"]);
     let (ca, original) = (fixture.read("ca.crt"), fixture.read("node-1.crt"));
-    assert!(!fixture.file("node-3.crt").exists());
+    assert!(!fixture.tls_file_path("node-3.crt").exists());
     fixture.issue(&[]);
     assert_eq!((fixture.read("ca.crt"), fixture.read("node-1.crt")), (ca.clone(), original.clone()));
-    assert!(fixture.file("node-3.crt").exists(), "the missing certificate should be created");
+    assert!(fixture.tls_file_path("node-3.crt").exists(), "the missing certificate should be created");
 
     fixture.issue(&["--renew", "--node", "1"]);
     let renewed = fixture.read("node-1.crt");
@@ -113,18 +113,18 @@ fn existing_files_are_replaced_only_on_request() {
     fixture.issue(&["--new-ca"]);
     let bundle = fixture.read("ca.crt");
     assert!(certificate_count(&bundle) == 2 && bundle.contains(&ca) && fixture.read("node-1.crt") == renewed);
-    assert_eq!(fixture.check(&["--node", "1"]).status, 0);
-    assert_usage_error(&fixture.certs(&["--drop-old-ca"]), &["node-1.crt", "run --renew first"]);
+    assert_eq!(fixture.run_config_check(&["--node", "1"]).status, 0);
+    assert_usage_error(&fixture.run_certs(&["--drop-old-ca"]), &["node-1.crt", "run --renew first"]);
     assert_eq!(fixture.read("ca.crt"), bundle);
     assert_usage_error(
-        &fixture.certs(&["--name", "sale.example"]),
+        &fixture.run_certs(&["--name", "sale.example"]),
         &["node-1.crt", "sale.example", "--renew"],
     );
     fixture.issue(&["--renew"]);
     fixture.issue(&["--drop-old-ca"]);
     let new_ca = fixture.read("ca.crt");
     assert!(certificate_count(&new_ca) == 1 && !new_ca.contains(&ca));
-    assert!(is_private(&fixture.file("ca.key")));
+    assert!(is_private(&fixture.tls_file_path("ca.key")));
     fixture.issue(&["--json"]);
 }
 
@@ -132,30 +132,38 @@ fn existing_files_are_replaced_only_on_request() {
 fn renewal_requires_ca_key() {
     let fixture = CertsFixture::new();
     fixture.issue(&[]);
-    std::fs::remove_file(fixture.file("ca.key")).expect("remove CA key");
-    assert_usage_error(&fixture.certs(&["--renew"]), &["ca.crt exists", "ca.key does not"]);
+    std::fs::remove_file(fixture.tls_file_path("ca.key")).expect("remove CA key");
+    assert_usage_error(&fixture.run_certs(&["--renew"]), &["ca.crt exists", "ca.key does not"]);
 }
 
 #[test]
 fn config_check_reports_certificate_problems() {
     let fixture = CertsFixture::new();
-    let run = fixture.check(&[]);
+    let run = fixture.run_config_check(&[]);
     assert!(run.status == 0 && run.stdout.contains("create them with `flashsale certs`"), "{}", run.stdout);
-    assert_usage_error(&fixture.check(&["--node", "1"]), &["node-1.crt", "create it with `flashsale certs`"]);
+    assert_usage_error(
+        &fixture.run_config_check(&["--node", "1"]),
+        &["node-1.crt", "create it with `flashsale certs`"],
+    );
 
     fixture.issue(&["--days", "20"]);
-    let run = fixture.check(&["--node", "1"]);
+    let run = fixture.run_config_check(&["--node", "1"]);
     assert!(run.status == 0 && run.stdout.contains("expires in 19 days"), "{}", run.stdout);
 
-    std::fs::copy(fixture.file("node-2.key"), fixture.file("node-1.key")).expect("copy file");
-    assert_usage_error(&fixture.check(&["--node", "1"]), &["node-1.crt", "invalid certificate or key"]);
-    std::fs::copy(fixture.file("node-2.crt"), fixture.file("node-1.crt")).expect("copy file");
+    std::fs::copy(fixture.tls_file_path("node-2.key"), fixture.tls_file_path("node-1.key"))
+        .expect("copy file");
     assert_usage_error(
-        &fixture.check(&["--node", "1"]),
+        &fixture.run_config_check(&["--node", "1"]),
+        &["node-1.crt", "invalid certificate or key"],
+    );
+    std::fs::copy(fixture.tls_file_path("node-2.crt"), fixture.tls_file_path("node-1.crt"))
+        .expect("copy file");
+    assert_usage_error(
+        &fixture.run_config_check(&["--node", "1"]),
         &["node-1.crt", "must include flashsale://shop/node/1"],
     );
-    std::fs::write(fixture.file("ca.crt"), "nothing").expect("write file");
-    assert_usage_error(&fixture.check(&["--node", "2"]), &["ca.crt", "no PEM certificate found"]);
+    std::fs::write(fixture.tls_file_path("ca.crt"), "nothing").expect("write file");
+    assert_usage_error(&fixture.run_config_check(&["--node", "2"]), &["ca.crt", "no PEM certificate found"]);
 }
 
 #[test]
@@ -173,7 +181,7 @@ fn compose_secrets_and_config_are_valid() {
     let created = std::process::Command::new(script).env("PATH", path).output().expect("run script");
     assert!(created.status.success(), "{created:?}");
     for node in ["1", "2", "3"] {
-        let run = flashsale(&["config", "check", "--config", path_str(&file), "--node", node], &[]);
+        let run = run_flashsale(&["config", "check", "--config", path_str(&file), "--node", node], &[]);
         assert!(run.status == 0 && !run.stdout.contains("warning: "), "{}{}", run.stdout, run.stderr);
     }
 }
@@ -189,6 +197,6 @@ fn kubernetes_config_is_valid() {
     for (role, token) in [("admin", "0123456789abcdef"), ("service", "fedcba9876543210")] {
         std::fs::write(dir.path().join(role), token).expect("write file");
     }
-    let run = flashsale(&["config", "check", "--config", path_str(&file)], &[]);
+    let run = run_flashsale(&["config", "check", "--config", path_str(&file)], &[]);
     assert_eq!(run.status, 0, "{}", run.stderr);
 }

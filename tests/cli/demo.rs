@@ -9,11 +9,11 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
 
-use crate::runner::flashsale;
+use crate::runner::run_flashsale;
 
 /// Runs a demo that must pass, and returns its report.
-fn demo(mode: &str) -> Value {
-    let run = flashsale(&["demo", "--access", mode, "--stock", "20", "--buyers", "200", "--json"], &[]);
+fn run_demo(mode: &str) -> Value {
+    let run = run_flashsale(&["demo", "--access", mode, "--stock", "20", "--buyers", "200", "--json"], &[]);
     run.assert_success();
     let report = run.json();
     assert_eq!(json!([report["sold"], report["leader_kills"], report["audit"]["ok"]]), json!([20, 1, true]));
@@ -25,14 +25,14 @@ fn demo(mode: &str) -> Value {
 
 #[test]
 fn queue_admits_buyers_until_the_stock_is_sold() {
-    let access = &demo("queue")["access"];
+    let access = &run_demo("queue")["access"];
     assert_eq!(access["joined"], 200);
     assert!(access["selected"].as_u64() >= Some(20), "{access}");
 }
 
 #[test]
 fn draw_offers_the_units_of_failed_payments_to_losers() {
-    let access = &demo("draw")["access"];
+    let access = &run_demo("draw")["access"];
     assert_eq!(access["selected"], 20);
     assert!(access["offers"].as_u64() >= Some(2), "{access}");
 }
@@ -40,7 +40,7 @@ fn draw_offers_the_units_of_failed_payments_to_losers() {
 #[test]
 fn batched_open_loop_sells_out_across_a_leader_kill() {
     let args = ["demo", "--batch", "--rate", "5000", "--stock", "40", "--buyers", "2000", "--json"];
-    let run = flashsale(&args, &[]);
+    let run = run_flashsale(&args, &[]);
     run.assert_success();
     let report = run.json();
     assert_eq!(json!([report["sold"], report["leader_kills"], report["unknown"]]), json!([40, 1, 0]));
@@ -52,12 +52,12 @@ fn batched_open_loop_sells_out_across_a_leader_kill() {
 #[test]
 fn portable_platform_survives_the_leader_kill() {
     let args = ["demo", "--stock", "20", "--buyers", "200", "--json"];
-    let run = flashsale(&args, &[("FLASHSALE_PLATFORM", "portable")]);
+    let run = run_flashsale(&args, &[("FLASHSALE_PLATFORM", "portable")]);
     run.assert_success();
     let report = run.json();
     assert_eq!(json!([report["sold"], report["leader_kills"], report["audit"]["ok"]]), json!([20, 1, true]));
     assert!(run.stderr.contains("the portable platform implementation"), "{}", run.stderr);
-    let misspelled = flashsale(&args, &[("FLASHSALE_PLATFORM", "portabel")]);
+    let misspelled = run_flashsale(&args, &[("FLASHSALE_PLATFORM", "portabel")]);
     misspelled.assert_one_line_error(2, &["FLASHSALE_PLATFORM", "portabel", "`portable`"]);
 }
 

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use axum::routing::post;
 use axum::{Json, Router};
 use cluster::{
-    ADMIN_TOKEN, ApiRequest, CliOutput, Cluster, NODES, Product, ProviderSimulator, RunningCommand, Settings,
-    binary,
+    ADMIN_TOKEN, ApiRequest, CliOutput, Cluster, ClusterSettings, NODES, Product, ProviderSimulator,
+    RunningCommand, flashsale_binary,
 };
 use reqwest::Method;
 use rustix::process::{Pid, Signal, kill_process};
@@ -22,7 +22,7 @@ const STOCK: u64 = 40;
 
 /// Runs `flashsale rehearse` against all nodes.
 async fn rehearse(cluster: &Cluster, args: &str) -> CliOutput {
-    cluster.cli(&cluster.running_nodes(), &format!("rehearse {args}")).await
+    cluster.run_cli(&cluster.running_nodes(), &format!("rehearse {args}")).await
 }
 
 fn parse_report(run: &CliOutput) -> Value {
@@ -54,7 +54,7 @@ const REPORT_FIELDS: [&str; 18] = [
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn paid_run_sells_out_and_passes_audit() {
-    let mut cluster = Cluster::prepare(Settings::with_provider());
+    let mut cluster = Cluster::prepare(ClusterSettings::with_provider());
     let provider = ProviderSimulator::start(&cluster, "").await;
     cluster.start_all().await;
     cluster.api.put_product(&Product::new("shoe", STOCK).with_provider_payment()).await;
@@ -83,7 +83,7 @@ async fn paid_run_sells_out_and_passes_audit() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn supports_separate_admin_listener() {
-    let mut cluster = Cluster::prepare(Settings::light());
+    let mut cluster = Cluster::prepare(ClusterSettings::light_load());
     // The harness's usual ports become the admin listeners, and buyers use separate ports.
     let urls = NODES.map(|node| format!("http://{}", cluster.ports.http(node + 3))).join(" ");
     for node in NODES {
@@ -93,7 +93,7 @@ async fn supports_separate_admin_listener() {
     }
     cluster.start_all().await;
     cluster.api.put_product(&Product::new("shoe", STOCK)).await;
-    let mut command = cluster.command(binary(), &NODES);
+    let mut command = cluster.command(flashsale_binary(), &NODES);
     command.args("rehearse --product shoe --rate 100 --duration 1 --buyers-url".split(' ')).arg(urls);
     let run = RunningCommand::spawn(&mut command).wait().await;
     run.assert_success();
@@ -102,7 +102,7 @@ async fn supports_separate_admin_listener() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unpaid_run_cancels_all_holds() {
-    let cluster = Cluster::start(Settings::light()).await;
+    let cluster = Cluster::start(ClusterSettings::light_load()).await;
     cluster.api.put_product(&Product::new("shoe", STOCK)).await;
     let run = rehearse(&cluster, "--product shoe --buyers 10 --rate 100 --duration 1").await;
     run.assert_success();
@@ -138,7 +138,7 @@ async fn start_proxy(cluster: &Cluster, router: Router) -> String {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn batched_attempts_are_retried_with_their_keys_and_timed_from_arrival() {
     const ROUTE: &str = "/v1/reservations/batch";
-    let cluster = Cluster::start(Settings { nodes: 1, ..Settings::light() }).await;
+    let cluster = Cluster::start(ClusterSettings { nodes: 1, ..ClusterSettings::light_load() }).await;
     cluster.api.put_product(&Product::new("shoe", STOCK)).await;
     let http = cluster::http_client_builder().build().expect("a client");
     let route_url = format!("http://{}{ROUTE}", cluster.ports.http(1));
@@ -182,7 +182,7 @@ async fn batched_attempts_are_retried_with_their_keys_and_timed_from_arrival() {
 
 #[tokio::test]
 async fn terminal_shows_live_progress() {
-    let cluster = Cluster::start(Settings::light()).await;
+    let cluster = Cluster::start(ClusterSettings::light_load()).await;
     cluster.api.put_product(&Product::new("shoe", STOCK)).await;
     let flashsale = env!("CARGO_BIN_EXE_flashsale");
     // `script` provides a pseudo-terminal and captures its output.
@@ -202,8 +202,8 @@ async fn terminal_shows_live_progress() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn copy_of_scheduled_product_is_archived_even_after_ctrl_c() {
-    let cluster = Cluster::start(Settings { nodes: 1, ..Settings::light() }).await;
-    let send = async |request: ApiRequest| cluster.api.call(1, &request.admin()).await.body;
+    let cluster = Cluster::start(ClusterSettings { nodes: 1, ..ClusterSettings::light_load() }).await;
+    let send = async |request: ApiRequest| cluster.api.call(1, &request.with_admin_token()).await.body;
     let product = json!({
         "name": "Shoe", "price": {"amount": 900, "currency": "eur"}, "stock": STOCK, "payment": "none",
         "max_per_buyer": 3, "max_per_buyer_in_group": 2, "opens_at": "2099-01-01T00:00:00Z", "sku": "SHOE-42",
@@ -214,7 +214,7 @@ async fn copy_of_scheduled_product_is_archived_even_after_ctrl_c() {
     assert_eq!(report["granted"], 20, "the group limit applies to the copy: {report}");
     assert_usage_error(&rehearse(&cluster, &format!("{args} 2h")).await, &["1s to 1h"]);
 
-    let mut command = tokio::process::Command::from(cluster.command(binary(), &[1]));
+    let mut command = tokio::process::Command::from(cluster.command(flashsale_binary(), &[1]));
     command.arg("rehearse").args(args.split(' ')).arg("10m");
     let mut child = command
         .stdout(Stdio::null())

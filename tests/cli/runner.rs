@@ -6,7 +6,7 @@ use std::process::Command;
 pub(crate) use cluster::CliOutput;
 
 /// Runs the binary with only `env` in its environment.
-pub(crate) fn flashsale(args: &[&str], env: &[(&str, &str)]) -> CliOutput {
+pub(crate) fn run_flashsale(args: &[&str], env: &[(&str, &str)]) -> CliOutput {
     let mut command = Command::new(env!("CARGO_BIN_EXE_flashsale"));
     command.args(args).env_clear().envs(env.iter().copied()).output().expect("run flashsale").into()
 }

@@ -70,7 +70,7 @@ impl Drop for SimulatorProcess {
     }
 }
 
-fn frozen_at(now_ms: i64) -> Value {
+fn frozen_clock_json(now_ms: i64) -> Value {
     json!({ "now_ms": now_ms, "virtual": true })
 }
 
@@ -78,16 +78,16 @@ fn frozen_at(now_ms: i64) -> Value {
 async fn virtual_clock_moves_only_when_advanced() {
     let data = tempfile::tempdir().expect("create temp dir");
     let simulator = SimulatorProcess::start(data.path(), &["--virtual-clock=2026-11-27T18:00:00Z"]);
-    assert_eq!(simulator.ready_line["clock"], frozen_at(START_MS));
+    assert_eq!(simulator.ready_line["clock"], frozen_clock_json(START_MS));
     let authorization_form = "amount=2000&currency=usd&capture_method=manual&payment_method_types[]=card\
                 &payment_method=pm_card_visa&confirm=true";
     let (status, intent) = simulator.send("/v1/payment_intents", Some(authorization_form)).await;
     assert_eq!((status, &intent["status"]), (200, &Value::from("requires_capture")), "{intent}");
     assert_eq!(intent["created"], START_MS / 1_000);
-    assert_eq!(simulator.clock().await, frozen_at(START_MS), "the clock should be frozen");
+    assert_eq!(simulator.clock().await, frozen_clock_json(START_MS), "the clock should be frozen");
 
     let (status, advanced) = simulator.send("/_simulator/clock/advance", Some("seconds=604800")).await;
-    assert_eq!((status, advanced), (200, frozen_at(START_MS + WEEK_MS)));
+    assert_eq!((status, advanced), (200, frozen_clock_json(START_MS + WEEK_MS)));
     let path = format!("/v1/payment_intents/{}", intent["id"].as_str().expect("valid id"));
     let (_, expired) = simulator.send(&path, None).await;
     assert_eq!(expired["cancellation_reason"], "expired", "{expired}");
@@ -96,7 +96,7 @@ async fn virtual_clock_moves_only_when_advanced() {
     // The authorization's expiry was recorded a week after the start, and a restarted clock never goes back
     // before the last recorded time.
     let restarted = SimulatorProcess::start(data.path(), &["--virtual-clock=2026-11-27T18:00:00Z"]);
-    assert_eq!(restarted.ready_line["clock"], frozen_at(START_MS + WEEK_MS));
+    assert_eq!(restarted.ready_line["clock"], frozen_clock_json(START_MS + WEEK_MS));
     restarted.stop();
 }
 

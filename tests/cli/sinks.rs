@@ -4,7 +4,7 @@ use std::io::Write;
 use std::net::TcpListener;
 use std::time::Duration;
 
-use cluster::{ApiRequest, Cluster, Product, Settings, until};
+use cluster::{ApiRequest, Cluster, ClusterSettings, Product, wait_until};
 use reqwest::Method;
 use serde_json::json;
 
@@ -16,7 +16,8 @@ async fn start_with_sinks() -> (Cluster, TcpListener) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("bind a free port");
     let address = listener.local_addr().expect("local address");
     let webhook_url = Some(format!("http://{address}/"));
-    let mut cluster = Cluster::prepare(Settings { nodes: 1, webhook_url, ..Settings::light() });
+    let mut cluster =
+        Cluster::prepare(ClusterSettings { nodes: 1, webhook_url, ..ClusterSettings::light_load() });
     let mut file = std::fs::File::options().append(true).open(cluster.config_path()).expect("open file");
     let url = format!("postgres://shop:hidden@{address}/shop");
     writeln!(file, "\n[[sink]]\nname = \"reports\"\ntype = \"postgres\"\nurl = \"{url}\"")
@@ -28,15 +29,17 @@ async fn start_with_sinks() -> (Cluster, TcpListener) {
 #[tokio::test]
 async fn replay_moves_the_position_that_status_shows() {
     let (cluster, _listener) = start_with_sinks().await;
-    let run = async |line: &str| cluster.cli(&[1], line).await;
+    let run = async |line: &str| cluster.run_cli(&[1], line).await;
     let lag = async || {
         let status = run("sink status --json").await.json();
         let sinks = status["sinks"].as_array().expect("JSON array");
         sinks.iter().find(|sink| sink["name"] == "shop").expect("the webhook")["lag_events"].clone()
     };
     // A replay succeeds once every shard has registered the webhook.
-    until("a replay succeeds", TIMEOUT, || async { run("sink replay shop --from now").await.status == 0 })
-        .await;
+    wait_until("a replay succeeds", TIMEOUT, || async {
+        run("sink replay shop --from now").await.status == 0
+    })
+    .await;
     cluster.api.put_product(&Product::new("shoe", 10)).await;
     assert_eq!(lag().await, 1);
     for (from, events) in [("now", 0), ("1h-ago", 1), ("now", 0), ("oldest", 1)] {
@@ -56,21 +59,23 @@ async fn rehearsal_does_not_write_to_sinks_unless_allowed() {
     let (cluster, _listener) = start_with_sinks().await;
     cluster.api.put_product(&Product::new("shoe", 10)).await;
     let line = "rehearse --product shoe --copy --rate 5 --duration 1";
-    cluster.cli(&[1], line).await.assert_one_line_error(2, &["sinks (reports)", "--allow-sinks"]);
-    let products = cluster.cli(&[1], "product list --json").await.json();
+    cluster.run_cli(&[1], line).await.assert_one_line_error(2, &["sinks (reports)", "--allow-sinks"]);
+    let products = cluster.run_cli(&[1], "product list --json").await.json();
     assert_eq!(products["data"].as_array().map(Vec::len), Some(1), "no copy was created");
-    cluster.cli(&[1], &format!("{line} --allow-sinks")).await.assert_success();
+    cluster.run_cli(&[1], &format!("{line} --allow-sinks")).await.assert_success();
 }
 
 #[tokio::test]
 async fn buyers_with_any_id_are_erased_after_the_sale() {
-    let cluster = Cluster::start(Settings { nodes: 1, ..Settings::light() }).await;
-    let run = async |line: &str| cluster.cli(&[1], line).await;
+    let cluster = Cluster::start(ClusterSettings { nodes: 1, ..ClusterSettings::light_load() }).await;
+    let run = async |line: &str| cluster.run_cli(&[1], line).await;
     cluster.api.put_product(&Product { payment_mode: "none", ..Product::new("shoe", 10) }).await;
     let buyers = ["..", "a/b?c#100%", "-x"];
     for buyer in buyers {
-        let request = ApiRequest::new(Method::POST, "/v1/products/shoe/purchases").admin().buyer(buyer);
-        let response = cluster.api.call(1, &request.key("k").body(json!({ "quantity": 1 }))).await;
+        let request =
+            ApiRequest::new(Method::POST, "/v1/products/shoe/purchases").with_admin_token().buyer(buyer);
+        let response =
+            cluster.api.call(1, &request.idempotency_key("k").body(json!({ "quantity": 1 }))).await;
         assert!(response.is_success(), "{response:?}");
     }
     run("buyer erase ..").await.assert_one_line_error(1, &["409", "running sale"]);
@@ -80,7 +85,7 @@ async fn buyers_with_any_id_are_erased_after_the_sale() {
         assert_eq!(erased.json(), json!({ "buyer_id": buyer, "erased": true }));
     }
     assert_eq!(run("buyer erase ..").await.stdout, "buyer .. is erased\n");
-    until("the orders belong to the placeholder", TIMEOUT, || async {
+    wait_until("the orders belong to the placeholder", TIMEOUT, || async {
         run("order list --json --buyer [erased]").await.json()["data"].as_array().map(Vec::len) == Some(3)
     })
     .await;

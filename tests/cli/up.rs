@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
-use crate::runner::{assert_usage_error, flashsale, path_str};
+use crate::runner::{assert_usage_error, path_str, run_flashsale};
 
 /// Time allowed for `up` to exit. It is well below the grace period after which `up` kills nodes that have
 /// not stopped.
@@ -23,7 +23,7 @@ struct UpProcess {
     /// The URL of the first node.
     url: String,
     /// The lines before `ready`.
-    startup: String,
+    startup_output: String,
 }
 
 impl UpProcess {
@@ -39,8 +39,13 @@ impl UpProcess {
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().expect("run flashsale");
         let output = BufReader::new(child.stdout.take().expect("stdout is piped"));
-        let mut up =
-            UpProcess { child, output, node_pids: Vec::new(), url: String::new(), startup: String::new() };
+        let mut up = UpProcess {
+            child,
+            output,
+            node_pids: Vec::new(),
+            url: String::new(),
+            startup_output: String::new(),
+        };
         while !up.read_startup_line() {}
         up
     }
@@ -56,7 +61,7 @@ impl UpProcess {
         if let Some(url) = line.strip_prefix("node 1  ").and_then(|rest| rest.split_whitespace().next()) {
             url.clone_into(&mut self.url);
         }
-        self.startup += &line;
+        self.startup_output += &line;
         line == "ready\n"
     }
 
@@ -173,7 +178,7 @@ fn tls_nodes_are_verified_with_generated_ca() {
     assert!(up.url.starts_with("https://127.0.0.1:"), "{}", up.url);
     let token = std::fs::read_to_string(data.join("admin.token")).expect("read admin token");
     let audit = |args: &[&str]| {
-        flashsale(&[&["audit", "--url"], args].concat(), &[("FLASHSALE_TOKEN", token.trim())])
+        run_flashsale(&[&["audit", "--url"], args].concat(), &[("FLASHSALE_TOKEN", token.trim())])
     };
     let [ca, not_a_ca] = ["ca.crt", "node-1.crt"].map(|name| data.join("tls").join(name));
     let trusted = audit(&[&up.url, "--ca", path_str(&ca)]);
@@ -186,7 +191,7 @@ fn tls_nodes_are_verified_with_generated_ca() {
 }
 
 #[test]
-fn beacon_changes_only_with_fresh() {
+fn beacon_changes_only_with_the_fresh_flag() {
     let directory = tempfile::tempdir().expect("create temp dir");
     let data = directory.path().join("data");
     let chains = [&["--nodes", "1"][..], &[], &["--nodes", "1", "--fresh"]].map(|options| {
@@ -194,14 +199,14 @@ fn beacon_changes_only_with_fresh() {
         up.signal(Signal::INT);
         assert!(up.wait_for_exit(2 * EXIT_TIMEOUT).is_some());
         let info = std::fs::read(data.join("beacon.json")).expect("read the chain file");
-        draw::Chain::from_info_json(&info).expect("a valid chain")
+        draw::BeaconChain::from_info_json(&info).expect("a valid chain")
     });
     assert_eq!(chains[0], chains[1]);
     assert_ne!(chains[1], chains[2]);
 }
 
 #[test]
-fn cluster_size_changes_only_with_fresh() {
+fn cluster_size_changes_only_with_the_fresh_flag() {
     let directory = tempfile::tempdir().expect("create temp dir");
     let data = directory.path().join("data");
     for (options, size) in [(&["--nodes", "4"][..], 4), (&["--nodes", "1", "--fresh", "--tls"], 1), (&[], 1)]
@@ -213,8 +218,9 @@ fn cluster_size_changes_only_with_fresh() {
             up.wait_for_stderr("no failover");
         }
         assert!(up.wait_for_exit(2 * EXIT_TIMEOUT).is_some_and(|status| status.success()));
-        let resize =
-            |nodes| flashsale(&["up", "--http-port", "0", "--data", path_str(&data), "--nodes", nodes], &[]);
+        let resize = |nodes| {
+            run_flashsale(&["up", "--http-port", "0", "--data", path_str(&data), "--nodes", nodes], &[])
+        };
         assert_usage_error(&resize("3"), &[&format!("a {size}-node cluster"), "--fresh", "flashsale backup"]);
     }
 }
@@ -238,7 +244,7 @@ async fn links_open_the_console_and_the_configured_sale_page() {
             .expect("a body")
     };
     for path in ["/console", "/shop/sample"] {
-        assert!(up.startup.contains(&format!("{}{path}", up.url)), "{}", up.startup);
+        assert!(up.startup_output.contains(&format!("{}{path}", up.url)), "{}", up.startup_output);
         assert!(get(path).await.contains("<script"));
     }
     let sale: Value = serde_json::from_str(&get("/v1/shop/sample").await).expect("valid JSON");
@@ -250,7 +256,7 @@ async fn links_open_the_console_and_the_configured_sale_page() {
     let env = [("FLASHSALE__AUTH__BUYERS", "service")];
     let mut up = UpProcess::start_with_env(&directory.path().join("service"), &["--nodes", "1"], &env);
     up.wait_for_stderr("the sale page is off");
-    assert!(!up.startup.contains("/shop/"), "{}", up.startup);
+    assert!(!up.startup_output.contains("/shop/"), "{}", up.startup_output);
 }
 
 #[tokio::test]
@@ -260,7 +266,7 @@ async fn provider_events_are_polled_every_few_seconds() {
     let up = UpProcess::start(&data, &["--nodes", "1"]);
     let token = std::fs::read_to_string(data.join("admin.token")).expect("read admin token");
     let http = cluster::http_client_builder().build().expect("a client");
-    cluster::until("each of the four accounts is polled twice", Duration::from_secs(30), || async {
+    cluster::wait_until("each of the four accounts is polled twice", Duration::from_secs(30), || async {
         let response = http.get(format!("{}/metrics", up.url)).bearer_auth(token.trim()).send().await;
         let metrics = response.expect("a response").text().await.expect("a body");
         let name = "flashsale_payment_event_polls_total{result=\"completed\"} ";

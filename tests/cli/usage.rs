@@ -2,7 +2,7 @@
 
 use std::net::TcpListener;
 
-use crate::runner::{assert_usage_error, flashsale, path_str};
+use crate::runner::{assert_usage_error, path_str, run_flashsale};
 
 const COMMANDS: &[&[&str]] = &[
     &[],
@@ -54,7 +54,7 @@ const COMMANDS: &[&[&str]] = &[
 #[test]
 fn every_command_has_help() {
     for command in COMMANDS {
-        let run = flashsale(&[*command, &["--help"]].concat(), &[]);
+        let run = run_flashsale(&[*command, &["--help"]].concat(), &[]);
         assert_eq!((run.status, run.stderr.as_str()), (0, ""), "{command:?}");
         assert!(run.stdout.contains("Usage: flashsale"), "{}", run.stdout);
         let option_count = run.stdout.lines().filter(|line| line.trim_start().starts_with("--")).count();
@@ -68,7 +68,7 @@ fn every_command_has_help() {
 
 #[test]
 fn simulator_help_documents_virtual_clock() {
-    let run = flashsale(&["simulator", "--help"], &[]);
+    let run = run_flashsale(&["simulator", "--help"], &[]);
     for expected in ["docs/simulator.md", "--virtual-clock[=<TIME>]", "/_simulator/clock/advance"] {
         assert!(run.stdout.contains(expected), "`{expected}` is not in: {}", run.stdout);
     }
@@ -78,7 +78,7 @@ fn simulator_help_documents_virtual_clock() {
 fn commands_with_output_support_json() {
     let exempt: &[&[&str]] = &[&[], &["serve"]];
     for command in COMMANDS.iter().filter(|command| !exempt.contains(command)) {
-        let run = flashsale(&[*command, &["--help"]].concat(), &[]);
+        let run = run_flashsale(&[*command, &["--help"]].concat(), &[]);
         assert!(run.stdout.contains("--json"), "{command:?}");
     }
 }
@@ -130,7 +130,7 @@ fn usage_error_is_one_line_with_status_2() {
         (&["--log-format", "xml", "audit"], &["xml", "text, json"]),
     ];
     for (args, expected) in cases {
-        assert_usage_error(&flashsale(args, &[]), expected);
+        assert_usage_error(&run_flashsale(args, &[]), expected);
     }
 }
 
@@ -145,7 +145,7 @@ fn parse_errors_point_to_help() {
         &["order", "list", "--product", "x", "--status", "foo"],
     ];
     for args in cases {
-        let run = flashsale(args, &[]);
+        let run = run_flashsale(args, &[]);
         assert_eq!(run.status, 2, "{args:?}");
         let shows_help = run.stderr.lines().count() > 1 && run.stderr.contains("Usage:");
         assert!(shows_help || run.stderr.ends_with("; see --help\n"), "{}", run.stderr);
@@ -155,7 +155,7 @@ fn parse_errors_point_to_help() {
 #[test]
 fn url_variable_accepts_several_nodes() {
     let env = [("FLASHSALE_URL", "http://127.0.0.1:9, http://127.0.0.1:7 http://127.0.0.1:11")];
-    let run = flashsale(&["audit"], &env);
+    let run = run_flashsale(&["audit"], &env);
     assert_eq!(run.status, 1, "{}", run.stderr);
     for port in [9, 7, 11] {
         assert!(run.stderr.contains(&format!("http://127.0.0.1:{port}: ")), "{}", run.stderr);
@@ -164,12 +164,12 @@ fn url_variable_accepts_several_nodes() {
 
 #[test]
 fn malformed_token_is_rejected() {
-    assert_usage_error(&flashsale(&["audit"], &[("FLASHSALE_TOKEN", "two words")]), &["FLASHSALE_TOKEN"]);
+    assert_usage_error(&run_flashsale(&["audit"], &[("FLASHSALE_TOKEN", "two words")]), &["FLASHSALE_TOKEN"]);
 }
 
 #[test]
 fn unreachable_cluster_exits_with_status_1() {
-    let run = flashsale(&["product", "list", "--url", "http://127.0.0.1:9"], &[]);
+    let run = run_flashsale(&["product", "list", "--url", "http://127.0.0.1:9"], &[]);
     run.assert_one_line_error(1, &["http://127.0.0.1:9", "refused"]);
 }
 
@@ -177,7 +177,7 @@ fn unreachable_cluster_exits_with_status_1() {
 fn up_rejects_directory_with_unrelated_files() {
     let dir = tempfile::tempdir().expect("create temp dir");
     std::fs::write(dir.path().join("thesis.txt"), "years of work").expect("write file");
-    let run = flashsale(&["up", "--fresh", "--data", path_str(dir.path())], &[]);
+    let run = run_flashsale(&["up", "--fresh", "--data", path_str(dir.path())], &[]);
     assert_usage_error(&run, &["thesis.txt", "an empty directory"]);
     assert!(dir.path().join("thesis.txt").exists());
 }
@@ -187,7 +187,9 @@ fn up_reports_port_in_use() {
     let dir = tempfile::tempdir().expect("create temp dir");
     let listener = TcpListener::bind("127.0.0.1:0").expect("bind a free port");
     let port = listener.local_addr().expect("local address").port();
-    let run =
-        flashsale(&["up", "--data", path_str(dir.path()), "--http-port", &port.min(64_000).to_string()], &[]);
+    let run = run_flashsale(
+        &["up", "--data", path_str(dir.path()), "--http-port", &port.min(64_000).to_string()],
+        &[],
+    );
     run.assert_fails(1, &format!("port {port}"));
 }

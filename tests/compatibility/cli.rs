@@ -1,11 +1,11 @@
 //! Runs the command line against a test cluster.
 
-use cluster::{Cluster, NODES, binary};
+use cluster::{Cluster, NODES, flashsale_binary};
 use tokio::process::Command;
 
 /// A `flashsale` command that runs in the cluster's directory. `args` is split at spaces.
 pub(crate) fn command(cluster: &Cluster, args: &str) -> Command {
-    let mut command = Command::from(cluster.command(binary(), &NODES));
+    let mut command = Command::from(cluster.command(flashsale_binary(), &NODES));
     command.args(args.split_whitespace()).kill_on_drop(true);
     command
 }

@@ -2,22 +2,22 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use cluster::invariants::{check_state, wait_until_caught_up};
-use cluster::{Api, Cluster, NODES, Product, ProviderSimulator, ReserveAttempt, Settings, until};
+use cluster::invariants::{check_cluster_state, wait_until_caught_up};
+use cluster::{Api, Cluster, ClusterSettings, NODES, Product, ProviderSimulator, ReserveAttempt, wait_until};
 use serde_json::Value;
 
-use crate::exchange::{Exchange, get, items, send, text};
-use crate::sale::{self, WebhookReceiver, by_id, poll_events};
+use crate::recorded_call::{RecordedCall, json_array, json_str, record_get, send_as_admin};
+use crate::sale::{self, WebhookReceiver, index_by_id, poll_events};
 use crate::upgrade::{await_current_rules, take_snapshots};
 use crate::{TIMEOUT, cli, fixture};
 
-fn settings(name: &'static str, receiver: &WebhookReceiver) -> Settings {
-    Settings {
+fn settings(name: &'static str, receiver: &WebhookReceiver) -> ClusterSettings {
+    ClusterSettings {
         name,
         webhook_url: Some(receiver.url.clone()),
         segment_bytes: 1 << 20,
-        suits_released_binary: true,
-        ..Settings::with_provider()
+        supports_released_binary: true,
+        ..ClusterSettings::with_provider()
     }
 }
 
@@ -26,11 +26,11 @@ async fn released_data_directories_open_without_loss() {
     let receiver = WebhookReceiver::start().await;
     let mut cluster = Cluster::prepare(settings("released", &receiver));
     let _provider = ProviderSimulator::start(&cluster, "").await;
-    fixture::unpack(&cluster.file(""), "nodes");
-    start(&mut cluster, Duration::ZERO).await;
-    verify(&cluster, "nodes-responses.jsonl").await;
+    fixture::unpack(&cluster.file_path(""), "nodes");
+    start_at_recorded_time(&mut cluster, Duration::ZERO).await;
+    verify_recorded_responses(&cluster, "nodes-responses.jsonl").await;
 
-    let pending = by_id(&fixture::read_jsonl::<Value>("undelivered-events.jsonl"));
+    let pending = index_by_id(&fixture::read_jsonl::<Value>("undelivered-events.jsonl"));
     receiver.await_events(&pending).await;
     let count = |events: &Value| events.as_object().expect("an object").len();
     assert_eq!(count(&receiver.events()), count(&pending), "the webhook resumes at its stored cursor");
@@ -39,13 +39,13 @@ async fn released_data_directories_open_without_loss() {
     await_current_rules(&cluster).await;
     take_snapshots(&cluster, &[1, 3]).await;
     cluster.kill(&NODES);
-    start(&mut cluster, Duration::from_secs(3_600)).await;
-    verify(&cluster, "nodes-responses.jsonl").await;
-    verify_limits(&cluster).await;
+    start_at_recorded_time(&mut cluster, Duration::from_secs(3_600)).await;
+    verify_recorded_responses(&cluster, "nodes-responses.jsonl").await;
+    verify_buyer_limits(&cluster).await;
 
     cluster.kill(&NODES);
-    start(&mut cluster, Duration::from_secs(3 * 86_400)).await;
-    until("the stored holds expire", TIMEOUT, || async {
+    start_at_recorded_time(&mut cluster, Duration::from_secs(3 * 86_400)).await;
+    wait_until("the stored holds expire", TIMEOUT, || async {
         cluster
             .api
             .stock(1, &shoe_product_id())
@@ -60,35 +60,35 @@ async fn released_backup_restores_without_loss() {
     let receiver = WebhookReceiver::start().await;
     let mut cluster = Cluster::prepare(settings("restored", &receiver));
     let _provider = ProviderSimulator::start(&cluster, "").await;
-    fixture::unpack(&cluster.file(""), "backup");
+    fixture::unpack(&cluster.file_path(""), "backup");
     // With a provider configured, `restore` would probe the recorded cluster's ports, which are not this test's.
-    cluster.other_cluster_config("restored", &NODES, false);
+    cluster.write_other_cluster_config("restored", &NODES, false);
     cli::run(&cluster, "restore --from backup --config restored.toml").await;
-    std::fs::rename(cluster.file("restored"), cluster.file("nodes")).expect("restored data");
-    start(&mut cluster, Duration::ZERO).await;
-    verify(&cluster, "backup-responses.jsonl").await;
-    verify_limits(&cluster).await;
+    std::fs::rename(cluster.file_path("restored"), cluster.file_path("nodes")).expect("restored data");
+    start_at_recorded_time(&mut cluster, Duration::ZERO).await;
+    verify_recorded_responses(&cluster, "backup-responses.jsonl").await;
+    verify_buyer_limits(&cluster).await;
 }
 
 /// Starts the nodes with their clocks set to the time of the recording plus `elapsed`, so that the test does
 /// not depend on the date.
-async fn start(cluster: &mut Cluster, elapsed: Duration) {
+async fn start_at_recorded_time(cluster: &mut Cluster, elapsed: Duration) {
     let recorded_at = humantime::parse_rfc3339(fixture::read("recorded-at.txt").trim()).expect("a time");
     let millis = |time: SystemTime| {
         i64::try_from(time.duration_since(UNIX_EPOCH).expect("after 1970").as_millis()).expect("in range")
     };
     for node in NODES {
-        cluster.install_clock(node).set(millis(recorded_at + elapsed) - millis(SystemTime::now()));
+        cluster.install_clock(node).set_offset_ms(millis(recorded_at + elapsed) - millis(SystemTime::now()));
     }
     cluster.start_all().await;
 }
 
-async fn verify(cluster: &Cluster, responses_file: &str) {
-    check_state(cluster, &[]).await;
+async fn verify_recorded_responses(cluster: &Cluster, responses_file: &str) {
+    check_cluster_state(cluster, &[]).await;
     let mut differences = Vec::new();
-    for exchange in fixture::read_jsonl::<Exchange>(responses_file) {
+    for call in fixture::read_jsonl::<RecordedCall>(responses_file) {
         for node in NODES {
-            differences.extend(exchange.verify(&cluster.api, node).await);
+            differences.extend(call.replay_and_compare(&cluster.api, node).await);
         }
     }
     assert!(differences.is_empty(), "{differences:#?}");
@@ -100,13 +100,13 @@ fn shoe_product_id() -> String {
 
 /// Checks that stored holds and orders still count against their buyers' limits, and that the product still
 /// sells.
-async fn verify_limits(cluster: &Cluster) {
+async fn verify_buyer_limits(cluster: &Cluster) {
     for (buyer, status, code) in
         [("holds", 403, "limit_reached"), ("keeps", 403, "limit_reached"), ("new", 201, "")]
     {
         let attempt = ReserveAttempt::new(&shoe_product_id(), buyer, "another");
-        let response = send(&cluster.api, 1, attempt.request()).await;
-        assert_eq!((response.status, response.text("code")), (status, code), "{buyer}");
+        let response = send_as_admin(&cluster.api, 1, attempt.request()).await;
+        assert_eq!((response.status, response.str_field("code")), (status, code), "{buyer}");
     }
 }
 
@@ -122,15 +122,15 @@ async fn record() {
 
     let mut writes = sale::run(&api, 1, "snapshot").await;
     wait_until_caught_up(&cluster).await;
-    let events = by_id(&poll_events(&api, 1, &mut cursor).await);
+    let events = index_by_id(&poll_events(&api, 1, &mut cursor).await);
     receiver.await_events(&events).await;
     receiver.refuse_deliveries();
     cli::run(&cluster, "backup --out backup").await;
-    fixture::pack(&cluster.file(""), "backup");
+    fixture::pack(&cluster.file_path(""), "backup");
     // A restored cluster keeps the events, but rejects the original cluster's event cursors by design.
-    let mut reads = read_all(&api).await;
+    let mut reads = record_all_reads(&api).await;
     reads.retain(|read| !read.path.starts_with("/v1/events"));
-    let mut events = get(&api, 1, "/v1/events?limit=100").await;
+    let mut events = record_get(&api, 1, "/v1/events?limit=100").await;
     events.response.as_object_mut().expect("a page").remove("next_cursor");
     fixture::write_jsonl("backup-responses.jsonl", &[writes.clone(), reads, vec![events]].concat());
 
@@ -139,31 +139,33 @@ async fn record() {
     writes.extend(sale::run(&api, 1, "tail").await);
     wait_until_caught_up(&cluster).await;
     fixture::write_jsonl("undelivered-events.jsonl", &poll_events(&api, 1, &mut cursor).await);
-    fixture::write_jsonl("nodes-responses.jsonl", &[writes, read_all(&api).await].concat());
+    fixture::write_jsonl("nodes-responses.jsonl", &[writes, record_all_reads(&api).await].concat());
     cluster.stop(1).await;
     cluster.kill(&[2, 3]);
-    fixture::pack(&cluster.file(""), "nodes");
+    fixture::pack(&cluster.file_path(""), "nodes");
     fixture::write("recorded-at.txt", format!("{}\n", humantime::format_rfc3339_millis(SystemTime::now())));
 }
 
 /// Reads every list, in pages so that cursors are recorded, and every record by its id.
-async fn read_all(api: &Api) -> Vec<Exchange> {
+async fn record_all_reads(api: &Api) -> Vec<RecordedCall> {
     let mut reads = Vec::new();
     for list in ["products", "reservations", "orders", "events"] {
         let mut next_path = Some(format!("/v1/{list}?limit=8"));
         while let Some(path) = next_path {
-            let exchange = get(api, 1, &path).await;
-            let page = &exchange.response;
-            for item in items(&page["data"]) {
+            let call = record_get(api, 1, &path).await;
+            let page = &call.response;
+            for item in json_array(&page["data"]) {
                 if list != "events" {
-                    reads.push(get(api, 1, &format!("/v1/{list}/{}", text(&item["id"]))).await);
+                    reads.push(record_get(api, 1, &format!("/v1/{list}/{}", json_str(&item["id"]))).await);
                 } else if item["type"] == "refund" {
-                    reads.push(get(api, 1, &format!("/v1/refunds/{}", text(&item["data"]["id"]))).await);
+                    reads.push(
+                        record_get(api, 1, &format!("/v1/refunds/{}", json_str(&item["data"]["id"]))).await,
+                    );
                 }
             }
             next_path = (page["has_more"] == true)
-                .then(|| format!("/v1/{list}?limit=8&after={}", text(&page["next_cursor"])));
-            reads.push(exchange);
+                .then(|| format!("/v1/{list}?limit=8&after={}", json_str(&page["next_cursor"])));
+            reads.push(call);
         }
     }
     reads

@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::RELEASE;
+use crate::RELEASED_COMMIT;
 
 pub(crate) fn path(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compatibility").join(RELEASE).join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compatibility").join(RELEASED_COMMIT).join(name)
 }
 
 pub(crate) fn read(name: &str) -> String {

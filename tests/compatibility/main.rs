@@ -2,10 +2,10 @@
 
 mod cli;
 mod data;
-mod exchange;
 mod fixture;
 mod names;
 mod openapi;
+mod recorded_call;
 // Shares this binary and its CLI runner, because each test binary adds link time.
 mod orders;
 mod sale;
@@ -14,6 +14,6 @@ mod upgrade;
 use std::time::Duration;
 
 /// The commit of the released build.
-const RELEASE: &str = "6b473bf";
+const RELEASED_COMMIT: &str = "6b473bf";
 /// Limit for every wait. Only a failing test reaches it.
 const TIMEOUT: Duration = Duration::from_secs(60);

@@ -5,18 +5,18 @@ use std::collections::BTreeSet;
 use std::process::Stdio;
 
 use cluster::invariants::wait_until_caught_up;
-use cluster::{ApiRequest, Cluster, NODES, ProviderSimulator, Settings};
+use cluster::{ApiRequest, Cluster, ClusterSettings, NODES, ProviderSimulator};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, BufReader};
 
-use crate::exchange::{get, items, text};
-use crate::sale::{self, WebhookReceiver, by_id, poll_events};
-use crate::{RELEASE, cli, fixture, openapi};
+use crate::recorded_call::{json_array, json_str, record_get};
+use crate::sale::{self, WebhookReceiver, index_by_id, poll_events};
+use crate::{RELEASED_COMMIT, cli, fixture, openapi};
 
 #[tokio::test]
 async fn released_names_still_exist() {
-    let (names, document) = collect(include_str!("../../docs/metrics.md")).await;
+    let (names, document) = collect_public_names(include_str!("../../docs/metrics.md")).await;
     let mut broken = openapi::breaking_changes(&document);
     let released = fixture::read("names.txt");
     broken.extend(
@@ -29,32 +29,33 @@ async fn released_names_still_exist() {
 #[ignore = "writes fixtures; run `.ci/extended record`"]
 async fn record() {
     let mut git = std::process::Command::new("git");
-    let output = git.args(["show", &format!("{RELEASE}:docs/metrics.md")]).output().expect("git runs");
+    let output =
+        git.args(["show", &format!("{RELEASED_COMMIT}:docs/metrics.md")]).output().expect("git runs");
     assert!(output.status.success(), "{output:?}");
-    let (names, document) = collect(&String::from_utf8_lossy(&output.stdout)).await;
+    let (names, document) = collect_public_names(&String::from_utf8_lossy(&output.stdout)).await;
     fixture::write("names.txt", names.0.into_iter().map(|name| name + "\n").collect::<String>());
     fixture::write("openapi.json", format!("{document}\n"));
 }
 
 /// Returns the binary's names and its OpenAPI document.
-async fn collect(metrics_reference: &str) -> (Names, Value) {
+async fn collect_public_names(metrics_reference: &str) -> (PublicNames, Value) {
     // Some metrics exist only with TLS, a provider and a webhook, and only after a sale.
     let receiver = WebhookReceiver::start().await;
-    let mut cluster = Cluster::prepare(Settings {
+    let mut cluster = Cluster::prepare(ClusterSettings {
         has_tls: true,
         webhook_url: Some(receiver.url.clone()),
-        suits_released_binary: true,
-        ..Settings::with_provider()
+        supports_released_binary: true,
+        ..ClusterSettings::with_provider()
     });
     let _provider = ProviderSimulator::start(&cluster, "").await;
     cluster.start_all().await;
     let mut cursor = sale::await_subscription(&cluster, &receiver).await;
     sale::run(&cluster.api, 1, "sale").await;
     wait_until_caught_up(&cluster).await;
-    let events = by_id(&poll_events(&cluster.api, 1, &mut cursor).await);
+    let events = index_by_id(&poll_events(&cluster.api, 1, &mut cursor).await);
     receiver.await_events(&events).await;
 
-    let mut names = Names::default();
+    let mut names = PublicNames::default();
     receiver.deliveries().iter().for_each(|delivery| names.add_fields("webhook ", delivery));
     names.add_flags(&cluster).await;
     names.add_json_output(&cluster).await;
@@ -66,7 +67,7 @@ async fn collect(metrics_reference: &str) -> (Names, Value) {
     for link in get_text(&cluster, 1, "/problems").await.split('"') {
         names.0.extend(link.strip_prefix("/problems/").map(|code| format!("problem {code}")));
     }
-    let document = get(&cluster.api, 1, "/openapi.json").await.response;
+    let document = record_get(&cluster.api, 1, "/openapi.json").await.response;
     cluster.kill(&NODES);
     names.add_ready_line(&cluster, "simulator", "--port 0 --virtual-clock").await;
     // `--port` is an alias that the help does not list.
@@ -75,13 +76,18 @@ async fn collect(metrics_reference: &str) -> (Names, Value) {
 }
 
 async fn get_text(cluster: &Cluster, node: u64, path: &str) -> String {
-    cluster.api.client.send_for_text(node, &ApiRequest::get(path).admin()).await.expect("a response")
+    cluster
+        .api
+        .client
+        .send_for_text(node, &ApiRequest::get(path).with_admin_token())
+        .await
+        .expect("a response")
 }
 
 #[derive(Default)]
-struct Names(BTreeSet<String>);
+struct PublicNames(BTreeSet<String>);
 
-impl Names {
+impl PublicNames {
     /// Adds subcommands, flags, their environment variables and their possible values.
     async fn add_flags(&mut self, cluster: &Cluster) {
         let mut pending = vec![String::new()];
@@ -111,10 +117,10 @@ impl Names {
 
     /// Adds the fields of `--json` output, and the configuration keys that `config check` lists.
     async fn add_json_output(&mut self, cluster: &Cluster) {
-        let orders = get(&cluster.api, 1, "/v1/orders?status=confirmed").await.response;
+        let orders = record_get(&cluster.api, 1, "/v1/orders?status=confirmed").await.response;
         let order =
-            items(&orders["data"]).iter().find(|order| order["buyer_id"] == "keeps").expect("an order");
-        cluster.other_cluster_config("restored", &NODES, false);
+            json_array(&orders["data"]).iter().find(|order| order["buyer_id"] == "keeps").expect("an order");
+        cluster.write_other_cluster_config("restored", &NODES, false);
         for (command, args) in [
             ("product put", "cap --name Cap --price 900 --currency usd --stock 50"),
             ("product show", "cap"),
@@ -125,8 +131,8 @@ impl Names {
             // `demo` prints the same report.
             ("rehearse", "--product cap --rate 10 --duration 1"),
             ("product archive", "cap"),
-            ("order list", &format!("--product {}", text(&order["product_id"]))),
-            ("order refund", &format!("{} --amount 1", text(&order["id"]))),
+            ("order list", &format!("--product {}", json_str(&order["product_id"]))),
+            ("order refund", &format!("{} --amount 1", json_str(&order["id"]))),
             ("audit", ""),
             ("reconcile", "--config cluster.toml"),
             ("cluster status", ""),
@@ -139,7 +145,9 @@ impl Names {
             let output: Value = serde_json::from_str(&output).expect("one JSON value");
             self.add_fields(&format!("json {command} "), &output);
             self.0.extend(
-                items(&output["settings"]).iter().map(|setting| format!("config {}", text(&setting["key"]))),
+                json_array(&output["settings"])
+                    .iter()
+                    .map(|setting| format!("config {}", json_str(&setting["key"]))),
             );
         }
     }

@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use crate::exchange::{items, text};
 use crate::fixture;
+use crate::recorded_call::{json_array, json_str};
 
 const REQUIRED_SUFFIX: &str = " is required";
 
 /// Lists the changes from the released document that would break a client.
 pub(crate) fn breaking_changes(current: &Value) -> Vec<String> {
-    let (old, new) = (facts(&released_document()), facts(current));
+    let (old, new) = (flatten_document(&released_document()), flatten_document(current));
     let is_required_input = |fact: &&String| fact.contains(" request") && fact.ends_with(REQUIRED_SUFFIX);
     let has_released_parent =
         |fact: &&String| fact.rsplit_once('.').is_some_and(|(parent, _)| old.contains(parent));
@@ -28,20 +28,21 @@ fn released_document() -> Value {
 }
 
 /// Flattens a document to lines such as `get /v1/orders 200 application/json.data[].id: "string"`.
-fn facts(document: &Value) -> BTreeSet<String> {
-    let mut collector = FactCollector { document, facts: BTreeSet::new() };
-    for (path, operations) in members(&document["paths"]) {
-        for (method, operation) in members(operations) {
+fn flatten_document(document: &Value) -> BTreeSet<String> {
+    let mut collector = DocumentFlattener { document, facts: BTreeSet::new() };
+    for (path, operations) in object_members(&document["paths"]) {
+        for (method, operation) in object_members(operations) {
             collector.facts.insert(format!("{method} {path} is {}", operation["operationId"]));
             let request = format!("{method} {path} request");
             collector.add_message(&request, &operation["requestBody"]);
-            for parameter in items(&operation["parameters"]) {
+            for parameter in json_array(&operation["parameters"]) {
                 let parameter = collector.resolve(parameter);
-                let location = format!("{request}.{} {}", text(&parameter["in"]), text(&parameter["name"]));
+                let location =
+                    format!("{request}.{} {}", json_str(&parameter["in"]), json_str(&parameter["name"]));
                 collector.add_schema(&location, &parameter["schema"]);
                 collector.facts.extend((parameter["required"] == true).then(|| location + REQUIRED_SUFFIX));
             }
-            for (status, response) in members(&operation["responses"]) {
+            for (status, response) in object_members(&operation["responses"]) {
                 collector.add_message(&format!("{method} {path} {status}"), response);
             }
         }
@@ -49,12 +50,12 @@ fn facts(document: &Value) -> BTreeSet<String> {
     collector.facts
 }
 
-struct FactCollector<'a> {
+struct DocumentFlattener<'a> {
     document: &'a Value,
     facts: BTreeSet<String>,
 }
 
-impl<'a> FactCollector<'a> {
+impl<'a> DocumentFlattener<'a> {
     fn resolve(&self, value: &'a Value) -> &'a Value {
         value["$ref"]
             .as_str()
@@ -64,7 +65,7 @@ impl<'a> FactCollector<'a> {
     fn add_message(&mut self, location: &str, message: &'a Value) {
         let message = self.resolve(message);
         self.facts.insert(location.to_owned());
-        for (name, part) in members(&message["headers"]).chain(members(&message["content"])) {
+        for (name, part) in object_members(&message["headers"]).chain(object_members(&message["content"])) {
             self.add_schema(&format!("{location} {name}"), &self.resolve(part)["schema"]);
         }
     }
@@ -73,32 +74,33 @@ impl<'a> FactCollector<'a> {
         let schema = self.resolve(schema);
         self.facts.insert(location.to_owned());
         for allowed in ["type", "enum", "const"].iter().filter_map(|keyword| schema.get(keyword)) {
-            let allowed = if allowed.is_array() { items(allowed) } else { std::slice::from_ref(allowed) };
+            let allowed =
+                if allowed.is_array() { json_array(allowed) } else { std::slice::from_ref(allowed) };
             self.facts.extend(allowed.iter().map(|value| format!("{location}: {value}")));
         }
         self.facts.extend(
-            items(&schema["required"])
+            json_array(&schema["required"])
                 .iter()
-                .map(|name| format!("{location}.{}{REQUIRED_SUFFIX}", text(name))),
+                .map(|name| format!("{location}.{}{REQUIRED_SUFFIX}", json_str(name))),
         );
-        for (name, property) in members(&schema["properties"]) {
+        for (name, property) in object_members(&schema["properties"]) {
             self.add_schema(&format!("{location}.{name}"), property);
         }
         if let Some(item) = schema.get("items") {
             self.add_schema(&format!("{location}[]"), item);
         }
-        for part in items(&schema["allOf"]) {
+        for part in json_array(&schema["allOf"]) {
             self.add_schema(location, part);
         }
-        self.add_alternatives(location, items(&schema["oneOf"]));
-        self.add_alternatives(location, items(&schema["anyOf"]));
+        self.add_alternatives(location, json_array(&schema["oneOf"]));
+        self.add_alternatives(location, json_array(&schema["anyOf"]));
     }
 
     /// Adds the facts of `oneOf` or `anyOf` alternatives. A member is required only if every alternative
     /// requires it.
     fn add_alternatives(&mut self, location: &str, alternatives: &'a [Value]) {
         let facts_of = |schema| {
-            let mut collector = FactCollector { document: self.document, facts: BTreeSet::new() };
+            let mut collector = DocumentFlattener { document: self.document, facts: BTreeSet::new() };
             collector.add_schema(location, schema);
             collector.facts
         };
@@ -110,7 +112,7 @@ impl<'a> FactCollector<'a> {
     }
 }
 
-fn members(value: &Value) -> impl Iterator<Item = (&String, &Value)> {
+fn object_members(value: &Value) -> impl Iterator<Item = (&String, &Value)> {
     value.as_object().into_iter().flatten()
 }
 

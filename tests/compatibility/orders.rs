@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::future::ready;
 use std::process::{Output, Stdio};
 
-use cluster::{ApiRequest, Cluster, Product, Settings, until_some};
+use cluster::{ApiRequest, Cluster, ClusterSettings, Product, wait_until_some};
 use futures_util::{StreamExt, stream};
 use jiff::Timestamp;
 use reqwest::Method;
@@ -13,11 +13,11 @@ use tokio::io::AsyncReadExt;
 
 use crate::TIMEOUT;
 use crate::cli::{command, run};
-use crate::exchange::{Exchange, get, items, text};
+use crate::recorded_call::{RecordedCall, json_array, json_str, record_get};
 use crate::sale::{WebhookReceiver, await_subscription};
 use crate::upgrade::await_current_rules;
 
-type Row = BTreeMap<String, String>;
+type CsvRow = BTreeMap<String, String>;
 
 const PRODUCTS: [(&str, &str); 3] = [("shirt.m", "Größe-M"), ("shirt.l", "-L"), ("cap", "Cap, \"red\"")];
 const HOSTILE_TEXT: &str = "Main St 1\nfloor\u{202e} 2\u{1b}[2J\u{9b}";
@@ -27,7 +27,7 @@ async fn add_products(cluster: &Cluster) {
     for (id, sku) in PRODUCTS {
         let mut body = Product::new(id, 1_000).to_json();
         body["sku"] = json!(sku);
-        Exchange::record(
+        RecordedCall::record(
             &cluster.api,
             1,
             ApiRequest::new(Method::PUT, format!("/v1/products/{id}")).body(body),
@@ -40,23 +40,27 @@ async fn add_products(cluster: &Cluster) {
 async fn buy(cluster: &Cluster, product: &str, buyer: &str, metadata: Value) -> String {
     let body = json!({"quantity": 1, "reference": format!("cart/{buyer}"), "metadata": metadata});
     let reserve = ApiRequest::post(format!("/v1/products/{product}/reservations"));
-    let held = Exchange::record(&cluster.api, 1, reserve.buyer(buyer).key("key").body(body)).await.response;
-    let paid = Exchange::record(&cluster.api, 1, cluster::confirm(text(&held["id"]), buyer)).await.response;
-    text(&paid["order_id"]).to_owned()
+    let held = RecordedCall::record(&cluster.api, 1, reserve.buyer(buyer).idempotency_key("key").body(body))
+        .await
+        .response;
+    let paid = RecordedCall::record(&cluster.api, 1, cluster::confirm_request(json_str(&held["id"]), buyer))
+        .await
+        .response;
+    json_str(&paid["order_id"]).to_owned()
 }
 
-fn rows(csv: &[u8]) -> Vec<Row> {
+fn parse_csv(csv: &[u8]) -> Vec<CsvRow> {
     csv::Reader::from_reader(csv).deserialize().collect::<Result<_, _>>().expect("valid CSV")
 }
 
-fn sorted_column(rows: &[Row], column: &str) -> Vec<String> {
+fn sorted_column(rows: &[CsvRow], column: &str) -> Vec<String> {
     let mut values: Vec<String> = rows.iter().map(|row| row[column].clone()).collect();
     values.sort();
     values
 }
 
-async fn export(cluster: &Cluster, args: &str) -> Vec<Row> {
-    rows(run(cluster, &format!("order export {args}")).await.as_bytes())
+async fn export(cluster: &Cluster, args: &str) -> Vec<CsvRow> {
+    parse_csv(run(cluster, &format!("order export {args}")).await.as_bytes())
 }
 
 #[track_caller]
@@ -67,7 +71,7 @@ fn assert_fails(output: &Output, code: i32, message: &str) {
 
 #[tokio::test]
 async fn orders_are_exported_listed_and_shown() {
-    let cluster = Cluster::start(Settings::light()).await;
+    let cluster = Cluster::start(ClusterSettings::light_load()).await;
     add_products(&cluster).await;
     assert_eq!(run(&cluster, "order export").await.lines().count(), 1, "only the header");
     let metadata = json!({"street": HOSTILE_TEXT, "phone": "+49 30 1", "=key": "=1+1", "sku": "forged"});
@@ -112,7 +116,7 @@ async fn check_formats(cluster: &Cluster, id: &str, metadata: &Value) {
     assert!(!line.contains(['\u{202e}', '\u{9b}']), "{line}");
     assert_eq!(
         line.parse::<Value>().expect("JSON"),
-        get(&cluster.api, 1, &format!("/v1/orders/{id}")).await.response
+        record_get(&cluster.api, 1, &format!("/v1/orders/{id}")).await.response
     );
 }
 
@@ -133,10 +137,11 @@ async fn check_filters(cluster: &Cluster) {
         }
     }
     let (utc, local) = (export(cluster, "").await, export(cluster, "--timezone Asia/Tokyo").await);
-    let created = |row: &Row| row["created_at"].parse::<Timestamp>().expect("a time");
+    let created = |row: &CsvRow| row["created_at"].parse::<Timestamp>().expect("a time");
     assert!(utc.iter().map(created).eq(local.iter().map(created)));
     let since = local[1]["created_at"].strip_suffix("+09:00").expect("local time");
-    let expected: Vec<Row> = local.iter().filter(|row| created(row) >= created(&local[1])).cloned().collect();
+    let expected: Vec<CsvRow> =
+        local.iter().filter(|row| created(row) >= created(&local[1])).cloned().collect();
     let recent = export(cluster, &format!("--timezone Asia/Tokyo --since {since}")).await;
     assert_eq!(sorted_column(&recent, "id"), sorted_column(&expected, "id"));
 }
@@ -150,7 +155,7 @@ async fn check_show(cluster: &Cluster, id: &str, metadata: &Value) {
     let json = run(cluster, &format!("order show {id} --json")).await;
     assert!(!json.contains(['\u{202e}', '\u{9b}']), "{json}");
     let json: Value = json.parse().expect("JSON");
-    assert_eq!((&json["metadata"], items(&json["refunds"]).len()), (metadata, 2));
+    assert_eq!((&json["metadata"], json_array(&json["refunds"]).len()), (metadata, 2));
 }
 
 async fn check_errors(cluster: &Cluster) {
@@ -179,7 +184,7 @@ async fn only_a_webhook_that_names_returns_receives_them() {
     for (filter, is_delivered) in [("", false), ("product,refund,dispute,return", true)] {
         let receiver = WebhookReceiver::start().await;
         let webhook_url = Some(receiver.url.clone());
-        let mut cluster = Cluster::prepare(Settings { webhook_url, ..Settings::light() });
+        let mut cluster = Cluster::prepare(ClusterSettings { webhook_url, ..ClusterSettings::light_load() });
         cluster.set_env("FLASHSALE__WEBHOOK__SHOP__EVENTS", filter);
         cluster.start_all().await;
         await_subscription(&cluster, &receiver).await;
@@ -188,7 +193,7 @@ async fn only_a_webhook_that_names_returns_receives_them() {
         run(&cluster, &format!("order return {id} --quantity 1")).await;
         // Events arrive in order, so the refund shows that the return is not merely late.
         run(&cluster, &format!("order refund {id}")).await;
-        let events = until_some("the refund is delivered", TIMEOUT, || {
+        let events = wait_until_some("the refund is delivered", TIMEOUT, || {
             ready(Some(receiver.events().to_string()).filter(|events| events.contains(r#""type":"refund""#)))
         })
         .await;
@@ -198,7 +203,7 @@ async fn only_a_webhook_that_names_returns_receives_them() {
 
 #[tokio::test]
 async fn an_export_is_complete_or_fails() {
-    let mut cluster = Cluster::prepare(Settings::default());
+    let mut cluster = Cluster::prepare(ClusterSettings::default());
     let limits = [
         ("AUTH__TOKENS__VIEWER", "viewer-token-of-a-test"),
         ("LIMITS__UNLIMITED", ""),
@@ -218,13 +223,13 @@ async fn an_export_is_complete_or_fails() {
     ids.sort();
 
     let limited = command(&cluster, "order export").env("FLASHSALE_TOKEN", limits[0].1).output().await;
-    let limited = rows(&limited.expect("the binary runs").stdout);
+    let limited = parse_csv(&limited.expect("the binary runs").stdout);
     assert_eq!(sorted_column(&limited, "id"), ids, "the export waits for the rate limit");
     assert!(limited.iter().any(|row| row["metadata.gift"] == "yes"), "a key on the last page gets a column");
 
     let survived = export_while_killing(&mut cluster, &[1]).await;
     assert!(survived.status.success());
-    assert_eq!(sorted_column(&rows(&survived.stdout), "id"), ids);
+    assert_eq!(sorted_column(&parse_csv(&survived.stdout), "id"), ids);
     assert_fails(&export_while_killing(&mut cluster, &[2, 3]).await, 1, "the export is incomplete");
 }
 

@@ -6,36 +6,36 @@ use std::sync::{Arc, Mutex};
 use axum::http::{HeaderMap, StatusCode};
 use axum::{Json, Router};
 use cluster::invariants::wait_until_caught_up;
-use cluster::{Api, ApiRequest, Card, Cluster, Product, until_empty, until_some};
+use cluster::{Api, ApiRequest, Cluster, Product, TestCard, wait_until_empty, wait_until_some};
 use reqwest::Method;
 use serde_json::{Value, json};
 
 use crate::TIMEOUT;
-use crate::exchange::{Exchange, differences, get, items, text};
+use crate::recorded_call::{RecordedCall, breaking_differences, json_array, json_str, record_get};
 
-struct Sale<'a> {
+struct SaleRecorder<'a> {
     api: &'a Api,
     node: u64,
     name: &'a str,
-    exchanges: Vec<Exchange>,
+    calls: Vec<RecordedCall>,
 }
 
 /// Runs the sale through `node`, with one product group on each shard. Returns the calls that have an idempotency key.
-pub(crate) async fn run(api: &Api, node: u64, name: &str) -> Vec<Exchange> {
+pub(crate) async fn run(api: &Api, node: u64, name: &str) -> Vec<RecordedCall> {
     let [first, second, third] = [0, 1, 2].map(|shard| Product::on_shard(shard, name, 0).id);
-    let mut sale = Sale { api, node, name, exchanges: Vec::new() };
-    sale.external_payments(&first).await;
-    sale.provider_payments(&second).await;
-    sale.product_states(&third).await;
-    sale.exchanges
+    let mut sale = SaleRecorder { api, node, name, calls: Vec::new() };
+    sale.run_external_payments(&first).await;
+    sale.run_provider_payments(&second).await;
+    sale.run_product_state_changes(&third).await;
+    sale.calls
 }
 
-impl Sale<'_> {
-    async fn external_payments(&mut self, group: &str) {
+impl SaleRecorder<'_> {
+    async fn run_external_payments(&mut self, group: &str) {
         let product = self.put_product(group, "shoe", json!({"max_per_buyer_in_group": 3})).await;
         self.reserve(&product, "holds").await;
         let cancelled = self.reserve(&product, "cancels").await;
-        Exchange::record(self.api, self.node, ApiRequest::new(Method::DELETE, cancelled)).await;
+        RecordedCall::record(self.api, self.node, ApiRequest::new(Method::DELETE, cancelled)).await;
         for (buyer, steps) in [("pays", &["checkout"][..]), ("fails", &["checkout", "release"])] {
             let reservation = self.reserve(&product, buyer).await;
             for step in steps {
@@ -48,7 +48,7 @@ impl Sale<'_> {
             let payment = json!({"payment_reference": buyer, "amount": 3998, "currency": "eur"});
             let paid = self.post(format!("{reservation}/confirm"), None, Some(payment)).await;
             if refund.is_some() {
-                self.post(format!("/v1/orders/{}/refunds", text(&paid["order_id"])), None, refund).await;
+                self.post(format!("/v1/orders/{}/refunds", json_str(&paid["order_id"])), None, refund).await;
             }
         }
         for delta in [7, -2] {
@@ -57,25 +57,26 @@ impl Sale<'_> {
         }
     }
 
-    async fn provider_payments(&mut self, group: &str) {
+    async fn run_provider_payments(&mut self, group: &str) {
         let product = self.put_product(group, "phone", json!({"payment": "provider"})).await;
         let declined = self.reserve(&product, "declined").await;
-        let card = json!({"payment_method": Card::INSUFFICIENT_FUNDS.method, "return_url": "https://shop.example/done"});
+        let card = json!({"payment_method": TestCard::INSUFFICIENT_FUNDS.payment_method, "return_url": "https://shop.example/done"});
         self.post(format!("{declined}/payment"), Some("declined"), Some(card)).await;
         self.wait_for_field(&declined, "/payment/status", "declined").await;
 
-        let purchase = json!({"quantity": 1, "payment_method": Card::GOOD.method});
+        let purchase = json!({"quantity": 1, "payment_method": TestCard::GOOD.payment_method});
         let paying = self.post(format!("{product}/purchases"), Some("charged"), Some(purchase)).await;
         let paid = self
-            .wait_for_field(&format!("/v1/reservations/{}", text(&paying["id"])), "/status", "paid")
+            .wait_for_field(&format!("/v1/reservations/{}", json_str(&paying["id"])), "/status", "paid")
             .await;
-        let order = format!("/v1/orders/{}", text(&paid["order_id"]));
+        let order = format!("/v1/orders/{}", json_str(&paid["order_id"]));
         self.wait_for_field(&order, "/capture", "captured").await;
         let refund = self.post(format!("{order}/refunds"), None, Some(json!({"amount": 300}))).await;
-        self.wait_for_field(&format!("/v1/refunds/{}", text(&refund["id"])), "/status", "succeeded").await;
+        self.wait_for_field(&format!("/v1/refunds/{}", json_str(&refund["id"])), "/status", "succeeded")
+            .await;
     }
 
-    async fn product_states(&mut self, group: &str) {
+    async fn run_product_state_changes(&mut self, group: &str) {
         self.put_product(group, "scheduled", json!({})).await;
         let schedule = json!({"opens_at": "2200-01-01T09:00:00Z", "closes_at": "2200-01-02T09:00:00Z"});
         self.put_product(group, "scheduled", schedule).await;
@@ -102,7 +103,7 @@ impl Sale<'_> {
             body[field] = value.clone();
         }
         let path = format!("/v1/products/{group}.{name}");
-        Exchange::record(self.api, self.node, ApiRequest::new(Method::PUT, &path).body(body)).await;
+        RecordedCall::record(self.api, self.node, ApiRequest::new(Method::PUT, &path).body(body)).await;
         path
     }
 
@@ -110,15 +111,15 @@ impl Sale<'_> {
     async fn reserve(&mut self, product: &str, buyer: &str) -> String {
         let body = json!({"quantity": 2, "reference": format!("cart-{buyer}")});
         let held = self.post(format!("{product}/reservations"), Some(buyer), Some(body)).await;
-        format!("/v1/reservations/{}", text(&held["id"]))
+        format!("/v1/reservations/{}", json_str(&held["id"]))
     }
 
     async fn post(&mut self, path: String, buyer: Option<&str>, body: Option<Value>) -> Value {
         let request = ApiRequest { buyer: buyer.map(str::to_owned), body, ..ApiRequest::post(path) };
-        let key = format!("{}-{}", self.name, self.exchanges.len());
-        let exchange = Exchange::record(self.api, self.node, request.key(key)).await;
-        self.exchanges.push(exchange.clone());
-        exchange.response
+        let key = format!("{}-{}", self.name, self.calls.len());
+        let call = RecordedCall::record(self.api, self.node, request.idempotency_key(key)).await;
+        self.calls.push(call.clone());
+        call.response
     }
 
     async fn wait_for_field(&self, path: &str, pointer: &str, expected: &str) -> Value {
@@ -128,8 +129,8 @@ impl Sale<'_> {
 
 /// Waits until the object at `path` has the `expected` value at `pointer`, and returns the object.
 pub(crate) async fn await_field(api: &Api, node: u64, path: &str, pointer: &str, expected: &str) -> Value {
-    until_some(&format!("{path} is {expected}"), TIMEOUT, || async {
-        let response = get(api, node, path).await.response;
+    wait_until_some(&format!("{path} is {expected}"), TIMEOUT, || async {
+        let response = record_get(api, node, path).await.response;
         (response.pointer(pointer)? == expected).then_some(response)
     })
     .await
@@ -170,20 +171,20 @@ impl WebhookReceiver {
 
     /// Waits until every member of `expected`, an object keyed by event id, has been delivered.
     pub(crate) async fn await_events(&self, expected: &Value) {
-        until_empty("the webhook receives every event", TIMEOUT, || {
-            ready(differences("", expected, &self.events()))
+        wait_until_empty("the webhook receives every event", TIMEOUT, || {
+            ready(breaking_differences("", expected, &self.events()))
         })
         .await;
     }
 
     /// The delivered events, as an object keyed by event id.
     pub(crate) fn events(&self) -> Value {
-        by_id(self.deliveries().iter().flat_map(|delivery| items(&delivery["body"]["data"])))
+        index_by_id(self.deliveries().iter().flat_map(|delivery| json_array(&delivery["body"]["data"])))
     }
 }
 
-pub(crate) fn by_id<'a>(events: impl IntoIterator<Item = &'a Value>) -> Value {
-    events.into_iter().map(|event| (text(&event["id"]), event.clone())).collect()
+pub(crate) fn index_by_id<'a>(events: impl IntoIterator<Item = &'a Value>) -> Value {
+    events.into_iter().map(|event| (json_str(&event["id"]), event.clone())).collect()
 }
 
 /// Reads `GET /v1/events` from `cursor` to the end and advances the cursor.
@@ -191,9 +192,9 @@ pub(crate) async fn poll_events(api: &Api, node: u64, cursor: &mut Option<String
     let mut events = Vec::new();
     loop {
         let after = cursor.as_ref().map(|cursor| format!("&after={cursor}")).unwrap_or_default();
-        let page = get(api, node, &format!("/v1/events?limit=100{after}")).await.response;
-        events.extend_from_slice(items(&page["data"]));
-        *cursor = Some(text(&page["next_cursor"]).to_owned());
+        let page = record_get(api, node, &format!("/v1/events?limit=100{after}")).await.response;
+        events.extend_from_slice(json_array(&page["data"]));
+        *cursor = Some(json_str(&page["next_cursor"]).to_owned());
         if page["has_more"] == false {
             return events;
         }
@@ -206,7 +207,7 @@ pub(crate) async fn await_subscription(cluster: &Cluster, receiver: &WebhookRece
     let api = &cluster.api;
     for shard in 0..3 {
         let mut product = Product::on_shard(shard, "probe", 1);
-        until_some("the webhook receives an event", TIMEOUT, || {
+        wait_until_some("the webhook receives an event", TIMEOUT, || {
             product.hold_seconds += 1;
             let product = product.clone();
             async move {
@@ -217,5 +218,5 @@ pub(crate) async fn await_subscription(cluster: &Cluster, receiver: &WebhookRece
         .await;
     }
     wait_until_caught_up(cluster).await;
-    Some(text(&get(api, 1, "/v1/events?after=now").await.response["next_cursor"]).to_owned())
+    Some(json_str(&record_get(api, 1, "/v1/events?after=now").await.response["next_cursor"]).to_owned())
 }

@@ -7,17 +7,17 @@ use std::collections::BTreeSet;
 use std::future::ready;
 use std::time::Duration;
 
-use cluster::invariants::{check_replays, check_state, replica_hashes};
+use cluster::invariants::{check_cluster_state, check_idempotent_replays, replica_hashes};
 use cluster::{
-    Api, ApiRequest, AttemptRecord, BackgroundTask, BuyerLoad, Cluster, LoadProfile, NODES, Product,
-    ProviderSimulator, Settings, StopSignal, until, until_empty,
+    Api, ApiRequest, AttemptRecord, BackgroundTask, BuyerLoad, Cluster, ClusterSettings, LoadProfile, NODES,
+    Product, ProviderSimulator, StopSignal, wait_until, wait_until_empty,
 };
 use reqwest::Method;
 use serde_json::{Value, json};
 
 use crate::TIMEOUT;
-use crate::exchange::{Exchange, differences, get, send, text};
-use crate::sale::{self, WebhookReceiver, by_id, poll_events};
+use crate::recorded_call::{RecordedCall, breaking_differences, json_str, record_get, send_as_admin};
+use crate::sale::{self, WebhookReceiver, index_by_id, poll_events};
 
 const SHARDS: [u16; 3] = [0, 1, 2];
 
@@ -32,19 +32,20 @@ enum Build {
 async fn a_rolling_upgrade_loses_nothing() {
     let receiver = WebhookReceiver::start().await;
     let webhook = Some(receiver.url.clone());
-    let extra_log_filter = Settings::small().extra_log_filter;
-    let mut cluster = Cluster::prepare(Settings {
+    let extra_log_filter = ClusterSettings::with_small_log().extra_log_filter;
+    let mut cluster = Cluster::prepare(ClusterSettings {
         webhook_url: webhook,
         extra_log_filter,
-        suits_released_binary: true,
-        ..Settings::with_provider()
+        supports_released_binary: true,
+        ..ClusterSettings::with_provider()
     });
     let _provider = ProviderSimulator::start(&cluster, "").await;
     NODES.into_iter().for_each(|node| select_build(&mut cluster, node, Build::Released));
     cluster.start_all().await;
     let api = cluster.api.clone();
     let mut start_cursor = sale::await_subscription(&cluster, &receiver).await;
-    let consumer = BackgroundTask::spawn(|stop| consume(api.clone(), start_cursor.clone(), stop));
+    let consumer =
+        BackgroundTask::spawn(|stop| poll_events_until_stopped(api.clone(), start_cursor.clone(), stop));
     let mut loads = Vec::new();
     for shard in SHARDS {
         let profile = LoadProfile { buyers: 3, pay_percent: 60, ..LoadProfile::default() };
@@ -53,28 +54,28 @@ async fn a_rolling_upgrade_loses_nothing() {
     api.put_product(&Product::new("plain", 10)).await;
     let mut writes = sale::run(&api, 1, "released").await;
 
-    restart(&mut cluster, 1, Build::Current).await;
-    verify_mixed(&cluster, "one-upgraded", &mut writes).await;
-    restart(&mut cluster, 2, Build::Current).await;
+    restart_with_build(&mut cluster, 1, Build::Current).await;
+    verify_mixed_versions(&cluster, "one-upgraded", &mut writes).await;
+    restart_with_build(&mut cluster, 2, Build::Current).await;
     install_snapshots_on_released_node(&mut cluster).await;
-    verify_mixed(&cluster, "two-upgraded", &mut writes).await;
+    verify_mixed_versions(&cluster, "two-upgraded", &mut writes).await;
     // The released build must read the snapshots and the log that the current build wrote.
-    restart(&mut cluster, 2, Build::Released).await;
-    verify_mixed(&cluster, "rolled-back", &mut writes).await;
-    restart(&mut cluster, 2, Build::Current).await;
-    restart(&mut cluster, 3, Build::Current).await;
+    restart_with_build(&mut cluster, 2, Build::Released).await;
+    verify_mixed_versions(&cluster, "rolled-back", &mut writes).await;
+    restart_with_build(&mut cluster, 2, Build::Current).await;
+    restart_with_build(&mut cluster, 3, Build::Current).await;
     await_current_rules(&cluster).await;
     for (request, expected) in requests_with_new_values() {
-        let response = send(&api, 1, request).await;
+        let response = send_as_admin(&api, 1, request).await;
         assert!(
-            response.status == 201 && differences("", &expected, &response.body).is_empty(),
+            response.status == 201 && breaking_differences("", &expected, &response.body).is_empty(),
             "{response:?}"
         );
     }
     for (request, expected) in requests_to_new_routes() {
-        let response = send(&api, 1, request).await;
+        let response = send_as_admin(&api, 1, request).await;
         assert!(
-            response.status == 200 && differences("", &expected, &response.body).is_empty(),
+            response.status == 200 && breaking_differences("", &expected, &response.body).is_empty(),
             "{response:?}"
         );
     }
@@ -92,11 +93,11 @@ async fn a_rolling_upgrade_loses_nothing() {
         load.wait_for_grants(20).await;
         records.extend(load.stop().await);
     }
-    check_state(&cluster, &records).await;
+    check_cluster_state(&cluster, &records).await;
     let polled = consumer.stop().await;
     let stored = poll_events(&api, 3, &mut start_cursor).await;
     verify_events(&stored, &polled, &receiver, &records).await;
-    check_replays(&cluster, &records).await;
+    check_idempotent_replays(&cluster, &records).await;
     eprintln!("verified {} reservations and {} events", records.len(), stored.len());
 }
 
@@ -111,7 +112,7 @@ fn select_build(cluster: &mut Cluster, node: u64, build: Build) {
     });
 }
 
-async fn restart(cluster: &mut Cluster, node: u64, build: Build) {
+async fn restart_with_build(cluster: &mut Cluster, node: u64, build: Build) {
     assert!(cluster.stop(node).await.success());
     select_build(cluster, node, build);
     cluster.start_and_wait(&[node]).await;
@@ -128,22 +129,22 @@ async fn install_snapshots_on_released_node(cluster: &mut Cluster) {
     for shard in SHARDS {
         let last_index = replica(api, 1, shard).await.expect("a status").last_log_index;
         let target_index = last_index + 2 * node::Config::RETAINED_ENTRIES;
-        until("the log grows", TIMEOUT, || async {
+        wait_until("the log grows", TIMEOUT, || async {
             replica(api, 1, shard).await.is_some_and(|replica| replica.applied_index > target_index)
         })
         .await;
     }
     take_snapshots(cluster, &[1, 2]).await;
     for node in [1, 2] {
-        until("the logs are compacted", TIMEOUT, || {
-            ready(cluster.node(node).log_count("purge log") >= SHARDS.len())
+        wait_until("the logs are compacted", TIMEOUT, || {
+            ready(cluster.node(node).count_in_log("purge log") >= SHARDS.len())
         })
         .await;
     }
     cluster.start_and_wait(&[3]).await;
     // Node 3's log is far below the size at which it would take a snapshot itself.
     for shard in SHARDS {
-        until("the released node installs an upgraded leader's snapshot", TIMEOUT, || async {
+        wait_until("the released node installs an upgraded leader's snapshot", TIMEOUT, || async {
             let index =
                 async |node| replica(api, node, shard).await.map_or(0, |replica| replica.snapshot_index);
             let installed = index(3).await;
@@ -154,40 +155,42 @@ async fn install_snapshots_on_released_node(cluster: &mut Cluster) {
 }
 
 /// Checks a cluster in which node 1 runs the current build and node 3 the released one.
-async fn verify_mixed(cluster: &Cluster, name: &str, writes: &mut Vec<Exchange>) {
+async fn verify_mixed_versions(cluster: &Cluster, name: &str, writes: &mut Vec<RecordedCall>) {
     let api = &cluster.api;
     for (request, _) in requests_with_new_values() {
         for (node, status) in [(1, 503), (3, 400)] {
-            let response = api.client.send(node, &request.clone().admin()).await.expect("a response");
+            let response =
+                api.client.send(node, &request.clone().with_admin_token()).await.expect("a response");
             assert_eq!(response.status, status, "{request:?}: {response:?}");
         }
     }
     for (request, _) in requests_to_new_routes() {
         for (node, status) in [(1, 503), (3, 404)] {
-            let response = api.client.send(node, &request.clone().admin()).await.expect("a response");
+            let response =
+                api.client.send(node, &request.clone().with_admin_token()).await.expect("a response");
             assert_eq!(response.status, status, "{request:?}: {response:?}");
         }
     }
-    cluster.cli(&[1], "cluster rebalance").await.assert_fails(1, "upgrade every node");
+    cluster.run_cli(&[1], "cluster rebalance").await.assert_fails(1, "upgrade every node");
     writes.extend(sale::run(api, 1, &format!("{name}-current")).await);
     let released = sale::run(api, 3, &format!("{name}-released")).await;
     verify_replays(api, &released).await;
     writes.extend(released);
     for node in [1, 3] {
-        until_empty("all state hashes agree", TIMEOUT, || async {
+        wait_until_empty("all state hashes agree", TIMEOUT, || async {
             replica_hashes::violations(&api.audit(node).await.unwrap_or_default(), SHARDS.len(), NODES.len())
         })
         .await;
         assert!(has_active_rules(api, node, 1).await, "new rules are active in a mixed cluster");
     }
-    assert_eq!(send(api, 1, ApiRequest::get("/v1/products/with-sku")).await.status, 404);
-    assert_eq!(get(api, 1, "/v1/products/plain").await.response["current_stock"]["held"], 0);
+    assert_eq!(send_as_admin(api, 1, ApiRequest::get("/v1/products/with-sku")).await.status, 404);
+    assert_eq!(record_get(api, 1, "/v1/products/plain").await.response["current_stock"]["held"], 0);
 }
 
-async fn verify_replays(api: &Api, writes: &[Exchange]) {
+async fn verify_replays(api: &Api, writes: &[RecordedCall]) {
     for write in writes {
         for node in NODES {
-            assert_eq!(write.verify(api, node).await, [""; 0]);
+            assert_eq!(write.replay_and_compare(api, node).await, [""; 0]);
         }
     }
 }
@@ -197,7 +200,7 @@ async fn verify_replays(api: &Api, writes: &[Exchange]) {
 fn requests_with_new_values() -> [(ApiRequest, Value); 3] {
     let mut product = Product::new("with-sku", 10).to_json();
     product["sku"] = json!("Größe-M");
-    let reserve = ApiRequest::post("/v1/products/plain/reservations").key("new");
+    let reserve = ApiRequest::post("/v1/products/plain/reservations").idempotency_key("new");
     let (metadata, buyer) = (json!({"quantity": 1, "metadata": {"city": "Köln"}}), "b".repeat(70));
     [
         (ApiRequest::new(Method::PUT, "/v1/products/with-sku").body(product.clone()), product),
@@ -220,7 +223,7 @@ fn requests_to_new_routes() -> [(ApiRequest, Value); 2] {
 }
 
 /// Polls the nodes in turn with one cursor, so that each build reads the other's cursors.
-async fn consume(api: Api, mut cursor: Option<String>, stop: StopSignal) -> Vec<Value> {
+async fn poll_events_until_stopped(api: Api, mut cursor: Option<String>, stop: StopSignal) -> Vec<Value> {
     let (mut events, mut interval) = (Vec::new(), tokio::time::interval(Duration::from_millis(50)));
     for node in NODES.into_iter().cycle() {
         interval.tick().await;
@@ -240,22 +243,22 @@ async fn verify_events(
     receiver: &WebhookReceiver,
     records: &[AttemptRecord],
 ) {
-    let subjects: BTreeSet<&str> = stored.iter().map(|event| text(&event["data"]["id"])).collect();
+    let subjects: BTreeSet<&str> = stored.iter().map(|event| json_str(&event["data"]["id"])).collect();
     assert!(records.iter().filter_map(AttemptRecord::reservation).all(|id| subjects.contains(id)));
-    let ids: Value = stored.iter().map(|event| (text(&event["id"]), json!({}))).collect();
+    let ids: Value = stored.iter().map(|event| (json_str(&event["id"]), json!({}))).collect();
     receiver.await_events(&ids).await;
-    assert_eq!(differences("", &ids, &by_id(polled)), [""; 0]);
-    assert_eq!(differences("", &by_id(polled), &by_id(stored)), [""; 0]);
+    assert_eq!(breaking_differences("", &ids, &index_by_id(polled)), [""; 0]);
+    assert_eq!(breaking_differences("", &index_by_id(polled), &index_by_id(stored)), [""; 0]);
 }
 
 async fn has_active_rules(api: &Api, node: u64, rules: u64) -> bool {
     // The metric is summed over the shards.
-    api.metric(node, "flashsale_rules", "").await == Some(rules * SHARDS.len() as u64)
+    api.metric_sum(node, "flashsale_rules", "").await == Some(rules * SHARDS.len() as u64)
 }
 
 pub(crate) async fn await_current_rules(cluster: &Cluster) {
     for node in NODES {
-        until("the current rules are active", TIMEOUT, || {
+        wait_until("the current rules are active", TIMEOUT, || {
             has_active_rules(&cluster.api, node, engine::MAX_RULES_VERSION.into())
         })
         .await;
@@ -266,8 +269,8 @@ pub(crate) async fn await_current_rules(cluster: &Cluster) {
 pub(crate) async fn take_snapshots(cluster: &Cluster, nodes: &[u64]) {
     for &node in nodes {
         for shard in SHARDS {
-            let request = ApiRequest::get(format!("/v1/cluster/shards/{shard}/snapshot")).admin();
-            until("a snapshot is written", TIMEOUT, || async {
+            let request = ApiRequest::get(format!("/v1/cluster/shards/{shard}/snapshot")).with_admin_token();
+            wait_until("a snapshot is written", TIMEOUT, || async {
                 cluster.api.client.send_for_text(node, &request).await.is_some()
             })
             .await;

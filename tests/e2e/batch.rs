@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use cluster::{Api, ApiRequest, Cluster, NODES, Product, ReserveAttempt, Settings, until};
+use cluster::{Api, ApiRequest, Cluster, ClusterSettings, NODES, Product, ReserveAttempt, wait_until};
 use futures_util::future::{join, join_all};
 use serde_json::{Value, json};
 use tokio::sync::Notify;
@@ -26,7 +26,8 @@ async fn reserve_all(api: &Api, node: u64, attempts: &[ReserveAttempt]) -> Vec<V
             json!({ "product_id": product, "buyer_id": buyer, "idempotency_key": key, "quantity": 1 })
         });
         let body = json!({ "attempts": items.collect::<Value>() });
-        let response = api.call(node, &ApiRequest::post("/v1/reservations/batch").service().body(body)).await;
+        let response =
+            api.call(node, &ApiRequest::post("/v1/reservations/batch").with_service_token().body(body)).await;
         assert_eq!(response.status, 200, "{response:?}");
         for (position, index) in pending.into_iter().enumerate() {
             results[index] = response.body["results"][position].clone();
@@ -36,7 +37,7 @@ async fn reserve_all(api: &Api, node: u64, attempts: &[ReserveAttempt]) -> Vec<V
 
 #[tokio::test]
 async fn batches_sell_exactly_the_stock_when_the_leader_is_killed() {
-    let mut cluster = Cluster::start(Settings::default()).await;
+    let mut cluster = Cluster::start(ClusterSettings::default()).await;
     let products = [0, 1].map(|shard| Product::on_shard(shard, "shoe", STOCK as u64));
     for product in &products {
         cluster.api.put_product(product).await;
@@ -69,7 +70,7 @@ async fn batches_sell_exactly_the_stock_when_the_leader_is_killed() {
     let ids: BTreeSet<_> = granted.iter().map(|(_, result)| result["reservation"]["id"].as_str()).collect();
     assert_eq!((granted.len(), ids.len()), (2 * STOCK, 2 * STOCK));
 
-    let [survivor, other] = cluster.others(leader);
+    let [survivor, other] = cluster.other_nodes(leader);
     for chunk in granted.chunks(1_000) {
         let attempts: Vec<_> = chunk.iter().map(|(attempt, _)| attempt.clone()).collect();
         for ((attempt, first), replay) in chunk.iter().zip(reserve_all(&api, survivor, &attempts).await) {
@@ -86,7 +87,7 @@ async fn batches_sell_exactly_the_stock_when_the_leader_is_killed() {
     }
     for product in &products {
         let is_held = |stock: Value| stock["held"] == STOCK && stock["available"] == 0;
-        until("all units are held", TIMEOUT, || async {
+        wait_until("all units are held", TIMEOUT, || async {
             api.stock(survivor, &product.id).await.is_some_and(is_held)
         })
         .await;

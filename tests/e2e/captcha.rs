@@ -3,7 +3,7 @@
 use axum::Router;
 use axum::http::StatusCode;
 use axum::routing::post;
-use cluster::{Cluster, Product, Settings, http_client_builder};
+use cluster::{Cluster, ClusterSettings, Product, http_client_builder};
 use serde_json::{Value, json};
 
 /// Responds with the status and body that the token contains.
@@ -19,9 +19,10 @@ async fn only_bad_tokens_are_blamed_on_the_buyer() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let url = format!("http://{}/", listener.local_addr().expect("an address"));
     tokio::spawn(axum::serve(listener, Router::new().route("/", post(siteverify))).into_future());
-    let limits = "challenge_always = [\"shoe\"]\n\
+    let limits_toml = "challenge_always = [\"shoe\"]\n\
                   verifier = { site_key = \"k\", secret = \"s\", action = \"buy\", hostnames = [\"Shop.example\"] }\n";
-    let mut cluster = Cluster::prepare(Settings { nodes: 1, limits, ..Settings::light() });
+    let mut cluster =
+        Cluster::prepare(ClusterSettings { nodes: 1, limits_toml, ..ClusterSettings::light_load() });
     cluster.set_env("FLASHSALE__LIMITS__VERIFIER__URL", &url);
     cluster.start_all().await;
     cluster.api.put_product(&Product::new("shoe", 10)).await;
@@ -52,9 +53,9 @@ async fn only_bad_tokens_are_blamed_on_the_buyer() {
         let response = request.json(&json!({ "quantity": 1 })).send().await.expect("the node responds");
         assert_eq!(response.status(), expected, "{status} {body}");
     }
-    assert_eq!(cluster.api.metric(1, "flashsale_challenges_total", "unjudged").await, Some(6));
+    assert_eq!(cluster.api.metric_sum(1, "flashsale_challenges_total", "unjudged").await, Some(6));
     let node = cluster.node(1);
     node.wait_for_log("invalid-input-secret").await;
     node.wait_for_log("does not match `limits.verifier.action`").await;
-    assert!(node.log_count("CAPTCHA verification failed") < 6, "the log is rate limited");
+    assert!(node.count_in_log("CAPTCHA verification failed") < 6, "the log is rate limited");
 }

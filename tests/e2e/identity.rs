@@ -8,20 +8,20 @@ use axum::routing::get;
 use axum::{Json, Router};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
-use cluster::{ApiRequest, ApiResponse, Cluster, Product, Settings, until};
+use cluster::{ApiRequest, ApiResponse, Cluster, ClusterSettings, Product, wait_until};
 use rcgen::{KeyPair, PKCS_ED25519, SigningKey};
 use serde_json::{Value, json};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-struct Key {
+struct JwtSigningKey {
     id: &'static str,
     pair: KeyPair,
 }
 
-impl Key {
-    fn generate(id: &'static str) -> Key {
-        Key { id, pair: KeyPair::generate_for(&PKCS_ED25519).expect("a key") }
+impl JwtSigningKey {
+    fn generate(id: &'static str) -> JwtSigningKey {
+        JwtSigningKey { id, pair: KeyPair::generate_for(&PKCS_ED25519).expect("a key") }
     }
 
     fn sign(&self, claims: &Value) -> String {
@@ -59,7 +59,7 @@ impl IdentityProvider {
         IdentityProvider { issuer, key_set }
     }
 
-    fn publish(&self, key: Option<&Key>) {
+    fn publish(&self, key: Option<&JwtSigningKey>) {
         *self.key_set.lock().expect("lock is not poisoned") = key.map(|key| {
             let x = BASE64.encode(key.pair.public_key_raw());
             json!({ "keys": [{ "kty": "AKP", "kid": "future" }, { "kty": "OKP", "crv": "Ed25519", "kid": key.id, "x": x }] })
@@ -72,7 +72,7 @@ impl IdentityProvider {
 }
 
 async fn start_node(provider: &IdentityProvider, refresh: &str) -> Cluster {
-    let mut cluster = Cluster::prepare(Settings { nodes: 1, ..Settings::light() });
+    let mut cluster = Cluster::prepare(ClusterSettings { nodes: 1, ..ClusterSettings::light_load() });
     cluster.set_env("FLASHSALE__AUTH__BUYERS", "jwt");
     cluster.set_env("FLASHSALE__AUTH__JWT__DISCOVERY_URL", provider.issuer.trim_end_matches('/'));
     cluster.set_env("FLASHSALE__AUTH__JWT__REFRESH", refresh);
@@ -83,18 +83,26 @@ async fn start_node(provider: &IdentityProvider, refresh: &str) -> Cluster {
     cluster
 }
 
-async fn reserve(cluster: &Cluster, key: &Key, claims: &Value) -> ApiResponse {
-    let request = ApiRequest::post("/v1/products/shoe/reservations").key("k").body(json!({ "quantity": 1 }));
-    cluster.api.client.send(1, &request.token(key.sign(claims).leak())).await.expect("the node responds")
+async fn reserve(cluster: &Cluster, key: &JwtSigningKey, claims: &Value) -> ApiResponse {
+    let request = ApiRequest::post("/v1/products/shoe/reservations")
+        .idempotency_key("k")
+        .body(json!({ "quantity": 1 }));
+    cluster
+        .api
+        .client
+        .send(1, &request.bearer_token(key.sign(claims).leak()))
+        .await
+        .expect("the node responds")
 }
 
-async fn fetches(cluster: &Cluster, outcome: &str) -> u64 {
-    cluster.api.metric(1, "flashsale_jwt_key_fetches_total", outcome).await.expect("metrics")
+async fn key_fetch_count(cluster: &Cluster, outcome: &str) -> u64 {
+    cluster.api.metric_sum(1, "flashsale_jwt_key_fetches_total", outcome).await.expect("metrics")
 }
 
 #[tokio::test]
 async fn rotated_key_works_on_its_first_request() {
-    let (provider, [old, new]) = (IdentityProvider::start().await, ["old", "new"].map(Key::generate));
+    let (provider, [old, new]) =
+        (IdentityProvider::start().await, ["old", "new"].map(JwtSigningKey::generate));
     provider.publish(Some(&old));
     let cluster = start_node(&provider, "1h").await;
     assert_eq!(reserve(&cluster, &old, &provider.claims("anna")).await.status, 201);
@@ -102,7 +110,7 @@ async fn rotated_key_works_on_its_first_request() {
     provider.publish(Some(&new));
     let held = reserve(&cluster, &new, &provider.claims("ben")).await;
     assert_eq!(held.status, 201, "{held:?}");
-    assert_eq!(fetches(&cluster, "succeeded").await, 2);
+    assert_eq!(key_fetch_count(&cluster, "succeeded").await, 2);
     assert_eq!(
         reserve(&cluster, &old, &provider.claims("anna")).await.status,
         401,
@@ -113,25 +121,30 @@ async fn rotated_key_works_on_its_first_request() {
         let mut claims = provider.claims("carla");
         claims[claim] = value;
         let refused = reserve(&cluster, &new, &claims).await;
-        assert!(refused.status == 401 && refused.text("detail").contains(claim), "{refused:?}");
+        assert!(refused.status == 401 && refused.str_field("detail").contains(claim), "{refused:?}");
     }
 }
 
 #[tokio::test]
-async fn node_starts_in_an_outage_and_keeps_its_keys_in_the_next() {
-    let (provider, [key, unknown]) = (IdentityProvider::start().await, ["key", "unknown"].map(Key::generate));
+async fn node_starts_without_identity_provider_and_keeps_keys_during_outage() {
+    let (provider, [key, unknown]) =
+        (IdentityProvider::start().await, ["key", "unknown"].map(JwtSigningKey::generate));
     let mut cluster = start_node(&provider, "1s").await;
     let refused = reserve(&cluster, &key, &provider.claims("anna")).await;
-    assert_eq!((refused.status, refused.text("code")), (503, "unavailable"));
+    assert_eq!((refused.status, refused.str_field("code")), (503, "unavailable"));
     cluster.node(1).wait_for_log("cannot fetch the identity provider's keys").await;
 
     provider.publish(Some(&key));
-    until("the keys are fetched", TIMEOUT, async || fetches(&cluster, "succeeded").await > 0).await;
+    wait_until("the keys are fetched", TIMEOUT, async || key_fetch_count(&cluster, "succeeded").await > 0)
+        .await;
     assert_eq!(reserve(&cluster, &key, &provider.claims("anna")).await.status, 201);
 
-    let failures = fetches(&cluster, "failed").await;
+    let failures = key_fetch_count(&cluster, "failed").await;
     provider.publish(None);
-    until("a periodic fetch fails", TIMEOUT, async || fetches(&cluster, "failed").await > failures).await;
+    wait_until("a periodic fetch fails", TIMEOUT, async || {
+        key_fetch_count(&cluster, "failed").await > failures
+    })
+    .await;
     assert_eq!(reserve(&cluster, &key, &provider.claims("ben")).await.status, 201);
     assert_eq!(reserve(&cluster, &unknown, &provider.claims("carla")).await.status, 503);
 }

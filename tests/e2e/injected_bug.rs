@@ -5,16 +5,16 @@
 
 use std::panic::AssertUnwindSafe;
 
-use cluster::invariants::check_state;
-use cluster::{BuyerLoad, Cluster, LoadProfile, Product, Settings};
+use cluster::invariants::check_cluster_state;
+use cluster::{BuyerLoad, Cluster, ClusterSettings, LoadProfile, Product};
 use futures_util::FutureExt;
 
 #[tokio::test]
 async fn double_release_of_units_is_detected() {
-    let mut cluster = Cluster::prepare(Settings::default());
+    let mut cluster = Cluster::prepare(ClusterSettings::default());
     cluster.set_env("FLASHSALE_INJECTED_BUG", "units-twice");
     cluster.start_all().await;
-    let payload = AssertUnwindSafe(sell(&cluster))
+    let payload = AssertUnwindSafe(run_load_and_check_state(&cluster))
         .catch_unwind()
         .await
         .expect_err("the injected bug was not detected; was the whole workspace built?");
@@ -24,10 +24,14 @@ async fn double_release_of_units_is_detected() {
     assert!(message.contains("sale_paused") || message.contains("the audit of node"), "{message}");
 }
 
-async fn sell(cluster: &Cluster) {
-    let profile =
-        LoadProfile { cancel_percent: 100, pay_percent: 0, restock: false, ..LoadProfile::default() };
+async fn run_load_and_check_state(cluster: &Cluster) {
+    let profile = LoadProfile {
+        cancel_percent: 100,
+        pay_percent: 0,
+        replaces_sold_out_product: false,
+        ..LoadProfile::default()
+    };
     let load = BuyerLoad::start(cluster, Product::new("shoe", 1_000), profile).await;
     load.wait_for_grants(1).await;
-    check_state(cluster, &load.stop().await).await;
+    check_cluster_state(cluster, &load.stop().await).await;
 }

@@ -2,19 +2,19 @@
 
 use std::time::Duration;
 
-use cluster::{Cluster, Product, ReserveAttempt, Settings, confirm, shard_of, until};
+use cluster::{Cluster, ClusterSettings, Product, ReserveAttempt, confirm_request, shard_of, wait_until};
 
 const MEMORY_LIMIT_ENV: &str = "FLASHSALE__LIMITS__MEMORY_BYTES";
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Waits until a new buyer's request for a shoe gets `status`.
-async fn wait_for_status(cluster: &Cluster, node: u64, status: u16) {
-    until(&format!("a new hold gets {status}"), TIMEOUT, || async {
+async fn wait_for_reserve_status(cluster: &Cluster, node: u64, status: u16) {
+    wait_until(&format!("a new hold gets {status}"), TIMEOUT, || async {
         let buyer = uuid::Uuid::new_v4().to_string();
         let response =
             cluster.api.client.send(node, &ReserveAttempt::new("shoe", buyer, "key").request()).await;
         response.is_ok_and(|response| {
-            response.status == status && (status != 503 || response.text("code") == "overloaded")
+            response.status == status && (status != 503 || response.str_field("code") == "overloaded")
         })
     })
     .await;
@@ -22,7 +22,7 @@ async fn wait_for_status(cluster: &Cluster, node: u64, status: u16) {
 
 #[tokio::test]
 async fn a_follower_short_of_memory_stops_only_new_holds() {
-    let mut cluster = Cluster::start(Settings::light()).await;
+    let mut cluster = Cluster::start(ClusterSettings::light_load()).await;
     cluster.api.put_product(&Product::new("shoe", 100_000)).await;
     cluster.api.put_product(&Product::new("hat", 0)).await;
     let first = ReserveAttempt::new("shoe", "ann", "first").request();
@@ -33,18 +33,21 @@ async fn a_follower_short_of_memory_stops_only_new_holds() {
     cluster.node(follower).kill();
     cluster.node(follower).set_env(MEMORY_LIMIT_ENV, "1MiB");
     cluster.start_and_wait(&[follower]).await;
-    wait_for_status(&cluster, leader, 503).await;
-    assert_eq!(cluster.api.metric(follower, "flashsale_memory_shortage", "").await, Some(1));
-    assert_eq!(cluster.api.metric(leader, "flashsale_memory_shortage", "").await, Some(0));
-    assert_eq!(cluster.api.call(leader, &first).await.text("id"), hold.text("id"));
+    wait_for_reserve_status(&cluster, leader, 503).await;
+    assert_eq!(cluster.api.metric_sum(follower, "flashsale_memory_shortage", "").await, Some(1));
+    assert_eq!(cluster.api.metric_sum(leader, "flashsale_memory_shortage", "").await, Some(0));
+    assert_eq!(cluster.api.call(leader, &first).await.str_field("id"), hold.str_field("id"));
     let sold_out = cluster.api.call(leader, &ReserveAttempt::new("hat", "ann", "second").request()).await;
-    assert_eq!(sold_out.text("code"), "sold_out");
-    assert_eq!(cluster.api.call(leader, &confirm(hold.text("id"), "ann")).await.text("status"), "paid");
+    assert_eq!(sold_out.str_field("code"), "sold_out");
+    assert_eq!(
+        cluster.api.call(leader, &confirm_request(hold.str_field("id"), "ann")).await.str_field("status"),
+        "paid"
+    );
 
     cluster.node(follower).kill();
     cluster.node(follower).set_env(MEMORY_LIMIT_ENV, "0");
     cluster.start_and_wait(&[follower]).await;
-    wait_for_status(&cluster, leader, 201).await;
-    let used = cluster.api.metric(follower, "flashsale_memory_used_bytes", "").await.expect("a metric");
+    wait_for_reserve_status(&cluster, leader, 201).await;
+    let used = cluster.api.metric_sum(follower, "flashsale_memory_used_bytes", "").await.expect("a metric");
     assert!((1 << 20..cluster.node(follower).memory_bytes() * 2).contains(&used), "{used}");
 }

@@ -1,6 +1,6 @@
 //! A cluster whose nodes switch between the Linux and the portable platform implementation.
 
-use cluster::{Cluster, Product, ReserveAttempt, Settings};
+use cluster::{Cluster, ClusterSettings, Product, ReserveAttempt};
 use rustix::fs::OFlags;
 
 const NODES: [u64; 3] = [1, 2, 3];
@@ -16,7 +16,7 @@ fn uses_direct_io(pid: u32) -> bool {
 
 #[tokio::test]
 async fn each_implementation_recovers_the_log_of_the_other() {
-    let mut cluster = Cluster::prepare(Settings::light());
+    let mut cluster = Cluster::prepare(ClusterSettings::light_load());
     let mut holds = Vec::new();
     for (round, platform) in ["linux", "portable", "linux"].into_iter().enumerate() {
         cluster.set_env("FLASHSALE_PLATFORM", platform);
@@ -27,30 +27,30 @@ async fn each_implementation_recovers_the_log_of_the_other() {
         let request = ReserveAttempt::new("shoe", format!("buyer-{round}"), "key").request();
         let response = cluster.api.call(1, &request).await;
         assert_eq!(response.status, 201);
-        holds.push((request, response.text("id").to_owned()));
+        holds.push((request, response.str_field("id").to_owned()));
         for (request, id) in &holds {
-            assert_eq!(cluster.api.call(1, request).await.text("id"), id, "{platform}");
+            assert_eq!(cluster.api.call(1, request).await.str_field("id"), id, "{platform}");
         }
 
         let is_linux = platform == "linux";
         assert!(is_linux || !uses_direct_io(cluster.node(1).pid()));
-        assert!(cluster.api.metric(1, "process_resident_memory_bytes", "").await > Some(1 << 20));
+        assert!(cluster.api.metric_sum(1, "process_resident_memory_bytes", "").await > Some(1 << 20));
         for name in ["process_threads", "process_open_fds", "flashsale_memory_limit_bytes"] {
-            assert_eq!(cluster.api.metric(1, name, "").await > Some(0), is_linux, "{platform}: {name}");
+            assert_eq!(cluster.api.metric_sum(1, name, "").await > Some(0), is_linux, "{platform}: {name}");
         }
         // Kill all nodes at once, so that each must recover the holds from its own log.
         cluster.kill(&NODES);
     }
-    assert_eq!(cluster.node(1).log_count("the memory limit is unknown"), 1);
+    assert_eq!(cluster.node(1).count_in_log("the memory limit is unknown"), 1);
 }
 
 #[tokio::test]
 async fn portable_implementation_prefaults_within_a_configured_limit() {
-    let mut cluster = Cluster::prepare(Settings::light());
+    let mut cluster = Cluster::prepare(ClusterSettings::light_load());
     cluster.set_env("FLASHSALE_PLATFORM", "portable");
     cluster.set_env("FLASHSALE__STORAGE__PREFAULT_BYTES", "8MiB");
     cluster.node(1).set_env("FLASHSALE__LIMITS__MEMORY_BYTES", "1GiB");
     cluster.start_all().await;
-    assert_eq!(cluster.node(1).log_count("prefaulted memory"), 1);
-    assert_eq!(cluster.node(2).log_count("has no effect because the memory limit is unknown"), 1);
+    assert_eq!(cluster.node(1).count_in_log("prefaulted memory"), 1);
+    assert_eq!(cluster.node(2).count_in_log("has no effect because the memory limit is unknown"), 1);
 }

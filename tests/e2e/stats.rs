@@ -2,16 +2,23 @@
 
 use std::time::Duration;
 
-use cluster::{ApiRequest, Cluster, PRICE, Product, ReserveAttempt, Settings, confirm, until_some};
+use cluster::{
+    ApiRequest, Cluster, ClusterSettings, PRICE, Product, ReserveAttempt, confirm_request, wait_until_some,
+};
 use http::Method;
 use serde_json::{Value, json};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Polls `node` until its statistics satisfy `condition`. Every poll must succeed.
-async fn stats_when(cluster: &Cluster, node: u64, query: &str, condition: impl Fn(&Value) -> bool) -> Value {
-    let request = ApiRequest::get(format!("/v1/stats{query}")).admin();
-    until_some("the statistics have the expected values", TIMEOUT, async || {
+async fn poll_stats_until(
+    cluster: &Cluster,
+    node: u64,
+    query: &str,
+    condition: impl Fn(&Value) -> bool,
+) -> Value {
+    let request = ApiRequest::get(format!("/v1/stats{query}")).with_admin_token();
+    wait_until_some("the statistics have the expected values", TIMEOUT, async || {
         let response = cluster.api.client.send(node, &request).await.expect("the node responds");
         assert_eq!(response.status, 200, "{response:?}");
         Some(response.body).filter(&condition)
@@ -29,13 +36,14 @@ async fn add_other_groups(cluster: &Cluster) {
     for id in ["bag", "cap", "hat"] {
         cluster.api.put_product(&Product::new(id, 1)).await;
     }
-    let set_access = |group| ApiRequest::new(Method::PUT, format!("/v1/groups/{group}/access")).admin();
+    let set_access =
+        |group| ApiRequest::new(Method::PUT, format!("/v1/groups/{group}/access")).with_admin_token();
     for request in [
         set_access("hat").body(json!({ "mode": "queue", "max_active": 1, "paused": true })),
         ApiRequest::post("/v1/groups/hat/queue").buyer("ann"),
         set_access("cap").body(json!({ "mode": "draw", "closes_at": "2100-01-01T00:00:00Z" })),
         ApiRequest::post("/v1/groups/cap/draw/entries").buyer("ann").body(json!({ "product_id": "cap" })),
-        ApiRequest::post("/v1/products/bag/archive").admin().key("archive"),
+        ApiRequest::post("/v1/products/bag/archive").with_admin_token().idempotency_key("archive"),
     ] {
         let response = cluster.api.call(1, &request).await;
         assert!(response.is_success(), "{response:?}");
@@ -53,14 +61,16 @@ async fn sell_shoes(cluster: &Cluster) {
         let response = cluster.api.client.send(node, &request).await.expect("the node responds");
         assert_eq!(response.status, if number < 3 { 201 } else { 409 }, "{response:?}");
         if number == 0 {
-            assert!(cluster.api.call(node, &confirm(response.text("id"), &buyer)).await.is_success());
+            assert!(
+                cluster.api.call(node, &confirm_request(response.str_field("id"), &buyer)).await.is_success()
+            );
         }
     }
 }
 
 #[tokio::test]
 async fn any_node_reports_the_cluster() {
-    let mut cluster = Cluster::start(Settings::light()).await;
+    let mut cluster = Cluster::start(ClusterSettings::light_load()).await;
     add_other_groups(&cluster).await;
     sell_shoes(&cluster).await;
 
@@ -72,7 +82,7 @@ async fn any_node_reports_the_cluster() {
                 && stats["groups"][3]["status"] == "archived"
                 && stats["sale"]["draw"] == json!({ "entries": 1, "winners": 0 })
         };
-        let stats = stats_when(&cluster, node, "", is_complete).await;
+        let stats = poll_stats_until(&cluster, node, "", is_complete).await;
         assert_eq!(stats["answered_by"], node);
         let attempts = json!([{ "granted": 1 }, { "granted": 2 }, { "granted": 3, "sold_out": 1 }]);
         assert_eq!(column(&stats["nodes"], "/attempts"), attempts);
@@ -88,14 +98,14 @@ async fn any_node_reports_the_cluster() {
         ]);
         assert_eq!(json!(groups), expected);
     }
-    let unknown = cluster.api.call(1, &ApiRequest::get("/v1/stats?group=sock").admin()).await;
+    let unknown = cluster.api.call(1, &ApiRequest::get("/v1/stats?group=sock").with_admin_token()).await;
     assert_eq!(unknown.status, 404);
 
     // Node 2 hangs with its connections open, which leaves node 1 without a quorum.
     cluster.kill(&[3]);
     cluster.pause(2);
     let is_alone = |stats: &Value| stats["not_reached"] == json!([2, 3]);
-    let mut stats = stats_when(&cluster, 1, "?group=shoe", is_alone).await;
+    let mut stats = poll_stats_until(&cluster, 1, "?group=shoe", is_alone).await;
     assert_eq!(column(&stats["nodes"], "/id"), json!([1]));
     stats["sale"].as_object_mut().expect("an object").remove("read_at");
     let shoes = json!({
@@ -107,7 +117,7 @@ async fn any_node_reports_the_cluster() {
         "queue": null, "waitlisted": 0, "draw": null,
     });
     assert_eq!(stats["sale"], shoes);
-    stats_when(&cluster, 1, "?group=hat", |stats| stats["sale"]["queue"]["waiting"] == 1).await;
+    poll_stats_until(&cluster, 1, "?group=hat", |stats| stats["sale"]["queue"]["waiting"] == 1).await;
     cluster.resume(2);
-    stats_when(&cluster, 1, "", |stats| stats["not_reached"] == json!([3])).await;
+    poll_stats_until(&cluster, 1, "", |stats| stats["not_reached"] == json!([3])).await;
 }

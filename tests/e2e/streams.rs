@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use cluster::{Cluster, Product, ReserveAttempt, Settings, confirm, http_client_builder};
+use cluster::{Cluster, ClusterSettings, Product, ReserveAttempt, confirm_request, http_client_builder};
 use reqwest::{Response, StatusCode};
 use serde_json::Value;
 
@@ -62,7 +62,7 @@ impl EventStream {
 
 #[tokio::test]
 async fn changes_are_streamed_by_every_node() {
-    let mut cluster = Cluster::start(Settings::light()).await;
+    let mut cluster = Cluster::start(ClusterSettings::light_load()).await;
     let api = cluster.api.clone();
     api.put_product(&Product::new("shoe", 10)).await;
     let nodes = [1, 2, 3].map(|node| cluster.ports.http(node));
@@ -72,7 +72,7 @@ async fn changes_are_streamed_by_every_node() {
     }
     let attempt = ReserveAttempt::new("shoe", "b-1", "k");
     let reserved = api.call(1, &attempt.request()).await;
-    let url = reserved.text("stream_url").to_owned();
+    let url = reserved.str_field("stream_url").to_owned();
     let mut reservation_streams = Vec::new();
     for node in nodes {
         let mut stream = EventStream::open(node, &url, "").await;
@@ -92,8 +92,8 @@ async fn changes_are_streamed_by_every_node() {
     resumed.wait_for("status", "held").await;
     reservation_streams.push((resumed, ticket));
 
-    let reservation = reserved.text("id");
-    assert!(api.call(2, &confirm(reservation, "b-1")).await.is_success());
+    let reservation = reserved.str_field("id");
+    assert!(api.call(2, &confirm_request(reservation, "b-1")).await.is_success());
     for (mut stream, _) in reservation_streams {
         assert_eq!(stream.wait_for("status", "paid").await.as_deref(), Some("end"));
         assert!(stream.next().await.is_none(), "the stream should end after a final status");

@@ -15,7 +15,7 @@ use crate::stats::LoadStats;
 /// The product that all buyers reserve.
 pub(crate) const PRODUCT: &str = "shoe";
 /// Process-wide counter that gives each request a distinct buyer id and idempotency key.
-static NEXT_REQUEST: AtomicU64 = AtomicU64::new(0);
+static NEXT_REQUEST_NUMBER: AtomicU64 = AtomicU64::new(0);
 const RECONNECT_DELAY: Duration = Duration::from_millis(100);
 
 /// A buyer. Its backoff does not elapse between calls to [`Buyer::run_until`].
@@ -62,7 +62,7 @@ impl Buyer {
                 self.stream.insert(stream)
             }
         };
-        let number = NEXT_REQUEST.fetch_add(1, Relaxed);
+        let number = NEXT_REQUEST_NUMBER.fetch_add(1, Relaxed);
         let body = r#"{"quantity":1}"#;
         let request = format!(
             "POST /v1/products/{PRODUCT}/reservations HTTP/1.1\r\nHost: shop\r\nBuyer-Id: b{number}\r\n\
@@ -74,7 +74,7 @@ impl Buyer {
         let response = read_response(stream, &mut self.buffer).await?;
         match response.status {
             200..300 => stats.record_grant(sent_at.elapsed()),
-            _ if response.code == "overloaded" => stats.shed += 1,
+            _ if response.code == "overloaded" => stats.shed_count += 1,
             // For example `unavailable`, if a node was descheduled briefly during an election.
             status => *stats.other_outcomes.entry(format!("{status} {}", response.code)).or_default() += 1,
         }

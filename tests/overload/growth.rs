@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cluster::{Cluster, NODES, Product, Settings};
+use cluster::{Cluster, ClusterSettings, NODES, Product};
 
 use crate::buyer::{BuyerPool, PRODUCT};
 use crate::stats::LoadStats;
@@ -11,17 +11,17 @@ use crate::stats::LoadStats;
 const PREFAULT_BYTES: u64 = 256 << 20;
 /// Number of holds to create: enough to cause most of a node's page faults, while using only a small part of
 /// the prefaulted memory.
-const HOLDS: u64 = 30_000;
+const HOLD_COUNT: u64 = 30_000;
 const TIMEOUT: Duration = Duration::from_secs(120);
 /// Length of the warm-up. It exceeds the one second after which the allocator returns free memory to the OS
 /// by default.
 const WARM_UP: Duration = Duration::from_secs(2);
-/// Length of each round of load, short enough that a fast machine does not overshoot `HOLDS` by much.
-const STEP: Duration = Duration::from_millis(200);
+/// Length of each round of load, short enough that a fast machine does not overshoot `HOLD_COUNT` by much.
+const LOAD_ROUND_DURATION: Duration = Duration::from_millis(200);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn prefaulting_reduces_page_faults() {
-    let mut cluster = Cluster::prepare(Settings::default());
+    let mut cluster = Cluster::prepare(ClusterSettings::default());
     cluster.node(1).set_env("FLASHSALE__STORAGE__PREFAULT_BYTES", PREFAULT_BYTES);
     cluster.start_all().await;
     cluster.api.put_product(&Product::new(PRODUCT, 100_000_000)).await;
@@ -31,11 +31,11 @@ async fn prefaulting_reduces_page_faults() {
     let mut pool = BuyerPool::new(&addresses, 128);
     let before = NODES.map(|node| (node, cluster.node(node).page_faults()));
     let mut stats = LoadStats::default();
-    while stats.granted() < HOLDS {
-        stats += pool.run_for(STEP).await;
+    while stats.grant_count() < HOLD_COUNT {
+        stats += pool.run_for(LOAD_ROUND_DURATION).await;
         assert!(stats.elapsed < TIMEOUT, "{stats}");
     }
-    let held = stats.granted();
+    let held = stats.grant_count();
     let [prefaulted, second, third] = before.map(|(node, before)| cluster.node(node).page_faults() - before);
     eprintln!("page faults for {held} holds: {prefaulted} with prefaulting, {second} and {third} without");
     assert!(4 * prefaulted < second.min(third));

@@ -24,13 +24,13 @@ const PEAK_BUYERS: usize = 1_024;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn overload_causes_no_elections() {
-    let (baseline, overload) =
+    let (baseline_duration, overload_duration) =
         (Duration::from_secs(short_or_full(1, 2)), Duration::from_secs(short_or_full(3, 6)));
     let run = OverloadRun::execute(OverloadPlan {
-        buyers: 128,
-        limits: "in_flight = 128\n",
-        baseline,
-        overload,
+        baseline_buyers: 128,
+        limits_toml: "in_flight = 128\n",
+        baseline_duration,
+        overload_duration,
         rounds: 1,
     })
     .await;
@@ -38,18 +38,18 @@ async fn overload_causes_no_elections() {
     run.assert_no_elections();
     run.assert_status_available();
     run.assert_memory_bounded();
-    assert!(run.overload.granted() > 0, "no attempt was granted: {}", run.overload);
+    assert!(run.overload.grant_count() > 0, "no attempt was granted: {}", run.overload);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "takes over two minutes and is meaningful only in a release build"]
 async fn sustained_overload_keeps_goodput() {
-    let (baseline, overload) = (Duration::from_secs(10), Duration::from_secs(60));
+    let (baseline_duration, overload_duration) = (Duration::from_secs(10), Duration::from_secs(60));
     let run = OverloadRun::execute(OverloadPlan {
-        buyers: PEAK_BUYERS,
-        limits: "in_flight = 1024\n",
-        baseline,
-        overload,
+        baseline_buyers: PEAK_BUYERS,
+        limits_toml: "in_flight = 1024\n",
+        baseline_duration,
+        overload_duration,
         rounds: 30,
     })
     .await;

@@ -6,7 +6,7 @@
 
 use std::time::{Duration, Instant};
 
-use cluster::{Api, BackgroundTask, Cluster, NODES, Product, Settings, StopSignal, is_full_size};
+use cluster::{Api, BackgroundTask, Cluster, ClusterSettings, NODES, Product, StopSignal, is_full_size};
 
 use crate::buyer::{BuyerPool, PRODUCT};
 use crate::stats::LoadStats;
@@ -23,23 +23,23 @@ const STATUS_LATENCY_MAX: Duration = Duration::from_secs(4);
 const GOODPUT_RATIO_MIN: f64 = 0.8;
 /// Like `GOODPUT_RATIO_MIN`, for phases that are far apart in time. It is lower, because the machine's speed
 /// drifts.
-const SUSTAINED_RATIO_MIN: f64 = 0.6;
+const SUSTAINED_GOODPUT_RATIO_MIN: f64 = 0.6;
 /// Length of a baseline round: too short for a node's adaptive `Retry-After` to decay.
-const BASELINE_ROUND: Duration = Duration::from_millis(500);
+const BASELINE_ROUND_DURATION: Duration = Duration::from_millis(500);
 /// Length of an overload round: long enough to serve all buyers about a dozen times.
-const OVERLOAD_ROUND: Duration = Duration::from_millis(1_500);
+const OVERLOAD_ROUND_DURATION: Duration = Duration::from_millis(1_500);
 /// Maximum p99 latency of granted requests.
-const P99_MAX: Duration = Duration::from_secs(4);
+const P99_LATENCY_MAX: Duration = Duration::from_secs(4);
 
 pub(crate) struct OverloadPlan {
     /// The number of buyers at baseline.
-    pub(crate) buyers: usize,
-    /// The `[limits]` section. Each node's in-flight limit should equal `buyers`.
-    pub(crate) limits: &'static str,
+    pub(crate) baseline_buyers: usize,
+    /// The `[limits]` section. Each node's in-flight limit should equal `baseline_buyers`.
+    pub(crate) limits_toml: &'static str,
     /// Length of the baseline phase.
-    pub(crate) baseline: Duration,
+    pub(crate) baseline_duration: Duration,
     /// Length of the sustained overload phase.
-    pub(crate) overload: Duration,
+    pub(crate) overload_duration: Duration,
     /// The number of alternating rounds for each load.
     pub(crate) rounds: usize,
 }
@@ -47,83 +47,104 @@ pub(crate) struct OverloadPlan {
 /// The measurements of a run.
 pub(crate) struct OverloadRun {
     _cluster: Cluster,
-    buyers: usize,
+    baseline_buyers: usize,
     baseline: LoadStats,
     pub(crate) overload: LoadStats,
     /// Totals of the baseline rounds and of the overload rounds.
-    rounds: [LoadStats; 2],
-    polls: PollStats,
-    terms: [Vec<u64>; 2],
+    round_totals: [LoadStats; 2],
+    status_polls: PollStats,
+    terms_before_and_after: [Vec<u64>; 2],
     /// The memory of each node before and after, in bytes.
-    memory: Vec<(u64, u64)>,
+    memory_before_and_after: Vec<(u64, u64)>,
 }
 
 impl OverloadRun {
     pub(crate) async fn execute(plan: OverloadPlan) -> OverloadRun {
-        let OverloadPlan { buyers, limits, .. } = plan;
-        let mut cluster = Cluster::start(Settings { limits, ..Settings::exclusive() }).await;
+        let OverloadPlan { baseline_buyers, limits_toml, .. } = plan;
+        let mut cluster =
+            Cluster::start(ClusterSettings { limits_toml, ..ClusterSettings::whole_machine() }).await;
         cluster.api.put_product(&Product::new(PRODUCT, 100_000_000)).await;
         let addresses = NODES.map(|node| cluster.ports.http(node));
-        let baseline = BuyerPool::new(&addresses, buyers).run_for(plan.baseline).await;
-        let first_terms = terms(&cluster).await;
+        let baseline = BuyerPool::new(&addresses, baseline_buyers).run_for(plan.baseline_duration).await;
+        let first_terms = shard_terms(&cluster).await;
         let memory = NODES.map(|node| cluster.node(node).memory_bytes());
         let poller = BackgroundTask::spawn(|stop| poll_status(cluster.api.clone(), stop));
-        let mut many = BuyerPool::new(&addresses, OVERLOAD_FACTOR * buyers);
-        let mut overload = many.run_for(plan.overload).await;
-        if !is_full_size() && overload.shed <= shed_min(buyers) {
+        let mut overload_pool = BuyerPool::new(&addresses, OVERLOAD_FACTOR * baseline_buyers);
+        let mut overload = overload_pool.run_for(plan.overload_duration).await;
+        if !is_full_size() && overload.shed_count <= shed_count_min(baseline_buyers) {
             // A short phase may not have reached every buyer yet.
-            overload += many.run_for(plan.overload).await;
+            overload += overload_pool.run_for(plan.overload_duration).await;
         }
-        let rounds = alternate(BuyerPool::new(&addresses, buyers), many, plan.rounds).await;
-        let memory = memory.into_iter().zip(NODES.map(|node| cluster.node(node).memory_bytes())).collect();
-        let polls = poller.stop().await;
-        let terms = [first_terms, terms(&cluster).await];
-        let run = OverloadRun { _cluster: cluster, buyers, baseline, overload, rounds, polls, terms, memory };
+        let round_totals =
+            run_alternating_rounds(BuyerPool::new(&addresses, baseline_buyers), overload_pool, plan.rounds)
+                .await;
+        let memory_before_and_after =
+            memory.into_iter().zip(NODES.map(|node| cluster.node(node).memory_bytes())).collect();
+        let status_polls = poller.stop().await;
+        let terms_before_and_after = [first_terms, shard_terms(&cluster).await];
+        let run = OverloadRun {
+            _cluster: cluster,
+            baseline_buyers,
+            baseline,
+            overload,
+            round_totals,
+            status_polls,
+            terms_before_and_after,
+            memory_before_and_after,
+        };
         run.print_report();
         run
     }
 
     fn print_report(&self) {
-        let (few, many) = (self.buyers, OVERLOAD_FACTOR * self.buyers);
+        let (few, many) = (self.baseline_buyers, OVERLOAD_FACTOR * self.baseline_buyers);
         eprintln!("{few} buyers, baseline: {}", self.baseline);
         eprintln!("{many} buyers, sustained: {}", self.overload);
-        eprintln!("{few} buyers, alternating: {}", self.rounds[0]);
-        eprintln!("{many} buyers, alternating: {}", self.rounds[1]);
+        eprintln!("{few} buyers, alternating: {}", self.round_totals[0]);
+        eprintln!("{many} buyers, alternating: {}", self.round_totals[1]);
         let (ratio, sustained) = (100.0 * self.goodput_ratio(), 100.0 * self.sustained_ratio());
         eprintln!("share of peak goodput: {ratio:.1} % alternating, {sustained:.1} % sustained");
-        let memory =
-            self.memory.iter().map(|(before, after)| format!("{} to {} MiB", before >> 20, after >> 20));
-        eprintln!("terms {:?}; {:?}; memory {:?}", self.terms, self.polls, memory.collect::<Vec<_>>());
+        let memory = self
+            .memory_before_and_after
+            .iter()
+            .map(|(before, after)| format!("{} to {} MiB", before >> 20, after >> 20));
+        eprintln!(
+            "terms {:?}; {:?}; memory {:?}",
+            self.terms_before_and_after,
+            self.status_polls,
+            memory.collect::<Vec<_>>()
+        );
     }
 
     fn goodput_ratio(&self) -> f64 {
-        let [few, many] = &self.rounds;
+        let [few, many] = &self.round_totals;
         many.goodput() / few.goodput()
     }
 
     fn sustained_ratio(&self) -> f64 {
-        self.overload.goodput() / self.baseline.goodput().midpoint(self.rounds[0].goodput())
+        self.overload.goodput() / self.baseline.goodput().midpoint(self.round_totals[0].goodput())
     }
 
     pub(crate) fn assert_sheds_only_under_overload(&self) {
-        let baseline_shed = self.baseline.shed + self.rounds[0].shed;
+        let baseline_shed = self.baseline.shed_count + self.round_totals[0].shed_count;
         assert_eq!(baseline_shed, 0, "no request may be shed at baseline load");
-        assert!(self.overload.shed > shed_min(self.buyers), "{}", self.overload);
+        assert!(self.overload.shed_count > shed_count_min(self.baseline_buyers), "{}", self.overload);
     }
 
     pub(crate) fn assert_no_elections(&self) {
-        let [before, after] = &self.terms;
+        let [before, after] = &self.terms_before_and_after;
         assert_eq!(before, after, "shard terms must not change");
     }
 
     pub(crate) fn assert_status_available(&self) {
-        let PollStats { succeeded, failed, latency_max } = self.polls;
-        assert!(succeeded > 0 && failed == 0 && latency_max < STATUS_LATENCY_MAX, "{:?}", self.polls);
+        let PollStats { succeeded, failed, latency_max } = self.status_polls;
+        assert!(succeeded > 0 && failed == 0 && latency_max < STATUS_LATENCY_MAX, "{:?}", self.status_polls);
     }
 
     pub(crate) fn assert_memory_bounded(&self) {
-        let granted = self.overload.granted() + self.rounds.iter().map(LoadStats::granted).sum::<u64>();
-        for &(before, after) in &self.memory {
+        let granted =
+            self.overload.grant_count() + self.round_totals.iter().map(LoadStats::grant_count).sum::<u64>();
+        for &(before, after) in &self.memory_before_and_after {
             let allowed = before + granted * BYTES_PER_GRANT + OVERHEAD_BYTES;
             assert!(
                 after <= allowed,
@@ -134,48 +155,52 @@ impl OverloadRun {
 
     pub(crate) fn assert_goodput_kept(&self) {
         let (ratio, sustained) = (self.goodput_ratio(), self.sustained_ratio());
-        let many = &self.rounds[1];
+        let many = &self.round_totals[1];
         assert!(
-            many.shed > (OVERLOAD_FACTOR * self.buyers) as u64,
+            many.shed_count > (OVERLOAD_FACTOR * self.baseline_buyers) as u64,
             "the alternating rounds should still overload the nodes: {many}"
         );
         assert!(ratio >= GOODPUT_RATIO_MIN, "goodput is {ratio:.2} of the peak in alternating rounds");
         assert!(
-            sustained >= SUSTAINED_RATIO_MIN,
+            sustained >= SUSTAINED_GOODPUT_RATIO_MIN,
             "goodput is {sustained:.2} of the peak under sustained overload"
         );
-        let baseline_ratio = self.rounds[0].goodput() / self.baseline.goodput();
+        let baseline_ratio = self.round_totals[0].goodput() / self.baseline.goodput();
         assert!(
-            baseline_ratio >= SUSTAINED_RATIO_MIN,
+            baseline_ratio >= SUSTAINED_GOODPUT_RATIO_MIN,
             "baseline goodput fell to {baseline_ratio:.2} of its initial value"
         );
     }
 
     pub(crate) fn assert_latency_bounded(&self) {
         let p99 = self.overload.tail_latency(10);
-        assert!(p99 <= P99_MAX, "p99 latency is {p99:?}");
+        assert!(p99 <= P99_LATENCY_MAX, "p99 latency is {p99:?}");
     }
 }
 
 /// Returns the number of shed requests that an overload must exceed: half the number of buyers.
-fn shed_min(baseline_buyers: usize) -> u64 {
+fn shed_count_min(baseline_buyers: usize) -> u64 {
     (OVERLOAD_FACTOR * baseline_buyers / 2) as u64
 }
 
 /// Alternates between the two pools for `rounds` rounds, and returns the totals of each.
-async fn alternate(mut few: BuyerPool, mut many: BuyerPool, rounds: usize) -> [LoadStats; 2] {
+async fn run_alternating_rounds(
+    mut baseline_pool: BuyerPool,
+    mut overload_pool: BuyerPool,
+    rounds: usize,
+) -> [LoadStats; 2] {
     // Warm up, so that connection setup does not lower the measured peak.
-    few.run_for(BASELINE_ROUND).await;
+    baseline_pool.run_for(BASELINE_ROUND_DURATION).await;
     let (mut baseline, mut overload) = (LoadStats::default(), LoadStats::default());
     for _ in 0..rounds {
-        overload += many.run_for(OVERLOAD_ROUND).await;
-        baseline += few.run_for(BASELINE_ROUND).await;
+        overload += overload_pool.run_for(OVERLOAD_ROUND_DURATION).await;
+        baseline += baseline_pool.run_for(BASELINE_ROUND_DURATION).await;
     }
     [baseline, overload]
 }
 
 /// Returns the Raft term of each shard.
-async fn terms(cluster: &Cluster) -> Vec<u64> {
+async fn shard_terms(cluster: &Cluster) -> Vec<u64> {
     let shards = cluster.api.shards(1).await.expect("node 1 responds");
     shards.iter().map(|shard| shard.term).collect()
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 pub(crate) struct LoadStats {
     pub(crate) elapsed: Duration,
     /// Number of requests refused as `overloaded`.
-    pub(crate) shed: u64,
+    pub(crate) shed_count: u64,
     /// Counts of all other responses and connection errors.
     pub(crate) other_outcomes: BTreeMap<String, u64>,
     /// The latency of each granted request.
@@ -22,14 +22,14 @@ impl LoadStats {
         self.latencies.push(latency);
     }
 
-    pub(crate) fn granted(&self) -> u64 {
+    pub(crate) fn grant_count(&self) -> u64 {
         self.latencies.len() as u64
     }
 
     /// Returns the grants per second.
     #[expect(clippy::cast_precision_loss, reason = "the counts are far below 2^52")]
     pub(crate) fn goodput(&self) -> f64 {
-        self.granted() as f64 / self.elapsed.as_secs_f64()
+        self.grant_count() as f64 / self.elapsed.as_secs_f64()
     }
 
     /// Returns the highest latency of granted requests, ignoring the slowest `tail_permille` per thousand.
@@ -42,9 +42,9 @@ impl LoadStats {
 }
 
 impl AddAssign for LoadStats {
-    fn add_assign(&mut self, LoadStats { elapsed, shed, other_outcomes, latencies }: LoadStats) {
+    fn add_assign(&mut self, LoadStats { elapsed, shed_count, other_outcomes, latencies }: LoadStats) {
         self.elapsed += elapsed;
-        self.shed += shed;
+        self.shed_count += shed_count;
         self.latencies.extend(latencies);
         for (outcome, count) in other_outcomes {
             *self.other_outcomes.entry(outcome).or_default() += count;
@@ -56,6 +56,6 @@ impl fmt::Display for LoadStats {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (median, p99) = (self.tail_latency(500), self.tail_latency(10));
         write!(f, "{:.0} granted per second, median {median:.0?}, p99 {p99:.0?}; ", self.goodput())?;
-        write!(f, "{} granted, {} shed, {:?} other", self.granted(), self.shed, self.other_outcomes)
+        write!(f, "{} granted, {} shed, {:?} other", self.grant_count(), self.shed_count, self.other_outcomes)
     }
 }

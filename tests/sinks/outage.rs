@@ -5,7 +5,7 @@
 #![allow(clippy::print_stdout, reason = "the campaign prints its times")]
 
 mod destinations;
-mod sale;
+mod purchase_load;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fs;
@@ -13,12 +13,12 @@ use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
 
 use cluster::{
-    ApiRequest, CliOutput, Cluster, MachineShare, Product, Settings, binary, env_number, let_time_pass,
-    list_orders, short_or_full, until, until_some,
+    ApiRequest, CliOutput, Cluster, ClusterSettings, MachineShare, Product, env_number, flashsale_binary,
+    let_time_pass, list_orders, short_or_full, wait_until, wait_until_some,
 };
-use destinations::{Arrival, Destinations};
+use destinations::{DeliveredOrder, Destinations};
 use engine::OrderId;
-use sale::Sale;
+use purchase_load::PurchaseLoad;
 use serde_json::{Value, json};
 
 const SHARDS: u16 = 3;
@@ -39,14 +39,18 @@ fn step_timeout() -> Duration {
 #[ignore = "needs PostgreSQL, and Java and Maven for Kafka"]
 async fn every_order_arrives_in_order_after_a_sale_without_consumers() {
     let (count, mut destinations) = (order_count(), Destinations::prepare().await);
-    let share = if count > 10_000 { MachineShare::Whole } else { MachineShare::Half };
-    let mut cluster = Cluster::prepare(Settings { spare_nodes: &[NEW_NODE], share, ..Settings::default() });
+    let machine_share = if count > 10_000 { MachineShare::Whole } else { MachineShare::Half };
+    let mut cluster = Cluster::prepare(ClusterSettings {
+        spare_nodes: &[NEW_NODE],
+        machine_share,
+        ..ClusterSettings::default()
+    });
     let sections = destinations.config_sections();
-    append(&cluster.config_path(), &sections);
+    append_config_sections(&cluster.config_path(), &sections);
     cluster.start_all().await;
     let products = create_products(&cluster, count).await;
-    destinations.stop_after_products(products.len()).await;
-    until("every consumer has its cursors", step_timeout(), async || {
+    destinations.stop_postgres_once_synced(products.len()).await;
+    wait_until("every consumer has its cursors", step_timeout(), async || {
         let sinks = sink_status(&cluster).await;
         let has_cursors =
             |sink: &Value| (0..SHARDS).all(|id| sink["shards"][usize::from(id)]["cursor"].is_u64());
@@ -54,17 +58,19 @@ async fn every_order_arrives_in_order_after_a_sale_without_consumers() {
     })
     .await;
 
-    let (sale, started_at) = (Sale::new(&cluster, &products), Instant::now());
-    let mut sold = sale.sell_during(0..count / 3, restart_leader(&mut cluster, 0)).await;
-    sold.extend(sale.sell_during(count / 3..count / 3 * 2, restart_leader(&mut cluster, 1)).await);
-    sold.extend(sale.sell_during(count / 3 * 2..count, replace_leader(&mut cluster, 2, &sections)).await);
+    let (load, started_at) = (PurchaseLoad::new(&cluster, &products), Instant::now());
+    let mut sold = load.sell_during_fault(0..count / 3, restart_leader(&mut cluster, 0)).await;
+    sold.extend(load.sell_during_fault(count / 3..count / 3 * 2, restart_leader(&mut cluster, 1)).await);
+    sold.extend(
+        load.sell_during_fault(count / 3 * 2..count, replace_leader(&mut cluster, 2, &sections)).await,
+    );
     println!("sold {count} orders in {:.1?}", started_at.elapsed());
     // The new node must deliver events from before it joined.
     let is_leading = async || cluster.api.leaders(NEW_NODE).await.contains(&Some(NEW_NODE));
-    until("the new node leads a shard", step_timeout(), is_leading).await;
+    wait_until("the new node leads a shard", step_timeout(), is_leading).await;
 
-    let backlogs = until_some("every consumer lacks every order", step_timeout(), async || {
-        let lags = lags(&cluster).await;
+    let backlogs = wait_until_some("every consumer lacks every order", step_timeout(), async || {
+        let lags = consumer_lags(&cluster).await;
         (lags.len() == Destinations::COUNT && lags.values().all(|&lag| lag >= count as u64)).then_some(lags)
     })
     .await;
@@ -78,13 +84,14 @@ async fn every_order_arrives_in_order_after_a_sale_without_consumers() {
         }
     });
 
-    let (listed, received) = tokio::join!(list_all_orders(&cluster, &products), destinations.arrivals(count));
+    let (listed, received) =
+        tokio::join!(list_all_orders(&cluster, &products), destinations.delivered_orders(count));
     let sold = HashSet::<OrderId>::from_iter(sold);
     assert_eq!((sold.len(), listed.len()), (count, count), "distinct orders sold, and listed");
     assert_eq!(sold.iter().find(|order| !listed.contains_key(order)), None, "a sold order is not listed");
     let mut histories = Vec::new();
     for (name, arrivals) in received {
-        histories.push((name, check_arrivals(name, &arrivals, &listed)));
+        histories.push((name, check_delivered_orders(name, &arrivals, &listed)));
         println!("{name}: all {count} orders in order, {} duplicates", arrivals.len() - count);
     }
     for (name, history) in &histories {
@@ -92,7 +99,7 @@ async fn every_order_arrives_in_order_after_a_sale_without_consumers() {
     }
 }
 
-fn append(path: &Path, sections: &str) {
+fn append_config_sections(path: &Path, sections: &str) {
     let config = fs::read_to_string(path).expect("the configuration is readable");
     fs::write(path, config + sections).expect("the configuration is written");
 }
@@ -103,7 +110,7 @@ async fn create_products(cluster: &Cluster, stock: usize) -> Vec<String> {
     for number in 0..SHARDS * PRODUCTS_PER_SHARD {
         let product = Product::on_shard(number % SHARDS, &format!("ticket{number}"), stock as u64);
         let free = json!({ "payment": "none", "price": { "amount": 0, "currency": "usd" } });
-        let response = cluster.api.put_product_with(&product, free).await;
+        let response = cluster.api.put_product_with_fields(&product, free).await;
         assert!(response.is_success(), "{response:?}");
         ids.push(product.id);
     }
@@ -121,24 +128,25 @@ async fn kill_leader(cluster: &mut Cluster, shard: u16) -> u64 {
 async fn restart_leader(cluster: &mut Cluster, shard: u16) {
     let leader = kill_leader(cluster, shard).await;
     cluster.start_node(leader);
-    until("the killed node is ready", step_timeout(), || cluster.api.is_ready(leader)).await;
+    wait_until("the killed node is ready", step_timeout(), || cluster.api.is_ready(leader)).await;
 }
 
 /// Kills the leader of `shard`, deletes its data, and replaces it with a new node.
 async fn replace_leader(cluster: &mut Cluster, shard: u16, sections: &str) {
     let old = kill_leader(cluster, shard).await;
     fs::remove_dir_all(cluster.data_dir(old)).expect("the data directory is removed");
-    let (config, started_at) = (cluster.config_replacing(old, NEW_NODE), Instant::now());
-    append(&config, sections);
-    cluster.start_node_with(NEW_NODE, &config);
+    let (config, started_at) = (cluster.write_replacement_config(old, NEW_NODE), Instant::now());
+    append_config_sections(&config, sections);
+    cluster.start_node_with_config(NEW_NODE, &config);
     let health_check = ApiRequest::get("/healthz");
     let is_up = async || cluster.api.client.send(NEW_NODE, &health_check).await.is_ok();
-    until("the new node responds", step_timeout(), is_up).await;
+    wait_until("the new node responds", step_timeout(), is_up).await;
 
     // `Cluster::cli` allows too little time to copy a large sale.
     let args =
         format!("cluster replace --old {old} --new {NEW_NODE} --peer {}", cluster.ports.peer(NEW_NODE));
-    let mut command = tokio::process::Command::from(cluster.command(binary(), &cluster.others(old)));
+    let mut command =
+        tokio::process::Command::from(cluster.command(flashsale_binary(), &cluster.other_nodes(old)));
     let output =
         tokio::time::timeout(step_timeout(), command.args(args.split(' ')).kill_on_drop(true).output());
     CliOutput::from(output.await.expect("the replacement ends").expect("the command starts"))
@@ -148,12 +156,15 @@ async fn replace_leader(cluster: &mut Cluster, shard: u16, sections: &str) {
 }
 
 async fn sink_status(cluster: &Cluster) -> Vec<Value> {
-    let status = cluster.api.read(cluster.running_nodes()[0], &ApiRequest::get("/v1/sinks").admin()).await;
+    let status = cluster
+        .api
+        .try_fetch_json(cluster.running_nodes()[0], &ApiRequest::get("/v1/sinks").with_admin_token())
+        .await;
     status.and_then(|status| status["sinks"].as_array().cloned()).unwrap_or_default()
 }
 
 /// Returns the number of undelivered events of each consumer.
-async fn lags(cluster: &Cluster) -> BTreeMap<String, u64> {
+async fn consumer_lags(cluster: &Cluster) -> BTreeMap<String, u64> {
     let lag = |sink: &Value| {
         assert_eq!(sink["missed_events"], 0, "{sink}");
         (sink["name"].as_str().expect("a name").to_owned(), sink["lag_events"].as_u64().expect("a number"))
@@ -168,7 +179,7 @@ async fn wait_for_catch_up(cluster: &Cluster, name: &str, backlog: u64) {
     loop {
         let_time_pass(STATUS_INTERVAL).await;
         let (lag, elapsed) =
-            (lags(cluster).await.get(name).copied().unwrap_or(backlog), started_at.elapsed());
+            (consumer_lags(cluster).await.get(name).copied().unwrap_or(backlog), started_at.elapsed());
         assert!(elapsed < step_timeout(), "{name} still lags: {:#}", json!(sink_status(cluster).await));
         if lag < backlog {
             let resumed = resumed_after.get_or_insert(elapsed);
@@ -182,14 +193,14 @@ async fn wait_for_catch_up(cluster: &Cluster, name: &str, backlog: u64) {
 }
 
 /// The product and creation time of each order that the cluster lists.
-type Listed<'a> = HashMap<OrderId, (&'a str, SystemTime)>;
+type ListedOrders<'a> = HashMap<OrderId, (&'a str, SystemTime)>;
 
-async fn list_all_orders<'a>(cluster: &Cluster, products: &'a [String]) -> Listed<'a> {
-    let mut listed = Listed::new();
+async fn list_all_orders<'a>(cluster: &Cluster, products: &'a [String]) -> ListedOrders<'a> {
+    let mut listed = ListedOrders::new();
     for product in products {
         // A follower's list may be behind.
         let list = async || list_orders(&cluster.api, cluster.leader_of(product).await, product).await;
-        for order in until_some("the orders are listed", step_timeout(), list).await {
+        for order in wait_until_some("the orders are listed", step_timeout(), list).await {
             listed.insert(order.id.parse().expect("an order id"), (product, order.created_at));
         }
     }
@@ -199,12 +210,12 @@ async fn list_all_orders<'a>(cluster: &Cluster, products: &'a [String]) -> Liste
 /// Asserts that exactly the `listed` orders arrived. Ignoring duplicates, each product's orders must have
 /// arrived sorted by both event sequence number and creation time. Returns each product's arrivals without
 /// duplicates.
-fn check_arrivals<'a>(
+fn check_delivered_orders<'a>(
     name: &str,
-    arrivals: &[Arrival],
-    listed: &Listed<'a>,
-) -> BTreeMap<&'a str, Vec<Arrival>> {
-    let (mut sequences, mut by_product) = (HashMap::new(), BTreeMap::<_, Vec<Arrival>>::new());
+    arrivals: &[DeliveredOrder],
+    listed: &ListedOrders<'a>,
+) -> BTreeMap<&'a str, Vec<DeliveredOrder>> {
+    let (mut sequences, mut by_product) = (HashMap::new(), BTreeMap::<_, Vec<DeliveredOrder>>::new());
     for &arrival in arrivals {
         let Some(&(product, created_at)) = listed.get(&arrival.order) else {
             panic!("{name} has an order that the cluster lacks: {arrival:?}");

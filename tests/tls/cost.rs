@@ -8,18 +8,18 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use cluster::{Cluster, NODES, Product, Settings, tls_connector};
+use cluster::{Cluster, ClusterSettings, NODES, Product, tls_connector};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{MissedTickBehavior, interval};
 
-/// Number of connections. Each sends `REQUESTS` reservation requests, one per `INTERVAL`, for a total of
+/// Number of connections. Each sends `REQUESTS_PER_CLIENT` reservation requests, one per `REQUEST_INTERVAL`, for a total of
 /// 4,000 per second.
 const CLIENTS: u32 = 32;
-const INTERVAL: Duration = Duration::from_millis(8);
-const REQUESTS: u32 = 1_250;
+const REQUEST_INTERVAL: Duration = Duration::from_millis(8);
+const REQUESTS_PER_CLIENT: u32 = 1_250;
 /// Number of single-request connections used to measure connection setup.
-const CONNECTIONS: u32 = 2_000;
+const ONE_SHOT_CONNECTIONS: u32 = 2_000;
 const ROUNDS: usize = 3;
 
 trait Connection: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -27,12 +27,12 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Connection for T {}
 
 /// A node's address, and the CA file if it uses TLS.
 #[derive(Clone)]
-struct Target {
+struct NodeEndpoint {
     node: SocketAddr,
     ca: Option<PathBuf>,
 }
 
-impl Target {
+impl NodeEndpoint {
     async fn connect(&self) -> Box<dyn Connection> {
         let stream = TcpStream::connect(self.node).await.expect("node is listening");
         stream.set_nodelay(true).expect("set TCP_NODELAY");
@@ -52,11 +52,11 @@ async fn send(connection: &mut dyn Connection, request: &str) -> u16 {
 }
 
 /// Sends reservation requests at a fixed rate on one connection, each as a different buyer.
-async fn send_reservations(target: Target, product: &'static str, client: u32, expected: u16) {
+async fn send_reservations(target: NodeEndpoint, product: &'static str, client: u32, expected: u16) {
     let mut connection = target.connect().await;
-    let mut ticks = interval(INTERVAL);
+    let mut ticks = interval(REQUEST_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Burst);
-    for number in 0..REQUESTS {
+    for number in 0..REQUESTS_PER_CLIENT {
         ticks.tick().await;
         let request = format!(
             "POST /v1/products/{product}/reservations HTTP/1.1\r\nHost: shop\r\nBuyer-Id: b-{client}-{number}\r\n\
@@ -66,8 +66,8 @@ async fn send_reservations(target: Target, product: &'static str, client: u32, e
     }
 }
 
-async fn open_connections(target: Target) {
-    for _ in 0..CONNECTIONS / CLIENTS {
+async fn open_connections(target: NodeEndpoint) {
+    for _ in 0..ONE_SHOT_CONNECTIONS / CLIENTS {
         let mut connection = target.connect().await;
         assert_eq!(send(&mut *connection, "GET /healthz HTTP/1.1\r\nHost: shop\r\n\r\n").await, 200);
     }
@@ -95,11 +95,11 @@ async fn cpu_time_with_and_without_tls() {
     eprintln!("CPU time of all nodes, in µs\n          granted   refused   connection");
     for round in 0..2 * ROUNDS {
         let has_tls = round % 2 == 1;
-        let cluster = Cluster::start(Settings { has_tls, ..Settings::exclusive() }).await;
+        let cluster = Cluster::start(ClusterSettings { has_tls, ..ClusterSettings::whole_machine() }).await;
         let ca = has_tls.then(|| cluster.certificate_path("ca.crt"));
         let target = |client: u32| {
             let node = NODES[client as usize % NODES.len()];
-            Target { node: cluster.ports.http(node), ca: ca.clone() }
+            NodeEndpoint { node: cluster.ports.http(node), ca: ca.clone() }
         };
         cluster.api.put_product(&Product::new("shoe", 1_000_000)).await;
         cluster.api.put_product(&Product::new("gone", 1)).await;
@@ -107,7 +107,7 @@ async fn cpu_time_with_and_without_tls() {
         let last_unit = "POST /v1/products/gone/reservations HTTP/1.1\r\nHost: shop\r\nBuyer-Id: first\r\n\
                     Idempotency-Key: k\r\nContent-Type: application/json\r\nContent-Length: 14\r\n\r\n{\"quantity\":1}";
         assert_eq!(send(&mut *first, last_unit).await, 201);
-        let requests = CLIENTS * REQUESTS;
+        let requests = CLIENTS * REQUESTS_PER_CLIENT;
         let granted = cpu_micros_per_op(&cluster, requests, |client| {
             send_reservations(target(client), "shoe", client, 201)
         })
@@ -116,7 +116,7 @@ async fn cpu_time_with_and_without_tls() {
             send_reservations(target(client), "gone", client, 409)
         })
         .await;
-        let connection = cpu_micros_per_op(&cluster, CONNECTIONS / CLIENTS * CLIENTS, |client| {
+        let connection = cpu_micros_per_op(&cluster, ONE_SHOT_CONNECTIONS / CLIENTS * CLIENTS, |client| {
             open_connections(target(client))
         })
         .await;

@@ -5,7 +5,8 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use cluster::{
-    AvailabilityProbe, BuyerLoad, Cluster, LoadProfile, NODES, Product, Settings, run_certs, tls_connector,
+    AvailabilityProbe, BuyerLoad, Cluster, ClusterSettings, LoadProfile, NODES, Product, run_certs_command,
+    tls_connector,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -47,18 +48,18 @@ async fn assert_untrusted_peers_rejected(cluster: &Cluster, untrusted: [&Path; 2
     let mut received = Vec::new();
     timeout(TIMEOUT, plain.read_to_end(&mut received)).await.expect("node closes the connection").ok();
     assert!(received.len() <= 7, "expected at most a TLS alert: {received:?}");
-    assert!(cluster.nodes[1].log_count("rejected a connection") > 0);
+    assert!(cluster.nodes[1].count_in_log("rejected a connection") > 0);
 }
 
 #[tokio::test]
 async fn sale_survives_leader_kills_and_ca_rotation() {
-    let mut cluster = Cluster::start(Settings { has_tls: true, ..Settings::default() }).await;
-    let other_ca_dir = cluster.file("other");
-    run_certs(&cluster.config_path(), &["--out", other_ca_dir.to_str().expect("valid UTF-8")]);
+    let mut cluster = Cluster::start(ClusterSettings { has_tls: true, ..ClusterSettings::default() }).await;
+    let other_ca_dir = cluster.file_path("other");
+    run_certs_command(&cluster.config_path(), &["--out", other_ca_dir.to_str().expect("valid UTF-8")]);
     let [certificate, key] = ["node-1.crt", "node-1.key"].map(|name| other_ca_dir.join(name));
     assert_untrusted_peers_rejected(&cluster, [&certificate, &key]).await;
 
-    let (old_certificate, old_key) = (cluster.file("old.crt"), cluster.file("old.key"));
+    let (old_certificate, old_key) = (cluster.file_path("old.crt"), cluster.file_path("old.key"));
     std::fs::copy(cluster.certificate_path("node-1.crt"), &old_certificate).expect("copy file");
     std::fs::copy(cluster.certificate_path("node-1.key"), &old_key).expect("copy file");
 
@@ -67,7 +68,7 @@ async fn sale_survives_leader_kills_and_ca_rotation() {
     for change in ["--new-ca", "--renew", "--drop-old-ca"] {
         load.wait_for_grants(50).await;
         cluster.change_certificates(&[change]).await;
-        let leader = cluster.leader_of(&load.product()).await;
+        let leader = cluster.leader_of(&load.current_product()).await;
         cluster.kill(&[leader]);
         probe.assert_recovers(Instant::now()).await;
         load.wait_for_grants(1).await;

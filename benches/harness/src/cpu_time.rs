@@ -13,7 +13,7 @@ const IDLE_WINDOWS_MAX: usize = 100;
 pub type CpuTimes = BTreeMap<&'static str, u64>;
 
 /// Returns a process's CPU time so far. Threads that have exited count as `rest`, with a resolution of 10 ms.
-pub fn by_thread_group(pid: i32) -> CpuTimes {
+pub fn nanos_by_thread_group(pid: i32) -> CpuTimes {
     let mut cpu_times = CpuTimes::new();
     let process = Process::new(pid).unwrap();
     for task in process.tasks().unwrap().flatten() {
@@ -29,19 +29,19 @@ pub fn by_thread_group(pid: i32) -> CpuTimes {
 }
 
 /// Returns a process's total CPU time so far, in nanoseconds.
-pub fn total(pid: i32) -> u64 {
-    by_thread_group(pid).into_values().sum()
+pub fn total_nanos(pid: i32) -> u64 {
+    nanos_by_thread_group(pid).into_values().sum()
 }
 
 /// Returns the CPU time so far of a process's main thread, in nanoseconds. A flashsale node runs its shards
 /// on that thread.
-pub fn main_thread(pid: i32) -> u64 {
+pub fn main_thread_nanos(pid: i32) -> u64 {
     Process::new(pid).unwrap().task_main_thread().unwrap().schedstat().unwrap().sum_exec_runtime
 }
 
 /// Waits up to six seconds until the processes of a server are idle and `is_busy` returns `false`.
 pub fn wait_until_idle(pids: &[i32], is_busy: impl Fn() -> bool) {
-    let nanos = || pids.iter().map(|&pid| total(pid)).sum::<u64>();
+    let nanos = || pids.iter().map(|&pid| total_nanos(pid)).sum::<u64>();
     for _ in 0..IDLE_WINDOWS_MAX {
         let before = nanos();
         std::thread::sleep(IDLE_WINDOW);

@@ -10,13 +10,13 @@ use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair};
 use serde_json::json;
 use tempfile::NamedTempFile;
 
-use crate::workload::{DIGITS, next_number};
+use crate::workload::{ID_DIGITS, next_id_number};
 
 /// The `iss` and `aud` claims of every token.
 pub const ISSUER: &str = "https://id.example.com/";
 pub const AUDIENCE: &str = "shop";
 const KEY_ID: &str = "benchmark-key-1";
-const LIFETIME: Duration = Duration::from_secs(86_400);
+const TOKEN_LIFETIME: Duration = Duration::from_secs(86_400);
 
 /// Signs tokens of equal length, each for a new buyer.
 pub struct TokenIssuer {
@@ -47,14 +47,14 @@ impl TokenIssuer {
 
     /// Returns a token with the claims that an OpenID Connect provider typically includes.
     pub(crate) fn sign(&self) -> String {
-        let (number, now) = (next_number(), SystemTime::UNIX_EPOCH.elapsed().unwrap());
+        let (number, now) = (next_id_number(), SystemTime::UNIX_EPOCH.elapsed().unwrap());
         let header = json!({ "alg": "ES256", "typ": "JWT", "kid": KEY_ID });
         let claims = json!({
             "iss": ISSUER,
             "aud": AUDIENCE,
-            "sub": format!("b{number:0DIGITS$}"),
+            "sub": format!("b{number:0ID_DIGITS$}"),
             "iat": now.as_secs(),
-            "exp": (now + LIFETIME).as_secs(),
+            "exp": (now + TOKEN_LIFETIME).as_secs(),
             "jti": format!("{number:032x}"),
             "azp": "shop-web-client",
             "scope": "openid profile email",

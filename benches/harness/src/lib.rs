@@ -12,10 +12,10 @@ mod transport;
 mod workload;
 
 pub use issuer::{AUDIENCE, ISSUER, TokenIssuer};
-pub use load::{GRANTED, HttpClients, IN_STOCK_PRODUCT, REFUSED, sample_response};
-pub use measurement::{LoadResult, min_median_max, ratio, sync_micros};
+pub use load::{HttpClients, IN_STOCK_PRODUCT, STATUS_GRANTED, STATUS_REFUSED, sample_response};
+pub use measurement::{LoadResult, measure_fdatasync_micros, min_median_max, ratio_min_median_max};
 pub use options::{AnalysisOptions, HttpOptions, RunOptions};
-pub use profile::Profile;
-pub use server::{Database, Server, binary_under_test, http_client};
+pub use profile::CpuProfile;
+pub use server::{DatabaseProcess, ServerProcess, binary_under_test, http_client};
 pub use transport::read_response;
-pub use workload::{Credentials, Workload, digits};
+pub use workload::{Credentials, Workload, zero_padded_digits};

@@ -11,15 +11,15 @@ use tokio::task::{JoinSet, LocalSet};
 
 use crate::measurement::LoadResult;
 use crate::transport::Connection;
-use crate::workload::{Request, StatusCounter, Workload};
+use crate::workload::{RequestTemplate, StatusCounter, Workload};
 
 /// The product that stays in stock during open-loop runs.
 pub const IN_STOCK_PRODUCT: &str = "plenty";
 /// One in this many open-loop requests is for the in-stock product.
-const IN_STOCK_EVERY: u64 = 1_000;
+const REQUESTS_PER_IN_STOCK_REQUEST: u64 = 1_000;
 /// HTTP statuses of a reservation request.
-pub const GRANTED: u16 = 201;
-pub const REFUSED: u16 = 409;
+pub const STATUS_GRANTED: u16 = 201;
+pub const STATUS_REFUSED: u16 = 409;
 /// JWTs to sign in advance for each millisecond of a run. If the server is faster than this, the run ends
 /// early, when the tokens are used up.
 const TOKENS_PER_MILLI: u128 = 25;
@@ -35,8 +35,8 @@ pub struct HttpClients {
 struct Client {
     address: SocketAddr,
     connection: Option<Connection>,
-    request: Request,
-    in_stock_request: Option<Request>,
+    request: RequestTemplate,
+    in_stock_request: Option<RequestTemplate>,
     response: Vec<u8>,
 }
 
@@ -45,8 +45,8 @@ struct LoadRun {
     workload: Workload,
     started_at: Instant,
     duration: Duration,
-    expected: StatusCounter,
-    granted: StatusCounter,
+    expected_counter: StatusCounter,
+    granted_counter: StatusCounter,
     /// Requests per second in an open-loop run; `None` in a closed-loop run.
     rate: Option<f64>,
     next_index: Cell<u64>,
@@ -65,7 +65,7 @@ impl HttpClients {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let (local_set, mut tasks) = (LocalSet::new(), JoinSet::new());
         for (index, &address) in addresses.iter().cycle().take(count).enumerate() {
-            let request = Request::new(workload, &workload.products_of(index));
+            let request = RequestTemplate::new(workload, &workload.products_for_client(index));
             tasks.spawn_local_on(Client::connect(address, request, workload.clone()), &local_set);
         }
         let clients = local_set.block_on(&runtime, tasks.join_all());
@@ -82,7 +82,7 @@ impl HttpClients {
 
     /// Signs the tokens for a run of `duration`. Call this before starting a measurement that would otherwise
     /// include the time to sign them.
-    pub fn presign(&self, duration: Duration) {
+    pub fn presign_tokens(&self, duration: Duration) {
         if let Some(issuer) = self.workload.issuer_of_new_buyers() {
             issuer.presign(usize::try_from(duration.as_millis() * TOKENS_PER_MILLI).unwrap());
         }
@@ -98,18 +98,18 @@ impl HttpClients {
     ///
     /// Latency counts from each request's scheduled time and is accurate to a millisecond.
     pub fn run_open_loop(&mut self, duration: Duration, rate: f64) -> LoadResult {
-        self.run_load(duration, REFUSED, Some(rate))
+        self.run_load(duration, STATUS_REFUSED, Some(rate))
     }
 
     fn run_load(&mut self, duration: Duration, expected_status: u16, rate: Option<f64>) -> LoadResult {
-        self.presign(duration);
+        self.presign_tokens(duration);
         LoadResult::measure(|result| {
             let run = Rc::new(LoadRun {
                 workload: self.workload.clone(),
                 started_at: Instant::now(),
                 duration,
-                expected: StatusCounter::new(&self.workload, expected_status),
-                granted: StatusCounter::new(&self.workload, GRANTED),
+                expected_counter: StatusCounter::new(&self.workload, expected_status),
+                granted_counter: StatusCounter::new(&self.workload, STATUS_GRANTED),
                 rate,
                 next_index: Cell::new(0),
                 result,
@@ -133,7 +133,7 @@ impl LoadRun {
                 let index = self.next_index.replace(self.next_index.get() + 1);
                 let due = self.started_at + Duration::from_secs_f64(index as f64 / rate);
                 tokio::time::sleep_until(due.into()).await;
-                (due, index.is_multiple_of(IN_STOCK_EVERY))
+                (due, index.is_multiple_of(REQUESTS_PER_IN_STOCK_REQUEST))
             }
         };
         (due < self.started_at + self.duration).then_some((due, is_for_in_stock))
@@ -141,7 +141,7 @@ impl LoadRun {
 }
 
 impl Client {
-    async fn connect(address: SocketAddr, request: Request, workload: Workload) -> Client {
+    async fn connect(address: SocketAddr, request: RequestTemplate, workload: Workload) -> Client {
         let response = Vec::with_capacity(4_096);
         let mut client = Client { address, connection: None, request, in_stock_request: None, response };
         client.send(&workload, false).await;
@@ -151,10 +151,10 @@ impl Client {
     async fn run(mut self, run: Rc<LoadRun>) -> Client {
         while let Some((due, is_for_in_stock)) = run.wait_for_next_request().await {
             let (request, counter) = if is_for_in_stock {
-                let create = || Request::new(&run.workload, &[IN_STOCK_PRODUCT]);
-                (self.in_stock_request.get_or_insert_with(create), &run.granted)
+                let create = || RequestTemplate::new(&run.workload, &[IN_STOCK_PRODUCT]);
+                (self.in_stock_request.get_or_insert_with(create), &run.granted_counter)
             } else {
-                (&mut self.request, &run.expected)
+                (&mut self.request, &run.expected_counter)
             };
             if !request.advance(&run.workload) {
                 break;

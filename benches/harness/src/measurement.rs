@@ -9,52 +9,57 @@ use hdrhistogram::Histogram;
 use rustix::time::{ClockId, clock_gettime};
 
 const PAGE_BYTES: usize = 4_096;
-const PAGES: usize = 256;
+const SYNC_PROBE_PAGES: usize = 256;
 
 pub struct LoadResult {
     /// Number of reservation requests with the expected result.
-    pub expected: u64,
+    pub expected_count: u64,
     /// Number of reservation requests with any other result.
-    pub unexpected: u64,
+    pub unexpected_count: u64,
     pub elapsed: Duration,
     /// CPU time of the clients' thread, in nanoseconds.
-    pub client_cpu: u64,
+    pub client_cpu_nanos: u64,
     /// Latency per call, in microseconds. One call to the batch endpoint or over the node-to-node protocol
     /// carries many reservation requests.
-    pub latency: Histogram<u64>,
+    pub latency_us: Histogram<u64>,
 }
 
 impl LoadResult {
     /// Measures `run`, which records its requests in the result that it is given.
     pub fn measure(run: impl FnOnce(Rc<RefCell<LoadResult>>)) -> LoadResult {
         let (cpu_before, started_at) = (thread_cpu_nanos(), Instant::now());
-        let (elapsed, latency) = (Duration::ZERO, Histogram::new(3).unwrap());
-        let result = LoadResult { expected: 0, unexpected: 0, elapsed, client_cpu: 0, latency };
+        let (elapsed, latency_us) = (Duration::ZERO, Histogram::new(3).unwrap());
+        let result =
+            LoadResult { expected_count: 0, unexpected_count: 0, elapsed, client_cpu_nanos: 0, latency_us };
         let shared = Rc::new(RefCell::new(result));
         run(Rc::clone(&shared));
         let result = Rc::into_inner(shared).unwrap().into_inner();
-        LoadResult { elapsed: started_at.elapsed(), client_cpu: thread_cpu_nanos() - cpu_before, ..result }
+        LoadResult {
+            elapsed: started_at.elapsed(),
+            client_cpu_nanos: thread_cpu_nanos() - cpu_before,
+            ..result
+        }
     }
 
     /// Records a call that has just completed, and the results of the reservation requests in it.
     pub fn record(&mut self, sent_at: Instant, expected: u64, unexpected: u64) {
-        self.expected += expected;
-        self.unexpected += unexpected;
-        self.latency.record(u64::try_from(sent_at.elapsed().as_micros()).unwrap()).unwrap();
+        self.expected_count += expected;
+        self.unexpected_count += unexpected;
+        self.latency_us.record(u64::try_from(sent_at.elapsed().as_micros()).unwrap()).unwrap();
     }
 
     /// Returns the number of expected results per second.
     pub fn rate(&self) -> f64 {
-        self.expected as f64 / self.elapsed.as_secs_f64()
+        self.expected_count as f64 / self.elapsed.as_secs_f64()
     }
 
     pub fn latency_ms(&self, quantile: f64) -> f64 {
-        self.latency.value_at_quantile(quantile) as f64 / 1e3
+        self.latency_us.value_at_quantile(quantile) as f64 / 1e3
     }
 
     /// Converts a CPU time to microseconds per expected result.
     pub fn micros_per_request(&self, nanos: u64) -> f64 {
-        nanos as f64 / 1e3 / self.expected as f64
+        nanos as f64 / 1e3 / self.expected_count as f64
     }
 }
 
@@ -72,14 +77,14 @@ pub fn min_median_max<R>(rounds: &[R], metric: impl Fn(&R) -> f64) -> [f64; 3] {
 /// Returns the minimum, median and maximum ratio of `metric` to its value in `baseline`.
 ///
 /// Ratios are taken round by round because the machine's speed drifts.
-pub fn ratio<R>(rounds: &[R], baseline: &[R], metric: impl Fn(&R) -> f64) -> [f64; 3] {
+pub fn ratio_min_median_max<R>(rounds: &[R], baseline: &[R], metric: impl Fn(&R) -> f64) -> [f64; 3] {
     let pairs: Vec<_> = rounds.iter().zip(baseline).collect();
     min_median_max(&pairs, |(round, baseline)| metric(round) / metric(baseline))
 }
 
 /// Returns the median time in microseconds to overwrite one page of a file and `fdatasync` it. The rate of
 /// granted reservations depends on this latency.
-pub fn sync_micros() -> f64 {
+pub fn measure_fdatasync_micros() -> f64 {
     let file = tempfile::tempfile().unwrap();
     let write_pages = |byte| {
         let write_page = |page| {
@@ -88,7 +93,7 @@ pub fn sync_micros() -> f64 {
             file.sync_data().unwrap();
             started_at.elapsed()
         };
-        (0..PAGES).map(write_page).collect::<Vec<_>>()
+        (0..SYNC_PROBE_PAGES).map(write_page).collect::<Vec<_>>()
     };
     // Allocate the file's blocks before measuring, as the log does for its segments.
     write_pages(0);

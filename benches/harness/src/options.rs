@@ -16,7 +16,7 @@ pub struct RunOptions {
     rounds: u16,
     /// Length of a round in seconds. If the machine's speed drifts, many short rounds resolve small
     /// differences better.
-    #[arg(long, default_value_t = 4.0, value_parser = seconds)]
+    #[arg(long, default_value_t = 4.0, value_parser = parse_seconds)]
     seconds: f64,
     /// Print the results as one JSON object.
     #[arg(long)]
@@ -35,7 +35,7 @@ impl RunOptions {
     }
 }
 
-fn seconds(text: &str) -> Result<f64, String> {
+fn parse_seconds(text: &str) -> Result<f64, String> {
     let seconds = text.parse().ok().filter(|seconds| (0.1..=3600.0).contains(seconds));
     seconds.ok_or_else(|| "expected a number from 0.1 to 3600".to_owned())
 }
@@ -63,7 +63,7 @@ pub struct AnalysisOptions {
 
 impl AnalysisOptions {
     /// Returns how long to sample, or `None` if profiling is off.
-    pub fn sample_duration(&self) -> Option<Duration> {
+    pub fn profile_duration(&self) -> Option<Duration> {
         self.stages.then_some(Duration::from_secs(5))
     }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 /// Sampling frequency in Hz. A prime, so that samples do not synchronize with timers.
-const FREQUENCY: &str = "4999";
+const SAMPLE_FREQUENCY_HZ: &str = "4999";
 /// Number of functions to report.
 const TOP_FUNCTIONS: usize = 20;
 
@@ -28,17 +28,17 @@ const STAGES: [(&str, &[&str]); 11] = [
 ];
 
 /// CPU microseconds per request, by stage and by function, in descending order.
-pub struct Profile {
+pub struct CpuProfile {
     stages: Vec<(String, f64)>,
     functions: Vec<(String, f64)>,
 }
 
-impl Profile {
+impl CpuProfile {
     /// Samples `pids` while `run_load` runs for `duration`.
     ///
     /// Sampling adds overhead, so the samples give only proportions. They are scaled to `micros`, the CPU
     /// time per request that was measured without sampling.
-    pub fn record(pids: &[i32], micros: f64, duration: Duration, run_load: impl FnOnce()) -> Profile {
+    pub fn record(pids: &[i32], micros: f64, duration: Duration, run_load: impl FnOnce()) -> CpuProfile {
         let dir = tempfile::tempdir().unwrap();
         let perf = |arguments: &[&str]| {
             let mut perf = Command::new("perf");
@@ -47,7 +47,7 @@ impl Profile {
         };
         let pids = pids.iter().map(i32::to_string).collect::<Vec<_>>().join(",");
         let mut recording =
-            perf(&["record", "-q", "-N", "-o", "samples", "-e", "cpu-clock", "-F", FREQUENCY])
+            perf(&["record", "-q", "-N", "-o", "samples", "-e", "cpu-clock", "-F", SAMPLE_FREQUENCY_HZ])
                 .args(["-p", &pids, "--", "sleep", &duration.as_secs_f64().to_string()])
                 .spawn()
                 .expect("--stages requires perf (Debian package linux-perf)");
@@ -55,15 +55,15 @@ impl Profile {
         assert!(recording.wait().unwrap().success(), "perf record failed; check kernel.perf_event_paranoid");
         let report =
             perf(&["report", "-i", "samples", "--stdio", "--fields", "sample,sym"]).output().unwrap();
-        Profile::parse(&String::from_utf8_lossy(&report.stdout), micros)
+        CpuProfile::parse(&String::from_utf8_lossy(&report.stdout), micros)
     }
 
     /// Parses lines such as `12  [k] tcp_ack`.
-    fn parse(report: &str, micros: f64) -> Profile {
+    fn parse(report: &str, micros: f64) -> CpuProfile {
         let rows = report.lines().filter_map(|line| {
             let (samples, rest) = line.split_once('[')?;
             let (mode, function) = rest.trim_end().split_once("] ")?;
-            let stage = if mode == "k" { "kernel" } else { classify(function) };
+            let stage = if mode == "k" { "kernel" } else { stage_of_function(function) };
             Some((stage, function, samples.trim().parse::<f64>().ok()?))
         });
         let total: f64 = rows.clone().map(|(_, _, samples)| samples).sum();
@@ -72,7 +72,7 @@ impl Profile {
         let mut functions =
             sum_by_name(rows.map(|(_, function, samples)| (function, samples / total * micros)));
         functions.truncate(TOP_FUNCTIONS);
-        Profile { stages, functions }
+        CpuProfile { stages, functions }
     }
 
     pub fn to_json(&self) -> Value {
@@ -89,7 +89,7 @@ fn sum_by_name<'a>(values: impl Iterator<Item = (&'a str, f64)>) -> Vec<(String,
     sums
 }
 
-impl fmt::Display for Profile {
+impl fmt::Display for CpuProfile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let stages: Vec<_> =
             self.stages.iter().map(|(stage, micros)| format!("{stage} {micros:.2}")).collect();
@@ -102,7 +102,7 @@ impl fmt::Display for Profile {
 ///
 /// A generic standard library function is thus attributed to its type argument. Inlined code is attributed to
 /// its caller.
-fn classify(function: &str) -> &'static str {
+fn stage_of_function(function: &str) -> &'static str {
     let stage = |path: &str| {
         STAGES.iter().find(|(_, prefixes)| prefixes.iter().any(|prefix| path.starts_with(prefix)))
     };
@@ -120,7 +120,7 @@ mod tests {
             "cpu_us_by_stage": [["engine", 10.0], ["kernel", 6.0]],
             "cpu_us_by_function": [["engine::find", 8.0], ["tcp_ack", 6.0], ["engine::add", 2.0]],
         });
-        assert_eq!(Profile::parse(report, 16.0).to_json(), expected);
+        assert_eq!(CpuProfile::parse(report, 16.0).to_json(), expected);
     }
 
     #[test]
@@ -133,7 +133,7 @@ mod tests {
             ("openraft::core::raft_core::RaftCore<C,NF,LS,SM>::handle_notification", "openraft"),
             ("core::str::converts::from_utf8", "other"),
         ] {
-            assert_eq!(classify(function), stage, "{function}");
+            assert_eq!(stage_of_function(function), stage, "{function}");
         }
     }
 }

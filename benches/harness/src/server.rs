@@ -19,7 +19,7 @@ const AMPLE_STOCK: u32 = 999_000_000;
 const CREATE_THREADS: usize = 16;
 
 /// A running server, stopped on drop.
-pub struct Server {
+pub struct ServerProcess {
     pub addresses: Vec<SocketAddr>,
     pub pids: Vec<i32>,
     uses_tls: bool,
@@ -27,11 +27,11 @@ pub struct Server {
     command: Command,
     child: Child,
     /// The server's database, if any. Stopped after the server.
-    database: Option<Database>,
+    database: Option<DatabaseProcess>,
 }
 
 /// A database process and its data directory. Stopped on drop.
-pub struct Database {
+pub struct DatabaseProcess {
     pub child: Child,
     pub dir: TempDir,
 }
@@ -47,14 +47,18 @@ pub fn http_client() -> reqwest::blocking::Client {
     reqwest::blocking::Client::builder().tls_certs_only([]).no_proxy().build().unwrap()
 }
 
-impl Server {
+impl ServerProcess {
     /// Starts a three-node cluster with `flashsale up`, passing `settings` as environment variables.
-    pub fn cluster(binary: &Path, settings: &[(&str, &str)]) -> Server {
-        Server::up(binary, &[], settings)
+    pub fn start_cluster(binary: &Path, settings: &[(&str, &str)]) -> ServerProcess {
+        ServerProcess::start_cluster_with_flags(binary, &[], settings)
     }
 
-    /// Starts a cluster like [`Server::cluster`], with further `flags` for `up`.
-    pub fn up(binary: &Path, flags: &[&str], settings: &[(&str, &str)]) -> Server {
+    /// Starts a cluster like [`ServerProcess::start_cluster`], with further `flags` for `up`.
+    pub fn start_cluster_with_flags(
+        binary: &Path,
+        flags: &[&str],
+        settings: &[(&str, &str)],
+    ) -> ServerProcess {
         let dir = tempfile::tempdir().unwrap();
         let mut command = Command::new(binary);
         command
@@ -65,20 +69,20 @@ impl Server {
             // Without this flag, `up` does not limit local clients.
             command.arg("--limits");
         }
-        Server::start(command, dir, None)
+        ServerProcess::start(command, dir, None)
     }
 
     /// Starts the benchmark executable itself as a server, with `arguments`.
-    pub fn spawn_self(arguments: &[&OsStr], database: Option<Database>) -> Server {
+    pub fn spawn_self(arguments: &[&OsStr], database: Option<DatabaseProcess>) -> ServerProcess {
         let mut command = Command::new(std::env::current_exe().unwrap());
         command.args(arguments);
-        Server::start(command, tempfile::tempdir().unwrap(), database)
+        ServerProcess::start(command, tempfile::tempdir().unwrap(), database)
     }
 
-    fn start(mut command: Command, dir: TempDir, database: Option<Database>) -> Server {
+    fn start(mut command: Command, dir: TempDir, database: Option<DatabaseProcess>) -> ServerProcess {
         command.stdout(Stdio::piped()).stderr(File::create(dir.path().join("stderr")).unwrap());
         let child = command.spawn().unwrap_or_else(|error| panic!("cannot run {command:?}: {error}"));
-        let mut server = Server {
+        let mut server = ServerProcess {
             addresses: Vec::new(),
             pids: Vec::new(),
             uses_tls: false,
@@ -111,7 +115,7 @@ impl Server {
             }
             if line == "ready" {
                 // All database processes exist once the server is ready.
-                return self.pids.extend(self.database.iter().flat_map(Database::pids));
+                return self.pids.extend(self.database.iter().flat_map(DatabaseProcess::pids));
             }
         }
         let stderr = fs::read_to_string(self.dir.path().join("stderr")).unwrap();
@@ -125,7 +129,7 @@ impl Server {
 
     /// Returns the total CPU time of the server's processes, in nanoseconds.
     pub fn cpu_nanos(&self) -> u64 {
-        self.pids.iter().map(|&pid| cpu_time::total(pid)).sum()
+        self.pids.iter().map(|&pid| cpu_time::total_nanos(pid)).sum()
     }
 
     /// Waits up to six seconds for background work, such as a snapshot, to finish. Otherwise it would slow
@@ -133,7 +137,7 @@ impl Server {
     pub fn wait_until_idle(&self) {
         // Redis rewrites its log in a child process.
         let has_forked =
-            || self.database.iter().flat_map(Database::pids).any(|pid| !self.pids.contains(&pid));
+            || self.database.iter().flat_map(DatabaseProcess::pids).any(|pid| !self.pids.contains(&pid));
         cpu_time::wait_until_idle(&self.pids, has_forked);
     }
 
@@ -164,7 +168,7 @@ impl Server {
     }
 
     /// Adds more stock to the sample product than a run can reserve.
-    pub fn add_stock(&self, binary: &Path) {
+    pub fn add_sample_stock(&self, binary: &Path) {
         let arguments =
             ["product", "adjust", "sample", "--reason", "a bench", "--delta", &AMPLE_STOCK.to_string()];
         let status = self.admin_command(binary, &arguments).stdout(Stdio::null()).status();
@@ -213,7 +217,7 @@ impl Server {
     }
 }
 
-impl Database {
+impl DatabaseProcess {
     /// Returns the ids of the process and its children. PostgreSQL forks one child per connection.
     fn pids(&self) -> Vec<i32> {
         let parent = i32::try_from(self.child.id()).unwrap();
@@ -224,13 +228,13 @@ impl Database {
     }
 }
 
-impl Drop for Server {
+impl Drop for ServerProcess {
     fn drop(&mut self) {
         terminate(&mut self.child, Signal::TERM);
     }
 }
 
-impl Drop for Database {
+impl Drop for DatabaseProcess {
     fn drop(&mut self) {
         // On SIGTERM, PostgreSQL would wait for its clients to disconnect.
         terminate(&mut self.child, Signal::INT);

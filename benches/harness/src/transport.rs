@@ -14,12 +14,12 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 /// A TLS client that does a full handshake every time, as a new buyer would.
-static CONNECTOR: LazyLock<TlsConnector> = LazyLock::new(|| {
+static TLS_CONNECTOR: LazyLock<TlsConnector> = LazyLock::new(|| {
     let mut config = ClientConfig::builder_with_provider(Arc::new(default_provider()))
         .with_safe_default_protocol_versions()
         .unwrap()
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(TrustChildProcess))
+        .with_custom_certificate_verifier(Arc::new(AcceptAnyCertificate))
         .with_no_client_auth();
     config.resumption = Resumption::disabled();
     config.alpn_protocols = vec![b"http/1.1".to_vec()];
@@ -38,7 +38,7 @@ impl Connection {
         if !uses_tls {
             return Connection::Plain(stream);
         }
-        Connection::Tls(Box::new(Box::pin(CONNECTOR.connect(address.ip().into(), stream)).await.unwrap()))
+        Connection::Tls(Box::new(Box::pin(TLS_CONNECTOR.connect(address.ip().into(), stream)).await.unwrap()))
     }
 
     /// Sends `request` and replaces `response` with the response.
@@ -90,9 +90,9 @@ pub async fn read_response(stream: &mut (impl AsyncRead + Unpin), response: &mut
 /// Accepts any certificate. The server is a child process on loopback, and checking the certificate's and the
 /// handshake's signatures would cost the client more CPU time than the handshake costs the server.
 #[derive(Debug)]
-struct TrustChildProcess;
+struct AcceptAnyCertificate;
 
-impl ServerCertVerifier for TrustChildProcess {
+impl ServerCertVerifier for AcceptAnyCertificate {
     fn verify_server_cert(
         &self,
         _: &CertificateDer<'_>,

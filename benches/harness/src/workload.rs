@@ -8,10 +8,10 @@ use memchr::memmem;
 use crate::issuer::TokenIssuer;
 
 /// The width of the number in a buyer id or an idempotency key.
-pub(crate) const DIGITS: usize = 12;
+pub(crate) const ID_DIGITS: usize = 12;
 /// Placeholders for the numbers in buyer ids and idempotency keys.
-const BUYER: &str = "############";
-const KEY: &str = "%%%%%%%%%%%%";
+const BUYER_PLACEHOLDER: &str = "############";
+const KEY_PLACEHOLDER: &str = "%%%%%%%%%%%%";
 
 /// Sequence number that makes buyers and idempotency keys unique.
 static NEXT_NUMBER: AtomicU64 = AtomicU64::new(0);
@@ -44,16 +44,16 @@ pub enum Credentials {
 }
 
 /// The bytes of an HTTP request, and the offsets of the parts that change.
-pub(crate) struct Request {
+pub(crate) struct RequestTemplate {
     pub(crate) bytes: Vec<u8>,
     key_offsets: Vec<usize>,
     buyer_offsets: Vec<usize>,
     token_offset: Option<usize>,
 }
 
-impl Request {
+impl RequestTemplate {
     /// Returns a request that is ready to be sent. Its attempts cycle through `products`.
-    pub(crate) fn new(workload: &Workload, products: &[&str]) -> Request {
+    pub(crate) fn new(workload: &Workload, products: &[&str]) -> RequestTemplate {
         let mut headers = String::new();
         let (token, is_jwt) = match &workload.credentials {
             Credentials::BuyerId => (None, false),
@@ -70,16 +70,16 @@ impl Request {
         let (path, body) = if let Some(size) = workload.batch_size {
             let attempts = products.iter().cycle().take(size).map(|product| {
                 format!(
-                    r#"{{"product_id":"{product}","buyer_id":"b{BUYER}","idempotency_key":"k{KEY}","quantity":1}}"#
+                    r#"{{"product_id":"{product}","buyer_id":"b{BUYER_PLACEHOLDER}","idempotency_key":"k{KEY_PLACEHOLDER}","quantity":1}}"#
                 )
             });
             let body = format!(r#"{{"attempts":[{}]}}"#, Vec::from_iter(attempts).join(","));
             ("/v1/reservations/batch".to_owned(), body)
         } else {
             if !is_jwt {
-                headers += &format!("buyer-id: b{BUYER}\r\n");
+                headers += &format!("buyer-id: b{BUYER_PLACEHOLDER}\r\n");
             }
-            headers += &format!("idempotency-key: k{KEY}\r\n");
+            headers += &format!("idempotency-key: k{KEY_PLACEHOLDER}\r\n");
             (format!("/v1/products/{}/reservations", products[0]), r#"{"quantity":1}"#.to_owned())
         };
         let text = format!(
@@ -87,10 +87,11 @@ impl Request {
              content-length: {}\r\n\r\n{body}",
             body.len()
         );
-        let [key_offsets, buyer_offsets] =
-            [KEY, BUYER].map(|placeholder| memmem::find_iter(text.as_bytes(), placeholder).collect());
+        let [key_offsets, buyer_offsets] = [KEY_PLACEHOLDER, BUYER_PLACEHOLDER]
+            .map(|placeholder| memmem::find_iter(text.as_bytes(), placeholder).collect());
         let token_offset = token.filter(|_| is_jwt).and_then(|token| text.find(&token));
-        let mut request = Request { bytes: text.into_bytes(), key_offsets, buyer_offsets, token_offset };
+        let mut request =
+            RequestTemplate { bytes: text.into_bytes(), key_offsets, buyer_offsets, token_offset };
         request.write_numbers(true);
         request
     }
@@ -107,10 +108,10 @@ impl Request {
 
     fn write_numbers(&mut self, includes_buyers: bool) {
         for (index, &offset) in self.key_offsets.iter().enumerate() {
-            let digits = digits(next_number());
-            self.bytes[offset..offset + DIGITS].copy_from_slice(&digits);
+            let digits = zero_padded_digits(next_id_number());
+            self.bytes[offset..offset + ID_DIGITS].copy_from_slice(&digits);
             if includes_buyers && let Some(&offset) = self.buyer_offsets.get(index) {
-                self.bytes[offset..offset + DIGITS].copy_from_slice(&digits);
+                self.bytes[offset..offset + ID_DIGITS].copy_from_slice(&digits);
             }
         }
     }
@@ -119,7 +120,7 @@ impl Request {
 impl Workload {
     /// Returns the product of each attempt in a request of client number `client`. Each client continues the
     /// cycle through the products where the previous client's request ends.
-    pub(crate) fn products_of(&self, client: usize) -> Vec<&str> {
+    pub(crate) fn products_for_client(&self, client: usize) -> Vec<&str> {
         if self.products.is_empty() {
             return vec!["sample"];
         }
@@ -140,36 +141,40 @@ impl Workload {
 pub(crate) struct StatusCounter {
     status_line: String,
     /// Finds the start of a batch result, whose first member is always `status`. `None` without batches.
-    result: Option<memmem::Finder<'static>>,
-    attempts: u64,
+    batch_result_finder: Option<memmem::Finder<'static>>,
+    attempts_per_request: u64,
 }
 
 impl StatusCounter {
     pub(crate) fn new(workload: &Workload, status: u16) -> StatusCounter {
         let finder = |_| memmem::Finder::new(&format!(r#"{{"status":{status},"#)).into_owned();
-        let result = workload.batch_size.map(finder);
-        let status_line = format!("HTTP/1.1 {}", if result.is_some() { 200 } else { status });
-        StatusCounter { status_line, result, attempts: workload.batch_size.unwrap_or(1) as u64 }
+        let batch_result_finder = workload.batch_size.map(finder);
+        let status_line = format!("HTTP/1.1 {}", if batch_result_finder.is_some() { 200 } else { status });
+        StatusCounter {
+            status_line,
+            batch_result_finder,
+            attempts_per_request: workload.batch_size.unwrap_or(1) as u64,
+        }
     }
 
     /// Returns the number of attempts with the status, and the number of others.
     pub(crate) fn count(&self, response: &[u8]) -> (u64, u64) {
-        let matching = match &self.result {
+        let matching = match &self.batch_result_finder {
             _ if !response.starts_with(self.status_line.as_bytes()) => 0,
             Some(result) => result.find_iter(response).count() as u64,
             None => 1,
         };
-        (matching, self.attempts.abs_diff(matching))
+        (matching, self.attempts_per_request.abs_diff(matching))
     }
 }
 
-pub(crate) fn next_number() -> u64 {
+pub(crate) fn next_id_number() -> u64 {
     NEXT_NUMBER.fetch_add(1, Ordering::Relaxed)
 }
 
 /// Formats `value` as zero-padded decimal digits.
-pub fn digits(mut value: u64) -> [u8; DIGITS] {
-    let mut digits = [b'0'; DIGITS];
+pub fn zero_padded_digits(mut value: u64) -> [u8; ID_DIGITS] {
+    let mut digits = [b'0'; ID_DIGITS];
     for digit in digits.iter_mut().rev() {
         *digit += (value % 10) as u8;
         value /= 10;
@@ -185,28 +190,31 @@ mod tests {
 
     use super::*;
 
-    fn batch_of_three() -> Workload {
+    fn three_attempt_batch_workload() -> Workload {
         Workload { batch_size: Some(3), ..Workload::default() }
     }
 
     #[test]
     fn batches_never_repeat_a_buyer_or_key() {
-        let (mut request, mut ids) = (Request::new(&batch_of_three(), &["sample"]), HashSet::new());
+        let (mut request, mut ids) =
+            (RequestTemplate::new(&three_attempt_batch_workload(), &["sample"]), HashSet::new());
         for _ in 0..2 {
             let (_, body) = str::from_utf8(&request.bytes).unwrap().split_once("\r\n\r\n").unwrap();
             for attempt in serde_json::from_str::<Value>(body).unwrap()["attempts"].as_array().unwrap() {
                 ids.extend(["buyer_id", "idempotency_key"].map(|field| attempt[field].to_string()));
             }
-            assert!(request.advance(&batch_of_three()));
+            assert!(request.advance(&three_attempt_batch_workload()));
         }
         assert_eq!(ids.len(), 12);
     }
 
     #[test]
     fn clients_cycle_through_the_products() {
-        let workload =
-            Workload { products: ["a", "b", "c", "d"].map(String::from).into(), ..batch_of_three() };
-        let request = Request::new(&workload, &workload.products_of(1));
+        let workload = Workload {
+            products: ["a", "b", "c", "d"].map(String::from).into(),
+            ..three_attempt_batch_workload()
+        };
+        let request = RequestTemplate::new(&workload, &workload.products_for_client(1));
         let (_, body) = str::from_utf8(&request.bytes).unwrap().split_once("\r\n\r\n").unwrap();
         let body: Value = serde_json::from_str(body).unwrap();
         assert_eq!([0, 1, 2].map(|index| &body["attempts"][index]["product_id"]), ["d", "a", "b"]);
@@ -219,9 +227,10 @@ mod tests {
         let token = issuer.take_presigned().unwrap();
         issuer.presign(1);
         let workload = Workload { credentials: Credentials::Jwt(issuer), ..Workload::default() };
-        let mut request = Request::new(&workload, &["sample"]);
-        let sent_token =
-            |request: &Request| request.bytes[request.token_offset.unwrap()..][..token.len()].to_vec();
+        let mut request = RequestTemplate::new(&workload, &["sample"]);
+        let sent_token = |request: &RequestTemplate| {
+            request.bytes[request.token_offset.unwrap()..][..token.len()].to_vec()
+        };
         let first = sent_token(&request);
         assert!(request.advance(&workload));
         assert_ne!(sent_token(&request), first);
@@ -230,7 +239,7 @@ mod tests {
 
     #[test]
     fn other_and_missing_results_are_unexpected() {
-        let counter = StatusCounter::new(&batch_of_three(), 409);
+        let counter = StatusCounter::new(&three_attempt_batch_workload(), 409);
         let results = r#"{"results":[{"status":409,"code":"sold_out"},{"status":503,"code":"overloaded"}]}"#;
         assert_eq!(counter.count(format!("HTTP/1.1 200 OK\r\n\r\n{results}").as_bytes()), (1, 2));
         assert_eq!(counter.count(b"HTTP/1.1 409 Conflict\r\n\r\n{\"status\":409,\"code\":\"\"}"), (0, 3));

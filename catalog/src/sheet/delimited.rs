@@ -1,11 +1,11 @@
 //! Reads CSV separated by commas, semicolons, tabs or pipes.
 
-use super::{Builder, HEADER_SEARCH_ROWS};
+use super::{HEADER_SEARCH_ROWS, SheetBuilder};
 use crate::row::{CellKind, Sheet};
-use crate::{Error, Limits};
+use crate::{Error, SizeLimits};
 
 /// Tries each separator, and uses the first separator that yields a known header row.
-pub(super) fn read(text: &str, limits: Limits) -> Result<Sheet, Error> {
+pub(super) fn read(text: &str, limits: SizeLimits) -> Result<Sheet, Error> {
     let text = unify_line_breaks(text);
     for separator in *b",;\t|" {
         let (bytes, unclosed_row) = normalize(&text, separator);
@@ -29,18 +29,18 @@ pub(crate) fn reader(bytes: &[u8], separator: u8) -> csv::Reader<&[u8]> {
     csv::ReaderBuilder::new().delimiter(separator).has_headers(false).flexible(true).from_reader(bytes)
 }
 
-fn parse(bytes: &[u8], separator: u8, limits: Limits) -> Result<Option<Sheet>, Error> {
-    let mut builder = Builder::new(limits);
+fn parse(bytes: &[u8], separator: u8, limits: SizeLimits) -> Result<Option<Sheet>, Error> {
+    let mut builder = SheetBuilder::new(limits);
     let mut widths = std::collections::HashMap::new();
     for (number, record) in (1..).zip(reader(bytes, separator).into_records()) {
         let record = record.map_err(|error| Error::Unreadable(error.to_string()))?;
         for (column, text) in record.iter().enumerate() {
-            builder.push(number, column, CellKind::Text, text)?;
+            builder.push_cell(number, column, CellKind::Text, text)?;
         }
         if builder.rows.len() > widths.len() {
             widths.insert(number, record.len());
             if widths.len() == HEADER_SEARCH_ROWS
-                && builder.rows.iter().all(|row| crate::layout::detect(row).is_none())
+                && builder.rows.iter().all(|row| crate::layout::detect_layout(row).is_none())
             {
                 return Ok(None);
             }

@@ -5,15 +5,15 @@ use std::collections::HashMap;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use super::{Builder, COLUMNS_MAX, is_padding};
+use super::{COLUMNS_MAX, SheetBuilder, is_padding};
 use crate::product::Price;
 use crate::row::{Cell, CellKind, Row, Sheet};
-use crate::{Error, Limits, money};
+use crate::{Error, SizeLimits, money};
 
 type Object = Map<String, Value>;
 
-pub(super) fn read(text: &str, limits: Limits) -> Result<Sheet, Error> {
-    let mut builder = Builder::new(limits);
+pub(super) fn read(text: &str, limits: SizeLimits) -> Result<Sheet, Error> {
+    let mut builder = SheetBuilder::new(limits);
     let mut columns = HashMap::new();
     if text.trim_start().starts_with('[') {
         check_size(text, limits)?;
@@ -33,7 +33,7 @@ pub(super) fn read(text: &str, limits: Limits) -> Result<Sheet, Error> {
                 Err(error) => {
                     let message =
                         format!("invalid JSON at character {}; write one object per line", error.column());
-                    builder.row(number)?.parse_error = Some(message);
+                    builder.get_or_add_row(number)?.parse_error = Some(message);
                 }
             }
         }
@@ -54,7 +54,7 @@ pub(super) fn read(text: &str, limits: Limits) -> Result<Sheet, Error> {
 /// Rejects a JSON document that has too many values, estimated without parsing it. A parsed document can take
 /// a hundred times its text's size in memory. Objects and arrays count extra, because they take several times
 /// as much memory as a plain value.
-fn check_size(document: &str, limits: Limits) -> Result<(), Error> {
+fn check_size(document: &str, limits: SizeLimits) -> Result<(), Error> {
     let weights = document.bytes().map(|byte| match byte {
         b'{' | b'[' => 8,
         b',' => 1,
@@ -64,7 +64,7 @@ fn check_size(document: &str, limits: Limits) -> Result<(), Error> {
 }
 
 fn add_row(
-    builder: &mut Builder,
+    builder: &mut SheetBuilder,
     columns: &mut HashMap<String, usize>,
     row: usize,
     mut object: Object,
@@ -83,7 +83,7 @@ fn add_row(
     for (key, value) in object {
         let (kind, text) = match (value, &price) {
             (_, Some(price)) if key == "price" => {
-                (CellKind::Number, money::major_units(price.amount, &price.currency))
+                (CellKind::Number, money::format_major_units(price.amount, &price.currency))
             }
             (Value::Null, _) => (CellKind::Null, String::new()),
             (Value::Number(number), _) => (CellKind::Number, number.to_string()),
@@ -96,7 +96,7 @@ fn add_row(
                 "the file has more than {COLUMNS_MAX} different keys; remove unused ones"
             )));
         }
-        builder.push(row, *columns.entry(key).or_insert(next_column), kind, &text)?;
+        builder.push_cell(row, *columns.entry(key).or_insert(next_column), kind, &text)?;
     }
     Ok(())
 }

@@ -10,7 +10,7 @@ use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 
 use crate::row::{Cell, CellKind, Row, Sheet};
-use crate::{Error, Limits, Options, Report, layout, text};
+use crate::{Error, ImportReport, ParseOptions, SizeLimits, layout, text};
 
 /// Excel's column limit.
 const COLUMNS_MAX: usize = 16_384;
@@ -19,7 +19,7 @@ pub(crate) const HEADER_SEARCH_ROWS: usize = 100;
 
 /// Decodes a file. The format is detected from the content, because uploads and pipes have no reliable file
 /// name.
-pub(crate) fn read(bytes: &[u8], options: &Options, report: &mut Report) -> Result<Sheet, Error> {
+pub(crate) fn read(bytes: &[u8], options: &ParseOptions, report: &mut ImportReport) -> Result<Sheet, Error> {
     let limits = options.limits;
     if bytes.len() > limits.file_bytes {
         return Err(Error::TooLarge(limits));
@@ -31,7 +31,7 @@ pub(crate) fn read(bytes: &[u8], options: &Options, report: &mut Report) -> Resu
             "this is an XLS or password-protected workbook; save it as XLSX without a password".to_owned(),
         ));
     } else {
-        let (text, encoding) = decode(bytes, options.encoding.as_deref())?;
+        let (text, encoding) = decode_text(bytes, options.encoding.as_deref())?;
         report.encoding = Some(encoding);
         let mut lines = text.lines().map(|line| line.trim_start_matches(|c| is_padding(c) || c == '['));
         let first_line = lines.find(|line| !line.is_empty() && !line.starts_with(['#', '/', '`']));
@@ -51,19 +51,19 @@ pub(crate) fn is_padding(c: char) -> bool {
 }
 
 /// Collects cells in row order and enforces the size limits.
-struct Builder {
-    limits: Limits,
+struct SheetBuilder {
+    limits: SizeLimits,
     rows: Vec<Row>,
     cell_count: usize,
     byte_count: usize,
 }
 
-impl Builder {
-    fn new(limits: Limits) -> Builder {
-        Builder { limits, rows: Vec::new(), cell_count: 0, byte_count: 0 }
+impl SheetBuilder {
+    fn new(limits: SizeLimits) -> SheetBuilder {
+        SheetBuilder { limits, rows: Vec::new(), cell_count: 0, byte_count: 0 }
     }
 
-    fn row(&mut self, number: usize) -> Result<&mut Row, Error> {
+    fn get_or_add_row(&mut self, number: usize) -> Result<&mut Row, Error> {
         if self.rows.last().is_none_or(|row| row.number != number) {
             self.rows.push(Row { number, ..Row::default() });
         }
@@ -71,7 +71,7 @@ impl Builder {
         self.rows.last_mut().filter(|_| fits).ok_or(Error::TooLarge(self.limits))
     }
 
-    fn push(&mut self, row: usize, column: usize, kind: CellKind, text: &str) -> Result<(), Error> {
+    fn push_cell(&mut self, row: usize, column: usize, kind: CellKind, text: &str) -> Result<(), Error> {
         self.byte_count += text.len();
         let text = text.trim_matches(is_padding);
         if self.byte_count > self.limits.expanded_bytes || self.cell_count >= self.limits.cells {
@@ -79,7 +79,7 @@ impl Builder {
         }
         if !text.is_empty() || kind != CellKind::Text {
             self.cell_count += 1;
-            self.row(row)?.cells.push(Cell { column, kind, text: text::nfc(text).into() });
+            self.get_or_add_row(row)?.cells.push(Cell { column, kind, text: text::to_nfc(text).into() });
         }
         Ok(())
     }
@@ -88,7 +88,7 @@ impl Builder {
     /// header.
     fn take_sheet(&mut self) -> Option<Sheet> {
         let mut rows = std::mem::take(&mut self.rows);
-        let is_header = |row: &Row| row.cells.len() <= COLUMNS_MAX && layout::detect(row).is_some();
+        let is_header = |row: &Row| row.cells.len() <= COLUMNS_MAX && layout::detect_layout(row).is_some();
         let position = rows.iter().take(HEADER_SEARCH_ROWS).position(is_header)?;
         let header = rows.drain(..=position).next_back()?;
         rows.retain(|row| {
@@ -99,7 +99,7 @@ impl Builder {
 }
 
 /// Decodes a catalog file. A byte order mark takes precedence over `label`, and `label` over detection.
-pub(crate) fn decode<'a>(
+pub(crate) fn decode_text<'a>(
     bytes: &'a [u8],
     label: Option<&str>,
 ) -> Result<(Cow<'a, str>, &'static str), Error> {

@@ -5,14 +5,14 @@ use std::io::{self, Cursor, Read};
 
 use calamine::{DataRef, Reader, SheetType, SheetVisible, Xlsx};
 
-use super::Builder;
+use super::SheetBuilder;
 use crate::row::{CellKind, Sheet};
-use crate::{Error, Limits};
+use crate::{Error, SizeLimits};
 
 /// Reads the worksheet named `sheet_name`, or else the only visible worksheet that has products.
-pub(super) fn read(bytes: &[u8], sheet_name: Option<&str>, limits: Limits) -> Result<Sheet, Error> {
+pub(super) fn read(bytes: &[u8], sheet_name: Option<&str>, limits: SizeLimits) -> Result<Sheet, Error> {
     check_size(bytes, limits)?;
-    let mut workbook = Xlsx::new(Cursor::new(bytes)).map_err(unreadable)?;
+    let mut workbook = Xlsx::new(Cursor::new(bytes)).map_err(unreadable_error)?;
     let mut candidates = workbook.sheets_metadata().to_vec();
     candidates.retain(|sheet| match sheet_name {
         Some(name) => sheet.name.eq_ignore_ascii_case(name),
@@ -24,19 +24,19 @@ pub(super) fn read(bytes: &[u8], sheet_name: Option<&str>, limits: Limits) -> Re
             workbook.sheet_names()
         )));
     }
-    let mut builder = Builder::new(limits);
+    let mut builder = SheetBuilder::new(limits);
     let mut selected = None;
     for name in candidates.iter().map(|sheet| &sheet.name) {
         // `worksheet_range` would allocate every cell of the used range, which one stray cell can make huge.
-        let mut cells = workbook.worksheet_cells_reader(name).map_err(unreadable)?;
-        while let Some(cell) = cells.next_cell_with_formula().map_err(unreadable)? {
+        let mut cells = workbook.worksheet_cells_reader(name).map_err(unreadable_error)?;
+        while let Some(cell) = cells.next_cell_with_formula().map_err(unreadable_error)? {
             // A shared formula is stored once, but expanded for every cell that uses it.
             builder.byte_count += cell.formula.as_ref().map_or(0, String::len);
             let (kind, text) = match (cell.value, cell.formula) {
                 (DataRef::Empty, Some(formula)) => (CellKind::Error, format!("={formula}")),
                 (value, _) => kind_and_text(value),
             };
-            builder.push(cell.pos.0 as usize + 1, cell.pos.1 as usize, kind, &text)?;
+            builder.push_cell(cell.pos.0 as usize + 1, cell.pos.1 as usize, kind, &text)?;
         }
         if let Some(sheet) = builder.take_sheet()
             && let Some((previous, _)) = selected.replace((name, sheet))
@@ -51,12 +51,12 @@ pub(super) fn read(bytes: &[u8], sheet_name: Option<&str>, limits: Limits) -> Re
 
 /// Fails if the decompressed entries exceed the limit. Decompresses each ZIP entry, because the sizes that an
 /// archive declares can be false.
-fn check_size(bytes: &[u8], limits: Limits) -> Result<(), Error> {
+fn check_size(bytes: &[u8], limits: SizeLimits) -> Result<(), Error> {
     let mut budget = limits.expanded_bytes as u64;
-    let mut archive = zip::ZipArchive::new(Cursor::new(bytes)).map_err(unreadable)?;
+    let mut archive = zip::ZipArchive::new(Cursor::new(bytes)).map_err(unreadable_error)?;
     for index in 0..archive.len() {
-        let mut entry = archive.by_index(index).map_err(unreadable)?.take(budget + 1);
-        let size = io::copy(&mut entry, &mut io::sink()).map_err(unreadable)?;
+        let mut entry = archive.by_index(index).map_err(unreadable_error)?.take(budget + 1);
+        let size = io::copy(&mut entry, &mut io::sink()).map_err(unreadable_error)?;
         budget = budget.checked_sub(size).ok_or(Error::TooLarge(limits))?;
     }
     Ok(())
@@ -95,7 +95,7 @@ fn kind_and_text(value: DataRef<'_>) -> (CellKind, String) {
     }
 }
 
-fn unreadable(error: impl Display) -> Error {
+fn unreadable_error(error: impl Display) -> Error {
     Error::Unreadable(format!(
         "not a readable XLSX workbook ({error}); save it as XLSX or CSV, or unpack it if it is a ZIP archive"
     ))
@@ -108,8 +108,9 @@ mod tests {
     #[test]
     fn the_size_limit_applies_to_the_sum_of_decompressed_entries() {
         let padding = " ".repeat(50_000);
-        let bytes = crate::tests::workbook(&[&padding, &padding]);
-        let check = |expanded_bytes| check_size(&bytes, Limits { expanded_bytes, ..Limits::default() });
+        let bytes = crate::tests::build_workbook(&[&padding, &padding]);
+        let check =
+            |expanded_bytes| check_size(&bytes, SizeLimits { expanded_bytes, ..SizeLimits::default() });
         assert!(bytes.len() < 5_000 && check(110_000).is_ok());
         assert!(matches!(check(90_000), Err(Error::TooLarge(_))));
     }

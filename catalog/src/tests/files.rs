@@ -4,7 +4,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-const WOOCOMMERCE: &str = r#"ID,Type,SKU,Name,Published,Description,In stock?,Stock,Sale price,Date sale price ends,Regular price,Images,Parent
+const WOOCOMMERCE_CSV: &str = r#"ID,Type,SKU,Name,Published,Description,In stock?,Stock,Sale price,Date sale price ends,Regular price,Images,Parent
 2,variation,cap-red,Cap - Red,1,,1,4,8,2030-06-15,10,,id:1
 1,variable,cap,Cap,'-1,One\nTwo,1,,,,,"https://a.example/1.jpg, https://a.example/2.jpg",
 3,variation,cap-blue,Cap - Blue,1,,0,,8,2030-06-14,10,,cap
@@ -13,7 +13,7 @@ const WOOCOMMERCE: &str = r#"ID,Type,SKU,Name,Published,Description,In stock?,St
 6,grouped,set,Set,1,,1,,,,,,
 7,external,book,Book,1,,1,,,,5,,
 "#;
-const VENDURE: &str = r#"name:en , name:de , slug , description , assets , optionValues , sku , price , stockOnHand
+const VENDURE_CSV: &str = r#"name:en , name:de , slug , description , assets , optionValues , sku , price , stockOnHand
 Desk , Tisch , desk , "Oak, oiled" , desk.jpg , "oak|120" , 404.068.14 , 199.00 , 3
      ,       ,      ,              ,          , "oak|160" , 404.068.15 , 249.00 , 2
 Lamp , Lampe ,      ,              ,          ,           , 404.290.14 , 19.99  , 7
@@ -26,7 +26,7 @@ const JSON_LINES: &str = r#"{"sku": "a", "name": "A", "price": 1.25, "stock": 1,
 
 #[test]
 fn shopify_variants_inherit_from_their_article() {
-    let old = plan(SHOPIFY);
+    let old_header_plan = plan_import(SHOPIFY_CSV);
     let ids = json!([
         "trail-runner.41",
         "trail-runner.42",
@@ -36,52 +36,57 @@ fn shopify_variants_inherit_from_their_article() {
         "camp-mug",
         "winter-tent"
     ]);
-    assert_eq!(pluck(&old, "/id"), ids);
+    assert_eq!(planned_values(&old_header_plan, "/id"), ids);
     let expected = json!({
         "sku": "Trail Runner - 43", "name": "Trail Runner - 43", "stock": 10, "payment": "provider",
         "price": {"amount": 13450, "currency": "eur"}, "image_url": "https://shop.example/runner.jpg",
         "description": "Light, fast & limited.\n- 240 g\n- 6 mm drop",
     });
-    assert_eq!(old["products"][2]["product"], expected);
-    assert_eq!(old["products"][4]["sku"], "004217");
-    assert_eq!(pluck(&old, "/product/paused"), json!([null, null, null, null, null, null, true]));
-    assert_eq!(old["ignored_columns"], json!(["Vendor", "Option1 Name", "Option2 Name"]));
-    assert_invalid(&old, 10, "Variant Inventory Qty", "negative");
+    assert_eq!(old_header_plan["products"][2]["product"], expected);
+    assert_eq!(old_header_plan["products"][4]["sku"], "004217");
+    assert_eq!(
+        planned_values(&old_header_plan, "/product/paused"),
+        json!([null, null, null, null, null, null, true])
+    );
+    assert_eq!(old_header_plan["ignored_columns"], json!(["Vendor", "Option1 Name", "Option2 Name"]));
+    assert_invalid(&old_header_plan, 10, "Variant Inventory Qty", "negative");
 
     let header = "URL handle,Title,Description,Vendor,Published on online store,Option1 name,Option1 value,Option2 name,\
         Option2 value,SKU,Inventory tracker,Inventory quantity,Price,Product image URL,Status";
-    let current = plan(format!("{header}\n{}", SHOPIFY.split_once('\n').expect("rows").1));
-    assert_eq!(current["products"], old["products"]);
+    let current_header_plan =
+        plan_import(format!("{header}\n{}", SHOPIFY_CSV.split_once('\n').expect("rows").1));
+    assert_eq!(current_header_plan["products"], old_header_plan["products"]);
 }
 
 #[test]
 fn woocommerce_imports_simple_products_and_variations() {
-    let plan = try_plan(WOOCOMMERCE, Options { stock: Some(9), ..euro_options() }, &[]).expect("a plan");
-    assert_eq!(pluck(&plan, "/id"), json!(["cap.cap-red", "cap.cap-blue", "song"]));
-    assert_eq!(pluck(&plan, "/product/price/amount"), json!([800, 1000, 200]));
-    assert_eq!(pluck(&plan, "/product/stock"), json!([4, 0, 9]));
-    assert_eq!(pluck(&plan, "/product/paused"), json!([true, true, null]));
-    assert_eq!(pluck(&plan, "/product/description")[0], "One\nTwo");
-    assert_eq!(pluck(&plan, "/product/image_url")[0], "https://a.example/1.jpg");
+    let plan = try_plan_import(WOOCOMMERCE_CSV, ParseOptions { stock: Some(9), ..euro_options() }, &[])
+        .expect("a plan");
+    assert_eq!(planned_values(&plan, "/id"), json!(["cap.cap-red", "cap.cap-blue", "song"]));
+    assert_eq!(planned_values(&plan, "/product/price/amount"), json!([800, 1000, 200]));
+    assert_eq!(planned_values(&plan, "/product/stock"), json!([4, 0, 9]));
+    assert_eq!(planned_values(&plan, "/product/paused"), json!([true, true, null]));
+    assert_eq!(planned_values(&plan, "/product/description")[0], "One\nTwo");
+    assert_eq!(planned_values(&plan, "/product/image_url")[0], "https://a.example/1.jpg");
     assert_invalid(&plan, 5, "Stock", "share");
 }
 
 #[test]
 fn unnamed_vendure_rows_are_variants_of_the_row_above() {
-    let plan = plan(VENDURE);
-    assert_eq!(pluck(&plan, "/id"), json!(["desk.oak_120", "desk.oak_160", "Lamp"]));
-    assert_eq!(pluck(&plan, "/product/name")[1], "Desk - oak / 160");
-    assert_eq!(pluck(&plan, "/product/description"), json!(["Oak, oiled", "Oak, oiled", null]));
-    assert_eq!(pluck(&plan, "/product/image_url")[0], Value::Null);
+    let plan = plan_import(VENDURE_CSV);
+    assert_eq!(planned_values(&plan, "/id"), json!(["desk.oak_120", "desk.oak_160", "Lamp"]));
+    assert_eq!(planned_values(&plan, "/product/name")[1], "Desk - oak / 160");
+    assert_eq!(planned_values(&plan, "/product/description"), json!(["Oak, oiled", "Oak, oiled", null]));
+    assert_eq!(planned_values(&plan, "/product/image_url")[0], Value::Null);
 }
 
 #[test]
 fn json_lines_accept_both_forms_of_a_price() {
-    assert_invalid(&plan(format!("// Winter\n{JSON_LINES}")), 1, "", "invalid JSON");
-    let plan = plan(JSON_LINES);
-    assert_eq!(pluck(&plan, "/product/price/amount"), json!([125, 1250]));
-    assert_eq!(pluck(&plan, "/product/metadata"), json!([{"size": "42"}, null]));
-    assert_eq!(pluck(&plan, "/product/hold_seconds"), json!([null, 300]));
+    assert_invalid(&plan_import(format!("// Winter\n{JSON_LINES}")), 1, "", "invalid JSON");
+    let plan = plan_import(JSON_LINES);
+    assert_eq!(planned_values(&plan, "/product/price/amount"), json!([125, 1250]));
+    assert_eq!(planned_values(&plan, "/product/metadata"), json!([{"size": "42"}, null]));
+    assert_eq!(planned_values(&plan, "/product/hold_seconds"), json!([null, 300]));
     assert_invalid(&plan, 4, "", "invalid JSON");
 }
 
@@ -101,22 +106,23 @@ fn workbooks_have_typed_cells() {
         texts("a A"),
         texts("b B"),
     );
-    let plan = plan(workbook(&["", &rows]));
-    assert_eq!(pluck(&plan, "/product/price/amount"), json!([1999]));
-    assert_eq!(pluck(&plan, "/product/opens_at"), json!(["2031-01-01T09:00:00.000Z"]));
+    let plan = plan_import(build_workbook(&["", &rows]));
+    assert_eq!(planned_values(&plan, "/product/price/amount"), json!([1999]));
+    assert_eq!(planned_values(&plan, "/product/opens_at"), json!(["2031-01-01T09:00:00.000Z"]));
     assert_invalid(&plan, 5, "price", "formula");
 
-    let two_sheets = workbook(&[&rows, &rows]);
-    assert!(matches!(try_plan(&two_sheets, euro_options(), &[]), Err(Error::InvalidOption(_))));
+    let two_sheets = build_workbook(&[&rows, &rows]);
+    assert!(matches!(try_plan_import(&two_sheets, euro_options(), &[]), Err(Error::InvalidOption(_))));
     assert_eq!(
-        try_plan(&two_sheets, Options { sheet: Some("S1".to_owned()), ..euro_options() }, &[]).ok(),
+        try_plan_import(&two_sheets, ParseOptions { sheet: Some("S1".to_owned()), ..euro_options() }, &[])
+            .ok(),
         Some(plan)
     );
 }
 
 #[test]
 fn separator_encoding_case_and_title_make_no_difference() {
-    let expected = pluck(&plan("sku,name,price,stock\nGröße-M,Mütze,19.99,5"), "/product");
+    let expected = planned_values(&plan_import("sku,name,price,stock\nGröße-M,Mütze,19.99,5"), "/product");
     assert_eq!(expected[0]["sku"], "Größe-M");
     for separator in [";", "\t", "|"] {
         let text = "Prices, winter\r\n\r\n SKU ;Name;Price (EUR);STOCK\r\n;;;\r\nGröße-M;Mütze;19,99 €;5\r\n"
@@ -124,8 +130,11 @@ fn separator_encoding_case_and_title_make_no_difference() {
         let with_bom = format!("\u{feff}{text}");
         let utf16: Vec<u8> = with_bom.encode_utf16().flat_map(u16::to_le_bytes).collect();
         for bytes in [with_bom.as_bytes(), &utf16, &utf16[2..], &encoding_rs::WINDOWS_1252.encode(&text).0] {
-            let plan = plan(bytes);
-            assert_eq!((pluck(&plan, "/product"), pluck(&plan, "/row")), (expected.clone(), json!([5])));
+            let plan = plan_import(bytes);
+            assert_eq!(
+                (planned_values(&plan, "/product"), planned_values(&plan, "/row")),
+                (expected.clone(), json!([5]))
+            );
         }
     }
 }
@@ -133,17 +142,17 @@ fn separator_encoding_case_and_title_make_no_difference() {
 #[test]
 fn decomposed_accents_give_the_same_product() {
     let file = "sku,name,price,stock\nGröße-M,A,1,1";
-    assert_eq!(plan(file.replace('ö', "o\u{308}")), plan(file));
+    assert_eq!(plan_import(file.replace('ö', "o\u{308}")), plan_import(file));
 }
 
 #[test]
 fn a_header_can_name_its_time_zone() {
-    let plan = plan("sku,name,price,stock,Opens at (UTC)\na,A,1,1,2031-01-01 10:00");
-    assert_eq!(pluck(&plan, "/product/opens_at"), json!(["2031-01-01T10:00:00.000Z"]));
+    let plan = plan_import("sku,name,price,stock,Opens at (UTC)\na,A,1,1,2031-01-01 10:00");
+    assert_eq!(planned_values(&plan, "/product/opens_at"), json!(["2031-01-01T10:00:00.000Z"]));
 }
 
 fn plan_with_price(price: &str, currency: &str) -> Value {
-    plan(format!("sku;name;Price;stock;currency\na;A;{price};1;{currency}"))
+    plan_import(format!("sku;name;Price;stock;currency\na;A;{price};1;{currency}"))
 }
 
 #[test]
@@ -164,7 +173,7 @@ fn prices_are_exact_or_rejected() {
         ("500", "mga", 500),
     ] {
         assert_eq!(
-            pluck(&plan_with_price(price, currency), "/product/price/amount"),
+            planned_values(&plan_with_price(price, currency), "/product/price/amount"),
             json!([amount]),
             "{price}"
         );
@@ -192,36 +201,37 @@ fn prices_are_exact_or_rejected() {
 fn other_prices_or_option_resolve_ambiguous_separator() {
     let file = "sku;name;price;stock\na;A;1.299;1.000\n";
     let explicit =
-        try_plan(file, Options { decimal_separator: Some(','), ..euro_options() }, &[]).expect("a plan");
-    for plan in [explicit, plan(format!("{file}b;B;9,50;1"))] {
-        assert_eq!(pluck(&plan, "/product/price/amount")[0], 129_900);
-        assert_eq!(pluck(&plan, "/product/stock")[0], 1000);
+        try_plan_import(file, ParseOptions { decimal_separator: Some(','), ..euro_options() }, &[])
+            .expect("a plan");
+    for plan in [explicit, plan_import(format!("{file}b;B;9,50;1"))] {
+        assert_eq!(planned_values(&plan, "/product/price/amount")[0], 129_900);
+        assert_eq!(planned_values(&plan, "/product/stock")[0], 1000);
     }
-    assert_invalid(&plan(format!("{file}b;B;9,50;1\nc;C;9.50;1")), 2, "stock", "ambiguous");
+    assert_invalid(&plan_import(format!("{file}b;B;9,50;1\nc;C;9.50;1")), 2, "stock", "ambiguous");
 }
 
 #[test]
-fn damaged_files_are_not_misread() {
+fn damaged_rows_and_files_are_rejected() {
     let file = |rows: &str| format!("sku,name,price,stock\n{rows}").into_bytes();
-    assert_invalid(&plan(file("a,A,19,99,5")), 2, "", "5 cells");
-    assert_invalid(&plan(file("a,A,19.99,5\nb,B,1")), 3, "", "cut off");
-    assert_invalid(&plan(file("4.00638E+12,A,1,5")), 2, "sku", "rounded");
+    assert_invalid(&plan_import(file("a,A,19,99,5")), 2, "", "5 cells");
+    assert_invalid(&plan_import(file("a,A,19.99,5\nb,B,1")), 3, "", "cut off");
+    assert_invalid(&plan_import(file("4.00638E+12,A,1,5")), 2, "sku", "rounded");
     for (bytes, fragment) in [
         (file("a,\"A,1,1\nb,B,1,1\n"), "row 2 has a quote"),
         (file("a,\"A,1,1\nb,\"B\",1,1\n"), "row 2 has a quote"),
         ([file("a,Größe,1,1\n"), vec![0xff]].concat(), "line 3 is not valid UTF-8"),
         (file(""), "no product rows"),
-        (file(&"a\n".repeat(crate::Limits::default().rows + 1)), "exceeds a limit"),
+        (file(&"a\n".repeat(crate::SizeLimits::default().rows + 1)), "exceeds a limit"),
         (b"sku,price,Price\na,1,2".to_vec(), "same field"),
         (b"a,b\n1,2".to_vec(), "no header"),
     ] {
-        let error = try_plan(bytes, euro_options(), &[]).expect_err(fragment).to_string();
+        let error = try_plan_import(bytes, euro_options(), &[]).expect_err(fragment).to_string();
         assert!(error.contains(fragment), "{error}");
     }
 }
 
 #[test]
-fn scripts_and_styles_are_not_text() {
+fn html_to_text_drops_scripts_and_styles() {
     assert_eq!(
         crate::html::to_text("<style>p{}</style>1 < 2<script>if(a<b){}</script><br>caf&eacute;"),
         "1 < 2\ncafé"
@@ -233,18 +243,18 @@ proptest! {
 
     #[test]
     fn mutated_files_never_panic(sample in 0..4_usize, edits in prop::collection::vec((any::<usize>(), "[\",;.\n'€<( 0-9-]{0,3}|.", 0..3_usize), 1..8)) {
-        let mut bytes = [SHOPIFY, WOOCOMMERCE, VENDURE, JSON_LINES][sample].as_bytes().to_vec();
+        let mut bytes = [SHOPIFY_CSV, WOOCOMMERCE_CSV, VENDURE_CSV, JSON_LINES][sample].as_bytes().to_vec();
         for (offset, text, removed) in edits {
             let offset = offset % (bytes.len() - removed);
             bytes.splice(offset..offset + removed, text.bytes());
         }
-        let _ = try_plan(bytes, euro_options(), &[]);
+        let _ = try_plan_import(bytes, euro_options(), &[]);
     }
 
     #[test]
     fn displayed_prices_import_exactly(amount in 50..99_999_999_u64, currency in "eur|jpy|isk|mga") {
-        let plan = plan_with_price(&crate::money::display(amount, &currency), &currency);
-        prop_assert_eq!(pluck(&plan, "/product/price/amount"), json!([amount]));
+        let plan = plan_with_price(&crate::money::format_with_currency(amount, &currency), &currency);
+        prop_assert_eq!(planned_values(&plan, "/product/price/amount"), json!([amount]));
     }
 
     #[test]
@@ -260,9 +270,15 @@ proptest! {
 
 #[test]
 fn a_sheet_with_groups_is_plain_despite_a_regular_price() {
-    assert_eq!(pluck(&plan("sku,name,regular price,stock,group\ns,A,1,1,tee"), "/id"), json!(["tee.s"]));
     assert_eq!(
-        pluck(&plan("ID,Type,SKU,Name,Regular price,Stock,Group\n7,simple,s,A,1,1,tee"), "/id"),
+        planned_values(&plan_import("sku,name,regular price,stock,group\ns,A,1,1,tee"), "/id"),
+        json!(["tee.s"])
+    );
+    assert_eq!(
+        planned_values(
+            &plan_import("ID,Type,SKU,Name,Regular price,Stock,Group\n7,simple,s,A,1,1,tee"),
+            "/id"
+        ),
         json!(["s"])
     );
 }
@@ -270,16 +286,16 @@ fn a_sheet_with_groups_is_plain_despite_a_regular_price() {
 #[test]
 fn an_option_that_repeats_the_title_is_not_appended() {
     let file = "Handle,Title,Option1 Value,Variant Price,Variant Inventory Qty\nwrench,Wrench,Wrench,5,1";
-    assert_eq!(pluck(&plan(file), "/product/name"), json!(["Wrench"]));
+    assert_eq!(planned_values(&plan_import(file), "/product/name"), json!(["Wrench"]));
 }
 
 #[test]
 fn a_json_price_object_needs_whole_minor_units() {
     let plan_with_price = |amount| {
-        plan(format!(
+        plan_import(format!(
             r#"{{"sku": "a", "name": "A", "stock": 1, "price": {{"amount": {amount}, "currency": "eur"}}}}"#
         ))
     };
-    assert_eq!(pluck(&plan_with_price("1999.0"), "/product/price/amount"), json!([1999]));
+    assert_eq!(planned_values(&plan_with_price("1999.0"), "/product/price/amount"), json!([1999]));
     assert_invalid(&plan_with_price("19.99"), 1, "price", "whole minor units");
 }

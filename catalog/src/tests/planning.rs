@@ -4,7 +4,7 @@ use super::*;
 use crate::StockMeaning;
 
 /// A product with the SKU `a`, 2 units held and 3 sold.
-fn existing(id: &str, status: &str) -> Product {
+fn existing_product(id: &str, status: &str) -> Product {
     let product = json!({
         "id": id, "sku": "a", "name": "A", "price": {"amount": 500, "currency": "jpy"}, "status": status,
         "payment": "provider", "max_per_buyer": 1, "hold_seconds": 600, "revision": 7, "metadata": {"k": "v"},
@@ -14,8 +14,8 @@ fn existing(id: &str, status: &str) -> Product {
     serde_json::from_value(product).expect("a product")
 }
 
-fn reimport(file: &str, status: &str, options: Options) -> Value {
-    try_plan(file, options, &[existing("shoe.a", status)]).expect("a plan")
+fn plan_reimport(file: &str, status: &str, options: ParseOptions) -> Value {
+    try_plan_import(file, options, &[existing_product("shoe.a", status)]).expect("a plan")
 }
 
 #[track_caller]
@@ -25,8 +25,9 @@ fn assert_warns(plan: &Value, fragment: &str) {
 
 #[test]
 fn ids_do_not_depend_on_other_rows() {
-    let ids =
-        |skus: &[&str]| pluck(&plan(format!("sku,name,price,stock\n{},A,1,1", skus.join(",A,1,1\n"))), "/id");
+    let ids = |skus: &[&str]| {
+        planned_values(&plan_import(format!("sku,name,price,stock\n{},A,1,1", skus.join(",A,1,1\n"))), "/id")
+    };
     assert_eq!(
         ids(&["404.068.14", "404.290.14", "404-068-14"]),
         json!(["404-068-14-cf233ad6f3a8", "404-290-14-3c671fcf1568", "404-068-14"])
@@ -56,49 +57,61 @@ fn rows_that_the_server_would_reject_are_invalid() {
         ("metadata", &json!({"k": "x".repeat(501)}).to_string(), "500"),
     ] {
         let file = format!("sku,name,price,stock,opens_at,{field}\na,A,5,1,2031-01-01,{value}");
-        assert_invalid(&plan(file), 2, field, cause);
+        assert_invalid(&plan_import(file), 2, field, cause);
     }
-    assert_invalid(&plan("sku,name,price,stock\na,A,0.10,1"), 2, "price", "cannot charge 0.10 EUR");
-    assert_invalid(&plan("sku,name,price\na,A,1"), 2, "stock", "--stock");
+    assert_invalid(&plan_import("sku,name,price,stock\na,A,0.10,1"), 2, "price", "cannot charge 0.10 EUR");
+    assert_invalid(&plan_import("sku,name,price\na,A,1"), 2, "stock", "--stock");
 }
 
 #[test]
 fn full_shard_rejects_new_products() {
     let products: Vec<_> =
-        (1..engine::limits::PRODUCTS_PER_SHARD).map(|n| existing(&n.to_string(), "open")).collect();
-    let plan = try_plan("sku,name,price,stock\nb,B,1,1\nc,C,1,1", euro_options(), &products).expect("a plan");
+        (1..engine::limits::PRODUCTS_PER_SHARD).map(|n| existing_product(&n.to_string(), "open")).collect();
+    let plan =
+        try_plan_import("sku,name,price,stock\nb,B,1,1\nc,C,1,1", euro_options(), &products).expect("a plan");
     assert_invalid(&plan, 3, "id", "full");
 }
 
 #[test]
 fn only_filled_cells_change_and_stock_is_kept() {
-    let plan =
-        reimport("sku,name,price,stock,metadata.Color\na,,600,99,red", "scheduled", Options::default());
+    let plan = plan_reimport(
+        "sku,name,price,stock,metadata.Color\na,,600,99,red",
+        "scheduled",
+        ParseOptions::default(),
+    );
     let patch = json!({"price": {"amount": 600, "currency": "jpy"}, "metadata": {"k": "v", "Color": "red"}});
-    assert_eq!(pluck(&plan, "/id"), json!(["shoe.a"]));
-    assert_eq!((pluck(&plan, "/patch"), pluck(&plan, "/adjustment")), (json!([patch]), json!([null])));
+    assert_eq!(planned_values(&plan, "/id"), json!(["shoe.a"]));
+    assert_eq!(
+        (planned_values(&plan, "/patch"), planned_values(&plan, "/adjustment")),
+        (json!([patch]), json!([null]))
+    );
     assert_warns(&plan, "stock is left unchanged");
 }
 
 #[test]
 fn a_reimport_never_starts_a_sale() {
-    let plan = reimport("sku,published\na,true", "paused", euro_options());
-    assert_eq!(pluck(&plan, "/action"), json!(["unchanged"]));
+    let plan = plan_reimport("sku,published\na,true", "paused", euro_options());
+    assert_eq!(planned_values(&plan, "/action"), json!(["unchanged"]));
     assert_warns(&plan, "stays paused");
 
-    let options = Options { opens_at: "2030-01-01T00:00Z".parse().ok(), ..euro_options() };
-    let plan = reimport("sku,opens_at\na,", "scheduled", options);
-    assert_eq!(pluck(&plan, "/action"), json!(["unchanged"]));
+    let options = ParseOptions { opens_at: "2030-01-01T00:00Z".parse().ok(), ..euro_options() };
+    let plan = plan_reimport("sku,opens_at\na,", "scheduled", options);
+    assert_eq!(planned_values(&plan, "/action"), json!(["unchanged"]));
     assert_warns(&plan, "only to new products");
 
     for file in ["sku,opens_at\na,2030-01-01", "\n{\"sku\": \"a\", \"opens_at\": null}"] {
-        assert_invalid(&reimport(file, "scheduled", euro_options()), 2, "opens_at", "would open the sale");
+        assert_invalid(
+            &plan_reimport(file, "scheduled", euro_options()),
+            2,
+            "opens_at",
+            "would open the sale",
+        );
     }
-    assert_warns(&reimport("sku,opens_at\na,2032-01-01", "scheduled", euro_options()), "rescheduled");
+    assert_warns(&plan_reimport("sku,opens_at\na,2032-01-01", "scheduled", euro_options()), "rescheduled");
 
     let variant = |status| {
-        pluck(
-            &reimport("group,sku,name,price,stock\nshoe,b,B,1,1", status, euro_options()),
+        planned_values(
+            &plan_reimport("group,sku,name,price,stock\nshoe,b,B,1,1", status, euro_options()),
             "/product/paused",
         )
     };
@@ -108,12 +121,15 @@ fn a_reimport_never_starts_a_sale() {
 #[test]
 fn stock_cannot_be_set_below_held_and_sold_units() {
     let set_stock = |cells: &str, meaning| {
-        let options = Options { stock_meaning: Some(meaning), ..euro_options() };
-        reimport(&format!("sku,stock,expected_sold\na,{cells}"), "open", options)
+        let options = ParseOptions { stock_meaning: Some(meaning), ..euro_options() };
+        plan_reimport(&format!("sku,stock,expected_sold\na,{cells}"), "open", options)
     };
-    assert_eq!(pluck(&set_stock("5,", StockMeaning::Total), "/adjustment/total"), json!([5]));
-    assert_eq!(pluck(&set_stock("2,", StockMeaning::OnHand), "/adjustment/expected_sold"), json!([3]));
-    assert_eq!(pluck(&set_stock("7,", StockMeaning::OnHand), "/action"), json!(["unchanged"]));
+    assert_eq!(planned_values(&set_stock("5,", StockMeaning::Total), "/adjustment/total"), json!([5]));
+    assert_eq!(
+        planned_values(&set_stock("2,", StockMeaning::OnHand), "/adjustment/expected_sold"),
+        json!([3])
+    );
+    assert_eq!(planned_values(&set_stock("7,", StockMeaning::OnHand), "/action"), json!(["unchanged"]));
     assert_invalid(&set_stock("4,", StockMeaning::Total), 2, "stock", "2 held and 3 sold");
     assert_invalid(&set_stock("1,", StockMeaning::OnHand), 2, "stock", "2 held and 3 sold");
     assert_invalid(&set_stock("20,1", StockMeaning::OnHand), 2, "expected_sold", "3 units are sold");
@@ -123,31 +139,37 @@ fn stock_cannot_be_set_below_held_and_sold_units() {
 #[test]
 fn a_row_cannot_change_the_wrong_product() {
     let file = "sku,price\na,600";
-    assert_invalid(&reimport(file, "archived", Options::default()), 2, "sku", "archived");
-    assert_invalid(&reimport(file, "open", euro_options()), 2, "currency", "priced in JPY");
-    assert_invalid(&reimport("id,sku\nshoe.a,b", "open", euro_options()), 2, "sku", "has the SKU");
+    assert_invalid(&plan_reimport(file, "archived", ParseOptions::default()), 2, "sku", "archived");
+    assert_invalid(&plan_reimport(file, "open", euro_options()), 2, "currency", "priced in JPY");
+    assert_invalid(&plan_reimport("id,sku\nshoe.a,b", "open", euro_options()), 2, "sku", "has the SKU");
     let with_second = |status| {
-        try_plan(file, Options::default(), &[existing("x", status), existing("y", "open")]).expect("a plan")
+        try_plan_import(
+            file,
+            ParseOptions::default(),
+            &[existing_product("x", status), existing_product("y", "open")],
+        )
+        .expect("a plan")
     };
     assert_invalid(&with_second("open"), 2, "sku", "both have this SKU");
-    assert_eq!(pluck(&with_second("archived"), "/id"), json!(["y"]));
+    assert_eq!(planned_values(&with_second("archived"), "/id"), json!(["y"]));
 }
 
 #[test]
 fn a_sku_does_not_take_over_a_product_with_that_id() {
     let import = |file| {
-        let product = Product { sku: None, ..existing("mug", "open") };
-        try_plan(file, Options::default(), &[product]).expect("a plan")
+        let product = Product { sku: None, ..existing_product("mug", "open") };
+        try_plan_import(file, ParseOptions::default(), &[product]).expect("a plan")
     };
     assert_invalid(&import("sku,name\nmug,Other"), 2, "sku", "belongs to");
     assert_warns(&import("sku,price\nmug,600"), "gets this SKU");
-    assert_eq!(pluck(&import("sku,name\nmug,A"), "/patch"), json!([{"sku": "mug"}]));
-    assert_eq!(pluck(&import("id,sku,name\nmug,mug,Other"), "/patch/name"), json!(["Other"]));
+    assert_eq!(planned_values(&import("sku,name\nmug,A"), "/patch"), json!([{"sku": "mug"}]));
+    assert_eq!(planned_values(&import("id,sku,name\nmug,mug,Other"), "/patch/name"), json!(["Other"]));
 }
 
 #[test]
 fn lanes_of_an_existing_product_cannot_change() {
-    let plan = |lanes| reimport(&format!("sku,name,lanes\na,A,{lanes}"), "open", Options::default());
+    let plan =
+        |lanes| plan_reimport(&format!("sku,name,lanes\na,A,{lanes}"), "open", ParseOptions::default());
     assert_invalid(&plan(2), 2, "lanes", "cannot be changed");
     assert_eq!(plan(1)["invalid"], json!([]));
 }

@@ -4,14 +4,14 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::UNIX_EPOCH;
 
-use draw::{Beacon, BeaconError, Chain, LocalBeacon, LocalRelay, format_time};
+use draw::{BeaconChain, BeaconError, LocalBeacon, LocalRelay, SignedRound, format_time};
 use serde_json::{Value, json};
 
-use crate::proof;
+use crate::known_proof;
 
 fn quicknet_info() -> Value {
     json!({
-        "public_key": hex::encode(Chain::quicknet().public_key),
+        "public_key": hex::encode(BeaconChain::quicknet().public_key),
         "period": 3,
         "genesis_time": 1_692_803_367,
         "hash": "52db9ba70e0cc0f6eaf7803dd07447a1f5477735fd3f661792ba94600c84e971",
@@ -21,20 +21,20 @@ fn quicknet_info() -> Value {
     })
 }
 
-fn parse(info: &Value) -> Result<Chain, BeaconError> {
-    Chain::from_info_json(info.to_string().as_bytes())
+fn parse_chain_info(info: &Value) -> Result<BeaconChain, BeaconError> {
+    BeaconChain::from_info_json(info.to_string().as_bytes())
 }
 
 #[test]
 fn quicknet_constants_hash_to_its_published_chain_hash() {
     let info = quicknet_info();
-    assert_eq!(parse(&info), Ok(Chain::quicknet()));
+    assert_eq!(parse_chain_info(&info), Ok(BeaconChain::quicknet()));
     let version_2 = json!({
         "public_key": info["public_key"], "period": 3, "genesis_time": info["genesis_time"],
         "chain_hash": info["hash"], "genesis_seed": info["groupHash"], "scheme": info["schemeID"],
         "beacon_id": "quicknet",
     });
-    assert_eq!(parse(&version_2), Ok(Chain::quicknet()));
+    assert_eq!(parse_chain_info(&version_2), Ok(BeaconChain::quicknet()));
 }
 
 #[test]
@@ -50,25 +50,25 @@ fn a_changed_chain_description_is_rejected() {
     ] {
         let mut info = local.clone();
         info[field] = value;
-        assert_eq!(parse(&info), Err(expected), "{field}");
+        assert_eq!(parse_chain_info(&info), Err(expected), "{field}");
     }
 }
 
 #[test]
 fn a_custom_chain_is_validated() {
-    let Chain { hash, public_key, .. } = Chain::quicknet();
+    let BeaconChain { hash, public_key, .. } = BeaconChain::quicknet();
     let mut infinity = [0; 96];
     infinity[0] = 0xc0;
-    assert!(Chain::new([1; 32], public_key, 0, 1).is_ok());
-    assert_eq!(Chain::new([1; 32], public_key, 0, 0), Err(BeaconError::Period));
-    assert_eq!(Chain::new([1; 32], [7; 96], 0, 1), Err(BeaconError::PublicKey));
-    assert_eq!(Chain::new([1; 32], infinity, 0, 1), Err(BeaconError::PublicKey));
-    assert_eq!(Chain::new(hash, public_key, 0, 3), Err(BeaconError::Hash));
+    assert!(BeaconChain::new([1; 32], public_key, 0, 1).is_ok());
+    assert_eq!(BeaconChain::new([1; 32], public_key, 0, 0), Err(BeaconError::Period));
+    assert_eq!(BeaconChain::new([1; 32], [7; 96], 0, 1), Err(BeaconError::PublicKey));
+    assert_eq!(BeaconChain::new([1; 32], infinity, 0, 1), Err(BeaconError::PublicKey));
+    assert_eq!(BeaconChain::new(hash, public_key, 0, 3), Err(BeaconError::Hash));
 }
 
 #[test]
 fn round_1_is_due_at_genesis() {
-    let chain = Chain::quicknet();
+    let chain = BeaconChain::quicknet();
     assert_eq!(format_time(chain.due_at_ms(1)), "2023-08-23T15:09:27.000Z");
     let due = chain.due_at_ms(123);
     assert_eq!(format_time(due), "2023-08-23T15:15:33.000Z");
@@ -80,7 +80,7 @@ fn round_1_is_due_at_genesis() {
 
 #[test]
 fn a_round_has_exactly_one_valid_signature() {
-    let (chain, signature) = (Chain::quicknet(), proof().signature.expect("a signature"));
+    let (chain, signature) = (BeaconChain::quicknet(), known_proof().signature.expect("a signature"));
     assert_eq!(chain.verify(123, &signature), Ok(()));
     assert_eq!(chain.verify(124, &signature), Err(BeaconError::Signature { round: 124 }));
     for bit in 0..48 * 8 {
@@ -96,22 +96,22 @@ fn a_round_has_exactly_one_valid_signature() {
 
 #[test]
 fn a_round_has_the_format_of_a_public_relay() {
-    let signature = proof().signature.expect("a signature");
+    let signature = known_proof().signature.expect("a signature");
     let published = json!({
         "round": 123,
         "randomness": "fb8f7bc29bf24db51871ec8c79f3a1e4bd0557bc0dfcee9ed1d924e69d1c60dc",
         "signature": hex::encode(signature),
     });
-    let beacon = Beacon { round: 123, signature };
-    assert_eq!(Beacon::from_json(published.to_string().as_bytes()), Ok(beacon));
+    let beacon = SignedRound { round: 123, signature };
+    assert_eq!(SignedRound::from_json(published.to_string().as_bytes()), Ok(beacon));
     assert_eq!(serde_json::from_str::<Value>(&beacon.to_json()).expect("JSON"), published);
     assert_eq!(
-        Chain::quicknet().round_path(123),
+        BeaconChain::quicknet().round_path(123),
         "/52db9ba70e0cc0f6eaf7803dd07447a1f5477735fd3f661792ba94600c84e971/public/123"
     );
 }
 
-fn get(relay: &LocalRelay, path: &str) -> (u16, Vec<u8>) {
+fn http_get(relay: &LocalRelay, path: &str) -> (u16, Vec<u8>) {
     let mut stream = TcpStream::connect(relay.address()).expect("the relay listens");
     write!(stream, "GET {path} HTTP/1.0\r\n\r\n").expect("the request is sent");
     let mut response = String::new();
@@ -125,16 +125,16 @@ fn the_local_relay_serves_due_rounds_while_it_is_available() {
     let now = UNIX_EPOCH.elapsed().expect("a time after 1970").as_secs();
     let beacon = LocalBeacon::new([1; 32], now - 4000, 3600);
     let (chain, relay) = (beacon.chain(), beacon.serve(0).expect("a free port"));
-    assert_eq!(Chain::from_info_json(&get(&relay, &chain.info_path()).1), Ok(chain.clone()));
+    assert_eq!(BeaconChain::from_info_json(&http_get(&relay, &chain.info_path()).1), Ok(chain.clone()));
 
-    let round = Beacon::from_json(&get(&relay, &chain.round_path(2)).1).expect("a round");
+    let round = SignedRound::from_json(&http_get(&relay, &chain.round_path(2)).1).expect("a round");
     assert_eq!((round.round, chain.verify(2, &round.signature)), (2, Ok(())));
-    for path in [chain.round_path(0), chain.round_path(3), Chain::quicknet().round_path(2)] {
-        assert_eq!(get(&relay, &path).0, 404, "{path}");
+    for path in [chain.round_path(0), chain.round_path(3), BeaconChain::quicknet().round_path(2)] {
+        assert_eq!(http_get(&relay, &path).0, 404, "{path}");
     }
 
     relay.set_available(false);
-    assert_eq!(get(&relay, &chain.round_path(2)), (503, Vec::new()));
+    assert_eq!(http_get(&relay, &chain.round_path(2)), (503, Vec::new()));
     relay.set_available(true);
-    assert_eq!(get(&relay, &chain.round_path(2)).0, 200);
+    assert_eq!(http_get(&relay, &chain.round_path(2)).0, 200);
 }

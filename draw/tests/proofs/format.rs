@@ -1,34 +1,35 @@
 //! Known-answer tests of a draw (lottery), and the serialization and parsing of its proof.
 
-use draw::{Chain, Entry, LocalBeacon, Manifest, Proof, VerifyOptions};
+use draw::{BeaconChain, Entry, LocalBeacon, Manifest, Proof, VerifyOptions};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::Index;
 
-use crate::{ROUND_123, proof, verify};
+use crate::{KNOWN_PROOF_JSON, known_proof, verify_with_quicknet};
 
 #[test]
 fn drawing_reproduces_the_known_proof_byte_for_byte() {
-    let known = proof();
+    let known = known_proof();
     let manifest = Manifest {
         group: "coat".to_owned(),
-        chain: Chain::quicknet().hash,
+        chain: BeaconChain::quicknet().hash,
         round: 123,
         closes_at_ms: 1_692_803_550_250,
         stock: [("coat.m".to_owned(), 4), ("coat.l".to_owned(), 2)].into(),
     };
     let mut drawn = Proof::commit(&manifest, known.entries.iter().rev().cloned().collect());
-    assert_eq!(drawn.draw(known.signature.expect("a signature")), Ok(vec![5, 3, 0, 6, 2, 4, 1]));
-    assert_eq!(String::from_utf8(drawn.to_json()), Ok(ROUND_123.split_whitespace().collect()));
-    assert_eq!(verify(&known).expect("a valid proof").manifest, manifest);
+    assert_eq!(drawn.draw_winners(known.signature.expect("a signature")), Ok(vec![5, 3, 0, 6, 2, 4, 1]));
+    assert_eq!(String::from_utf8(drawn.to_json()), Ok(KNOWN_PROOF_JSON.split_whitespace().collect()));
+    assert_eq!(verify_with_quicknet(&known).expect("a valid proof").manifest, manifest);
 }
 
 #[test]
 fn a_smaller_entry_wins_after_a_larger_one_does_not_fit() {
-    let proof = proof();
+    let proof = known_proof();
     let result = |entry: &Entry| {
         let options = VerifyOptions { ticket: Some(entry.ticket), commitment: None };
-        let ticket = proof.verify(&Chain::quicknet(), &options).expect("valid").ticket.expect("a result");
+        let ticket =
+            proof.verify(&BeaconChain::quicknet(), &options).expect("valid").ticket_result.expect("a result");
         (ticket.rank, ticket.entry.quantity, ticket.won)
     };
     let mut results: Vec<_> = proof.entries.iter().filter(|e| e.product_id == "coat.m").map(result).collect();
@@ -38,7 +39,7 @@ fn a_smaller_entry_wins_after_a_larger_one_does_not_fit() {
 
 #[test]
 fn optional_fields_are_written_only_when_set() {
-    let pending = Proof { signature: None, winners: None, late: true, ..proof() };
+    let pending = Proof { signature: None, winners: None, committed_late: true, ..known_proof() };
     let json = String::from_utf8(pending.to_json()).expect("UTF-8");
     assert!(json.ends_with(&format!(r#""{}","late":true}}"#, hex::encode(pending.commitment))), "{json}");
     assert_eq!(Proof::from_json(json.as_bytes()), Ok(pending));
@@ -46,9 +47,10 @@ fn optional_fields_are_written_only_when_set() {
 
 #[test]
 fn hexadecimal_may_have_either_case_a_prefix_and_whitespace() {
-    let ticket = hex::encode(proof().entries[0].ticket);
-    let json = ROUND_123.replace(&ticket, &format!(" 0x{} {}\\n", &ticket[..9], ticket[9..].to_uppercase()));
-    assert_eq!(Proof::from_json(json.as_bytes()), Ok(proof()));
+    let ticket = hex::encode(known_proof().entries[0].ticket);
+    let json =
+        KNOWN_PROOF_JSON.replace(&ticket, &format!(" 0x{} {}\\n", &ticket[..9], ticket[9..].to_uppercase()));
+    assert_eq!(Proof::from_json(json.as_bytes()), Ok(known_proof()));
 }
 
 #[test]
@@ -64,7 +66,8 @@ fn a_parse_error_names_the_value() {
         (r#""quantity": 3"#, &long, "éé..."),
         ("]\n}", "]}{}", "invalid JSON: trailing characters"),
     ] {
-        let error = Proof::from_json(ROUND_123.replace(from, to).as_bytes()).expect_err(to).to_string();
+        let error =
+            Proof::from_json(KNOWN_PROOF_JSON.replace(from, to).as_bytes()).expect_err(to).to_string();
         assert!(error.contains(expected), "{error}");
     }
 }
@@ -80,13 +83,13 @@ proptest! {
     fn an_edited_proof_is_rejected_or_means_the_same(
         edits in vec((any::<Index>(), 0..3usize, "[-0-9a-fA-Fx\"\\\\,:{}\\[\\] .é\\x00]{0,2}"), 1..3),
     ) {
-        let mut json = ROUND_123.as_bytes().to_vec();
+        let mut json = KNOWN_PROOF_JSON.as_bytes().to_vec();
         for (index, removed, inserted) in edits {
             let start = index.index(json.len() - removed);
             json.splice(start..start + removed, inserted.bytes());
         }
         if let Ok(edited) = Proof::from_json(&json) {
-            prop_assert_eq!(verify(&edited).is_ok(), edited == proof());
+            prop_assert_eq!(verify_with_quicknet(&edited).is_ok(), edited == known_proof());
         }
     }
 
@@ -106,7 +109,7 @@ proptest! {
         };
         let entry = |&(ticket, id, quantity): &(_, usize, _)| Entry { ticket, product_id: ids[id].into(), quantity };
         let mut proof = Proof::commit(&manifest, entries.iter().map(entry).collect());
-        proof.draw(beacon.sign(round))?;
+        proof.draw_winners(beacon.sign(round))?;
         let proof = Proof::from_json(&proof.to_json())?;
         proof.verify(&beacon.chain(), &VerifyOptions::default())?;
 

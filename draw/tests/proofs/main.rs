@@ -4,16 +4,16 @@ mod beacon;
 mod format;
 mod tampering;
 
-use draw::{Chain, Proof, Report, VerifyError, VerifyOptions};
+use draw::{BeaconChain, Proof, VerifyError, VerifyOptions, VerifyReport};
 
 /// A proof with the real signature of round 123 of drand's quicknet chain. Its other values were not computed
 /// by this crate.
-const ROUND_123: &str = include_str!("../round-123.json");
+const KNOWN_PROOF_JSON: &str = include_str!("../round-123.json");
 
-fn proof() -> Proof {
-    Proof::from_json(ROUND_123.as_bytes()).expect("a valid proof")
+fn known_proof() -> Proof {
+    Proof::from_json(KNOWN_PROOF_JSON.as_bytes()).expect("a valid proof")
 }
 
-fn verify(proof: &Proof) -> Result<Report, VerifyError> {
-    proof.verify(&Chain::quicknet(), &VerifyOptions::default())
+fn verify_with_quicknet(proof: &Proof) -> Result<VerifyReport, VerifyError> {
+    proof.verify(&BeaconChain::quicknet(), &VerifyOptions::default())
 }

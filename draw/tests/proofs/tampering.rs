@@ -1,31 +1,34 @@
 //! Tests that verification detects a change to any part of a proof, and reports the matching error.
 
-use draw::{Chain, Proof, Ticket, VerifyError, VerifyOptions};
+use draw::{BeaconChain, Proof, Ticket, VerifyError, VerifyOptions};
 
-use crate::{proof, verify};
+use crate::{known_proof, verify_with_quicknet};
 
 #[track_caller]
-fn error_after(change: impl FnOnce(&mut Proof)) -> VerifyError {
-    let mut proof = proof();
+fn verify_error_after(change: impl FnOnce(&mut Proof)) -> VerifyError {
+    let mut proof = known_proof();
     change(&mut proof);
-    verify(&proof).expect_err("the change is detected")
+    verify_with_quicknet(&proof).expect_err("the change is detected")
 }
 
 /// Recomputes the commitment, as a dishonest operator would.
 fn recommit(proof: &mut Proof) {
     proof.entries.sort_by_key(|entry| entry.ticket);
-    proof.commitment = draw::commitment(&proof.manifest, &proof.entries);
+    proof.commitment = draw::compute_commitment(&proof.manifest, &proof.entries);
 }
 
-fn winners(proof: &mut Proof) -> &mut Vec<Ticket> {
+fn winners_mut(proof: &mut Proof) -> &mut Vec<Ticket> {
     proof.winners.as_mut().expect("winners")
 }
 
 #[test]
 fn entries_may_be_in_any_order() {
-    let mut shuffled = proof();
+    let mut shuffled = known_proof();
     shuffled.entries.rotate_left(3);
-    assert_eq!(verify(&shuffled), Ok(verify(&proof()).expect("a valid proof")));
+    assert_eq!(
+        verify_with_quicknet(&shuffled),
+        Ok(verify_with_quicknet(&known_proof()).expect("a valid proof"))
+    );
 }
 
 #[test]
@@ -41,7 +44,7 @@ fn the_commitment_covers_the_manifest_and_every_entry() {
         |proof| drop(proof.entries.remove(1)),
     ];
     for change in changes {
-        assert_eq!(error_after(change).code(), "commitment_mismatch");
+        assert_eq!(verify_error_after(change).code(), "commitment_mismatch");
     }
 }
 
@@ -61,7 +64,7 @@ fn an_invalid_manifest_is_rejected_even_if_it_was_committed_to() {
         (r#""coat.l":2"#, r#""coat.l":2,"coat.l,1\n00":1"#, "an id must have"),
         (r#""coat""#, r#""\u001b[2J""#, "an id must have"),
     ] {
-        let error = error_after(|proof| {
+        let error = verify_error_after(|proof| {
             proof.manifest = proof.manifest.replace(from, to);
             recommit(proof);
         });
@@ -71,13 +74,13 @@ fn an_invalid_manifest_is_rejected_even_if_it_was_committed_to() {
 
 #[test]
 fn invalid_entries_are_rejected_even_if_they_were_committed_to() {
-    let ticket = proof().entries[0].ticket;
-    let duplicate = error_after(|proof| {
+    let ticket = known_proof().entries[0].ticket;
+    let duplicate = verify_error_after(|proof| {
         proof.entries[4].ticket = ticket;
         recommit(proof);
     });
     assert_eq!(duplicate, VerifyError::DuplicateTicket(ticket));
-    let zero = error_after(|proof| {
+    let zero = verify_error_after(|proof| {
         proof.entries[0].quantity = 0;
         recommit(proof);
     });
@@ -85,47 +88,59 @@ fn invalid_entries_are_rejected_even_if_they_were_committed_to() {
 }
 
 #[test]
-fn wrong_winners_are_named() {
-    let (won, loser) = (winners(&mut proof()).clone(), proof().entries[1].ticket);
-    assert_eq!(error_after(|proof| winners(proof).truncate(3)), VerifyError::MissingWinner(won[3]));
-    assert_eq!(error_after(|proof| winners(proof).push(loser)), VerifyError::ExtraWinner(loser));
-    assert_eq!(error_after(|proof| winners(proof)[0] = [9; 32]), VerifyError::ExtraWinner([9; 32]));
-    assert_eq!(error_after(|proof| winners(proof).push(won[0])), VerifyError::DuplicateWinner(won[0]));
-    let swapped = error_after(|proof| winners(proof).swap(1, 2));
+fn wrong_winner_errors_name_the_ticket() {
+    let (won, loser) = (winners_mut(&mut known_proof()).clone(), known_proof().entries[1].ticket);
+    assert_eq!(
+        verify_error_after(|proof| winners_mut(proof).truncate(3)),
+        VerifyError::MissingWinner(won[3])
+    );
+    assert_eq!(verify_error_after(|proof| winners_mut(proof).push(loser)), VerifyError::ExtraWinner(loser));
+    assert_eq!(
+        verify_error_after(|proof| winners_mut(proof)[0] = [9; 32]),
+        VerifyError::ExtraWinner([9; 32])
+    );
+    assert_eq!(
+        verify_error_after(|proof| winners_mut(proof).push(won[0])),
+        VerifyError::DuplicateWinner(won[0])
+    );
+    let swapped = verify_error_after(|proof| winners_mut(proof).swap(1, 2));
     assert_eq!(swapped, VerifyError::WinnerOrder { position: 2, expected: won[1] });
 }
 
 #[test]
 fn only_a_saved_commitment_exposes_entries_changed_after_the_round() {
-    let mut forged = proof();
+    let mut forged = known_proof();
     let options = VerifyOptions { ticket: None, commitment: Some(forged.commitment) };
-    assert!(forged.verify(&Chain::quicknet(), &options).expect("a valid proof").timing_checked);
+    assert!(forged.verify(&BeaconChain::quicknet(), &options).expect("a valid proof").timing_checked);
 
     let removed = forged.entries.remove(0);
     recommit(&mut forged);
-    forged.draw(forged.signature.expect("a signature")).expect("a valid manifest");
-    assert!(!verify(&forged).expect("a consistent proof").timing_checked);
+    forged.draw_winners(forged.signature.expect("a signature")).expect("a valid manifest");
+    assert!(!verify_with_quicknet(&forged).expect("a consistent proof").timing_checked);
     assert_eq!(
-        forged.verify(&Chain::quicknet(), &options).map_err(|e| e.code()),
+        forged.verify(&BeaconChain::quicknet(), &options).map_err(|e| e.code()),
         Err("unexpected_commitment")
     );
     let options = VerifyOptions { ticket: Some(removed.ticket), commitment: None };
-    assert_eq!(forged.verify(&Chain::quicknet(), &options), Err(VerifyError::TicketNotFound(removed.ticket)));
+    assert_eq!(
+        forged.verify(&BeaconChain::quicknet(), &options),
+        Err(VerifyError::TicketNotFound(removed.ticket))
+    );
 }
 
 #[test]
-fn a_late_draw_is_unproven() {
-    assert_eq!(error_after(|proof| proof.late = true), VerifyError::Late { round: 123 });
-    let pending = Proof { signature: None, winners: None, late: true, ..proof() };
-    assert_eq!(verify(&pending), Err(VerifyError::Late { round: 123 }));
+fn a_late_commitment_fails_verification() {
+    assert_eq!(verify_error_after(|proof| proof.committed_late = true), VerifyError::Late { round: 123 });
+    let pending = Proof { signature: None, winners: None, committed_late: true, ..known_proof() };
+    assert_eq!(verify_with_quicknet(&pending), Err(VerifyError::Late { round: 123 }));
 }
 
 #[test]
 fn a_proof_before_the_round_has_only_its_commitment_checked() {
-    let mut pending = Proof { signature: None, winners: None, ..proof() };
-    assert_eq!(verify(&pending).map_err(|error| error.code()), Err("not_drawn"));
+    let mut pending = Proof { signature: None, winners: None, ..known_proof() };
+    assert_eq!(verify_with_quicknet(&pending).map_err(|error| error.code()), Err("not_drawn"));
     pending.entries.pop();
-    assert_eq!(verify(&pending).map_err(|error| error.code()), Err("commitment_mismatch"));
-    assert_eq!(error_after(|proof| proof.signature = None).code(), "invalid_proof");
-    assert_eq!(error_after(|proof| proof.winners = None).code(), "invalid_proof");
+    assert_eq!(verify_with_quicknet(&pending).map_err(|error| error.code()), Err("commitment_mismatch"));
+    assert_eq!(verify_error_after(|proof| proof.signature = None).code(), "invalid_proof");
+    assert_eq!(verify_error_after(|proof| proof.winners = None).code(), "invalid_proof");
 }

@@ -6,19 +6,19 @@
 
 #![allow(dead_code, unused_imports, reason = "each benchmark uses only part of the harness")]
 
+pub(crate) mod fixture;
 pub(crate) mod queue;
 mod report;
-pub(crate) mod shop;
 mod timing;
 
-pub(crate) use report::{Options, Report};
-pub(crate) use shop::{Buyers, DAY, SHARD, Shop};
+pub(crate) use fixture::{BuyerMix, DAY, SHARD, ShardFixture};
+pub(crate) use report::{Options, Reporter};
 pub(crate) use timing::Timing;
 
 /// The number of repetitions of each measurement.
 pub(crate) const ROUNDS: usize = 5;
 /// The default number of commands per batch.
-pub(crate) const BATCH: u64 = 1_000;
+pub(crate) const BATCH_SIZE: u64 = 1_000;
 
 /// Returns the resident set size of this process in bytes.
 pub(crate) fn resident_bytes() -> f64 {

@@ -1,37 +1,37 @@
 //! Commands for the queue, waitlist or draw (lottery) of the shop's first product.
 
-use engine::access::{AccessCommand, JoinRequest, Mode, QueueSettings};
+use engine::waiting_lists::{JoinRequest, QueueSettings, SaleMode, WaitingListCommand};
 use engine::{BuyerId, Command, LogDuration, limits};
 
-use super::shop::text;
+use super::fixture::parse_text;
 
 pub(crate) const GROUP: &str = "shoe-0";
 pub(crate) const PRODUCT: &str = "shoe-0.42";
 
 /// Returns a 16-byte id.
-pub(crate) fn buyer(number: u64) -> BuyerId {
-    text(&format!("{number:016}"))
+pub(crate) fn buyer_id(number: u64) -> BuyerId {
+    parse_text(&format!("{number:016}"))
 }
 
-pub(crate) fn access(command: AccessCommand) -> Command {
-    Command::Access(Box::new(command))
+pub(crate) fn access_command(command: WaitingListCommand) -> Command {
+    Command::WaitingList(Box::new(command))
 }
 
-pub(crate) fn join(number: u64, request: JoinRequest) -> Command {
-    access(AccessCommand::Join(buyer(number), request))
+pub(crate) fn join_command(number: u64, request: JoinRequest) -> Command {
+    access_command(WaitingListCommand::Join(buyer_id(number), request))
 }
 
-pub(crate) fn set_mode(mode: Mode) -> Command {
-    access(AccessCommand::SetMode { group: text(GROUP), mode, force: false })
+pub(crate) fn set_mode_command(mode: SaleMode) -> Command {
+    access_command(WaitingListCommand::SetMode { group: parse_text(GROUP), mode, force: false })
 }
 
 pub(crate) fn queue_settings(max_active: u32) -> QueueSettings {
     QueueSettings {
         max_active,
         admit_per_minute: None,
-        admission: LogDuration::from_secs(300),
+        admission_duration: LogDuration::from_secs(300),
         opens_at: None,
-        max_waiting: limits::LIST_ENTRIES_MAX,
+        max_waiting: limits::WAITING_LIST_ENTRIES_MAX,
         paused: false,
         message: None,
     }

@@ -4,38 +4,45 @@
 use super::timing::Timing;
 
 /// The output writer of one benchmark.
-pub(crate) struct Report {
+pub(crate) struct Reporter {
     bench: &'static str,
     options: Options,
 }
 
-impl Report {
-    pub(crate) fn new(bench: &'static str, options: Options) -> Report {
-        Report { bench, options }
+impl Reporter {
+    pub(crate) fn new(bench: &'static str, options: Options) -> Reporter {
+        Reporter { bench, options }
     }
 
     /// Prints the time per item and the items per second of CPU time.
-    pub(crate) fn per_item(&self, case: &str, timing: Timing, items: u64) {
+    pub(crate) fn print_per_item(&self, case: &str, timing: Timing, items: u64) {
         let per_item = |nanos: u64| nanos as f64 / items as f64;
-        let rate = 1e9 / per_item(timing.cpu);
-        self.figures(
+        let rate = 1e9 / per_item(timing.cpu_nanos);
+        self.print_figures(
             case,
-            &[("ns_cpu", per_item(timing.cpu)), ("ns_wall", per_item(timing.wall)), ("per_s", rate)],
+            &[
+                ("ns_cpu", per_item(timing.cpu_nanos)),
+                ("ns_wall", per_item(timing.wall_nanos)),
+                ("per_s", rate),
+            ],
         );
     }
 
-    /// Like [`Report::per_item`], for the median of several rounds.
-    pub(crate) fn median_per_item(&self, case: &str, rounds: &[Timing], items: u64) {
-        self.per_item(case, Timing::median(rounds), items);
+    /// Like [`Reporter::per_item`], for the median of several rounds.
+    pub(crate) fn print_median_per_item(&self, case: &str, rounds: &[Timing], items: u64) {
+        self.print_per_item(case, Timing::median(rounds), items);
     }
 
-    pub(crate) fn duration(&self, case: &str, timing: Timing) {
+    pub(crate) fn print_duration(&self, case: &str, timing: Timing) {
         let millis = |nanos: u64| nanos as f64 / 1e6;
-        self.figures(case, &[("ms_cpu", millis(timing.cpu)), ("ms_wall", millis(timing.wall))]);
+        self.print_figures(
+            case,
+            &[("ms_cpu", millis(timing.cpu_nanos)), ("ms_wall", millis(timing.wall_nanos))],
+        );
     }
 
     #[expect(clippy::print_stdout, reason = "benchmarks print their results")]
-    pub(crate) fn figures(&self, case: &str, figures: &[(&str, f64)]) {
+    pub(crate) fn print_figures(&self, case: &str, figures: &[(&str, f64)]) {
         let figure = |&(name, value): &(&str, f64)| {
             let digits = if value < 1_000.0 { 2 } else { 0 };
             match self.options.json {

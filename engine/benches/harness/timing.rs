@@ -8,17 +8,19 @@ use rustix::time::{ClockId, clock_gettime};
 /// A measured duration in nanoseconds.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Timing {
-    pub(crate) cpu: u64,
-    pub(crate) wall: u64,
+    pub(crate) cpu_nanos: u64,
+    pub(crate) wall_nanos: u64,
 }
 
 impl Timing {
     /// Runs `work` and returns its duration and result.
     pub(crate) fn measure<T>(work: impl FnOnce() -> T) -> (Timing, T) {
-        let (cpu, wall) = (nanos(ClockId::ThreadCPUTime), nanos(ClockId::Monotonic));
+        let (cpu, wall) = (read_clock_nanos(ClockId::ThreadCPUTime), read_clock_nanos(ClockId::Monotonic));
         let result = std::hint::black_box(work());
-        let timing =
-            Timing { cpu: nanos(ClockId::ThreadCPUTime) - cpu, wall: nanos(ClockId::Monotonic) - wall };
+        let timing = Timing {
+            cpu_nanos: read_clock_nanos(ClockId::ThreadCPUTime) - cpu,
+            wall_nanos: read_clock_nanos(ClockId::Monotonic) - wall,
+        };
         (timing, result)
     }
 
@@ -29,12 +31,18 @@ impl Timing {
             sorted.sort_unstable();
             sorted.get(sorted.len() / 2).copied().unwrap_or(0)
         };
-        Timing { cpu: median(|timing| timing.cpu), wall: median(|timing| timing.wall) }
+        Timing {
+            cpu_nanos: median(|timing| timing.cpu_nanos),
+            wall_nanos: median(|timing| timing.wall_nanos),
+        }
     }
 
     /// Returns the maximum of each clock separately.
     pub(crate) fn max(self, other: Timing) -> Timing {
-        Timing { cpu: self.cpu.max(other.cpu), wall: self.wall.max(other.wall) }
+        Timing {
+            cpu_nanos: self.cpu_nanos.max(other.cpu_nanos),
+            wall_nanos: self.wall_nanos.max(other.wall_nanos),
+        }
     }
 }
 
@@ -42,7 +50,7 @@ impl Add for Timing {
     type Output = Timing;
 
     fn add(self, other: Timing) -> Timing {
-        Timing { cpu: self.cpu + other.cpu, wall: self.wall + other.wall }
+        Timing { cpu_nanos: self.cpu_nanos + other.cpu_nanos, wall_nanos: self.wall_nanos + other.wall_nanos }
     }
 }
 
@@ -52,7 +60,7 @@ impl Sum for Timing {
     }
 }
 
-fn nanos(clock: ClockId) -> u64 {
+fn read_clock_nanos(clock: ClockId) -> u64 {
     let time = clock_gettime(clock);
     let part = |part: i64| u64::try_from(part).unwrap_or(0);
     part(time.tv_sec) * 1_000_000_000 + part(time.tv_nsec)

@@ -8,6 +8,6 @@ mod entry;
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     entry::decode_command(bytes);
     if let Some(batch) = entry::decode_batch(bytes) {
-        entry::apply(&batch);
+        entry::apply_to_new_shard(&batch);
     }
 });

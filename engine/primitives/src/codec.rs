@@ -15,14 +15,14 @@ use bincode::enc::{Encode, Encoder};
 use bincode::error::{DecodeError, EncodeError};
 
 /// The format that [`encode`] writes.
-pub const FORMAT: u8 = 1;
+pub const FORMAT_VERSION: u8 = 1;
 
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum Error {
     #[error("no bytes to decode")]
     Empty,
     /// The format byte is unknown: the input comes from a newer version or another program.
-    #[error("unknown format {found}; this version reads format {FORMAT}")]
+    #[error("unknown format {found}; this version reads format {FORMAT_VERSION}")]
     UnknownFormat { found: u8 },
     /// The input is truncated or holds an invalid value.
     #[error("failed to decode {bytes} bytes: {reason}")]
@@ -86,7 +86,7 @@ pub fn encode<T: Encode>(value: &T) -> Vec<u8> {
 /// Like [`encode`], with a buffer preallocated to `capacity` bytes.
 pub fn encode_with_capacity<T: Encode>(value: &T, capacity: usize) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(capacity);
-    bytes.push(FORMAT);
+    bytes.push(FORMAT_VERSION);
     encode_into(value, &mut bytes);
     bytes
 }
@@ -123,14 +123,14 @@ impl Writer for VecWriter<'_> {
 pub fn decode<T: Decode<()>>(bytes: &[u8]) -> Result<T, Error> {
     match bytes.split_first() {
         None => Err(Error::Empty),
-        Some((&FORMAT, rest)) => decode_bare(rest),
+        Some((&FORMAT_VERSION, rest)) => decode_without_format_byte(rest),
         Some((&found, _)) => Err(Error::UnknownFormat { found }),
     }
 }
 
 /// Decodes the output of [`encode_into`], consuming the whole input.
-pub fn decode_bare<T: Decode<()>>(bytes: &[u8]) -> Result<T, Error> {
-    let (value, bytes_read) = decode_limited(bytes)?;
+pub fn decode_without_format_byte<T: Decode<()>>(bytes: &[u8]) -> Result<T, Error> {
+    let (value, bytes_read) = decode_with_allocation_limit(bytes)?;
     match bytes.len() - bytes_read {
         0 => Ok(value),
         trailing_bytes => Err(Error::Trailing { bytes: bytes.len(), trailing_bytes }),
@@ -142,7 +142,7 @@ pub fn decode_bare<T: Decode<()>>(bytes: &[u8]) -> Result<T, Error> {
 /// bincode's limit is a const parameter, so each range of input lengths has its own configuration. The limit
 /// is 32 times the longest input in the range, because a decoded list of small commands can be that much
 /// larger than its encoding. The last range assumes 16 MiB, a size that no real input reaches.
-fn decode_limited<T: Decode<()>>(bytes: &[u8]) -> Result<(T, usize), Error> {
+fn decode_with_allocation_limit<T: Decode<()>>(bytes: &[u8]) -> Result<(T, usize), Error> {
     let decoded = match bytes.len() {
         0..0x400 => bincode::decode_from_slice(bytes, config_with_limit::<0x8000>()),
         0x400..0x1000 => bincode::decode_from_slice(bytes, config_with_limit::<0x2_0000>()),
@@ -165,7 +165,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn round_trips() {
+    fn encoded_value_decodes_to_itself() {
         let value = (7_u64, "sneaker.42".to_owned(), vec![1_u32, 2, 3]);
         assert_eq!(decode(&encode(&value)), Ok(value));
     }
@@ -184,13 +184,19 @@ mod tests {
     fn invalid_input_returns_specific_error() {
         assert_eq!(decode::<u64>(&[]), Err(Error::Empty));
         assert_eq!(decode::<u64>(&[9, 1]), Err(Error::UnknownFormat { found: 9 }));
-        assert_eq!(decode::<u8>(&[FORMAT, 1, 2, 3]), Err(Error::Trailing { bytes: 3, trailing_bytes: 2 }));
-        assert!(matches!(decode::<String>(&[FORMAT, 5, b'a']), Err(Error::Malformed { bytes: 2, .. })));
+        assert_eq!(
+            decode::<u8>(&[FORMAT_VERSION, 1, 2, 3]),
+            Err(Error::Trailing { bytes: 3, trailing_bytes: 2 })
+        );
+        assert!(matches!(
+            decode::<String>(&[FORMAT_VERSION, 5, b'a']),
+            Err(Error::Malformed { bytes: 2, .. })
+        ));
     }
 
     #[test]
     fn huge_length_fails_before_allocating() {
-        let mut bytes = vec![FORMAT];
+        let mut bytes = vec![FORMAT_VERSION];
         encode_into(&u64::MAX, &mut bytes);
         assert!(matches!(decode::<Vec<u8>>(&bytes), Err(Error::Malformed { .. })));
     }
@@ -202,7 +208,8 @@ mod tests {
             let mut length_prefix = Vec::new();
             encode_into(&(128 * length as u64), &mut length_prefix);
             bytes[..length_prefix.len()].copy_from_slice(&length_prefix);
-            let error = decode_bare::<Vec<u8>>(&bytes).expect_err("the declared length exceeds the input");
+            let error = decode_without_format_byte::<Vec<u8>>(&bytes)
+                .expect_err("the declared length exceeds the input");
             assert!(error.to_string().contains("LimitExceeded"), "{length}: {error}");
         }
     }

@@ -86,13 +86,13 @@ impl Bug {
     }
 }
 
-static ACTIVE: AtomicU8 = AtomicU8::new(0);
+static ACTIVE_BUG: AtomicU8 = AtomicU8::new(0);
 
 /// Activates `bug` in this process, replacing any other.
 pub fn inject(bug: Bug) {
-    ACTIVE.store(bug as u8, Ordering::Relaxed);
+    ACTIVE_BUG.store(bug as u8, Ordering::Relaxed);
 }
 
 pub fn is_active(bug: Bug) -> bool {
-    ACTIVE.load(Ordering::Relaxed) == bug as u8
+    ACTIVE_BUG.load(Ordering::Relaxed) == bug as u8
 }

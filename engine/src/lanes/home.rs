@@ -14,14 +14,14 @@ pub fn lane_shard(product: &ProductId, lane: u16, shard_count: u16) -> ShardId {
 /// change, so the hash is not keyed with a shard's secret. Buyers could thus pick an id that maps to a given
 /// lane, but gain nothing, because units move to the lane that needs them.
 pub fn home_lane(product: &ProductId, buyer: &BuyerId, lane_count: u16) -> u16 {
-    let hash = hashing::of_text(&product_seed(product), buyer);
+    let hash = hashing::hash_text(&product_seed(product), buyer);
     u16::try_from(hash % u64::from(lane_count.max(1))).unwrap_or(0)
 }
 
 /// Returns a hash key that distributes buyers differently for each product.
 fn product_seed(product: &ProductId) -> [u8; 16] {
     let mut seed = [0; 16];
-    seed[..8].copy_from_slice(&hashing::of_text(&[0; 16], product).to_le_bytes());
+    seed[..8].copy_from_slice(&hashing::hash_text(&[0; 16], product).to_le_bytes());
     seed
 }
 
@@ -37,12 +37,12 @@ mod tests {
 
     #[test]
     fn home_lane_is_stable() {
-        assert_eq!(home_lanes("shoe.42", 16)[..12], RELEASED_LANES);
+        assert_eq!(home_lanes("shoe.42", 16)[..12], LANES_IN_RELEASED_VERSIONS);
     }
 
     /// The lanes that released versions assign to the first twelve buyers. Changing the assignment would
     /// reset the limits of buyers with existing holds.
-    const RELEASED_LANES: [u16; 12] = [2, 10, 2, 3, 3, 3, 9, 7, 4, 15, 12, 11];
+    const LANES_IN_RELEASED_VERSIONS: [u16; 12] = [2, 10, 2, 3, 3, 3, 9, 7, 4, 15, 12, 11];
 
     #[test]
     fn buyers_spread_evenly_and_differently_per_product() {

@@ -10,12 +10,14 @@ use crate::types::{ProductStatus, Stock};
 ///
 /// The views need not be from one instant: the total depends only on lane 0, and transfers do not change it.
 /// A missing lane counts as having no held or sold units.
-pub fn merge<'a>(lanes: impl IntoIterator<Item = &'a ProductView>) -> Option<ProductView> {
+pub fn merge_lane_views<'a>(lanes: impl IntoIterator<Item = &'a ProductView>) -> Option<ProductView> {
     let lanes: Vec<_> = lanes.into_iter().collect();
-    let first = *lanes.iter().find(|lane| lane.lane_index() == 0)?;
+    let lane_zero = *lanes.iter().find(|lane| lane.lane_index() == 0)?;
     let others = lanes.iter().filter(|lane| lane.lane_index() > 0);
-    let mut product =
-        whole_product(first.clone(), others.map(|lane| LaneUsage::new(lane.lane_index(), lane.stock)));
+    let mut product = whole_product_view(
+        lane_zero.clone(),
+        others.map(|lane| LaneUsage::new(lane.lane_index(), lane.stock)),
+    );
     let is_frozen = lanes.iter().any(|lane| lane.status == ProductStatus::Frozen);
     if is_frozen && product.status != ProductStatus::Archived {
         product.status = ProductStatus::Frozen;
@@ -23,11 +25,14 @@ pub fn merge<'a>(lanes: impl IntoIterator<Item = &'a ProductView>) -> Option<Pro
     Some(product)
 }
 
-/// Adds the other lanes to a view of lane 0. If `first` already shows a whole product, returns it unchanged.
-pub(crate) fn whole_product(first: ProductView, others: impl Iterator<Item = LaneUsage>) -> ProductView {
-    let Some(lane) = first.lane.0 else { return first };
-    let total = first.stock.total.saturating_add_signed(lane.exported);
-    let Stock { mut held, mut sold, mut version, .. } = first.stock;
+/// Adds the other lanes to a view of lane 0. If `lane_zero` already shows a whole product, returns it unchanged.
+pub(crate) fn whole_product_view(
+    lane_zero: ProductView,
+    others: impl Iterator<Item = LaneUsage>,
+) -> ProductView {
+    let Some(lane) = lane_zero.lane.0 else { return lane_zero };
+    let total = lane_zero.stock.total.saturating_add_signed(lane.net_exported_units);
+    let Stock { mut held, mut sold, mut version, .. } = lane_zero.stock;
     for other in others {
         held = held.saturating_add(other.held);
         sold = sold.saturating_add(other.sold);
@@ -37,11 +42,11 @@ pub(crate) fn whole_product(first: ProductView, others: impl Iterator<Item = Lan
     let sold = sold.min(total);
     let held = held.min(total - sold);
     let available = total - sold - held;
-    let status = match first.status {
+    let status = match lane_zero.status {
         ProductStatus::Open | ProductStatus::SoldOut if available == 0 => ProductStatus::SoldOut,
         ProductStatus::SoldOut => ProductStatus::Open,
         status => status,
     };
     let stock = Stock { total, available, held, sold, version };
-    ProductView { lane: Extension(None), status, stock, ..first }
+    ProductView { lane: Extension(None), status, stock, ..lane_zero }
 }

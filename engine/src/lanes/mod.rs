@@ -11,9 +11,9 @@ mod merge;
 mod rebalancer;
 mod totals;
 
-pub use cut::{CutError, check_cut};
+pub use cut::{CutError, check_consistent_cut};
 pub use home::{home_lane, lane_shard};
-pub use merge::merge;
-pub(crate) use merge::whole_product;
-pub use rebalancer::{Demand, Plan, Rebalancer, is_low};
+pub use merge::merge_lane_views;
+pub(crate) use merge::whole_product_view;
+pub use rebalancer::{LaneDemand, RebalancePlan, Rebalancer, needs_refill};
 pub use totals::{StockBound, available_units, total_units};

@@ -4,29 +4,29 @@ use bincode::{Decode, Encode};
 
 use super::totals::{StockBound, bound_stock};
 use crate::types::ProductId;
-use crate::types::lane::{LaneView, Transfer};
+use crate::types::lane::{LaneTransfer, LaneView};
 
 /// The units needed by the reservation requests that wait at one lane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Demand {
+pub struct LaneDemand {
     pub lane: u16,
     /// The units that the first request needs. Fewer units would serve no request, because the others wait
     /// behind the first.
-    pub quantity: u64,
+    pub first_request_units: u64,
     /// The units that the other requests can use.
-    pub extra: u64,
+    pub other_request_units: u64,
 }
 
 /// The result of one round of reads. Its transfers can run concurrently.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Plan {
+pub struct RebalancePlan {
     /// An upper bound on the available stock. It is valid for the demands that arrived before the round
     /// started.
-    pub bound: Option<StockBound>,
+    pub stock_bound: Option<StockBound>,
     /// Transfers that were sent and not settled. They continue with `ReceiveUnits`.
-    pub unfinished: Vec<Transfer>,
+    pub unfinished_transfers: Vec<LaneTransfer>,
     /// Transfers that start with `SendUnits`.
-    pub new: Vec<Transfer>,
+    pub new_transfers: Vec<LaneTransfer>,
 }
 
 /// Plans the transfers of one product.
@@ -37,38 +37,42 @@ pub struct Plan {
 pub struct Rebalancer {
     product: ProductId,
     /// The views from the last round that read every lane.
-    previous: Vec<LaneView>,
+    previous_views: Vec<LaneView>,
 }
 
 /// Returns whether a lane with `available` units should be refilled to `share`, its even share of the stock.
 /// Refilling when half of the share is gone keeps transfers rare, and leaves time to complete them.
-pub fn is_low(available: u64, share: u64) -> bool {
+pub fn needs_refill(available: u64, share: u64) -> bool {
     available < share.div_ceil(2)
 }
 
 impl Rebalancer {
     pub fn new(product: ProductId) -> Rebalancer {
-        Rebalancer { product, previous: Vec::new() }
+        Rebalancer { product, previous_views: Vec::new() }
     }
 
     /// Handles a round of linearizable reads, which must have started after the previous round ended. `views`
     /// has one entry per lane, `None` if the lane could not be read. Earlier `demands` are served first.
-    pub fn on_round(&mut self, views: &[Option<LaneView>], demands: &[Demand]) -> Plan {
+    pub fn plan_from_reads(&mut self, views: &[Option<LaneView>], demands: &[LaneDemand]) -> RebalancePlan {
         let lanes: Vec<&LaneView> = views.iter().flatten().collect();
-        let mut bound = None;
+        let mut stock_bound = None;
         if lanes.len() == views.len() {
             let current: Vec<LaneView> = lanes.iter().copied().cloned().collect();
-            bound = bound_stock(&self.previous, &current);
-            self.previous = current;
+            stock_bound = bound_stock(&self.previous_views, &current);
+            self.previous_views = current;
         }
-        Plan { bound, unfinished: self.unfinished(&lanes), new: self.refill(&lanes, demands) }
+        RebalancePlan {
+            stock_bound,
+            unfinished_transfers: self.unfinished_transfers(&lanes),
+            new_transfers: self.plan_refills(&lanes, demands),
+        }
     }
 
-    fn unfinished(&self, lanes: &[&LaneView]) -> Vec<Transfer> {
+    fn unfinished_transfers(&self, lanes: &[&LaneView]) -> Vec<LaneTransfer> {
         let pairs = lanes.iter().flat_map(|from| lanes.iter().map(move |to| (from, to.lane)));
         let transfers = pairs.filter_map(|(from, to)| {
-            let link = from.neighbours.get(usize::from(to)).filter(|link| link.in_transit > 0)?;
-            Some(self.transfer(from.lane, to, link.last_sent, link.in_transit))
+            let link = from.links.get(usize::from(to)).filter(|link| link.units_in_transit > 0)?;
+            Some(self.new_transfer(from.lane, to, link.last_sent_number, link.units_in_transit))
         });
         transfers.collect()
     }
@@ -76,23 +80,27 @@ impl Rebalancer {
     /// Plans new transfers. A lane's target is the units granted to its demands, plus an even share of the
     /// remaining units. Lanes that are well below their target get units from the lanes that are furthest
     /// above their target.
-    fn refill(&self, lanes: &[&LaneView], demands: &[Demand]) -> Vec<Transfer> {
-        let (granted, remaining) = grant(lanes, demands);
+    fn plan_refills(&self, lanes: &[&LaneView], demands: &[LaneDemand]) -> Vec<LaneTransfer> {
+        let (granted, remaining) = allocate_to_demands(lanes, demands);
         let share = remaining.checked_div(lanes.len() as u64).unwrap_or(0);
         let above_target =
             |(lane, granted): (&&LaneView, &u64)| lane.stock.available.saturating_sub(granted + share);
         let mut surplus: Vec<u64> = lanes.iter().zip(&granted).map(above_target).collect();
         let mut transfers = Vec::new();
         for (to, &granted) in lanes.iter().zip(&granted) {
-            if to.stock.available.checked_sub(granted).is_some_and(|spare| !is_low(spare, share)) {
+            if to.stock.available.checked_sub(granted).is_some_and(|spare| !needs_refill(spare, share)) {
                 continue;
             }
             let mut missing = granted + share - to.stock.available;
             while missing > 0 {
                 // A pair of lanes has at most one transfer in flight in each direction.
                 let sources = lanes.iter().zip(&mut surplus).filter_map(|(from, surplus)| {
-                    let link = from.neighbours.get(usize::from(to.lane))?;
-                    (*surplus > 0 && link.in_transit == 0).then_some((from.lane, link.last_sent + 1, surplus))
+                    let link = from.links.get(usize::from(to.lane))?;
+                    (*surplus > 0 && link.units_in_transit == 0).then_some((
+                        from.lane,
+                        link.last_sent_number + 1,
+                        surplus,
+                    ))
                 });
                 let Some((from, number, surplus)) = sources.max_by_key(|(_, _, surplus)| **surplus) else {
                     break;
@@ -100,29 +108,29 @@ impl Rebalancer {
                 let units = missing.min(*surplus);
                 *surplus -= units;
                 missing -= units;
-                transfers.push(self.transfer(from, to.lane, number, units));
+                transfers.push(self.new_transfer(from, to.lane, number, units));
             }
         }
         transfers
     }
 
-    fn transfer(&self, from: u16, to: u16, number: u64, units: u64) -> Transfer {
-        Transfer { product: self.product.clone(), from, to, number, units }
+    fn new_transfer(&self, from: u16, to: u16, number: u64, units: u64) -> LaneTransfer {
+        LaneTransfer { product: self.product.clone(), from, to, number, units }
     }
 }
 
 /// Assigns the available units to `demands`: first to the first request of each demand, in order, then evenly
 /// to the other requests. Returns the units for each of `lanes`, and the units that remain.
-fn grant(lanes: &[&LaneView], demands: &[Demand]) -> (Vec<u64>, u64) {
+fn allocate_to_demands(lanes: &[&LaneView], demands: &[LaneDemand]) -> (Vec<u64>, u64) {
     let mut remaining = lanes.iter().map(|lane| lane.stock.available).fold(0, u64::saturating_add);
     let (mut granted, mut extras) = (vec![0; lanes.len()], Vec::new());
     for demand in demands {
         if let Some(index) = lanes.iter().position(|lane| lane.lane == demand.lane)
-            && demand.quantity <= remaining
+            && demand.first_request_units <= remaining
         {
-            remaining -= demand.quantity;
-            granted[index] += demand.quantity;
-            extras.push((demand.extra, index));
+            remaining -= demand.first_request_units;
+            granted[index] += demand.first_request_units;
+            extras.push((demand.other_request_units, index));
         }
     }
     // Smallest first, so that the larger demands share what the smaller ones leave.

@@ -14,15 +14,15 @@ pub struct StockBound {
     /// than the bound.
     available: u64,
     /// Whether some units are held, and so may become available again.
-    may_return: bool,
+    may_become_available: bool,
 }
 
 impl StockBound {
     /// Returns the refusal of a request for `quantity` units, if the bound proves that fewer units were
     /// available. It applies only to requests that arrived before the second round of reads started.
-    pub fn refusal(self, quantity: u64) -> Option<Refusal> {
-        let StockBound { available_max, available, may_return } = self;
-        (available_max < quantity).then_some(Refusal::SoldOut { available, may_return })
+    pub fn sold_out_refusal(self, quantity: u64) -> Option<Refusal> {
+        let StockBound { available_max, available, may_become_available } = self;
+        (available_max < quantity).then_some(Refusal::SoldOut { available, may_become_available })
     }
 }
 
@@ -30,7 +30,7 @@ impl StockBound {
 /// every lane, and the first round must have ended at any time before the second started. Returns `None` if a
 /// lane gained units.
 ///
-/// If a lane's `gain_count` is the same in both rounds, its available stock can only have decreased since
+/// If a lane's `stock_increase_count` is the same in both rounds, its available stock can only have decreased since
 /// `first`. Units that are in transit when the second round starts are counted in their source's first view,
 /// either as available or as in transit. So the sum over `first` is an upper bound, and a refusal based on it
 /// is linearizable.
@@ -38,7 +38,8 @@ impl StockBound {
 /// Two equal sums would not be enough: both rounds can miss a unit that is released in one lane just before a
 /// unit is reserved in another lane.
 pub(super) fn bound_stock(first: &[LaneView], second: &[LaneView]) -> Option<StockBound> {
-    let is_unchanged = |(first, second): (&LaneView, &LaneView)| first.gain_count == second.gain_count;
+    let is_unchanged =
+        |(first, second): (&LaneView, &LaneView)| first.stock_increase_count == second.stock_increase_count;
     #[cfg(feature = "injected-bugs")]
     let is_unchanged = |views| {
         is_unchanged(views) || crate::injected_bugs::is_active(crate::injected_bugs::Bug::LaneGainsIgnored)
@@ -50,7 +51,7 @@ pub(super) fn bound_stock(first: &[LaneView], second: &[LaneView]) -> Option<Sto
     Some(StockBound {
         available_max,
         available: available_units(second).min(available_max),
-        may_return: second.iter().any(|lane| lane.stock.held > 0),
+        may_become_available: second.iter().any(|lane| lane.stock.held > 0),
     })
 }
 
@@ -69,13 +70,12 @@ pub fn total_units(lanes: &[LaneView]) -> u64 {
 
 /// Returns the units that a source has sent and the destination has not yet received.
 fn units_in_transit(lanes: &[LaneView]) -> u64 {
-    let from = |from: &LaneView| {
-        let last_received = |to: &LaneView| {
-            to.neighbours.get(usize::from(from.lane)).map_or(0, |neighbour| neighbour.last_received)
-        };
-        let pairs = from.neighbours.iter().zip(lanes);
-        let undelivered = pairs.filter(|(neighbour, to)| last_received(to) < neighbour.last_sent);
-        undelivered.map(|(neighbour, _)| neighbour.in_transit).fold(0, u64::saturating_add)
+    let in_transit_from = |from: &LaneView| {
+        let last_received =
+            |to: &LaneView| to.links.get(usize::from(from.lane)).map_or(0, |link| link.last_received_number);
+        let pairs = from.links.iter().zip(lanes);
+        let undelivered = pairs.filter(|(link, to)| last_received(to) < link.last_sent_number);
+        undelivered.map(|(link, _)| link.units_in_transit).fold(0, u64::saturating_add)
     };
-    lanes.iter().map(from).fold(0, u64::saturating_add)
+    lanes.iter().map(in_transit_from).fold(0, u64::saturating_add)
 }

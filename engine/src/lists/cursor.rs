@@ -25,11 +25,11 @@ impl ListCursor {
     }
 
     pub fn of_reservation(reservation: &ReservationView) -> ListCursor {
-        ListCursor::new(reservation.created_at, reservation.id.random())
+        ListCursor::new(reservation.created_at, reservation.id.random_bits())
     }
 
     pub fn of_order(order: &OrderView) -> ListCursor {
-        ListCursor::new(order.created_at, order.id.random())
+        ListCursor::new(order.created_at, order.id.random_bits())
     }
 
     pub fn created_at(self) -> LogTime {
@@ -42,12 +42,12 @@ impl Shard {
     /// for the creation time. That timestamp comes from the gateway's clock, so the cursor is approximate.
     pub fn reservation_cursor(&self, id: ReservationId) -> ListCursor {
         let created_at = self.reservations.find(id).map(|slot| self.reservations.at(slot).created_at);
-        ListCursor::new(created_at.unwrap_or(LogTime(id.millis())), id.random())
+        ListCursor::new(created_at.unwrap_or(LogTime(id.timestamp_ms())), id.random_bits())
     }
 
     pub fn order_cursor(&self, id: OrderId) -> ListCursor {
         let created_at = self.orders.find(id).map(|slot| self.orders.at(slot).created_at);
-        ListCursor::new(created_at.unwrap_or(LogTime(id.millis())), id.random())
+        ListCursor::new(created_at.unwrap_or(LogTime(id.timestamp_ms())), id.random_bits())
     }
 }
 

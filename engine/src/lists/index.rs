@@ -4,22 +4,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use super::cursor::ListCursor;
-use super::record::{Filter, IndexKeys, Record};
+use super::record::{IndexKeys, ListFilter, ListedRecord};
 use crate::snapshot::StateSnapshot;
-use crate::state::{Slot, hashing};
+use crate::state::{StorageSlot, hashing};
 use crate::types::ProductId;
 
 /// Indexes each record by product, by buyer and, if it has one, by reference (the shop's own id).
-pub(super) struct Index {
-    by_product: BTreeSet<Entry>,
-    by_buyer: BTreeSet<Entry>,
-    by_reference: BTreeSet<Entry>,
+pub(super) struct RecordIndex {
+    by_product: BTreeSet<IndexEntry>,
+    by_buyer: BTreeSet<IndexEntry>,
+    by_reference: BTreeSet<IndexEntry>,
 }
 
-impl Index {
-    pub(super) fn new<T: Record>(state: &StateSnapshot) -> Index {
-        let records = || T::all(state).enumerate();
-        Index {
+impl RecordIndex {
+    pub(super) fn new<T: ListedRecord>(state: &StateSnapshot) -> RecordIndex {
+        let records = || T::records_in(state).enumerate();
+        RecordIndex {
             by_product: records().map(|(slot, record)| product_entry(state, slot, record)).collect(),
             by_buyer: records().map(|(slot, record)| buyer_entry(state, slot, record)).collect(),
             by_reference: records()
@@ -29,9 +29,9 @@ impl Index {
     }
 
     /// Updates the index from snapshot `old`, which it must currently reflect, to `new`.
-    pub(super) fn update<T: Record>(&mut self, old: &StateSnapshot, new: &StateSnapshot) {
-        for (slot, before, after) in T::all(new).diff(T::all(old)) {
-            let entries = |make_entry: fn(&StateSnapshot, Slot, &T) -> Entry| {
+    pub(super) fn update<T: ListedRecord>(&mut self, old: &StateSnapshot, new: &StateSnapshot) {
+        for (slot, before, after) in T::records_in(new).diff(T::records_in(old)) {
+            let entries = |make_entry: fn(&StateSnapshot, StorageSlot, &T) -> IndexEntry| {
                 (
                     before.map(|record| make_entry(old, slot, record)),
                     after.map(|record| make_entry(new, slot, record)),
@@ -46,58 +46,62 @@ impl Index {
 
     /// Returns sorted scans that start after the cursor `after` and together cover all matches of `filter`.
     /// They may include records that do not match, so the caller must apply the filter too.
-    pub(super) fn scans<'a, T: Record>(
+    pub(super) fn scans<'a, T: ListedRecord>(
         &'a self,
         state: &StateSnapshot,
-        product_slots: &BTreeMap<ProductId, Slot>,
-        filter: &Filter<T::Status>,
+        product_slots: &BTreeMap<ProductId, StorageSlot>,
+        filter: &ListFilter<T::Status>,
         after: Option<ListCursor>,
-    ) -> impl Iterator<Item = impl Iterator<Item = Entry> + use<'a, T>> + use<'a, T> {
-        let hashed_owner = |text: &str| vec![short_hash(hashing::of_text(&state.hash_key(), text))];
+    ) -> impl Iterator<Item = impl Iterator<Item = IndexEntry> + use<'a, T>> + use<'a, T> {
+        let hashed_owner = |text: &str| vec![short_hash(hashing::hash_text(&state.hash_key(), text))];
         let (entries, owners) = match filter {
             // Prefer the buyer index, so that a buyer's request never scans the records of others.
-            Filter { buyer: Some(buyer), .. } => (&self.by_buyer, hashed_owner(buyer)),
-            Filter { reference: Some(reference), .. } => (&self.by_reference, hashed_owner(reference)),
-            Filter { product: Some(id), .. } => {
+            ListFilter { buyer: Some(buyer), .. } => (&self.by_buyer, hashed_owner(buyer)),
+            ListFilter { reference: Some(reference), .. } => (&self.by_reference, hashed_owner(reference)),
+            ListFilter { product: Some(id), .. } => {
                 (&self.by_product, product_slots.get(id).copied().into_iter().collect())
             }
-            Filter { group: Some(group), .. } => {
+            ListFilter { group: Some(group), .. } => {
                 (&self.by_product, group.members(product_slots, None).copied().collect())
             }
             _ => (&self.by_product, self.products_with_records()),
         };
         let status = filter.status.map(T::status_code);
-        let buckets = owners.into_iter().flat_map(move |owner| Bucket::matching(owner, status));
-        buckets.map(move |bucket| scan(entries, bucket, after))
+        let buckets = owners.into_iter().flat_map(move |owner| BucketKey::matching(owner, status));
+        buckets.map(move |bucket| scan_bucket(entries, bucket, after))
     }
 
     /// Returns the products that have records. In a large catalog, most products have no records.
-    fn products_with_records(&self) -> Vec<Slot> {
+    fn products_with_records(&self) -> Vec<StorageSlot> {
         let next_product = |product| {
-            let start = Entry { bucket: Bucket::new(product, 0), cursor: ListCursor::FIRST, slot: 0 };
+            let start = IndexEntry { bucket: BucketKey::new(product, 0), cursor: ListCursor::FIRST, slot: 0 };
             self.by_product.range(start..).next().map(|entry| entry.bucket.owner())
         };
         std::iter::successors(next_product(0), |product| next_product(product + 1)).collect()
     }
 }
 
-fn product_entry<T: Record>(_: &StateSnapshot, slot: Slot, record: &T) -> Entry {
+fn product_entry<T: ListedRecord>(_: &StateSnapshot, slot: StorageSlot, record: &T) -> IndexEntry {
     let IndexKeys { product, status, cursor, .. } = record.index_keys();
-    Entry { bucket: Bucket::new(product, status), cursor, slot }
+    IndexEntry { bucket: BucketKey::new(product, status), cursor, slot }
 }
 
-fn buyer_entry<T: Record>(state: &StateSnapshot, slot: Slot, record: &T) -> Entry {
+fn buyer_entry<T: ListedRecord>(state: &StateSnapshot, slot: StorageSlot, record: &T) -> IndexEntry {
     let IndexKeys { buyer, status, cursor, .. } = record.index_keys();
-    Entry { bucket: Bucket::new(short_hash(state.buyer_hash(buyer)), status), cursor, slot }
+    IndexEntry { bucket: BucketKey::new(short_hash(state.buyer_hash(buyer)), status), cursor, slot }
 }
 
-fn reference_entry<T: Record>(state: &StateSnapshot, slot: Slot, record: &T) -> Option<Entry> {
-    let hash = hashing::of_text(&state.hash_key(), record.reference()?);
+fn reference_entry<T: ListedRecord>(
+    state: &StateSnapshot,
+    slot: StorageSlot,
+    record: &T,
+) -> Option<IndexEntry> {
+    let hash = hashing::hash_text(&state.hash_key(), record.reference()?);
     let IndexKeys { status, cursor, .. } = record.index_keys();
-    Some(Entry { bucket: Bucket::new(short_hash(hash), status), cursor, slot })
+    Some(IndexEntry { bucket: BucketKey::new(short_hash(hash), status), cursor, slot })
 }
 
-fn replace_entry(entries: &mut BTreeSet<Entry>, (old, new): (Option<Entry>, Option<Entry>)) {
+fn replace_entry(entries: &mut BTreeSet<IndexEntry>, (old, new): (Option<IndexEntry>, Option<IndexEntry>)) {
     if old != new {
         if let Some(old) = old {
             entries.remove(&old);
@@ -106,10 +110,14 @@ fn replace_entry(entries: &mut BTreeSet<Entry>, (old, new): (Option<Entry>, Opti
     }
 }
 
-fn scan(entries: &BTreeSet<Entry>, bucket: Bucket, after: Option<ListCursor>) -> impl Iterator<Item = Entry> {
+fn scan_bucket(
+    entries: &BTreeSet<IndexEntry>,
+    bucket: BucketKey,
+    after: Option<ListCursor>,
+) -> impl Iterator<Item = IndexEntry> {
     let start = match after {
-        Some(cursor) => Bound::Excluded(Entry { bucket, cursor, slot: Slot::MAX }),
-        None => Bound::Included(Entry { bucket, cursor: ListCursor::FIRST, slot: 0 }),
+        Some(cursor) => Bound::Excluded(IndexEntry { bucket, cursor, slot: StorageSlot::MAX }),
+        None => Bound::Included(IndexEntry { bucket, cursor: ListCursor::FIRST, slot: 0 }),
     };
     entries.range((start, Bound::Unbounded)).copied().take_while(move |entry| entry.bucket == bucket)
 }
@@ -122,16 +130,16 @@ fn short_hash(hash: u64) -> u32 {
 /// The key shared by all entries with the same status and owner. The owner is a product slot, or the hash of
 /// a buyer or reference.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Bucket(u32);
+struct BucketKey(u32);
 
-/// Number of low bits of a [`Bucket`] that hold the status.
+/// Number of low bits of a [`BucketKey`] that hold the status.
 const STATUS_BITS: u32 = 3;
 
-impl Bucket {
+impl BucketKey {
     /// Drops the highest bits of `owner`. A product's slot never uses those bits, and hash collisions are
     /// filtered out when the records are read.
-    fn new(owner: u32, status: u8) -> Bucket {
-        Bucket(owner << STATUS_BITS | u32::from(status))
+    fn new(owner: u32, status: u8) -> BucketKey {
+        BucketKey(owner << STATUS_BITS | u32::from(status))
     }
 
     fn owner(self) -> u32 {
@@ -139,18 +147,18 @@ impl Bucket {
     }
 
     /// Returns the owner's bucket for `status`, or its buckets for all statuses.
-    fn matching(owner: u32, status: Option<u8>) -> impl Iterator<Item = Bucket> {
+    fn matching(owner: u32, status: Option<u8>) -> impl Iterator<Item = BucketKey> {
         let statuses = status.map_or(0..1 << STATUS_BITS, |status| status..status + 1);
-        statuses.map(move |status| Bucket::new(owner, status))
+        statuses.map(move |status| BucketKey::new(owner, status))
     }
 }
 
 /// An index entry: the sort key and the slot of one record.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Entry {
-    bucket: Bucket,
+pub(super) struct IndexEntry {
+    bucket: BucketKey,
     pub(super) cursor: ListCursor,
-    pub(super) slot: Slot,
+    pub(super) slot: StorageSlot,
 }
 
 #[cfg(test)]
@@ -159,6 +167,6 @@ mod tests {
 
     #[test]
     fn entry_is_24_bytes() {
-        assert_eq!(size_of::<Entry>(), 24);
+        assert_eq!(size_of::<IndexEntry>(), 24);
     }
 }

@@ -9,5 +9,5 @@ mod record;
 mod shard_lists;
 
 pub use cursor::ListCursor;
-pub use record::Filter;
-pub use shard_lists::{Page, ShardLists, orders, reservations};
+pub use record::ListFilter;
+pub use shard_lists::{ListPage, ShardLists, list_orders, list_reservations};

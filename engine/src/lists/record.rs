@@ -4,37 +4,37 @@ use bincode::{Decode, Encode};
 
 use super::cursor::ListCursor;
 use crate::snapshot::StateSnapshot;
-use crate::state::Slot;
+use crate::state::StorageSlot;
 use crate::state::order::Order;
-use crate::state::pages::PagesSnapshot;
+use crate::state::paged_slab::SlabSnapshot;
 use crate::state::reservation::Reservation;
 use crate::types::view::{OrderStatus, OrderView, ReservationStatus};
-use crate::types::{BuyerId, GroupId, ProductId, Reference};
+use crate::types::{BuyerId, GroupId, ProductId, ShopReference};
 
-/// The fields by which a record is indexed. A `Slot` is a position in the shard's storage.
+/// The fields by which a record is indexed. A `StorageSlot` is a position in the shard's storage.
 pub(super) struct IndexKeys {
-    pub(super) product: Slot,
-    pub(super) buyer: Slot,
-    /// The status, as returned by [`Record::status_code`].
+    pub(super) product: StorageSlot,
+    pub(super) buyer: StorageSlot,
+    /// The status, as returned by [`ListedRecord::status_code`].
     pub(super) status: u8,
     pub(super) cursor: ListCursor,
 }
 
 /// A record that can be listed.
-pub(super) trait Record: Clone {
+pub(super) trait ListedRecord: Clone {
     type Status: Copy;
 
     /// Returns all records of this kind in a snapshot.
-    fn all(state: &StateSnapshot) -> &PagesSnapshot<Self>;
+    fn records_in(state: &StateSnapshot) -> &SlabSnapshot<Self>;
     fn status_code(status: Self::Status) -> u8;
     fn index_keys(&self) -> IndexKeys;
-    fn reference(&self) -> Option<&Reference>;
+    fn reference(&self) -> Option<&ShopReference>;
 }
 
-impl Record for Reservation {
+impl ListedRecord for Reservation {
     type Status = ReservationStatus;
 
-    fn all(state: &StateSnapshot) -> &PagesSnapshot<Reservation> {
+    fn records_in(state: &StateSnapshot) -> &SlabSnapshot<Reservation> {
         &state.reservations
     }
 
@@ -42,20 +42,20 @@ impl Record for Reservation {
         status as u8
     }
 
-    fn reference(&self) -> Option<&Reference> {
+    fn reference(&self) -> Option<&ShopReference> {
         self.annotations.reference()
     }
 
     fn index_keys(&self) -> IndexKeys {
-        let cursor = ListCursor::new(self.created_at, self.id.random());
+        let cursor = ListCursor::new(self.created_at, self.id.random_bits());
         IndexKeys { product: self.product, buyer: self.buyer, status: Self::status_code(self.status), cursor }
     }
 }
 
-impl Record for Order {
+impl ListedRecord for Order {
     type Status = OrderStatus;
 
-    fn all(state: &StateSnapshot) -> &PagesSnapshot<Order> {
+    fn records_in(state: &StateSnapshot) -> &SlabSnapshot<Order> {
         &state.orders
     }
 
@@ -63,36 +63,36 @@ impl Record for Order {
         status as u8
     }
 
-    fn reference(&self) -> Option<&Reference> {
+    fn reference(&self) -> Option<&ShopReference> {
         self.annotations.reference()
     }
 
     fn index_keys(&self) -> IndexKeys {
-        let cursor = ListCursor::new(self.created_at, self.id.random());
+        let cursor = ListCursor::new(self.created_at, self.id.random_bits());
         IndexKeys { product: self.product, buyer: self.buyer, status: Self::status_code(self.status), cursor }
     }
 }
 
 /// Selects the records that match every field that is set. `S` is the status type.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Filter<S> {
+pub struct ListFilter<S> {
     pub product: Option<ProductId>,
     pub group: Option<GroupId>,
-    pub reference: Option<Reference>,
+    pub reference: Option<ShopReference>,
     pub buyer: Option<BuyerId>,
     pub status: Option<S>,
 }
 
 // Not derived, because that would require `S: Default`.
-impl<S> Default for Filter<S> {
-    fn default() -> Filter<S> {
-        Filter { product: None, group: None, reference: None, buyer: None, status: None }
+impl<S> Default for ListFilter<S> {
+    fn default() -> ListFilter<S> {
+        ListFilter { product: None, group: None, reference: None, buyer: None, status: None }
     }
 }
 
-impl<S: Copy> Filter<S> {
+impl<S: Copy> ListFilter<S> {
     /// Returns whether `record` matches every condition except the status, which the index already covers.
-    pub(super) fn matches<T: Record>(&self, state: &StateSnapshot, record: &T) -> bool {
+    pub(super) fn matches<T: ListedRecord>(&self, state: &StateSnapshot, record: &T) -> bool {
         let keys = record.index_keys();
         self.product.as_ref().is_none_or(|product| state.products.at(keys.product).id == *product)
             && self.group.as_deref().is_none_or(|group| state.products.at(keys.product).id.group() == group)
@@ -101,7 +101,7 @@ impl<S: Copy> Filter<S> {
     }
 }
 
-impl Filter<OrderStatus> {
+impl ListFilter<OrderStatus> {
     /// Returns whether `order` matches every condition, for orders that do not come from a list index.
     pub fn matches_view(&self, order: &OrderView) -> bool {
         self.product.as_ref().is_none_or(|product| order.product == *product)

@@ -1,27 +1,30 @@
 //! Read-only checks that the leader runs before proposing a command. They share their code with
-//! [`Shard::apply`]. An [`Attempt`] is a request to reserve or purchase.
+//! [`Shard::apply`]. An [`ReservationAttempt`] is a request to reserve or purchase.
 
 use super::Shard;
 use super::commands::attempt::{self, Availability};
-use crate::state::Slot;
+use crate::state::StorageSlot;
 use crate::state::idempotency::{IdempotencyRecord, ResultKind};
-use crate::types::command::{Attempt, Command};
-use crate::types::limits::{KEYS_PER_BUYER, PROVIDER_GRACE};
-use crate::types::policy::{PaymentStart, Target};
+use crate::types::command::{Command, ReservationAttempt};
+use crate::types::limits::{IDEMPOTENCY_KEYS_PER_BUYER, PROVIDER_PAYMENT_GRACE};
+use crate::types::policy::{PaymentStart, TargetObject};
 use crate::types::view::ReservationStatus;
 use crate::types::{
-    AccountName, Done, Fingerprint, INITIAL_RULES_VERSION, LogDuration, LogTime, Query, Refusal,
-    ShardResponse,
+    AccountName, CommandSuccess, INITIAL_RULES_VERSION, IdempotencyFingerprint, LogDuration, LogTime, Query,
+    Refusal, ShardResponse,
 };
 
 impl Shard {
     /// Returns the result recorded for an idempotency key, or [`Refusal::KeyReused`] if the key was used for
     /// a different request. The leader may return that refusal at once. Applying the command might find an
     /// invalid field or an unknown object first, but either refusal is correct.
-    pub fn lookup_key(&self, key: &Fingerprint) -> Option<Result<Done, Refusal>> {
-        let record = self.idempotency.find(&key.scope)?;
-        let is_same_request = record.key.request == key.request;
-        Some(if is_same_request { Ok(self.replay(record)) } else { Err(Refusal::KeyReused) })
+    pub fn lookup_idempotency_key(
+        &self,
+        key: &IdempotencyFingerprint,
+    ) -> Option<Result<CommandSuccess, Refusal>> {
+        let record = self.idempotency.find(&key.scope_hash)?;
+        let is_same_request = record.key.request_hash == key.request_hash;
+        Some(if is_same_request { Ok(self.recorded_result(record)) } else { Err(Refusal::KeyReused) })
     }
 
     /// Checks a reservation request against the applied state. Returns the available stock and how much more
@@ -29,7 +32,7 @@ impl Shard {
     /// yet.
     pub fn check_attempt<'a>(
         &self,
-        attempt: impl Into<Attempt<'a>>,
+        attempt: impl Into<ReservationAttempt<'a>>,
         has_key: bool,
     ) -> Result<Availability, Refusal> {
         let attempt = attempt.into();
@@ -37,17 +40,21 @@ impl Shard {
         let buyer = attempt::find_buyer(self, secret, attempt.reserve, None);
         self.check_buyer_key_limit(has_key, buyer.slot)?;
         let product = attempt::find_product(self, secret, &attempt)?;
-        attempt::admit(self, &attempt, product, buyer)
+        attempt::check_reservable(self, &attempt, product, buyer)
     }
 
     /// Refuses a new key if the buyer has reached the limit on idempotency records.
-    pub(super) fn check_buyer_key_limit(&self, has_key: bool, buyer: Option<Slot>) -> Result<(), Refusal> {
-        let key_count = buyer.map_or(0, |buyer| self.buyers.key_count(buyer));
+    pub(super) fn check_buyer_key_limit(
+        &self,
+        has_key: bool,
+        buyer: Option<StorageSlot>,
+    ) -> Result<(), Refusal> {
+        let key_count = buyer.map_or(0, |buyer| self.buyers.idempotency_key_count(buyer));
         // One placeholder buyer replaces all erased buyers. It is exempt from the limit, because it owns all
         // their keys and the keys of all refunds of their orders.
         let is_placeholder =
             |buyer| self.rules_version > INITIAL_RULES_VERSION && self.buyers.id(buyer).is_erased();
-        if has_key && key_count >= KEYS_PER_BUYER && !buyer.is_some_and(is_placeholder) {
+        if has_key && key_count >= IDEMPOTENCY_KEYS_PER_BUYER && !buyer.is_some_and(is_placeholder) {
             Err(Refusal::TooManyKeys)
         } else {
             Ok(())
@@ -58,7 +65,7 @@ impl Shard {
     /// Purges of old records do not count: they can wait for the next batch, so an idle shard need not wake
     /// up.
     pub fn next_deadline(&self) -> Option<LogTime> {
-        self.next_timer().into_iter().chain(self.access.next_step()).min()
+        self.next_timer().into_iter().chain(self.waiting_lists.next_step_time()).min()
     }
 
     /// Returns the next time at which a reservation or payment times out, or a sale opens or closes.
@@ -71,44 +78,49 @@ impl Shard {
     /// the earliest time at which `max_timers` timers of one kind are due if that is sooner. Timers with the
     /// same deadline always fire together, which can exceed the limit. Cost: O(max_timers), or O(1) if
     /// nothing is due.
-    pub fn capped_time(&self, now: LogTime, max_timers: usize) -> LogTime {
+    pub fn capped_batch_time(&self, now: LogTime, max_timers: usize) -> LogTime {
         let is_due = |&(time, _): &(LogTime, usize)| time <= now;
-        let timeouts = time_at_count(self.timers.deadline_counts().take_while(is_due), max_timers);
-        let sale_changes = time_at_count(
+        let timeouts = time_when_count_reaches(self.timers.deadline_counts().take_while(is_due), max_timers);
+        let sale_changes = time_when_count_reaches(
             self.products.scheduled_times().map(|time| (time, 1)).take_while(is_due),
             max_timers,
         );
-        let retained = self.timers.retained().map(|slot| (self.reservations.at(slot).retained_until(), 1));
-        let retained = time_at_count(retained.take_while(is_due), max_timers);
+        let purge_times =
+            self.timers.retained_slots().map(|slot| (self.reservations.at(slot).retained_until(), 1));
+        let purge_times = time_when_count_reaches(purge_times.take_while(is_due), max_timers);
         let key_expiries = self.idempotency.nth_expiry(max_timers.saturating_sub(1));
-        let recheck_ends =
-            time_at_count(self.pending_tasks.expiries().map(|time| (time, 1)).take_while(is_due), max_timers);
-        [timeouts, sale_changes, retained, key_expiries, recheck_ends]
+        let recheck_ends = time_when_count_reaches(
+            self.pending_tasks.refund_poll_expiries().map(|time| (time, 1)).take_while(is_due),
+            max_timers,
+        );
+        [timeouts, sale_changes, purge_times, key_expiries, recheck_ends]
             .into_iter()
             .flatten()
             .fold(now, LogTime::min)
     }
 
-    fn replay(&self, record: &IdempotencyRecord) -> Done {
+    fn recorded_result(&self, record: &IdempotencyRecord) -> CommandSuccess {
         let reservation = || self.reservations.at(record.subject);
         match record.kind {
-            ResultKind::Reserved => Done::Reserved(reservation().id),
-            ResultKind::Ordered => Done::Ordered(reservation().id),
-            ResultKind::Cancelled => Done::Cancelled(reservation().id),
-            ResultKind::CheckedOut => Done::CheckedOut {
+            ResultKind::Reserved => CommandSuccess::Reserved(reservation().id),
+            ResultKind::Ordered => CommandSuccess::Ordered(reservation().id),
+            ResultKind::Cancelled => CommandSuccess::Cancelled(reservation().id),
+            ResultKind::CheckedOut => CommandSuccess::CheckedOut {
                 reservation: reservation().id,
                 pay_by: reservation().before_edits().confirm_by(),
             },
-            ResultKind::Confirmed => Done::Confirmed(reservation().id),
-            ResultKind::Released => Done::Released(reservation().id),
-            ResultKind::ReleasedToExpired => Done::ReleasedToExpired(reservation().id),
-            ResultKind::Refunded => Done::Refunded(self.refunds.at(record.subject).id),
-            ResultKind::PaymentStarted(attempt) => {
-                Done::PaymentStarted { reservation: reservation().id, attempt }
+            ResultKind::Confirmed => CommandSuccess::Confirmed(reservation().id),
+            ResultKind::CheckoutAbandoned => CommandSuccess::CheckoutAbandoned(reservation().id),
+            ResultKind::CheckoutAbandonedAndExpired => {
+                CommandSuccess::CheckoutAbandonedAndExpired(reservation().id)
             }
-            ResultKind::RefundStarted => Done::RefundStarted(self.refunds.at(record.subject).id),
+            ResultKind::Refunded => CommandSuccess::Refunded(self.refunds.at(record.subject).id),
+            ResultKind::PaymentStarted(attempt) => {
+                CommandSuccess::PaymentStarted { reservation: reservation().id, attempt }
+            }
+            ResultKind::RefundStarted => CommandSuccess::RefundStarted(self.refunds.at(record.subject).id),
             ResultKind::Stored => {
-                self.idempotency.stored_result(record.subject).cloned().unwrap_or(Done::Internal)
+                self.idempotency.stored_result(record.subject).cloned().unwrap_or(CommandSuccess::Internal)
             }
         }
     }
@@ -116,8 +128,8 @@ impl Shard {
     /// Returns whether the reservation or order that `command` changes does not exist.
     pub fn is_target_missing(&self, command: &Command) -> bool {
         let query = match command.policy().target {
-            Some(Target::Reservation(id)) => Query::Reservation(id, None),
-            Some(Target::Order(id)) => Query::Order(id, None),
+            Some(TargetObject::Reservation(id)) => Query::Reservation(id, None),
+            Some(TargetObject::Order(id)) => Query::Order(id, None),
             None => return false,
         };
         matches!(self.query(&query), Err(Refusal::NotFound))
@@ -141,12 +153,12 @@ impl Shard {
                 let Ok(ShardResponse::Reservation(reservation)) = self.query(&query) else { return None };
                 let is_payable =
                     reservation.status == ReservationStatus::Held && now < reservation.expires_at;
-                is_payable.then(|| reservation.expires_at.after(PROVIDER_GRACE))?.since(now)
+                is_payable.then(|| reservation.expires_at.after(PROVIDER_PAYMENT_GRACE))?.since(now)
             }
             PaymentStart::Purchase(purchase) => {
-                self.check_attempt(command.attempt()?, has_key).ok()?;
-                let hold = self.product(&purchase.reserve.product)?.terms.hold;
-                LogDuration(hold.0.saturating_add(PROVIDER_GRACE.0))
+                self.check_attempt(command.reservation_attempt()?, has_key).ok()?;
+                let hold = self.product(&purchase.reserve.product)?.terms.hold_duration;
+                LogDuration(hold.0.saturating_add(PROVIDER_PAYMENT_GRACE.0))
             }
         };
         Some((payment.account(), remaining))
@@ -154,7 +166,7 @@ impl Shard {
 }
 
 /// Returns the first time at which the running total of the counts reaches `max`.
-fn time_at_count(instants: impl Iterator<Item = (LogTime, usize)>, max: usize) -> Option<LogTime> {
+fn time_when_count_reaches(instants: impl Iterator<Item = (LogTime, usize)>, max: usize) -> Option<LogTime> {
     let mut total = 0_usize;
     let mut instants = instants.take(max.max(1));
     instants.find_map(|(time, count)| {

@@ -1,13 +1,13 @@
 //! Advances log time (the leader's timestamp on each batch): fires timers, opens and closes sales, and purges
-//! expired records. A `Slot` is a record's index in this replica's storage.
+//! expired records. A `StorageSlot` is a record's index in this replica's storage.
 
 use smallvec::SmallVec;
 
 use super::Shard;
 use super::context::ApplyContext;
 use super::prefetch::PREFETCH_WINDOW;
-use crate::state::{InvariantViolation, Slot};
-use crate::types::limits::RETENTION;
+use crate::state::{InvariantViolation, StorageSlot};
+use crate::types::limits::RECORD_RETENTION;
 use crate::types::{Event, LogTime};
 
 /// The end of the year 9999. Later batch times are clamped to it so that deadlines cannot overflow.
@@ -15,27 +15,27 @@ const MAX_TIME: LogTime = LogTime(253_402_300_799_999);
 
 impl Shard {
     /// Advances log time to `now`, never backwards, and fires all due timers in time order.
-    pub(super) fn advance(&mut self, now: LogTime, events: Option<&mut Vec<Event>>) {
+    pub(super) fn advance_time(&mut self, now: LogTime, events: Option<&mut Vec<Event>>) {
         let elapsed = now.min(MAX_TIME).since(self.now);
         self.now = self.now.after(elapsed);
-        self.expire_rechecks();
+        self.expire_refund_rechecks();
         self.purge_expired();
         let mut ctx = ApplyContext::new(self, events);
         while let Some(deadline) = ctx.shard.next_timer().filter(|&deadline| deadline <= ctx.now()) {
             ctx.fire_timers(deadline);
             ctx.open_and_close_sales(deadline);
         }
-        ctx.begin_access_steps(elapsed);
+        ctx.begin_waiting_list_steps(elapsed);
     }
 
     /// Stops polling the succeeded refunds whose recheck period has ended. During that period, a succeeded
     /// refund can still fail at the buyer's bank.
-    fn expire_rechecks(&mut self) {
+    fn expire_refund_rechecks(&mut self) {
         while let Some(reservation) = self.pending_tasks.pop_expired(self.now) {
             if let Some(saga) = self.sagas.find(reservation) {
                 self.pending_tasks.update_saga(reservation, saga.is_open(self.now));
             }
-            for refund in self.pending_tasks.refunds(reservation).collect::<Vec<_>>() {
+            for refund in self.pending_tasks.open_refunds(reservation).collect::<Vec<_>>() {
                 let is_open = self.refunds.at(refund).is_open(self.now);
                 self.pending_tasks.update_refund(reservation, refund, is_open);
             }
@@ -61,18 +61,18 @@ impl Shard {
     }
 
     /// Returns up to [`PREFETCH_WINDOW`] reservations whose retention period has ended.
-    fn next_purgeable(&self) -> SmallVec<[Slot; PREFETCH_WINDOW]> {
-        let is_due = |&slot: &Slot| self.reservations.at(slot).retained_until() <= self.now;
-        self.timers.retained().take(PREFETCH_WINDOW).take_while(is_due).collect()
+    fn next_purgeable(&self) -> SmallVec<[StorageSlot; PREFETCH_WINDOW]> {
+        let is_due = |&slot: &StorageSlot| self.reservations.at(slot).retained_until() <= self.now;
+        self.timers.retained_slots().take(PREFETCH_WINDOW).take_while(is_due).collect()
     }
 
     /// Removes a reservation, or retains it for another day if its payment still needs a provider call.
-    fn purge_reservation(&mut self, slot: Slot) {
+    fn purge_reservation(&mut self, slot: StorageSlot) {
         let saga = self.sagas.find(self.reservations.at(slot).id);
         if saga.is_none_or(|saga| !saga.is_open(self.now)) {
             return self.remove_reservation_and_saga(slot);
         }
-        let retained_until = self.now.after(RETENTION);
+        let retained_until = self.now.after(RECORD_RETENTION);
         self.change_reservation(slot, |reservation| reservation.sequence_or_purge_time = retained_until.0);
         self.timers.start_retention(slot);
     }
@@ -81,8 +81,8 @@ impl Shard {
 impl ApplyContext<'_> {
     /// Times out the reservations due at `due_at`, in id order because slots differ between replicas.
     fn fire_timers(&mut self, due_at: LogTime) {
-        let id = |slot: Slot| self.shard.reservations.at(slot).id;
-        let mut due = self.shard.timers.due_at(due_at).map(|slot| (id(slot), slot)).collect::<Vec<_>>();
+        let id = |slot: StorageSlot| self.shard.reservations.at(slot).id;
+        let mut due = self.shard.timers.slots_due_at(due_at).map(|slot| (id(slot), slot)).collect::<Vec<_>>();
         due.sort_unstable();
         for due in due.chunks(PREFETCH_WINDOW) {
             self.shard.prefetch_timeouts(due.iter().map(|&(_, slot)| slot));
@@ -93,23 +93,23 @@ impl ApplyContext<'_> {
 
     /// Expires a reservation, or lets the payment saga handle the timeout if a provider payment is in
     /// progress.
-    fn fire_timer(&mut self, due_at: LogTime, slot: Slot) {
+    fn fire_timer(&mut self, due_at: LogTime, slot: StorageSlot) {
         let deadline = self.shard.reservation_deadline(slot);
         let hold_check =
-            if deadline == Some(due_at) { self.check_hold(slot) } else { Err(InvariantViolation) };
+            if deadline == Some(due_at) { self.check_hold_invariants(slot) } else { Err(InvariantViolation) };
         self.shard.timers.disarm(due_at, slot);
         if deadline.is_none() {
-            return self.freeze(self.shard.reservations.at(slot).product);
+            return self.freeze_product(self.shard.reservations.at(slot).product);
         }
-        if !self.on_timeout(due_at, slot, hold_check) {
+        if !self.on_payment_timer(due_at, slot, hold_check) {
             self.expire_hold(slot, hold_check);
         }
     }
 
     fn open_and_close_sales(&mut self, due_at: LogTime) {
         while let Some(product) = self.shard.products.pop_sale_timer(due_at) {
-            self.shard.products.change(product);
-            self.emit_product(product);
+            self.shard.products.mark_changed_mut(product);
+            self.emit_product_event(product);
         }
     }
 }

@@ -31,17 +31,18 @@ impl Shard {
         outcomes: &mut Vec<Outcome>,
         mut events: Option<&mut Vec<Event>>,
     ) {
-        self.advance(batch.now, events.as_deref_mut());
+        self.advance_time(batch.now, events.as_deref_mut());
         outcomes.reserve(batch.proposals.len());
         for proposals in batch.proposals.chunks(PREFETCH_WINDOW) {
-            let commands = proposals.iter().map(|proposal| (&proposal.command, proposal.key.as_ref()));
+            let commands =
+                proposals.iter().map(|proposal| (&proposal.command, proposal.key_fingerprint.as_ref()));
             let buyer_hashes = self.prefetch_commands(commands);
             let execute =
                 |(proposal, hash)| self.execute(proposal, hash, batch.rules_version, events.as_deref_mut());
             outcomes.extend(proposals.iter().zip(buyer_hashes).map(execute));
         }
         self.products.flush_digests(&mut self.digest);
-        self.access.flush_digests(&mut self.digest);
+        self.waiting_lists.flush_digests(&mut self.digest);
     }
 
     fn execute(
@@ -51,19 +52,24 @@ impl Shard {
         batch_version: u16,
         events: Option<&mut Vec<Event>>,
     ) -> Outcome {
-        if !self.is_ready(&proposal.command, batch_version) {
+        if !self.is_ready_for(&proposal.command, batch_version) {
             return Outcome::Refused(Refusal::NotReady);
         }
-        let recorded = proposal.key.as_ref().and_then(|key| self.lookup_key(key));
-        if let Some(Ok(done)) = recorded {
+        let recorded_result =
+            proposal.key_fingerprint.as_ref().and_then(|key| self.lookup_idempotency_key(key));
+        if let Some(Ok(done)) = recorded_result {
             return Outcome::Replayed(done);
         }
         if proposal.not_after < self.now {
             return Outcome::Refused(Refusal::TooLate);
         }
-        let is_key_reused = recorded.is_some();
-        let mut ctx =
-            ApplyContext { key: proposal.key, is_key_reused, buyer_hash, ..ApplyContext::new(self, events) };
+        let is_key_reused = recorded_result.is_some();
+        let mut ctx = ApplyContext {
+            idempotency_key: proposal.key_fingerprint,
+            is_key_reused,
+            buyer_hash,
+            ..ApplyContext::new(self, events)
+        };
         let outcome = match commands::run(&mut ctx, &proposal.command) {
             Ok((done, target)) => {
                 ctx.record_result(&done, target);
@@ -71,12 +77,12 @@ impl Shard {
             }
             Err(refusal) => Outcome::Refused(refusal),
         };
-        ctx.run_due_access_steps();
+        ctx.run_due_waiting_list_steps();
         outcome
     }
 
-    fn is_ready(&self, command: &Command, batch_version: u16) -> bool {
+    fn is_ready_for(&self, command: &Command, batch_version: u16) -> bool {
         let is_initialized = self.secret.is_some() || matches!(command, Command::InitShard(_));
-        is_initialized && (command.required_rules()..=self.rules_version).contains(&batch_version)
+        is_initialized && (command.required_rules_version()..=self.rules_version).contains(&batch_version)
     }
 }

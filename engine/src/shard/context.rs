@@ -1,16 +1,18 @@
-//! The context in which a command or timer is applied. A `Slot` is a record's index in the shard's storage.
+//! The context in which a command or timer is applied. A `StorageSlot` is a record's index in the shard's storage.
 
 use super::Shard;
 use crate::state::idempotency::{IdempotencyRecord, ResultKind};
-use crate::state::{InvariantViolation, NO_SLOT, Slot};
-use crate::types::limits::{OPERATOR_KEYS_PER_SHARD, RETENTION};
-use crate::types::{Done, Event, EventBlock, EventPayload, Fingerprint, LogTime, Refusal};
+use crate::state::{InvariantViolation, NO_SLOT, StorageSlot};
+use crate::types::limits::{OPERATOR_IDEMPOTENCY_KEYS_PER_SHARD, RECORD_RETENTION};
+use crate::types::{
+    CommandSuccess, Event, EventBlock, EventPayload, IdempotencyFingerprint, LogTime, Refusal,
+};
 
 pub(crate) struct ApplyContext<'a> {
     pub(crate) shard: &'a mut Shard,
     pub(crate) events: Option<&'a mut Vec<Event>>,
     /// The fingerprint of the command's idempotency key, if it has a key.
-    pub(crate) key: Option<Fingerprint>,
+    pub(crate) idempotency_key: Option<IdempotencyFingerprint>,
     /// Whether the key was already used for a different request.
     pub(crate) is_key_reused: bool,
     /// The keyed hash of a reservation request's buyer, if prefetching already computed it.
@@ -21,27 +23,27 @@ pub(crate) struct ApplyContext<'a> {
 
 /// The object that a command's idempotency record refers to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum CommandTarget {
+pub(crate) enum IdempotencyTarget {
     /// A reservation. The record counts against its buyer's key limit.
-    Reservation(Slot),
+    Reservation(StorageSlot),
     /// A refund. The record counts against the key limit of the order's buyer.
-    Refund(Slot),
+    Refund(StorageSlot),
     /// An operator or internal command. The whole result is stored.
     Admin,
 }
 
 /// A command handler's result and its target, or a refusal.
-pub(crate) type HandlerResult = Result<(Done, CommandTarget), Refusal>;
+pub(crate) type HandlerResult = Result<(CommandSuccess, IdempotencyTarget), Refusal>;
 
 /// The result of a successful command that has no response.
-pub(crate) const OK_NO_RESPONSE: HandlerResult = Ok((Done::Internal, CommandTarget::Admin));
+pub(crate) const OK_NO_RESPONSE: HandlerResult = Ok((CommandSuccess::Internal, IdempotencyTarget::Admin));
 
 impl<'a> ApplyContext<'a> {
     pub(crate) fn new(shard: &'a mut Shard, events: Option<&'a mut Vec<Event>>) -> ApplyContext<'a> {
         ApplyContext {
             shard,
             events,
-            key: None,
+            idempotency_key: None,
             is_key_reused: false,
             buyer_hash: None,
             reservation_event_count: 0,
@@ -54,7 +56,7 @@ impl<'a> ApplyContext<'a> {
 
     /// Returns whether all replicas support the state and behaviour that rules version 2 (the second version
     /// of the state machine) adds.
-    pub(crate) fn has_rules_2(&self) -> bool {
+    pub(crate) fn is_rules_v2_active(&self) -> bool {
         self.shard.rules_version >= 2
     }
 
@@ -63,7 +65,7 @@ impl<'a> ApplyContext<'a> {
         self.shard.event_sequence += 1;
         // Under rules version 1, the encoded events are also part of the replicated state.
         let should_store = self.shard.outbox.has_consumers()
-            && (self.shard.event_sequence > self.shard.journaled_through || !self.has_rules_2());
+            && (self.shard.event_sequence > self.shard.journaled_through || !self.is_rules_v2_active());
         if self.events.is_none() && !should_store {
             return;
         }
@@ -74,7 +76,7 @@ impl<'a> ApplyContext<'a> {
         };
         if should_store {
             EventBlock::append(&mut self.shard.event_blocks, &event);
-            if !self.has_rules_2() {
+            if !self.is_rules_v2_active() {
                 self.shard.outbox.append(&event, &mut self.shard.digest);
             }
         }
@@ -85,14 +87,14 @@ impl<'a> ApplyContext<'a> {
 
     /// Refuses a new idempotency key if the buyer has too many recorded keys. Commands that a buyer can
     /// repeat indefinitely check this. `Cancel`, `Confirm` and `Release` do not.
-    pub(crate) fn check_buyer_key_limit(&self, buyer: Option<Slot>) -> Result<(), Refusal> {
-        self.shard.check_buyer_key_limit(self.key.is_some(), buyer)
+    pub(crate) fn check_buyer_key_limit(&self, buyer: Option<StorageSlot>) -> Result<(), Refusal> {
+        self.shard.check_buyer_key_limit(self.idempotency_key.is_some(), buyer)
     }
 
     /// Refuses a new key if the operators have reached their shared key limit.
     pub(crate) fn check_operator_idempotency_key_limit(&self) -> Result<(), Refusal> {
-        let is_full = self.shard.idempotency.operator_key_count() >= OPERATOR_KEYS_PER_SHARD;
-        if self.key.is_some() && is_full { Err(Refusal::TooManyKeys) } else { Ok(()) }
+        let is_full = self.shard.idempotency.operator_key_count() >= OPERATOR_IDEMPOTENCY_KEYS_PER_SHARD;
+        if self.idempotency_key.is_some() && is_full { Err(Refusal::TooManyKeys) } else { Ok(()) }
     }
 
     pub(crate) fn check_idempotency_key_unused(&self) -> Result<(), Refusal> {
@@ -100,69 +102,69 @@ impl<'a> ApplyContext<'a> {
     }
 
     /// Takes a product off sale after an invariant violation.
-    pub(crate) fn freeze(&mut self, product: Slot) {
+    pub(crate) fn freeze_product(&mut self, product: StorageSlot) {
         if !self.shard.products.at(product).frozen {
-            self.shard.products.change(product).frozen = true;
-            self.emit_product(product);
+            self.shard.products.mark_changed_mut(product).frozen = true;
+            self.emit_product_event(product);
         }
     }
 
-    pub(crate) fn check_not_frozen(&self, product: Slot) -> Result<(), Refusal> {
+    pub(crate) fn check_not_frozen(&self, product: StorageSlot) -> Result<(), Refusal> {
         if self.shard.products.at(product).frozen { Err(Refusal::SalePaused) } else { Ok(()) }
     }
 
     /// Freezes the product and refuses the command if `result` is an invariant violation.
     pub(crate) fn freeze_on_violation<T>(
         &mut self,
-        product: Slot,
+        product: StorageSlot,
         result: Result<T, InvariantViolation>,
     ) -> Result<T, Refusal> {
         result.map_err(|InvariantViolation| {
-            self.freeze(product);
+            self.freeze_product(product);
             Refusal::SalePaused
         })
     }
 
     /// Emits a product event. If the stock is split into lanes (one per shard), only lane 0 emits it, so that
     /// consumers see one product.
-    pub(crate) fn emit_product(&mut self, product: Slot) {
+    pub(crate) fn emit_product_event(&mut self, product: StorageSlot) {
         if self.shard.products.at(product).lane_index() == 0 {
             self.emit(|shard| {
-                EventPayload::Product(Box::new(shard.products.at(product).whole_view(shard.now)))
+                EventPayload::Product(Box::new(shard.products.at(product).view_across_lanes(shard.now)))
             });
         }
     }
 
-    pub(crate) fn emit_reservation(&mut self, slot: Slot) {
+    pub(crate) fn emit_reservation_event(&mut self, slot: StorageSlot) {
         self.reservation_event_count += 1;
         self.emit(|shard| EventPayload::Reservation(Box::new(shard.reservation_view(slot))));
     }
 
-    pub(crate) fn emit_order(&mut self, slot: Slot) {
+    pub(crate) fn emit_order_event(&mut self, slot: StorageSlot) {
         self.emit(|shard| EventPayload::Order(Box::new(shard.order_view(slot))));
     }
 
-    pub(crate) fn emit_refund(&mut self, slot: Slot) {
+    pub(crate) fn emit_refund_event(&mut self, slot: StorageSlot) {
         self.emit(|shard| EventPayload::Refund(Box::new(shard.refund_view(slot))));
     }
 
     /// Stores the result under the command's idempotency key, unless the buyer has too many keys. At that
     /// limit, only `Cancel`, `Confirm` and `Release` can succeed. They are safe without a record, because a
     /// retry finds the reservation already changed.
-    pub(crate) fn record_result(&mut self, done: &Done, target: CommandTarget) {
-        let Some(key) = self.key else { return };
+    pub(crate) fn record_result(&mut self, done: &CommandSuccess, target: IdempotencyTarget) {
+        let Some(key) = self.idempotency_key else { return };
         let (owner, subject) = match target {
-            CommandTarget::Reservation(slot) => (self.shard.reservations.at(slot).buyer, slot),
-            CommandTarget::Refund(slot) => {
+            IdempotencyTarget::Reservation(slot) => (self.shard.reservations.at(slot).buyer, slot),
+            IdempotencyTarget::Refund(slot) => {
                 let order = self.shard.refunds.at(slot).order;
                 (self.shard.orders.at(order).buyer, slot)
             }
-            CommandTarget::Admin => (NO_SLOT, NO_SLOT),
+            IdempotencyTarget::Admin => (NO_SLOT, NO_SLOT),
         };
         if owner != NO_SLOT && self.check_buyer_key_limit(Some(owner)).is_err() {
             return;
         }
-        if let CommandTarget::Reservation(slot) = target {
+        if let IdempotencyTarget::Reservation(slot) = target {
             self.extend_retention(slot);
         }
         let kind = result_kind(done);
@@ -177,8 +179,8 @@ impl<'a> ApplyContext<'a> {
 
     /// Keeps a paid, expired or cancelled reservation for at least as long as an idempotency record created
     /// now. Does nothing if the reservation is `Held` or `Paying`.
-    pub(crate) fn extend_retention(&mut self, slot: Slot) {
-        let retained_until = self.shard.now.after(RETENTION);
+    pub(crate) fn extend_retention(&mut self, slot: StorageSlot) {
+        let retained_until = self.shard.now.after(RECORD_RETENTION);
         let reservation = self.shard.reservations.at(slot);
         if reservation.status.is_live() || reservation.retained_until() == retained_until {
             return;
@@ -189,26 +191,26 @@ impl<'a> ApplyContext<'a> {
     }
 }
 
-fn result_kind(done: &Done) -> ResultKind {
+fn result_kind(done: &CommandSuccess) -> ResultKind {
     match done {
-        Done::Internal
-        | Done::Product { .. }
-        | Done::Adjusted(_)
-        | Done::Group(_)
-        | Done::Reservation(_)
-        | Done::Returned(_)
-        | Done::SyncRequested(_)
-        | Done::Access(_)
-        | Done::Entry(_) => ResultKind::Stored,
-        Done::Reserved(_) => ResultKind::Reserved,
-        Done::Ordered(_) => ResultKind::Ordered,
-        Done::Cancelled(_) => ResultKind::Cancelled,
-        Done::CheckedOut { .. } => ResultKind::CheckedOut,
-        Done::Confirmed(_) => ResultKind::Confirmed,
-        Done::Released(_) => ResultKind::Released,
-        Done::ReleasedToExpired(_) => ResultKind::ReleasedToExpired,
-        Done::Refunded(_) => ResultKind::Refunded,
-        Done::PaymentStarted { attempt, .. } => ResultKind::PaymentStarted(*attempt),
-        Done::RefundStarted(_) => ResultKind::RefundStarted,
+        CommandSuccess::Internal
+        | CommandSuccess::Product { .. }
+        | CommandSuccess::Adjusted(_)
+        | CommandSuccess::Group(_)
+        | CommandSuccess::Reservation(_)
+        | CommandSuccess::Returned(_)
+        | CommandSuccess::SyncRequested(_)
+        | CommandSuccess::WaitingLists(_)
+        | CommandSuccess::Entry(_) => ResultKind::Stored,
+        CommandSuccess::Reserved(_) => ResultKind::Reserved,
+        CommandSuccess::Ordered(_) => ResultKind::Ordered,
+        CommandSuccess::Cancelled(_) => ResultKind::Cancelled,
+        CommandSuccess::CheckedOut { .. } => ResultKind::CheckedOut,
+        CommandSuccess::Confirmed(_) => ResultKind::Confirmed,
+        CommandSuccess::CheckoutAbandoned(_) => ResultKind::CheckoutAbandoned,
+        CommandSuccess::CheckoutAbandonedAndExpired(_) => ResultKind::CheckoutAbandonedAndExpired,
+        CommandSuccess::Refunded(_) => ResultKind::Refunded,
+        CommandSuccess::PaymentStarted { attempt, .. } => ResultKind::PaymentStarted(*attempt),
+        CommandSuccess::RefundStarted(_) => ResultKind::RefundStarted,
     }
 }

@@ -1,17 +1,21 @@
 //! State transitions of holds, and their stock movements. A hold, or live reservation, has the status `Held`
 //! or `Paying`. `slot` is the reservation's index in the shard's storage.
 
-use super::context::{ApplyContext, CommandTarget};
-use crate::state::stock::Pool;
-use crate::state::{InvariantViolation, NO_SLOT, Slot};
-use crate::types::limits::RETENTION;
+use super::context::{ApplyContext, IdempotencyTarget};
+use crate::state::stock::StockCounter;
+use crate::state::{InvariantViolation, NO_SLOT, StorageSlot};
+use crate::types::limits::RECORD_RETENTION;
 use crate::types::view::ReservationStatus;
-use crate::types::{ConflictState, Done, Refusal};
+use crate::types::{CommandSuccess, ConflictState, Refusal};
 
 impl ApplyContext<'_> {
     /// Refuses a reservation whose status is not in `allowed`, or whose product is frozen (taken off sale
     /// after an invariant violation).
-    pub(crate) fn check_status(&self, slot: Slot, allowed: &[ReservationStatus]) -> Result<(), Refusal> {
+    pub(crate) fn check_status(
+        &self,
+        slot: StorageSlot,
+        allowed: &[ReservationStatus],
+    ) -> Result<(), Refusal> {
         let reservation = self.shard.reservations.at(slot);
         match reservation.status {
             status if allowed.contains(&status) => self.check_not_frozen(reservation.product),
@@ -21,24 +25,24 @@ impl ApplyContext<'_> {
     }
 
     /// Checks that a hold has no order and that its timer is armed.
-    pub(crate) fn check_hold(&self, slot: Slot) -> Result<(), InvariantViolation> {
+    pub(crate) fn check_hold_invariants(&self, slot: StorageSlot) -> Result<(), InvariantViolation> {
         let deadline = self.shard.reservation_deadline(slot).ok_or(InvariantViolation)?;
         if self.shard.reservations.at(slot).order != NO_SLOT {
             return Err(InvariantViolation);
         }
-        self.shard.timers.check(deadline, slot)
+        self.shard.timers.check_armed(deadline, slot)
     }
 
-    pub(crate) fn free_units(&mut self, slot: Slot) -> Result<(), InvariantViolation> {
-        self.move_units(slot, Pool::Available)
+    pub(crate) fn free_held_units(&mut self, slot: StorageSlot) -> Result<(), InvariantViolation> {
+        self.move_held_units(slot, StockCounter::Available)
     }
 
-    pub(crate) fn sell_units(&mut self, slot: Slot) -> Result<(), InvariantViolation> {
-        self.move_units(slot, Pool::Sold)
+    pub(crate) fn sell_held_units(&mut self, slot: StorageSlot) -> Result<(), InvariantViolation> {
+        self.move_held_units(slot, StockCounter::Sold)
     }
 
     /// Puts all units that the buyer still has back on sale. The caller must mark the order as restocked.
-    pub(crate) fn restock_remaining_units(&mut self, order: Slot) -> Result<(), InvariantViolation> {
+    pub(crate) fn restock_remaining_units(&mut self, order: StorageSlot) -> Result<(), InvariantViolation> {
         #[cfg(feature = "injected-bugs")]
         if crate::injected_bugs::is_active(crate::injected_bugs::Bug::RestockReturned) {
             return self.restock_units(order, self.shard.orders.at(order).quantity);
@@ -47,10 +51,14 @@ impl ApplyContext<'_> {
     }
 
     /// Puts `quantity` units of an order back on sale, and stops counting them against the buyer's limits.
-    pub(crate) fn restock_units(&mut self, order: Slot, quantity: u32) -> Result<(), InvariantViolation> {
+    pub(crate) fn restock_units(
+        &mut self,
+        order: StorageSlot,
+        quantity: u32,
+    ) -> Result<(), InvariantViolation> {
         let order = self.shard.orders.at(order);
         let (product, buyer) = (order.product, order.buyer);
-        self.shard.products.move_units(product, Pool::Sold, Pool::Available, quantity)?;
+        self.shard.products.move_units(product, StockCounter::Sold, StockCounter::Available, quantity)?;
         let usage_key = self.shard.usage_key(product);
         self.shard.buyers.remove_units(buyer, usage_key, quantity);
         Ok(())
@@ -59,29 +67,36 @@ impl ApplyContext<'_> {
     /// Returns the result of a command after which the reservation is still `Held` or `Paying`. That is
     /// `done`, or the complete response if the hold was edited. A retry would rebuild the response for `done`
     /// from the values before the first edit.
-    pub(crate) fn live_hold_result(&self, slot: Slot, done: Done) -> (Done, CommandTarget) {
-        match self.shard.reservations.at(slot).original() {
+    pub(crate) fn live_hold_result(
+        &self,
+        slot: StorageSlot,
+        done: CommandSuccess,
+    ) -> (CommandSuccess, IdempotencyTarget) {
+        match self.shard.reservations.at(slot).original_hold() {
             Some(_) => self.stored_hold_result(slot),
-            None => (done, CommandTarget::Reservation(slot)),
+            None => (done, IdempotencyTarget::Reservation(slot)),
         }
     }
 
     /// Returns the reservation's current view as a command's result.
-    pub(crate) fn stored_hold_result(&self, slot: Slot) -> (Done, CommandTarget) {
-        (Done::Reservation(Box::new(self.shard.reservation_view(slot))), CommandTarget::Reservation(slot))
+    pub(crate) fn stored_hold_result(&self, slot: StorageSlot) -> (CommandSuccess, IdempotencyTarget) {
+        (
+            CommandSuccess::Reservation(Box::new(self.shard.reservation_view(slot))),
+            IdempotencyTarget::Reservation(slot),
+        )
     }
 
-    /// Expires a hold unconditionally. `hold_check` is the result of [`Self::check_hold`]. If it failed or
+    /// Expires a hold unconditionally. `hold_check` is the result of [`Self::check_hold_invariants`]. If it failed or
     /// the stock is inconsistent, freezes the product and leaves its stock unchanged for investigation.
-    pub(crate) fn expire_hold(&mut self, slot: Slot, hold_check: Result<(), InvariantViolation>) {
-        if hold_check.and_then(|()| self.free_units(slot)).is_err() {
-            self.freeze(self.shard.reservations.at(slot).product);
+    pub(crate) fn expire_hold(&mut self, slot: StorageSlot, hold_check: Result<(), InvariantViolation>) {
+        if hold_check.and_then(|()| self.free_held_units(slot)).is_err() {
+            self.freeze_product(self.shard.reservations.at(slot).product);
         }
         self.end_hold(slot, ReservationStatus::Expired);
     }
 
     /// Switches a reservation between `Held` and `Paying`, and re-arms its timer.
-    pub(crate) fn set_live_status(&mut self, slot: Slot, status: ReservationStatus) {
+    pub(crate) fn set_hold_status(&mut self, slot: StorageSlot, status: ReservationStatus) {
         let shard = &mut *self.shard;
         if let Some(deadline) = shard.reservation_deadline(slot) {
             shard.timers.disarm(deadline, slot);
@@ -90,12 +105,12 @@ impl ApplyContext<'_> {
         if let Some(deadline) = shard.reservation_deadline(slot) {
             shard.timers.arm(deadline, slot);
         }
-        self.emit_reservation(slot);
+        self.emit_reservation_event(slot);
     }
 
     /// Gives a hold its final status, after the caller has moved its units. Only paid units keep counting
     /// against the buyer's limits.
-    pub(crate) fn end_hold(&mut self, slot: Slot, status: ReservationStatus) {
+    pub(crate) fn end_hold(&mut self, slot: StorageSlot, status: ReservationStatus) {
         let shard = &mut *self.shard;
         let reservation = shard.reservations.at(slot);
         let (product, buyer, quantity) = (reservation.product, reservation.buyer, reservation.quantity);
@@ -103,24 +118,24 @@ impl ApplyContext<'_> {
             shard.timers.disarm(deadline, slot);
         }
         let usage_key = shard.usage_key(product);
-        shard.buyers.unlink_live(buyer, usage_key, slot);
+        shard.buyers.unlink_live_reservation(buyer, usage_key, slot);
         if status != ReservationStatus::Paid {
             shard.buyers.remove_units(buyer, usage_key, quantity);
         }
-        let retained_until = shard.now.after(RETENTION);
+        let retained_until = shard.now.after(RECORD_RETENTION);
         shard.change_reservation(slot, |reservation| {
             reservation.status = status;
             reservation.sequence_or_purge_time = retained_until.0;
         });
         shard.timers.start_retention(slot);
-        self.emit_reservation(slot);
-        if self.shard.products.at(product).tracking.is_watched {
+        self.emit_reservation_event(slot);
+        if self.shard.products.at(product).tracking.has_waiting_lists {
             self.end_entries_of_hold(slot);
         }
     }
 
-    fn move_units(&mut self, slot: Slot, to: Pool) -> Result<(), InvariantViolation> {
+    fn move_held_units(&mut self, slot: StorageSlot, to: StockCounter) -> Result<(), InvariantViolation> {
         let reservation = self.shard.reservations.at(slot);
-        self.shard.products.move_units(reservation.product, Pool::Held, to, reservation.quantity)
+        self.shard.products.move_units(reservation.product, StockCounter::Held, to, reservation.quantity)
     }
 }

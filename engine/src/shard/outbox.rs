@@ -22,9 +22,9 @@ impl Shard {
 
     /// Returns the cursor after which every event was handed to the journal. If the shard has no consumer,
     /// this is the sequence number of the newest event.
-    pub fn oldest_cursor(&self) -> u64 {
+    pub fn journal_start_cursor(&self) -> u64 {
         if self.rules_version > INITIAL_RULES_VERSION && self.outbox.has_consumers() {
-            return self.outbox.journal().start;
+            return self.outbox.journal().start_sequence;
         }
         self.outbox.oldest_sequence().map_or(self.event_sequence, |first| first.saturating_sub(1))
     }
@@ -46,7 +46,7 @@ impl Shard {
     }
 
     /// Adds a consumer or moves its cursor.
-    pub(crate) fn set_cursor(&mut self, consumer: &ConsumerName, sequence: u64) {
+    pub(crate) fn set_consumer_cursor(&mut self, consumer: &ConsumerName, sequence: u64) {
         self.outbox.set_cursor(consumer, sequence, &mut self.digest);
     }
 }

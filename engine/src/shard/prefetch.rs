@@ -8,14 +8,14 @@ use smallvec::SmallVec;
 
 use super::Shard;
 pub use crate::state::hash_index::PREFETCH_WINDOW;
-use crate::state::{Slot, hashing};
+use crate::state::{StorageSlot, hashing};
 use crate::types::command::Command;
-use crate::types::{Done, Fingerprint, OrderId, Outcome, ReservationId};
+use crate::types::{CommandSuccess, IdempotencyFingerprint, OrderId, Outcome, ReservationId};
 
 /// Minimum number of buyers for prefetching. Smaller states fit in the CPU caches and gain nothing.
 const PREFETCH_BUYERS_MIN: usize = 16_384;
 
-type Slots = SmallVec<[Slot; PREFETCH_WINDOW]>;
+type Slots = SmallVec<[StorageSlot; PREFETCH_WINDOW]>;
 /// The hash of each prefetched command's buyer, or `None` if the command is not a reservation request.
 pub(super) type BuyerHashes = [Option<u64>; PREFETCH_WINDOW];
 
@@ -24,7 +24,7 @@ impl Shard {
     /// buckets, then the records, then the data that the records refer to.
     pub fn prefetch<'a>(
         &self,
-        commands: impl Iterator<Item = (&'a Command, Option<&'a Fingerprint>)> + Clone,
+        commands: impl Iterator<Item = (&'a Command, Option<&'a IdempotencyFingerprint>)> + Clone,
     ) {
         self.prefetch_commands(commands);
     }
@@ -32,16 +32,18 @@ impl Shard {
     /// Like [`Shard::prefetch`], and returns the buyer hashes so that apply can reuse them.
     pub(super) fn prefetch_commands<'a>(
         &self,
-        commands: impl Iterator<Item = (&'a Command, Option<&'a Fingerprint>)> + Clone,
+        commands: impl Iterator<Item = (&'a Command, Option<&'a IdempotencyFingerprint>)> + Clone,
     ) -> BuyerHashes {
         let mut buyer_hashes = [None; PREFETCH_WINDOW];
         let Some(secret) = self.secret.as_ref().filter(|_| self.buyers.len() >= PREFETCH_BUYERS_MIN) else {
             return buyer_hashes;
         };
-        let key_scopes = commands.clone().filter_map(|(_, key)| Some(&key?.scope));
+        let key_scopes = commands.clone().filter_map(|(_, key)| Some(&key?.scope_hash));
         let commands = commands.take(PREFETCH_WINDOW).map(|(command, _)| command);
         for (hash, command) in buyer_hashes.iter_mut().zip(commands.clone()) {
-            *hash = command.attempt().map(|attempt| hashing::of_text(secret, &attempt.reserve.buyer));
+            *hash = command
+                .reservation_attempt()
+                .map(|attempt| hashing::hash_text(secret, &attempt.reserve.buyer));
         }
         // Each pass consists almost entirely of memory loads, so the CPU can overlap many cache misses.
         let buyers = buyer_hashes.iter().flatten().copied();
@@ -67,7 +69,7 @@ impl Shard {
     pub fn prefetch_responses(&self, outcomes: &[Outcome]) {
         let ids = || {
             outcomes.iter().filter_map(|outcome| match outcome {
-                Outcome::Done(Done::Reserved(id) | Done::Ordered(id)) => Some(*id),
+                Outcome::Done(CommandSuccess::Reserved(id) | CommandSuccess::Ordered(id)) => Some(*id),
                 _ => None,
             })
         };
@@ -76,13 +78,13 @@ impl Shard {
     }
 
     /// Prefetches for up to [`PREFETCH_WINDOW`] reservations that are about to time out.
-    pub(super) fn prefetch_timeouts(&self, slots: impl Iterator<Item = Slot> + Clone) {
+    pub(super) fn prefetch_timeouts(&self, slots: impl Iterator<Item = StorageSlot> + Clone) {
         slots.clone().for_each(|slot| self.buyers.prefetch_counters(self.reservations.at(slot).buyer));
         slots.for_each(|slot| self.prefetch_timer_and_buyer(slot));
     }
 
     /// Prefetches for reservations that are about to be purged, possibly along with their buyers.
-    pub(super) fn prefetch_removals(&self, slots: &[Slot]) {
+    pub(super) fn prefetch_removals(&self, slots: &[StorageSlot]) {
         let reservations = slots.iter().map(|&slot| self.reservations.at(slot));
         let buyers = reservations.clone().map(|reservation| reservation.buyer);
         self.reservations.prefetch(reservations.map(|reservation| reservation.id));
@@ -91,14 +93,14 @@ impl Shard {
         buyers.for_each(|buyer| self.buyers.prefetch_referenced(buyer));
     }
 
-    fn prefetch_timer_and_buyer(&self, slot: Slot) {
+    fn prefetch_timer_and_buyer(&self, slot: StorageSlot) {
         self.timers.prefetch(slot);
         self.buyers.prefetch_referenced(self.reservations.at(slot).buyer);
     }
 }
 
 fn created_reservation(command: &Command) -> Option<ReservationId> {
-    command.attempt().map(|attempt| attempt.reserve.reservation)
+    command.reservation_attempt().map(|attempt| attempt.reserve.reservation)
 }
 
 fn created_order(command: &Command) -> Option<OrderId> {
@@ -114,9 +116,9 @@ fn referenced_reservation(command: &Command) -> Option<ReservationId> {
         Command::Cancel(cancel) => Some(cancel.reservation),
         Command::Checkout(checkout) => Some(checkout.reservation),
         Command::Confirm(confirm) => Some(confirm.reservation),
-        Command::Release(release) => Some(release.reservation),
+        Command::AbandonCheckout(release) => Some(release.reservation),
         Command::Pay(pay) => Some(pay.reservation),
-        Command::Report(report) => Some(report.reservation),
+        Command::ReportTask(report) => Some(report.reservation),
         _ => None,
     }
 }

@@ -1,44 +1,50 @@
-//! Responses to commands and queries. A `Slot` is a record's index in the shard's storage.
+//! Responses to commands and queries. A `StorageSlot` is a record's index in the shard's storage.
 
 use std::borrow::Cow;
 
 use super::Shard;
 use super::commands::erase_buyer;
-use crate::state::Slot;
+use crate::state::StorageSlot;
 use crate::state::saga::Saga;
 use crate::types::view::{PaymentView, RefundStatus, RefundView, ReservationStatus};
-use crate::types::{BuyerId, Done, LogTime, Query, RefundId, Refusal, ReservationId, ShardResponse};
+use crate::types::{
+    BuyerId, CommandSuccess, LogTime, Query, RefundId, Refusal, ReservationId, ShardResponse,
+};
 
 impl Shard {
     /// Builds a command's response as of its execution, even if the object has changed since.
-    pub fn response(&self, done: &Done) -> ShardResponse {
+    pub fn response(&self, done: &CommandSuccess) -> ShardResponse {
         let reservation = |id: &ReservationId, status| self.reservation_response(*id, status, |_, _| None);
         match done {
-            Done::Internal => ShardResponse::Empty,
-            Done::Product { created, product } => ShardResponse::Product(product.clone(), *created),
-            Done::Adjusted(adjustment) => ShardResponse::Adjustment(adjustment.clone()),
-            Done::Group(summary) => ShardResponse::Group(*summary),
-            Done::Reservation(view) => ShardResponse::Reservation(view.clone()),
-            Done::Returned(view) => ShardResponse::Return(view.clone()),
-            Done::SyncRequested(view) => ShardResponse::Order(view.clone()),
-            Done::Access(view) => ShardResponse::Access(view.clone()),
-            Done::Entry(view) => ShardResponse::Entry(view.clone()),
-            Done::Reserved(id) | Done::Released(id) => reservation(id, ReservationStatus::Held),
-            Done::Ordered(id) | Done::Confirmed(id) => reservation(id, ReservationStatus::Paid),
-            Done::Cancelled(id) => {
+            CommandSuccess::Internal => ShardResponse::Empty,
+            CommandSuccess::Product { created, product } => ShardResponse::Product(product.clone(), *created),
+            CommandSuccess::Adjusted(adjustment) => ShardResponse::Adjustment(adjustment.clone()),
+            CommandSuccess::Group(summary) => ShardResponse::Group(*summary),
+            CommandSuccess::Reservation(view) => ShardResponse::Reservation(view.clone()),
+            CommandSuccess::Returned(view) => ShardResponse::Return(view.clone()),
+            CommandSuccess::SyncRequested(view) => ShardResponse::Order(view.clone()),
+            CommandSuccess::WaitingLists(view) => ShardResponse::WaitingLists(view.clone()),
+            CommandSuccess::Entry(view) => ShardResponse::Entry(view.clone()),
+            CommandSuccess::Reserved(id) | CommandSuccess::CheckoutAbandoned(id) => {
+                reservation(id, ReservationStatus::Held)
+            }
+            CommandSuccess::Ordered(id) | CommandSuccess::Confirmed(id) => {
+                reservation(id, ReservationStatus::Paid)
+            }
+            CommandSuccess::Cancelled(id) => {
                 self.reservation_response(*id, ReservationStatus::Cancelled, |saga, release_by| {
                     saga?.view_after_failure(release_by)
                 })
             }
-            Done::CheckedOut { reservation: id, .. } => reservation(id, ReservationStatus::Paying),
-            Done::ReleasedToExpired(id) => reservation(id, ReservationStatus::Expired),
-            Done::PaymentStarted { reservation: id, attempt } => {
+            CommandSuccess::CheckedOut { reservation: id, .. } => reservation(id, ReservationStatus::Paying),
+            CommandSuccess::CheckoutAbandonedAndExpired(id) => reservation(id, ReservationStatus::Expired),
+            CommandSuccess::PaymentStarted { reservation: id, attempt } => {
                 self.reservation_response(*id, ReservationStatus::Paying, |_, release_by| {
                     Some(Saga::initial_view(*attempt, release_by))
                 })
             }
-            Done::Refunded(id) => self.refund_response(*id, RefundStatus::Succeeded),
-            Done::RefundStarted(id) => self.refund_response(*id, RefundStatus::Pending),
+            CommandSuccess::Refunded(id) => self.refund_response(*id, RefundStatus::Succeeded),
+            CommandSuccess::RefundStarted(id) => self.refund_response(*id, RefundStatus::Pending),
         }
     }
 
@@ -94,18 +100,22 @@ impl Shard {
             Query::Refunds { order, after, limit } => {
                 let after = after.map(|id| self.refunds.find(id).ok_or(Refusal::NotFound)).transpose()?;
                 self.orders.find(*order).map(|order| {
-                    let page = self.refunds.of_order(order, after).take(usize::from(*limit));
+                    let page = self.refunds.iter_for_order(order, after).take(usize::from(*limit));
                     ShardResponse::Refunds(page.map(|slot| self.refund_view(slot)).collect())
                 })
             }
             Query::EventSequence => Some(ShardResponse::EventSequence(self.event_sequence)),
             Query::ArchiveGeneration => Some(ShardResponse::ArchiveGeneration(self.archive.generation())),
-            Query::Access(group) => Some(ShardResponse::Access(Box::new(self.access(group)?))),
-            Query::Entry(name, buyer) => Some(ShardResponse::Entry(Box::new(self.entry(name, buyer)?))),
-            Query::Register => Some(ShardResponse::Register(Box::new(self.register.clone()))),
-            Query::Lane(product) => self.lane(product).map(Box::new).map(ShardResponse::Lane),
+            Query::WaitingLists(group) => {
+                Some(ShardResponse::WaitingLists(Box::new(self.group_waiting_lists(group)?)))
+            }
+            Query::Entry(name, buyer) => Some(ShardResponse::Entry(Box::new(self.buyer_entry(name, buyer)?))),
+            Query::NodeRegister => Some(ShardResponse::NodeRegister(Box::new(self.cas_value.clone()))),
+            Query::Lane(product) => self.lane_view(product).map(Box::new).map(ShardResponse::Lane),
             Query::LaneTerms(product) => self.lane_terms(product).map(Box::new).map(ShardResponse::LaneTerms),
-            Query::CanErase(buyer) => return erase_buyer::check(self, buyer).map(|()| ShardResponse::Empty),
+            Query::CanErase(buyer) => {
+                return erase_buyer::check_erasable(self, buyer).map(|()| ShardResponse::Empty);
+            }
         };
         response.ok_or(Refusal::NotFound)
     }
@@ -115,13 +125,13 @@ impl Shard {
         &self,
         id: ReservationId,
         buyer: Option<&BuyerId>,
-    ) -> Result<Slot, Refusal> {
+    ) -> Result<StorageSlot, Refusal> {
         let slot = self.reservations.find(id).ok_or(Refusal::NotFound)?;
         let is_visible = self.is_visible_to(self.reservations.at(slot).buyer, buyer);
         if is_visible { Ok(slot) } else { Err(Refusal::NotFound) }
     }
 
-    fn is_visible_to(&self, owner: Slot, buyer: Option<&BuyerId>) -> bool {
+    fn is_visible_to(&self, owner: StorageSlot, buyer: Option<&BuyerId>) -> bool {
         buyer.is_none_or(|buyer| self.buyers.id(owner) == buyer)
     }
 }

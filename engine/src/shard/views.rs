@@ -1,16 +1,16 @@
 //! Public views of the shard's records, lanes and pending transfers. A lane is one shard's share of a
-//! product's stock, and a transfer moves units between lanes. A `Slot` is a record's index in storage.
+//! product's stock, and a transfer moves units between lanes. A `StorageSlot` is a record's index in storage.
 
 use super::Shard;
-use crate::state::Slot;
+use crate::state::StorageSlot;
 use crate::state::product::Product;
 use crate::state::reservation::Reservation;
 use crate::types::ProductId;
-use crate::types::lane::{LaneTerms, LaneView, Transfer};
+use crate::types::lane::{LaneTerms, LaneTransfer, LaneView};
 use crate::types::view::{OrderView, PaymentView, RefundView, ReservationStatus, ReservationView};
 
 impl Shard {
-    pub(crate) fn reservation_view(&self, slot: Slot) -> ReservationView {
+    pub(crate) fn reservation_view(&self, slot: StorageSlot) -> ReservationView {
         let reservation = self.reservations.at(slot);
         let status = reservation.status;
         let saga = self.sagas.find(reservation.id);
@@ -33,12 +33,12 @@ impl Shard {
         reservation.view(product, self.buyers.id(reservation.buyer), order, status, payment)
     }
 
-    pub(crate) fn order_view(&self, slot: Slot) -> OrderView {
+    pub(crate) fn order_view(&self, slot: StorageSlot) -> OrderView {
         let order = self.orders.at(slot);
         order.view(self.products.at(order.product), self.buyers.id(order.buyer), self.rules_version)
     }
 
-    pub(crate) fn refund_view(&self, slot: Slot) -> RefundView {
+    pub(crate) fn refund_view(&self, slot: StorageSlot) -> RefundView {
         let refund = self.refunds.at(slot);
         let order = self.orders.at(refund.order);
         refund.view(order.id, order.currency)
@@ -46,7 +46,7 @@ impl Shard {
 
     /// Returns this shard's lane of a product in O(lanes), or `None` if the product is unknown or not split
     /// into lanes.
-    pub fn lane(&self, product: &ProductId) -> Option<LaneView> {
+    pub fn lane_view(&self, product: &ProductId) -> Option<LaneView> {
         let slot = self.products.find(self.secret.as_ref()?, product)?;
         let product = self.products.at(slot);
         Some(product.lane.as_ref()?.view(product.stock))
@@ -77,32 +77,32 @@ impl Shard {
     pub fn lane_count(&self, product: &ProductId) -> u16 {
         let secret = self.secret.as_ref().filter(|_| self.has_lanes());
         let slot = secret.and_then(|secret| self.products.find(secret, product));
-        slot.map_or(1, |slot| self.products.at(slot).terms.lanes)
+        slot.map_or(1, |slot| self.products.at(slot).terms.lane_count)
     }
 
     /// Iterates over this shard's lanes in product id order. Cost: O(products).
     pub fn lane_views(&self) -> impl Iterator<Item = (ProductId, LaneView)> {
         let view = |product: &Product| Some((product.id.clone(), product.lane.as_ref()?.view(product.stock)));
-        self.products.in_id_order().filter_map(view)
+        self.products.iter_by_id().filter_map(view)
     }
 
     /// Returns the unsettled transfers from this shard's lanes, so that a new leader can complete them.
     /// Receiving a transfer twice has no effect. Cost: O(products).
-    pub fn unsettled_transfers(&self) -> Vec<Transfer> {
-        self.products.in_id_order().flat_map(unsettled_transfers_of).collect()
+    pub fn unsettled_transfers(&self) -> Vec<LaneTransfer> {
+        self.products.iter_by_id().flat_map(unsettled_transfers_of).collect()
     }
 }
 
-fn unsettled_transfers_of(product: &Product) -> Vec<Transfer> {
+fn unsettled_transfers_of(product: &Product) -> Vec<LaneTransfer> {
     let Some(lane) = &product.lane else { return Vec::new() };
-    let unsettled = (0..).zip(&lane.neighbours).filter(|(_, neighbour)| neighbour.in_transit > 0);
+    let unsettled = (0..).zip(&lane.links).filter(|(_, link)| link.units_in_transit > 0);
     unsettled
-        .map(|(to, neighbour)| Transfer {
+        .map(|(to, link)| LaneTransfer {
             product: product.id.clone(),
             from: lane.index,
             to,
-            number: neighbour.last_sent,
-            units: neighbour.in_transit,
+            number: link.last_sent_number,
+            units: link.units_in_transit,
         })
         .collect()
 }

@@ -1,20 +1,20 @@
 //! Encodes a snapshot in chunks.
 //!
-//! Each chunk holds one [`Section`]. Rows refer to each other by rank: their index among the rows of their
+//! Each chunk holds one [`SnapshotSection`]. Rows refer to each other by rank: their index among the rows of their
 //! kind.
 
 use std::iter;
 use std::sync::Arc;
 
-use super::format::{Counts, End, Header, Section};
+use super::format::{Footer, Header, RecordCounts, SnapshotSection};
 use super::rows::{self, RankMaps};
 use super::state_snapshot::StateSnapshot;
 use crate::codec;
-use crate::state::Slot;
-use crate::state::outbox::{JournalState, Page as OutboxPage};
+use crate::state::StorageSlot;
+use crate::state::outbox::{JournalState, OutboxPage};
 use crate::state::page::PAGE_LEN;
-use crate::state::pages::PagesSnapshot;
-use crate::types::Done;
+use crate::state::paged_slab::SlabSnapshot;
+use crate::types::CommandSuccess;
 use crate::types::archive::ArchiveFile;
 
 /// Initial capacity of a chunk's buffer. It fits nearly all chunks, which avoids repeated reallocation.
@@ -32,83 +32,117 @@ impl StateSnapshot {
             refunds: self.refunds.ranks(),
             stored_results: self.stored_results.ranks(),
         });
-        let lanes = sparse_sections(&self.products, 8, &ranks, Section::Lanes, RankMaps::lane);
-        let charges = sparse_sections(&self.orders, 16, &ranks, Section::Charges, RankMaps::charge);
-        let provider_refunds =
-            sparse_sections(&self.refunds, 16, &ranks, Section::ProviderRefunds, RankMaps::provider_refund);
-        let (consumers, outbox, journal) = (self.consumers(), self.outbox(), self.journal());
-        let (archive_files, tombstones) = (self.archive_files(), self.tombstones());
-        let archived_units =
-            sparse_sections(&self.archived_units, 128, &ranks, Section::ArchivedUnits, |ranks, _, units| {
-                Some(ranks.archived_units(units))
-            });
+        let lanes = sparse_sections(&self.products, 8, &ranks, SnapshotSection::Lanes, RankMaps::lane_row);
+        let charges = sparse_sections(
+            &self.orders,
+            16,
+            &ranks,
+            SnapshotSection::ProviderPayments,
+            RankMaps::provider_payment_row,
+        );
+        let provider_refunds = sparse_sections(
+            &self.refunds,
+            16,
+            &ranks,
+            SnapshotSection::ProviderRefunds,
+            RankMaps::provider_refund_row,
+        );
+        let (consumers, outbox, journal) =
+            (self.consumer_sections(), self.outbox_sections(), self.journal_section());
+        let (archive_files, tombstones) = (self.archive_file_sections(), self.tombstone_sections());
+        let archived_units = sparse_sections(
+            &self.archived_units,
+            128,
+            &ranks,
+            SnapshotSection::ArchivedUnits,
+            |ranks, _, units| Some(ranks.archived_units_row(units)),
+        );
         let cursors: Vec<_> = self.provider_cursors.clone().into_iter().collect();
-        let (header, end) = (Section::Header(self.header()), Section::End(self.end()));
-        let results =
-            sections(self.stored_results, 8, &ranks, Section::StoredResults, |_, done| Done::clone(done));
+        let (header, footer) =
+            (SnapshotSection::Header(self.header()), SnapshotSection::Footer(self.footer()));
+        let results = sections(self.stored_results, 8, &ranks, SnapshotSection::StoredResults, |_, done| {
+            CommandSuccess::clone(done)
+        });
         let idempotency = sections(
             self.idempotency_records,
             40,
             &ranks,
-            Section::IdempotencyRecords,
-            RankMaps::idempotency_record,
+            SnapshotSection::IdempotencyRecords,
+            RankMaps::idempotency_row,
         );
         iter::once(header)
-            .chain(sections(self.products, 8, &ranks, Section::Products, |_, product| rows::product(product)))
+            .chain(sections(self.products, 8, &ranks, SnapshotSection::Products, |_, product| {
+                rows::product_row(product)
+            }))
             .chain(lanes)
-            .chain(sections(self.buyers, 96, &ranks, Section::Buyers, |_, buyer| buyer.clone()))
-            .chain(sections(self.sagas, 2, &ranks, Section::Sagas, |_, saga| saga.clone()))
-            .chain(sections(self.reservations, 24, &ranks, Section::Reservations, RankMaps::reservation))
-            .chain(sections(self.orders, 16, &ranks, Section::Orders, RankMaps::order))
+            .chain(sections(self.buyers, 96, &ranks, SnapshotSection::Buyers, |_, buyer| buyer.clone()))
+            .chain(sections(self.sagas, 2, &ranks, SnapshotSection::Sagas, |_, saga| saga.clone()))
+            .chain(sections(
+                self.reservations,
+                24,
+                &ranks,
+                SnapshotSection::Reservations,
+                RankMaps::reservation_row,
+            ))
+            .chain(sections(self.orders, 16, &ranks, SnapshotSection::Orders, RankMaps::order_row))
             .chain(charges)
-            .chain(sections(self.refunds, 48, &ranks, Section::Refunds, RankMaps::refund))
+            .chain(sections(self.refunds, 48, &ranks, SnapshotSection::Refunds, RankMaps::refund_row))
             .chain(provider_refunds)
             .chain(results)
             .chain(idempotency.filter(|_| includes_idempotency_records()))
             .chain(consumers)
             .chain(outbox)
-            .chain((!cursors.is_empty()).then_some(Section::ProviderCursors(cursors)))
+            .chain((!cursors.is_empty()).then_some(SnapshotSection::ProviderCursors(cursors)))
             .chain(journal)
             .chain(archive_files)
             .chain(archived_units)
             .chain(tombstones)
-            .chain((self.access.next_list > 0).then_some(Section::NextAccessList(self.access.next_list)))
-            .chain(sections(self.access.lists, 1, &ranks, Section::AccessLists, |_, list| list.clone()))
-            .chain(sections(self.access.entries, 32, &ranks, Section::AccessEntries, |_, entry| {
-                entry.clone()
+            .chain(
+                (self.waiting_lists.next_list_id > 0)
+                    .then_some(SnapshotSection::NextAccessList(self.waiting_lists.next_list_id)),
+            )
+            .chain(sections(self.waiting_lists.lists, 1, &ranks, SnapshotSection::AccessLists, |_, list| {
+                list.clone()
             }))
-            .chain((self.register.version > 0).then_some(Section::Register(self.register)))
-            .chain(iter::once(end))
+            .chain(sections(
+                self.waiting_lists.entries,
+                32,
+                &ranks,
+                SnapshotSection::AccessEntries,
+                |_, entry| entry.clone(),
+            ))
+            .chain((self.cas_value.version > 0).then_some(SnapshotSection::CasValue(self.cas_value)))
+            .chain(iter::once(footer))
             .map(|section| codec::encode_with_capacity(&section, CHUNK_CAPACITY_BYTES))
     }
 
-    fn consumers(&self) -> impl Iterator<Item = Section> + use<> {
+    fn consumer_sections(&self) -> impl Iterator<Item = SnapshotSection> + use<> {
         let consumers = self.outbox.consumers().iter().map(|(name, &sequence)| (name.clone(), sequence));
         let consumers: Vec<_> = consumers.collect();
-        (!consumers.is_empty()).then_some(Section::Consumers(consumers)).into_iter()
+        (!consumers.is_empty()).then_some(SnapshotSection::Consumers(consumers)).into_iter()
     }
 
-    fn outbox(&self) -> impl Iterator<Item = Section> + use<> {
+    fn outbox_sections(&self) -> impl Iterator<Item = SnapshotSection> + use<> {
         let pages: Vec<_> = self.outbox.pages().cloned().collect();
-        pages.into_iter().map(|page| Section::Outbox(vec![OutboxPage::clone(&page)]))
+        pages.into_iter().map(|page| SnapshotSection::Outbox(vec![OutboxPage::clone(&page)]))
     }
 
-    fn journal(&self) -> Option<Section> {
+    fn journal_section(&self) -> Option<SnapshotSection> {
         let journal = self.outbox.journal();
-        (*journal != JournalState::default()).then(|| Section::Journal(journal.clone()))
+        (*journal != JournalState::default()).then(|| SnapshotSection::Journal(journal.clone()))
     }
 
-    fn archive_files(&self) -> impl Iterator<Item = Section> + use<> {
+    fn archive_file_sections(&self) -> impl Iterator<Item = SnapshotSection> + use<> {
         let generation = Some(self.archive.generation()).filter(|&generation| generation > 0);
         let files = self.archive.files().map(|file| ArchiveFile::clone(file)).collect();
         generation
-            .map(Section::ArchiveGeneration)
+            .map(SnapshotSection::ArchiveGeneration)
             .into_iter()
-            .chain(split(files, 512).map(Section::ArchiveFiles))
+            .chain(split_rows(files, 512).map(SnapshotSection::ArchiveFiles))
     }
 
-    fn tombstones(&self) -> impl Iterator<Item = Section> + use<> {
-        split(self.tombstones.iter().copied().collect(), 2_048).map(Section::Tombstones)
+    fn tombstone_sections(&self) -> impl Iterator<Item = SnapshotSection> + use<> {
+        split_rows(self.tombstones.iter().copied().collect(), 2_048).map(SnapshotSection::Tombstones)
     }
 
     fn header(&self) -> Header {
@@ -121,8 +155,8 @@ impl StateSnapshot {
         }
     }
 
-    fn end(&self) -> End {
-        let counts = Counts {
+    fn footer(&self) -> Footer {
+        let counts = RecordCounts {
             products: self.products.len(),
             buyers: self.buyers.len(),
             reservations: self.reservations.len(),
@@ -131,19 +165,19 @@ impl StateSnapshot {
             stored_results: self.stored_results.len(),
             idempotency_records: self.idempotency_records.len(),
         };
-        End { counts, hash: self.hash }
+        Footer { counts, hash: self.state_hash }
     }
 }
 
 /// Splits the records of one kind into sections of `pages_per_section` storage pages each. `row` converts a
 /// record to its stored form, and `section` wraps the rows.
 fn sections<T, Row, F: Fn(&RankMaps, &T) -> Row>(
-    records: PagesSnapshot<T>,
+    records: SlabSnapshot<T>,
     pages_per_section: usize,
     ranks: &Arc<RankMaps>,
-    section: fn(Vec<Row>) -> Section,
+    section: fn(Vec<Row>) -> SnapshotSection,
     row: F,
-) -> impl Iterator<Item = Section> + use<T, Row, F> {
+) -> impl Iterator<Item = SnapshotSection> + use<T, Row, F> {
     let ranks = Arc::clone(ranks);
     let mut remaining = records.pages.into_pages();
     iter::from_fn(move || {
@@ -158,12 +192,12 @@ fn sections<T, Row, F: Fn(&RankMaps, &T) -> Row>(
 
 /// Like [`sections`], for data that only some records have. Omits empty sections.
 fn sparse_sections<T, Row>(
-    records: &PagesSnapshot<T>,
+    records: &SlabSnapshot<T>,
     pages_per_section: usize,
     ranks: &Arc<RankMaps>,
-    section: fn(Vec<Row>) -> Section,
-    row: fn(&RankMaps, Slot, &T) -> Option<Row>,
-) -> impl Iterator<Item = Section> + use<T, Row> {
+    section: fn(Vec<Row>) -> SnapshotSection,
+    row: fn(&RankMaps, StorageSlot, &T) -> Option<Row>,
+) -> impl Iterator<Item = SnapshotSection> + use<T, Row> {
     let ranks = Arc::clone(ranks);
     let mut remaining = records.pages.clone().into_pages().peekable();
     let mut next_slot = 0;
@@ -171,7 +205,7 @@ fn sparse_sections<T, Row>(
         remaining.peek()?;
         let rows = remaining.by_ref().take(pages_per_section).flat_map(|page| {
             let first_slot = next_slot;
-            next_slot += Slot::try_from(PAGE_LEN).unwrap_or(Slot::MAX);
+            next_slot += StorageSlot::try_from(PAGE_LEN).unwrap_or(StorageSlot::MAX);
             let rows =
                 page.enumerate().filter_map(|(offset, record)| row(&ranks, first_slot + offset, record));
             rows.collect::<Vec<_>>()
@@ -183,7 +217,7 @@ fn sparse_sections<T, Row>(
 }
 
 /// Splits `rows` into groups of `len`.
-fn split<Row>(rows: Vec<Row>, len: usize) -> impl Iterator<Item = Vec<Row>> {
+fn split_rows<Row>(rows: Vec<Row>, len: usize) -> impl Iterator<Item = Vec<Row>> {
     let mut rows = rows.into_iter();
     iter::repeat_with(move || rows.by_ref().take(len).collect::<Vec<_>>())
         .take_while(|group| !group.is_empty())

@@ -13,14 +13,14 @@ pub enum Error {
     #[error("the snapshot belongs to shard {found}, expected shard {expected}")]
     WrongShard { found: ShardId, expected: ShardId },
     #[error(
-        "the snapshot needs rules version {found}, but this build supports 1 to {known}; upgrade to a newer \
+        "the snapshot needs rules version {found}, but this build supports 1 to {max_supported}; upgrade to a newer \
          flashsale"
     )]
-    UnknownRules { found: u16, known: u16 },
+    UnsupportedRulesVersion { found: u16, max_supported: u16 },
     #[error("a snapshot record refers to a missing record")]
     DanglingReference,
     #[error("two snapshot records have the same id")]
-    Duplicate,
+    DuplicateId,
     #[error("the snapshot's idempotency records are out of order")]
     IdempotencyOutOfOrder,
     #[error("the snapshot has missing or extra records")]

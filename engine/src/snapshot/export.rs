@@ -6,10 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::StateSnapshot;
 use crate::codec;
 use crate::lists::ListCursor;
-use crate::state::Slot;
+use crate::state::StorageSlot;
 use crate::state::archive::ArchiveManifest;
-use crate::state::archived_order::{ArchivedOrder, is_settled};
-use crate::state::erasures::Erasures;
+use crate::state::archived_order::{ArchivedOrder, can_archive_order};
+use crate::state::erasures::ErasedBuyers;
 use crate::state::refund::Refund;
 use crate::types::LogTime;
 use crate::types::limits::{ARCHIVE_FILE_BYTES, ARCHIVE_FILE_ORDERS_MAX};
@@ -21,12 +21,12 @@ impl StateSnapshot {
         self.event_sequence
     }
 
-    pub fn archive(&self) -> &ArchiveManifest {
+    pub fn archive_manifest(&self) -> &ArchiveManifest {
         &self.archive
     }
 
-    pub fn erasures(&self) -> Erasures {
-        Erasures { secret: self.hash_key(), tombstones: self.tombstones.clone() }
+    pub fn erased_buyers(&self) -> ErasedBuyers {
+        ErasedBuyers { secret: self.hash_key(), tombstones: self.tombstones.clone() }
     }
 
     pub fn product_views(&self) -> impl Iterator<Item = ProductView> {
@@ -54,24 +54,28 @@ impl StateSnapshot {
     /// Returns the orders to archive, grouped by file: the settled orders of every product that was archived
     /// at or before `archived_by`. The call sorts those orders, and the iterator builds one file at a time.
     pub fn into_archive_files(self, archived_by: LogTime) -> impl Iterator<Item = Vec<ArchivedOrder>> + Send {
-        let mut refunds = BTreeMap::<Slot, Vec<Refund>>::new();
+        let mut refunds = BTreeMap::<StorageSlot, Vec<Refund>>::new();
         self.refunds.iter().for_each(|refund| refunds.entry(refund.order).or_default().push(refund.clone()));
-        let is_finished = |product: Slot| self.products.at(product).is_finished(archived_by);
+        let is_finished = |product: StorageSlot| self.products.at(product).is_sale_finished(archived_by);
         let retained = self.reservations.iter().filter(|reservation| is_finished(reservation.product));
         let retained: BTreeSet<_> = retained.map(|reservation| reservation.id).collect();
         let settled = self.orders.enumerate().filter(|&(slot, order)| {
             is_finished(order.product)
                 && !retained.contains(&order.reservation)
-                && is_settled(order, &refunds_of(&refunds, slot), self.now)
+                && can_archive_order(order, &refunds_of(&refunds, slot), self.now)
         });
         let mut settled: Vec<_> = settled
             .map(|(slot, order)| {
-                ((order.product, order.currency), ListCursor::new(order.created_at, order.id.random()), slot)
+                (
+                    (order.product, order.currency),
+                    ListCursor::new(order.created_at, order.id.random_bits()),
+                    slot,
+                )
             })
             .collect();
         settled.sort_unstable();
 
-        let (state, mut settled) = (self.for_lists(), settled.into_iter().peekable());
+        let (state, mut settled) = (self.trim_for_lists(), settled.into_iter().peekable());
         std::iter::from_fn(move || {
             let (file_key, ..) = *settled.peek()?;
             let (mut file, mut bytes) = (Vec::new(), 0);
@@ -90,6 +94,6 @@ impl StateSnapshot {
     }
 }
 
-fn refunds_of(refunds: &BTreeMap<Slot, Vec<Refund>>, order: Slot) -> Vec<&Refund> {
+fn refunds_of(refunds: &BTreeMap<StorageSlot, Vec<Refund>>, order: StorageSlot) -> Vec<&Refund> {
     refunds.get(&order).into_iter().flatten().collect()
 }

@@ -8,44 +8,45 @@
 use bincode::{Decode, Encode};
 
 use crate::codec::Extension;
-use crate::state::access_list::{Entry, List};
-use crate::state::annotations::Edits;
+use crate::state::annotations::ReservationEdits;
 use crate::state::erasures::Tombstone;
 use crate::state::idempotency::ResultKind;
 use crate::state::lane::Lane;
-use crate::state::order::Charge;
-use crate::state::outbox::{JournalState, Page};
+use crate::state::order::ProviderPayment;
+use crate::state::outbox::{JournalState, OutboxPage};
 use crate::state::refund::ProviderRefund;
 use crate::state::saga::Saga;
-use crate::types::access::ListId;
+use crate::state::waiting_list::{WaitingList, WaitingListEntry};
 use crate::types::archive::ArchiveFile;
-use crate::types::command::Register;
+use crate::types::command::NodeRegister;
 use crate::types::view::{OrderStatus, ReservationStatus};
+use crate::types::waiting_lists::WaitingListId;
 use crate::types::{
-    AccountName, BuyerId, ConsumerName, Details, Done, Fingerprint, LogTime, Metadata, Money, OrderId,
-    PaymentReference, ProductId, Reference, RefundId, ReservationId, SaleTerms, ShardId, Sku, Stock,
+    AccountName, BuyerId, CommandSuccess, ConsumerName, IdempotencyFingerprint, LogTime, Metadata, Money,
+    OrderId, PaymentReference, ProductDetails, ProductId, RefundId, ReservationId, SaleTerms, ShardId,
+    ShopReference, Sku, Stock,
 };
 
-/// One chunk. [`Section::position`] defines the write order, which puts referenced records first. Add new
+/// One chunk. [`SnapshotSection::write_order`] defines the write order, which puts referenced records first. Add new
 /// kinds at the end of the enum and omit them when empty, so that existing snapshots encode as before.
 #[derive(Encode, Decode)]
-pub(super) enum Section {
+pub(super) enum SnapshotSection {
     Header(Header),
     Products(Vec<ProductRow>),
     Buyers(Vec<BuyerId>),
     Reservations(Vec<ReservationRow>),
     Orders(Vec<OrderRow>),
     Refunds(Vec<RefundRow>),
-    StoredResults(Vec<Done>),
+    StoredResults(Vec<CommandSuccess>),
     IdempotencyRecords(Vec<IdempotencyRow>),
-    End(End),
+    Footer(Footer),
     Sagas(Vec<Saga>),
-    Charges(Vec<ChargeRow>),
+    ProviderPayments(Vec<ProviderPaymentRow>),
     ProviderRefunds(Vec<ProviderRefundRow>),
     Lanes(Vec<LaneRow>),
     Consumers(Vec<(ConsumerName, u64)>),
     /// Unacknowledged events. Only rules (state machine) version 1 keeps them in the state.
-    Outbox(Vec<Page>),
+    Outbox(Vec<OutboxPage>),
     ProviderCursors(Vec<(AccountName, LogTime)>),
     /// Where the stored event history starts, and how often each event consumer was replayed.
     Journal(JournalState),
@@ -55,12 +56,12 @@ pub(super) enum Section {
     /// Records of the buyers whose personal data was erased.
     Tombstones(Vec<Tombstone>),
     /// The id that the next access list will get. An access list is a queue, waitlist or draw (lottery).
-    NextAccessList(ListId),
-    AccessLists(Vec<List>),
+    NextAccessList(WaitingListId),
+    AccessLists(Vec<WaitingList>),
     /// The buyers' entries in the access lists.
-    AccessEntries(Vec<Entry>),
+    AccessEntries(Vec<WaitingListEntry>),
     /// The opaque compare-and-set value that the shard stores for the node.
-    Register(Register),
+    CasValue(NodeRegister),
 }
 
 /// The shard's scalar fields.
@@ -77,7 +78,7 @@ pub(super) struct Header {
 pub(super) struct ProductRow {
     pub(super) id: ProductId,
     pub(super) terms: SaleTerms,
-    pub(super) details: Extension<Details>,
+    pub(super) details: Extension<ProductDetails>,
     pub(super) revision: u64,
     pub(super) archived_at: Extension<Option<LogTime>>,
     pub(super) stock: Stock,
@@ -101,8 +102,8 @@ pub(super) struct ReservationRow {
     pub(super) created_at: LogTime,
     pub(super) price: Money,
     pub(super) metadata: Extension<Metadata>,
-    pub(super) reference: Option<Reference>,
-    pub(super) edits: Extension<Edits>,
+    pub(super) reference: Option<ShopReference>,
+    pub(super) edits: Extension<ReservationEdits>,
     pub(super) product: u32,
     pub(super) buyer: u32,
     pub(super) quantity: u32,
@@ -115,13 +116,13 @@ pub(super) struct OrderRow {
     pub(super) id: OrderId,
     pub(super) reservation: ReservationId,
     pub(super) metadata: Extension<Metadata>,
-    pub(super) reference: Option<Reference>,
+    pub(super) reference: Option<ShopReference>,
     pub(super) sku: Extension<Option<Sku>>,
     pub(super) payment: Option<PaymentReference>,
     pub(super) created_at: LogTime,
     pub(super) price: Money,
     pub(super) refunded: u64,
-    pub(super) edits: Extension<Edits>,
+    pub(super) edits: Extension<ReservationEdits>,
     pub(super) product: u32,
     pub(super) buyer: u32,
     pub(super) quantity: u32,
@@ -132,9 +133,9 @@ pub(super) struct OrderRow {
 
 /// An order's payment through the payment provider.
 #[derive(Encode, Decode)]
-pub(super) struct ChargeRow {
+pub(super) struct ProviderPaymentRow {
     pub(super) order: u32,
-    pub(super) charge: Charge,
+    pub(super) payment: ProviderPayment,
 }
 
 #[derive(Encode, Decode)]
@@ -163,7 +164,7 @@ pub(super) struct ArchivedUnitsRow {
 
 #[derive(Encode)]
 pub(super) struct IdempotencyRow {
-    pub(super) key: Fingerprint,
+    pub(super) key: IdempotencyFingerprint,
     pub(super) created_at: LogTime,
     pub(super) subject: u32,
     /// The buyer who sent the key, or `None` for an operator.
@@ -171,15 +172,15 @@ pub(super) struct IdempotencyRow {
     pub(super) kind: ResultKind,
 }
 
-/// The record counts and the state hash. Record kinds missing from [`Counts`] are verified only by the hash.
+/// The record counts and the state hash. Record kinds missing from [`RecordCounts`] are verified only by the hash.
 #[derive(Debug, PartialEq, Eq, Encode, Decode)]
-pub(super) struct End {
-    pub(super) counts: Counts,
+pub(super) struct Footer {
+    pub(super) counts: RecordCounts,
     pub(super) hash: u64,
 }
 
 #[derive(Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub(super) struct Counts {
+pub(super) struct RecordCounts {
     pub(super) products: u64,
     pub(super) buyers: u64,
     pub(super) reservations: u64,
@@ -189,35 +190,35 @@ pub(super) struct Counts {
     pub(super) idempotency_records: u64,
 }
 
-impl Section {
+impl SnapshotSection {
     /// Returns the position of this kind of section in a snapshot.
-    pub(super) fn position(&self) -> u8 {
+    pub(super) fn write_order(&self) -> u8 {
         match self {
-            Section::Header(_) => 0,
-            Section::Products(_) => 1,
-            Section::Lanes(_) => 2,
-            Section::Buyers(_) => 3,
-            Section::Sagas(_) => 4,
-            Section::Reservations(_) => 5,
-            Section::Orders(_) => 6,
-            Section::Charges(_) => 7,
-            Section::Refunds(_) => 8,
-            Section::ProviderRefunds(_) => 9,
-            Section::StoredResults(_) => 10,
-            Section::IdempotencyRecords(_) => 11,
-            Section::Consumers(_) => 12,
-            Section::Outbox(_) => 13,
-            Section::ProviderCursors(_) => 14,
-            Section::Journal(_) => 15,
-            Section::ArchiveGeneration(_) => 16,
-            Section::ArchiveFiles(_) => 17,
-            Section::ArchivedUnits(_) => 18,
-            Section::Tombstones(_) => 19,
-            Section::NextAccessList(_) => 20,
-            Section::AccessLists(_) => 21,
-            Section::AccessEntries(_) => 22,
-            Section::Register(_) => 23,
-            Section::End(_) => 24,
+            SnapshotSection::Header(_) => 0,
+            SnapshotSection::Products(_) => 1,
+            SnapshotSection::Lanes(_) => 2,
+            SnapshotSection::Buyers(_) => 3,
+            SnapshotSection::Sagas(_) => 4,
+            SnapshotSection::Reservations(_) => 5,
+            SnapshotSection::Orders(_) => 6,
+            SnapshotSection::ProviderPayments(_) => 7,
+            SnapshotSection::Refunds(_) => 8,
+            SnapshotSection::ProviderRefunds(_) => 9,
+            SnapshotSection::StoredResults(_) => 10,
+            SnapshotSection::IdempotencyRecords(_) => 11,
+            SnapshotSection::Consumers(_) => 12,
+            SnapshotSection::Outbox(_) => 13,
+            SnapshotSection::ProviderCursors(_) => 14,
+            SnapshotSection::Journal(_) => 15,
+            SnapshotSection::ArchiveGeneration(_) => 16,
+            SnapshotSection::ArchiveFiles(_) => 17,
+            SnapshotSection::ArchivedUnits(_) => 18,
+            SnapshotSection::Tombstones(_) => 19,
+            SnapshotSection::NextAccessList(_) => 20,
+            SnapshotSection::AccessLists(_) => 21,
+            SnapshotSection::AccessEntries(_) => 22,
+            SnapshotSection::CasValue(_) => 23,
+            SnapshotSection::Footer(_) => 24,
         }
     }
 }

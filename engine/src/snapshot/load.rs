@@ -1,44 +1,44 @@
 //! Loads a snapshot chunk by chunk. A slot is a record's position in the shard's storage.
 
 use super::error::Error;
-use super::format::{Counts, End, Header, Section};
+use super::format::{Footer, Header, RecordCounts, SnapshotSection};
 use crate::codec;
 use crate::shard::Shard;
 use crate::state::hash_index::DuplicateKey;
-use crate::state::{NO_SLOT, Slot};
+use crate::state::{NO_SLOT, StorageSlot};
 use crate::types::ShardId;
 use crate::types::view::ReservationStatus;
 
 /// Rebuilds a shard from snapshot chunks. Memory use is proportional to the input.
-pub struct Loader {
+pub struct SnapshotLoader {
     pub(super) shard: Shard,
-    /// The [`Section::position`] of the last section loaded.
-    last_position: Option<u8>,
+    /// The [`SnapshotSection::write_order`] of the last section loaded.
+    last_write_order: Option<u8>,
     /// Live reservations (held or being paid), each with the sequence number of its creation event.
-    pub(super) live: Vec<(u64, Slot)>,
+    pub(super) live_reservations: Vec<(u64, StorageSlot)>,
     /// Paid, expired and cancelled reservations, each with the time at which it will be purged.
-    pub(super) finished: Vec<(u64, Slot)>,
+    pub(super) final_reservations: Vec<(u64, StorageSlot)>,
     /// The number of loaded reservations that have a saga (a record of payment attempts).
-    pub(super) sagas_linked: usize,
-    end: Option<End>,
+    pub(super) linked_saga_count: usize,
+    footer: Option<Footer>,
 }
 
-impl Loader {
-    pub fn new(shard: ShardId) -> Loader {
-        Loader {
+impl SnapshotLoader {
+    pub fn new(shard: ShardId) -> SnapshotLoader {
+        SnapshotLoader {
             shard: Shard::new(shard),
-            last_position: None,
-            live: Vec::new(),
-            finished: Vec::new(),
-            sagas_linked: 0,
-            end: None,
+            last_write_order: None,
+            live_reservations: Vec::new(),
+            final_reservations: Vec::new(),
+            linked_saga_count: 0,
+            footer: None,
         }
     }
 
     /// Sets the newest supported [rules version](crate::MAX_RULES_VERSION). See [`Shard::with_max_rules`].
     #[must_use]
-    pub fn with_max_rules(self, version: u16) -> Loader {
-        Loader { shard: self.shard.with_max_rules(version), ..self }
+    pub fn with_max_rules(self, version: u16) -> SnapshotLoader {
+        SnapshotLoader { shard: self.shard.with_max_rules(version), ..self }
     }
 
     /// Loads the next chunk. The loader must not be used after an error.
@@ -47,59 +47,81 @@ impl Loader {
     /// Returns an [`Error`] if `chunk` is not a valid next chunk for this shard, or if earlier chunks held
     /// a record twice.
     pub fn feed(&mut self, chunk: &[u8]) -> Result<(), Error> {
-        let section = codec::decode::<Section>(chunk)?;
-        let is_new_kind = self.last_position != Some(section.position());
-        self.check_section_order(section.position())?;
+        let section = codec::decode::<SnapshotSection>(chunk)?;
+        let is_new_kind = self.last_write_order != Some(section.write_order());
+        self.check_section_order(section.write_order())?;
         if is_new_kind {
-            self.finish_bulk_inserts().map_err(|DuplicateKey| Error::Duplicate)?;
+            self.finish_bulk_inserts().map_err(|DuplicateKey| Error::DuplicateId)?;
             self.start_bulk_insert(&section);
         }
         match section {
-            Section::Header(header) => self.load_header(&header),
-            Section::Products(rows) => rows.into_iter().try_for_each(|row| self.product(row)),
-            Section::Lanes(rows) => rows.into_iter().try_for_each(|row| self.lane(row)),
-            Section::Buyers(rows) => {
-                rows.iter().for_each(|row| self.buyer(row));
+            SnapshotSection::Header(header) => self.load_header(&header),
+            SnapshotSection::Products(rows) => rows.into_iter().try_for_each(|row| self.restore_product(row)),
+            SnapshotSection::Lanes(rows) => rows.into_iter().try_for_each(|row| self.restore_lane(row)),
+            SnapshotSection::Buyers(rows) => {
+                rows.iter().for_each(|row| self.restore_buyer(row));
                 Ok(())
             }
-            Section::Sagas(rows) => rows.into_iter().try_for_each(|row| self.saga(row)),
-            Section::Charges(rows) => rows.into_iter().try_for_each(|row| self.charge(row)),
-            Section::ProviderRefunds(rows) => rows.into_iter().try_for_each(|row| self.provider_refund(row)),
-            Section::Reservations(rows) => rows.into_iter().try_for_each(|row| self.reservation(row)),
-            Section::Orders(rows) => self.orders(rows),
-            Section::Refunds(rows) => rows.into_iter().try_for_each(|row| self.refund(&row)),
-            Section::StoredResults(rows) => {
+            SnapshotSection::Sagas(rows) => rows.into_iter().try_for_each(|row| self.restore_saga(row)),
+            SnapshotSection::ProviderPayments(rows) => {
+                rows.into_iter().try_for_each(|row| self.restore_provider_payment(row))
+            }
+            SnapshotSection::ProviderRefunds(rows) => {
+                rows.into_iter().try_for_each(|row| self.restore_provider_refund(row))
+            }
+            SnapshotSection::Reservations(rows) => {
+                rows.into_iter().try_for_each(|row| self.restore_reservation(row))
+            }
+            SnapshotSection::Orders(rows) => self.restore_orders(rows),
+            SnapshotSection::Refunds(rows) => rows.into_iter().try_for_each(|row| self.restore_refund(&row)),
+            SnapshotSection::StoredResults(rows) => {
                 rows.into_iter().for_each(|done| {
                     self.shard.idempotency.store_result(done);
                 });
                 Ok(())
             }
-            Section::IdempotencyRecords(rows) => {
-                rows.into_iter().try_for_each(|row| self.idempotency_record(&row))
+            SnapshotSection::IdempotencyRecords(rows) => {
+                rows.into_iter().try_for_each(|row| self.restore_idempotency_record(&row))
             }
-            Section::Consumers(rows) => rows.into_iter().try_for_each(|row| self.consumer(row)),
-            Section::Outbox(pages) => pages.into_iter().try_for_each(|page| self.outbox_page(page)),
-            Section::ProviderCursors(rows) => rows.into_iter().try_for_each(|row| self.provider_cursor(row)),
-            Section::Journal(journal) => self.journal(journal),
-            Section::ArchiveGeneration(generation) => {
+            SnapshotSection::Consumers(rows) => {
+                rows.into_iter().try_for_each(|row| self.restore_consumer(row))
+            }
+            SnapshotSection::Outbox(pages) => {
+                pages.into_iter().try_for_each(|page| self.restore_outbox_page(page))
+            }
+            SnapshotSection::ProviderCursors(rows) => {
+                rows.into_iter().try_for_each(|row| self.restore_provider_cursor(row))
+            }
+            SnapshotSection::Journal(journal) => self.restore_journal_state(journal),
+            SnapshotSection::ArchiveGeneration(generation) => {
                 self.shard.archive.set_generation(generation, &mut self.shard.digest);
                 Ok(())
             }
-            Section::ArchiveFiles(rows) => rows.into_iter().try_for_each(|row| self.archive_file(row)),
-            Section::ArchivedUnits(rows) => rows.iter().try_for_each(|row| self.archived_units(row)),
-            Section::Tombstones(rows) => rows.into_iter().try_for_each(|row| self.tombstone(row)),
-            Section::NextAccessList(id) => {
-                self.shard.access.set_next_list(id, &mut self.shard.digest);
+            SnapshotSection::ArchiveFiles(rows) => {
+                rows.into_iter().try_for_each(|row| self.restore_archive_file(row))
+            }
+            SnapshotSection::ArchivedUnits(rows) => {
+                rows.iter().try_for_each(|row| self.restore_archived_units(row))
+            }
+            SnapshotSection::Tombstones(rows) => {
+                rows.into_iter().try_for_each(|row| self.restore_tombstone(row))
+            }
+            SnapshotSection::NextAccessList(id) => {
+                self.shard.waiting_lists.set_next_list_id(id, &mut self.shard.digest);
                 Ok(())
             }
-            Section::AccessLists(rows) => rows.into_iter().try_for_each(|row| self.access_list(row)),
-            Section::AccessEntries(rows) => rows.into_iter().try_for_each(|row| self.access_entry(row)),
-            Section::Register(register) => {
-                self.shard.set_register(register);
+            SnapshotSection::AccessLists(rows) => {
+                rows.into_iter().try_for_each(|row| self.restore_waiting_list(row))
+            }
+            SnapshotSection::AccessEntries(rows) => {
+                rows.into_iter().try_for_each(|row| self.restore_waiting_list_entry(row))
+            }
+            SnapshotSection::CasValue(cas_value) => {
+                self.shard.set_cas_value(cas_value);
                 Ok(())
             }
-            Section::End(end) => {
-                self.end = Some(end);
+            SnapshotSection::Footer(footer) => {
+                self.footer = Some(footer);
                 Ok(())
             }
         }
@@ -107,43 +129,49 @@ impl Loader {
 
     /// Verifies the loaded state and returns the shard. This sorts all reservations, so it costs O(n log n).
     pub fn finish(mut self) -> Result<Shard, Error> {
-        let end = self.end.take().ok_or(Error::OutOfOrder)?;
-        if end.counts != self.counts() {
+        let footer = self.footer.take().ok_or(Error::OutOfOrder)?;
+        if footer.counts != self.record_counts() {
             return Err(Error::CountMismatch);
         }
-        if self.sagas_linked != self.shard.sagas.len() || !self.are_lanes_complete() {
+        if self.linked_saga_count != self.shard.sagas.len() || !self.are_lanes_complete() {
             return Err(Error::DanglingReference);
         }
-        self.link_live_to_buyers();
+        self.link_live_reservations_to_buyers();
         self.start_retention()?;
         let mut shard = self.shard;
         shard.products.flush_digests(&mut shard.digest);
-        shard.access.flush_digests(&mut shard.digest);
-        shard.schedule_access();
-        let found = shard.hash();
-        if found == end.hash { Ok(shard) } else { Err(Error::HashMismatch { found, expected: end.hash }) }
+        shard.waiting_lists.flush_digests(&mut shard.digest);
+        shard.update_waiting_list_schedules();
+        let actual_hash = shard.state_hash();
+        if actual_hash == footer.hash {
+            Ok(shard)
+        } else {
+            Err(Error::HashMismatch { found: actual_hash, expected: footer.hash })
+        }
     }
 
     /// Enforces the section order: one header first, one end last, and the other kinds in order between them.
-    fn check_section_order(&mut self, position: u8) -> Result<(), Error> {
-        let is_in_order = match self.last_position {
-            None => position == 0,
-            Some(previous) => position > 0 && position >= previous && self.end.is_none(),
+    fn check_section_order(&mut self, write_order: u8) -> Result<(), Error> {
+        let is_in_order = match self.last_write_order {
+            None => write_order == 0,
+            Some(previous) => write_order > 0 && write_order >= previous && self.footer.is_none(),
         };
         if !is_in_order {
             return Err(Error::OutOfOrder);
         }
-        self.last_position = Some(position);
+        self.last_write_order = Some(write_order);
         Ok(())
     }
 
     /// Defers indexing for the kinds that can have millions of rows, until a section of another kind follows.
-    fn start_bulk_insert(&mut self, section: &Section) {
+    fn start_bulk_insert(&mut self, section: &SnapshotSection) {
         match section {
-            Section::Buyers(_) => self.shard.buyers.start_bulk_insert(),
-            Section::Reservations(_) => self.shard.reservations.start_bulk_insert(),
-            Section::Orders(_) | Section::Charges(_) => self.shard.orders.start_bulk_insert(),
-            Section::IdempotencyRecords(_) => self.shard.idempotency.start_bulk_insert(),
+            SnapshotSection::Buyers(_) => self.shard.buyers.start_bulk_insert(),
+            SnapshotSection::Reservations(_) => self.shard.reservations.start_bulk_insert(),
+            SnapshotSection::Orders(_) | SnapshotSection::ProviderPayments(_) => {
+                self.shard.orders.start_bulk_insert()
+            }
+            SnapshotSection::IdempotencyRecords(_) => self.shard.idempotency.start_bulk_insert(),
             _ => {}
         }
     }
@@ -161,7 +189,10 @@ impl Loader {
         }
         let max_rules_version = self.shard.max_rules_version;
         if !(1..=max_rules_version).contains(&header.rules_version) {
-            return Err(Error::UnknownRules { found: header.rules_version, known: max_rules_version });
+            return Err(Error::UnsupportedRulesVersion {
+                found: header.rules_version,
+                max_supported: max_rules_version,
+            });
         }
         self.shard.now = header.now;
         self.shard.rules_version = header.rules_version;
@@ -170,8 +201,8 @@ impl Loader {
         Ok(())
     }
 
-    fn counts(&self) -> Counts {
-        Counts {
+    fn record_counts(&self) -> RecordCounts {
+        RecordCounts {
             products: self.shard.products.len() as u64,
             buyers: self.shard.buyers.len() as u64,
             reservations: self.shard.reservations.len() as u64,
@@ -185,23 +216,23 @@ impl Loader {
     /// Returns whether exactly the products that are split across shards have a lane (this shard's share of
     /// the stock).
     fn are_lanes_complete(&self) -> bool {
-        let mut products = self.shard.products.in_id_order();
-        products.all(|product| (product.terms.lanes > 1) == product.lane.is_some())
+        let mut products = self.shard.products.iter_by_id();
+        products.all(|product| (product.terms.lane_count > 1) == product.lane.is_some())
     }
 
-    fn link_live_to_buyers(&mut self) {
-        self.live.sort_unstable();
-        for &(_, slot) in &self.live {
+    fn link_live_reservations_to_buyers(&mut self) {
+        self.live_reservations.sort_unstable();
+        for &(_, slot) in &self.live_reservations {
             let reservation = self.shard.reservations.at(slot);
             let (buyer, product) = (reservation.buyer, reservation.product);
             let usage_key = self.shard.usage_key(product);
-            self.shard.buyers.link_live(buyer, usage_key, slot);
+            self.shard.buyers.link_live_reservation(buyer, usage_key, slot);
         }
     }
 
     fn start_retention(&mut self) -> Result<(), Error> {
-        self.finished.sort_unstable();
-        for &(_, slot) in &self.finished {
+        self.final_reservations.sort_unstable();
+        for &(_, slot) in &self.final_reservations {
             let reservation = self.shard.reservations.at(slot);
             if reservation.status == ReservationStatus::Paid && reservation.order == NO_SLOT {
                 return Err(Error::DanglingReference);

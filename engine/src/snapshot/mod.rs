@@ -15,9 +15,9 @@ mod rows;
 mod state_snapshot;
 
 pub use audit::{
-    CAPPED_LIST_MAX, CappedList, Mismatch, MismatchKind, OpenAlarm, OpenAlarms, PaymentAudit, PaymentStats,
-    PaymentTotals, ProductAudit,
+    CAPPED_LIST_MAX, CappedList, MismatchKind, OpenAlarm, OpenAlarms, PaymentAudit, PaymentMismatch,
+    PaymentStats, PaymentTotals, ProductAudit,
 };
 pub use error::Error;
-pub use load::Loader;
+pub use load::SnapshotLoader;
 pub use state_snapshot::StateSnapshot;

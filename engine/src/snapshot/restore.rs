@@ -8,30 +8,30 @@
 
 use super::error::Error;
 use super::format::{
-    ArchivedUnitsRow, ChargeRow, IdempotencyRow, LaneRow, OrderRow, ProductRow, ProviderRefundRow, RefundRow,
-    ReservationRow,
+    ArchivedUnitsRow, IdempotencyRow, LaneRow, OrderRow, ProductRow, ProviderPaymentRow, ProviderRefundRow,
+    RefundRow, ReservationRow,
 };
-use super::load::Loader;
-use crate::state::access_list::{Entry, List};
+use super::load::SnapshotLoader;
 use crate::state::annotations::Annotations;
 use crate::state::erasures::Tombstone;
 use crate::state::hash_index::PREFETCH_WINDOW;
-use crate::state::idempotency::{IdempotencyRecord, Subject};
+use crate::state::idempotency::{IdempotencyRecord, SubjectKind};
 use crate::state::order::Order;
-use crate::state::outbox::{JournalState, Page};
+use crate::state::outbox::{JournalState, OutboxPage};
 use crate::state::product::Product;
 use crate::state::refund::Refund;
 use crate::state::reservation::Reservation;
 use crate::state::saga::Saga;
-use crate::state::{NO_SLOT, Slot, hashing};
-use crate::types::access::EntryStatus;
+use crate::state::waiting_list::{WaitingList, WaitingListEntry};
+use crate::state::{NO_SLOT, StorageSlot, hashing};
 use crate::types::archive::ArchiveFile;
 use crate::types::limits::CONSUMERS_MAX;
 use crate::types::view::ReservationStatus;
+use crate::types::waiting_lists::EntryStatus;
 use crate::types::{AccountName, BuyerId, ConsumerName, EventBlock, LogTime, ReservationId};
 
-impl Loader {
-    pub(super) fn product(&mut self, row: ProductRow) -> Result<(), Error> {
+impl SnapshotLoader {
+    pub(super) fn restore_product(&mut self, row: ProductRow) -> Result<(), Error> {
         let secret = self.secret();
         check_absent(self.shard.products.find(&secret, &row.id))?;
         let product = Product {
@@ -44,29 +44,29 @@ impl Loader {
             ..Product::new(row.id, row.terms, row.created_at).with_details(row.details.0)
         };
         let slot = self.shard.products.add(&secret, product);
-        self.shard.products.schedule(slot, self.shard.now);
+        self.shard.products.set_sale_timers(slot, self.shard.now);
         Ok(())
     }
 
     /// Restores a lane: this shard's share of a product whose stock is split across shards.
-    pub(super) fn lane(&mut self, row: LaneRow) -> Result<(), Error> {
+    pub(super) fn restore_lane(&mut self, row: LaneRow) -> Result<(), Error> {
         check_in_range(row.product, self.shard.products.len())?;
         let product = self.shard.products.at(row.product);
         check_absent(product.lane.as_ref())?;
-        let lanes = product.terms.lanes;
-        if row.lane.index >= lanes || row.lane.neighbours.len() != usize::from(lanes) {
+        let lanes = product.terms.lane_count;
+        if row.lane.index >= lanes || row.lane.links.len() != usize::from(lanes) {
             return Err(Error::DanglingReference);
         }
         self.shard.products.set_lane(row.product, row.lane);
         Ok(())
     }
 
-    pub(super) fn buyer(&mut self, id: &BuyerId) {
-        let hash = hashing::of_text(&self.secret(), id);
+    pub(super) fn restore_buyer(&mut self, id: &BuyerId) {
+        let hash = hashing::hash_text(&self.secret(), id);
         self.shard.buyers.add(hash, id);
     }
 
-    pub(super) fn reservation(&mut self, row: ReservationRow) -> Result<(), Error> {
+    pub(super) fn restore_reservation(&mut self, row: ReservationRow) -> Result<(), Error> {
         check_in_range(row.product, self.shard.products.len())?;
         check_in_range(row.buyer, self.shard.buyers.len())?;
         let reservation = Reservation {
@@ -84,12 +84,12 @@ impl Loader {
             status: row.status,
         };
         let deadline = self.shard.deadline_of(&reservation);
-        self.sagas_linked += usize::from(self.shard.sagas.find(row.id).is_some());
+        self.linked_saga_count += usize::from(self.shard.sagas.find(row.id).is_some());
         let slot = self.shard.add_reservation(reservation);
         match deadline {
-            None => self.finished.push((row.sequence_or_purge_time, slot)),
+            None => self.final_reservations.push((row.sequence_or_purge_time, slot)),
             Some(deadline) => {
-                self.live.push((row.sequence_or_purge_time, slot));
+                self.live_reservations.push((row.sequence_or_purge_time, slot));
                 self.shard.timers.arm(deadline, slot);
                 let usage_key = self.shard.usage_key(row.product);
                 self.shard.buyers.add_units(row.buyer, usage_key, row.quantity);
@@ -98,17 +98,17 @@ impl Loader {
         Ok(())
     }
 
-    pub(super) fn orders(&mut self, rows: Vec<OrderRow>) -> Result<(), Error> {
+    pub(super) fn restore_orders(&mut self, rows: Vec<OrderRow>) -> Result<(), Error> {
         let mut rows = rows.into_iter();
         while rows.len() > 0 {
             // Each order looks up its reservation, which would be a cache miss.
             self.shard.reservations.prefetch(rows.as_slice().iter().map(|row| row.reservation));
-            rows.by_ref().take(PREFETCH_WINDOW).try_for_each(|row| self.order(row))?;
+            rows.by_ref().take(PREFETCH_WINDOW).try_for_each(|row| self.restore_order(row))?;
         }
         Ok(())
     }
 
-    fn order(&mut self, row: OrderRow) -> Result<(), Error> {
+    fn restore_order(&mut self, row: OrderRow) -> Result<(), Error> {
         check_in_range(row.product, self.shard.products.len())?;
         check_in_range(row.buyer, self.shard.buyers.len())?;
         // Reuse the product's SKU string if it is equal, to avoid one allocation per order.
@@ -122,15 +122,15 @@ impl Loader {
             payment_reference: row.payment,
             created_at: row.created_at,
             amount: row.price.amount,
-            refunded: row.refunded,
+            refunded_amount: row.refunded,
             product: row.product,
             buyer: row.buyer,
             quantity: row.quantity,
             currency: row.price.currency,
-            returned: *row.returned,
+            returned_units: *row.returned,
             status: row.status,
             restocked: row.restocked,
-            charge: None,
+            provider_payment: None,
         });
         let sold_units = self.shard.orders.at(slot).sold_units();
         if sold_units > 0 {
@@ -143,7 +143,7 @@ impl Loader {
 
     /// Links an order to its reservation. An order outlives its reservation, so `id` may now belong to a
     /// newer reservation, which must not be linked.
-    fn link_order(&mut self, id: ReservationId, order: Slot) {
+    fn link_order(&mut self, id: ReservationId, order: StorageSlot) {
         let Some(slot) = self.shard.reservations.find(id) else { return };
         let reservation = self.shard.reservations.at(slot);
         let is_own_order = self.shard.orders.at(order).created_at >= reservation.created_at;
@@ -152,7 +152,7 @@ impl Loader {
         }
     }
 
-    pub(super) fn refund(&mut self, row: &RefundRow) -> Result<(), Error> {
+    pub(super) fn restore_refund(&mut self, row: &RefundRow) -> Result<(), Error> {
         check_in_range(row.order, self.shard.orders.len())?;
         check_absent(self.shard.refunds.find(row.id))?;
         self.shard.add_refund(Refund {
@@ -168,42 +168,45 @@ impl Loader {
 
     /// Sagas (records of payment attempts) load before reservations, because a reservation's deadline depends
     /// on its saga.
-    pub(super) fn saga(&mut self, saga: Saga) -> Result<(), Error> {
+    pub(super) fn restore_saga(&mut self, saga: Saga) -> Result<(), Error> {
         check_absent(self.shard.sagas.find(saga.reservation))?;
         self.shard.add_saga(saga);
         Ok(())
     }
 
-    pub(super) fn charge(&mut self, row: ChargeRow) -> Result<(), Error> {
+    pub(super) fn restore_provider_payment(&mut self, row: ProviderPaymentRow) -> Result<(), Error> {
         check_in_range(row.order, self.shard.orders.len())?;
-        check_absent(self.shard.orders.at(row.order).charge.as_ref())?;
-        self.shard.change_order(row.order, |order| order.charge = Some(Box::new(row.charge)));
+        check_absent(self.shard.orders.at(row.order).provider_payment.as_ref())?;
+        self.shard.change_order(row.order, |order| order.provider_payment = Some(Box::new(row.payment)));
         Ok(())
     }
 
-    pub(super) fn provider_refund(&mut self, row: ProviderRefundRow) -> Result<(), Error> {
+    pub(super) fn restore_provider_refund(&mut self, row: ProviderRefundRow) -> Result<(), Error> {
         check_in_range(row.refund, self.shard.refunds.len())?;
         check_absent(self.shard.refunds.at(row.refund).provider.as_ref())?;
         self.shard.change_refund(row.refund, |refund| refund.provider = Some(Box::new(row.provider)));
         Ok(())
     }
 
-    pub(super) fn consumer(&mut self, (name, sequence): (ConsumerName, u64)) -> Result<(), Error> {
+    pub(super) fn restore_consumer(&mut self, (name, sequence): (ConsumerName, u64)) -> Result<(), Error> {
         check_absent(self.shard.consumer_cursor(&name))?;
         if sequence > self.shard.event_sequence || self.shard.consumers().count() >= CONSUMERS_MAX {
             return Err(Error::DanglingReference);
         }
-        self.shard.set_cursor(&name, sequence);
+        self.shard.set_consumer_cursor(&name, sequence);
         Ok(())
     }
 
-    pub(super) fn provider_cursor(&mut self, (account, cursor): (AccountName, LogTime)) -> Result<(), Error> {
+    pub(super) fn restore_provider_cursor(
+        &mut self,
+        (account, cursor): (AccountName, LogTime),
+    ) -> Result<(), Error> {
         check_absent(self.shard.provider_cursor(&account))?;
         self.shard.set_provider_cursor(account, cursor);
         Ok(())
     }
 
-    pub(super) fn outbox_page(&mut self, page: Page) -> Result<(), Error> {
+    pub(super) fn restore_outbox_page(&mut self, page: OutboxPage) -> Result<(), Error> {
         let is_expected = self.shard.outbox.can_append_page(&page) && self.shard.outbox.has_consumers();
         let events = page.decode().filter(|_| is_expected).ok_or(Error::DanglingReference)?;
         events.iter().for_each(|event| EventBlock::append(&mut self.shard.event_blocks, event));
@@ -215,67 +218,73 @@ impl Loader {
     }
 
     /// Restores where the stored event history starts, and each event consumer's replay count.
-    pub(super) fn journal(&mut self, journal: JournalState) -> Result<(), Error> {
+    pub(super) fn restore_journal_state(&mut self, journal: JournalState) -> Result<(), Error> {
         let is_consumer = |name| self.shard.consumer_cursor(name).is_some();
-        if journal.start > self.shard.event_sequence || !journal.replay_counts.keys().all(is_consumer) {
+        if journal.start_sequence > self.shard.event_sequence
+            || !journal.replay_counts.keys().all(is_consumer)
+        {
             return Err(Error::DanglingReference);
         }
         self.shard.outbox.change_journal(&mut self.shard.digest, |state| *state = journal);
         Ok(())
     }
 
-    pub(super) fn archive_file(&mut self, file: ArchiveFile) -> Result<(), Error> {
+    pub(super) fn restore_archive_file(&mut self, file: ArchiveFile) -> Result<(), Error> {
         check_absent(self.shard.archive.file(file.id.number))?;
         let product =
             self.shard.products.find(&self.secret(), &file.product).ok_or(Error::DanglingReference)?;
-        self.shard.stats.add_archived(product, &file);
+        self.shard.stats.add_archive_file(product, &file);
         self.shard.archive.put(file, &mut self.shard.digest);
         Ok(())
     }
 
-    pub(super) fn archived_units(&mut self, row: &ArchivedUnitsRow) -> Result<(), Error> {
+    pub(super) fn restore_archived_units(&mut self, row: &ArchivedUnitsRow) -> Result<(), Error> {
         check_in_range(row.product, self.shard.products.len())?;
         check_in_range(row.buyer, self.shard.buyers.len())?;
         if self.shard.archived_units.get(row.buyer, row.product) > 0 {
-            return Err(Error::Duplicate);
+            return Err(Error::DuplicateId);
         }
         self.shard.set_archived_units(row.buyer, row.product, row.units);
         Ok(())
     }
 
     /// Restores the record that a buyer's personal data was erased.
-    pub(super) fn tombstone(&mut self, tombstone: Tombstone) -> Result<(), Error> {
+    pub(super) fn restore_tombstone(&mut self, tombstone: Tombstone) -> Result<(), Error> {
         check_absent(self.shard.tombstones.put(tombstone, &mut self.shard.digest))
     }
 
     /// Restores a queue, waitlist or draw (lottery).
-    pub(super) fn access_list(&mut self, list: List) -> Result<(), Error> {
-        check_in_range(list.id, self.shard.access.next_list() as usize)?;
+    pub(super) fn restore_waiting_list(&mut self, list: WaitingList) -> Result<(), Error> {
+        check_in_range(list.id, self.shard.waiting_lists.next_list_id() as usize)?;
         for &product in list.draw().into_iter().flat_map(|draw| draw.stock.keys()).chain([&list.product]) {
             check_in_range(product, self.shard.products.len())?;
         }
-        check_absent(self.shard.access.get(list.id))?;
+        check_absent(self.shard.waiting_lists.get_list(list.id))?;
         check_absent(self.shard.register_list(list))
     }
 
     /// Restores a buyer's entry in a queue, waitlist or draw.
-    pub(super) fn access_entry(&mut self, entry: Entry) -> Result<(), Error> {
-        let access = &self.shard.access;
-        access.get(entry.list).ok_or(Error::DanglingReference)?;
+    pub(super) fn restore_waiting_list_entry(&mut self, entry: WaitingListEntry) -> Result<(), Error> {
+        let access = &self.shard.waiting_lists;
+        access.get_list(entry.list).ok_or(Error::DanglingReference)?;
         check_in_range(entry.product, self.shard.products.len())?;
-        check_absent(access.find(&self.secret(), entry.list, &entry.buyer))?;
+        check_absent(access.find_entry(&self.secret(), entry.list, &entry.buyer))?;
         check_absent(
-            access.index(entry.list).waiting.get(entry.key).filter(|_| entry.status == EntryStatus::Waiting),
+            access
+                .index(entry.list)
+                .waiting
+                .get(entry.sort_key)
+                .filter(|_| entry.status == EntryStatus::Waiting),
         )?;
         self.shard.add_entry(entry);
         Ok(())
     }
 
-    pub(super) fn idempotency_record(&mut self, row: &IdempotencyRow) -> Result<(), Error> {
-        let subject_count = match row.kind.subject() {
-            Subject::Stored => self.shard.idempotency.stored_results_len(),
-            Subject::Refund => self.shard.refunds.len(),
-            Subject::Reservation => self.shard.reservations.len(),
+    pub(super) fn restore_idempotency_record(&mut self, row: &IdempotencyRow) -> Result<(), Error> {
+        let subject_count = match row.kind.subject_kind() {
+            SubjectKind::StoredResult => self.shard.idempotency.stored_results_len(),
+            SubjectKind::Refund => self.shard.refunds.len(),
+            SubjectKind::Reservation => self.shard.reservations.len(),
         };
         check_in_range(row.subject, subject_count)?;
         if let Some(owner) = row.owner {
@@ -307,5 +316,5 @@ fn check_in_range(rank: u32, len: usize) -> Result<(), Error> {
 }
 
 fn check_absent<T>(existing: Option<T>) -> Result<(), Error> {
-    if existing.is_none() { Ok(()) } else { Err(Error::Duplicate) }
+    if existing.is_none() { Ok(()) } else { Err(Error::DuplicateId) }
 }

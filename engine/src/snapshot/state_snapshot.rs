@@ -4,23 +4,23 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::shard::{Shard, scalars_digest};
-use crate::state::access::AccessSnapshot;
 use crate::state::archive::{ArchiveManifest, ArchivedUnits};
 use crate::state::digest::{self, DigestSum};
 use crate::state::erasures::Tombstones;
-use crate::state::idempotency::{IdempotencyRecord, Subject, digest_of_result};
+use crate::state::idempotency::{IdempotencyRecord, SubjectKind, digest_of_result};
 use crate::state::order::Order;
 use crate::state::outbox::{Outbox, digest_of_consumer};
-use crate::state::pages::PagesSnapshot;
+use crate::state::paged_slab::SlabSnapshot;
 use crate::state::product::{Product, digest_of_catalog_data};
 use crate::state::provider_events::digest_of_cursor;
 use crate::state::refund::Refund;
 use crate::state::reservation::Reservation;
 use crate::state::saga::Saga;
-use crate::state::{NO_SLOT, Slot, hashing};
-use crate::types::command::Register;
+use crate::state::waiting_lists::WaitingListsSnapshot;
+use crate::state::{NO_SLOT, StorageSlot, hashing};
+use crate::types::command::NodeRegister;
 use crate::types::view::{OrderView, ReservationStatus, ReservationView};
-use crate::types::{AccountName, BuyerId, Done, LogTime, ReservationId, ShardId};
+use crate::types::{AccountName, BuyerId, CommandSuccess, LogTime, ReservationId, ShardId};
 
 /// A point-in-time copy of a shard's state that can be sent to another thread. While it exists, the shard
 /// copies each storage page before its first write to that page. Cloning costs the same as taking a snapshot.
@@ -31,24 +31,24 @@ pub struct StateSnapshot {
     pub(super) rules_version: u16,
     pub(super) secret: Option<[u8; 16]>,
     pub(super) event_sequence: u64,
-    pub(super) hash: u64,
-    pub(crate) products: PagesSnapshot<Product>,
-    pub(crate) buyers: PagesSnapshot<BuyerId>,
-    pub(crate) reservations: PagesSnapshot<Reservation>,
-    pub(crate) sagas: PagesSnapshot<Saga>,
-    pub(crate) orders: PagesSnapshot<Order>,
-    pub(super) refunds: PagesSnapshot<Refund>,
-    pub(super) idempotency_records: PagesSnapshot<IdempotencyRecord>,
-    pub(super) stored_results: PagesSnapshot<Arc<Done>>,
+    pub(super) state_hash: u64,
+    pub(crate) products: SlabSnapshot<Product>,
+    pub(crate) buyers: SlabSnapshot<BuyerId>,
+    pub(crate) reservations: SlabSnapshot<Reservation>,
+    pub(crate) sagas: SlabSnapshot<Saga>,
+    pub(crate) orders: SlabSnapshot<Order>,
+    pub(super) refunds: SlabSnapshot<Refund>,
+    pub(super) idempotency_records: SlabSnapshot<IdempotencyRecord>,
+    pub(super) stored_results: SlabSnapshot<Arc<CommandSuccess>>,
     pub(super) outbox: Outbox,
     pub(crate) archive: ArchiveManifest,
-    pub(super) archived_units: PagesSnapshot<ArchivedUnits>,
+    pub(super) archived_units: SlabSnapshot<ArchivedUnits>,
     pub(super) tombstones: Tombstones,
     /// The queues (waiting rooms), waitlists and draws (lotteries).
-    pub(super) access: AccessSnapshot,
+    pub(super) waiting_lists: WaitingListsSnapshot,
     pub(super) provider_cursors: BTreeMap<AccountName, LogTime>,
     /// An opaque compare-and-set value that the shard stores for the node.
-    pub(super) register: Register,
+    pub(super) cas_value: NodeRegister,
 }
 
 impl Shard {
@@ -61,7 +61,7 @@ impl Shard {
             rules_version: self.rules_version,
             secret: self.secret,
             event_sequence: self.event_sequence,
-            hash: self.hash(),
+            state_hash: self.state_hash(),
             products: self.products.snapshot(),
             buyers: self.buyers.snapshot(),
             reservations: self.reservations.snapshot(),
@@ -74,35 +74,35 @@ impl Shard {
             archive: self.archive.clone(),
             archived_units: self.archived_units.snapshot(),
             tombstones: self.tombstones.clone(),
-            access: self.access.snapshot(),
+            waiting_lists: self.waiting_lists.snapshot(),
             provider_cursors: self.provider_cursors.clone(),
-            register: self.register.clone(),
+            cas_value: self.cas_value.clone(),
         }
     }
 }
 
 impl StateSnapshot {
-    pub fn hash(&self) -> u64 {
-        self.hash
+    pub fn state_hash(&self) -> u64 {
+        self.state_hash
     }
 
     /// Drops the data that [`crate::lists`] does not need, so that the shard does not have to copy those
     /// pages on write.
-    pub(crate) fn for_lists(self) -> StateSnapshot {
+    pub(crate) fn trim_for_lists(self) -> StateSnapshot {
         let (refunds, idempotency_records, stored_results) =
-            (PagesSnapshot::default(), PagesSnapshot::default(), PagesSnapshot::default());
+            (SlabSnapshot::default(), SlabSnapshot::default(), SlabSnapshot::default());
         StateSnapshot {
             refunds,
             idempotency_records,
             stored_results,
             outbox: Outbox::default(),
-            access: AccessSnapshot::default(),
+            waiting_lists: WaitingListsSnapshot::default(),
             ..self
         }
     }
 
     /// Recomputes the state hash from every object. Cost: O(state size).
-    pub fn recomputed_hash(&self) -> u64 {
+    pub fn recompute_state_hash(&self) -> u64 {
         let mut digest = DigestSum::default();
         self.products.iter().for_each(|product| digest.add(self.product_digest(product)));
         for reservation in self.reservations.iter() {
@@ -126,8 +126,8 @@ impl StateSnapshot {
             .for_each(|(account, &cursor)| digest.add(digest_of_cursor(account, cursor)));
         digest.add(self.outbox.journal().digest());
         digest.add(self.archive.digest());
-        digest.add(self.access.digest());
-        digest.add(digest::of_register(&self.register));
+        digest.add(self.waiting_lists.digest());
+        digest.add(digest::cas_value_digest(&self.cas_value));
         for units in self.archived_units.iter() {
             digest.add(units.digest(self.product_hash(units.product), self.buyer_hash(units.buyer)));
         }
@@ -142,21 +142,21 @@ impl StateSnapshot {
     }
 
     fn idempotency_digest(&self, record: &IdempotencyRecord) -> u64 {
-        let subject_digest = match record.kind.subject() {
-            Subject::Stored => digest_of_result(self.stored_results.at(record.subject)),
-            Subject::Refund => digest::of_id(self.refunds.at(record.subject).id.0),
-            Subject::Reservation => digest::of_id(self.reservations.at(record.subject).id.0),
+        let subject_digest = match record.kind.subject_kind() {
+            SubjectKind::StoredResult => digest_of_result(self.stored_results.at(record.subject)),
+            SubjectKind::Refund => digest::id_digest(self.refunds.at(record.subject).id.0),
+            SubjectKind::Reservation => digest::id_digest(self.reservations.at(record.subject).id.0),
         };
         let owner_hash = if record.owner == NO_SLOT { 0 } else { self.buyer_hash(record.owner) };
         record.digest(subject_digest, owner_hash)
     }
 
-    fn product_hash(&self, slot: Slot) -> u64 {
-        hashing::of_text(&self.hash_key(), &self.products.at(slot).id)
+    fn product_hash(&self, slot: StorageSlot) -> u64 {
+        hashing::hash_text(&self.hash_key(), &self.products.at(slot).id)
     }
 
-    pub(crate) fn buyer_hash(&self, slot: Slot) -> u64 {
-        hashing::of_text(&self.hash_key(), self.buyers.at(slot))
+    pub(crate) fn buyer_hash(&self, slot: StorageSlot) -> u64 {
+        hashing::hash_text(&self.hash_key(), self.buyers.at(slot))
     }
 
     /// Returns the shard's secret. An uninitialized shard has nothing to hash, so the default is never used.

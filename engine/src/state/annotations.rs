@@ -2,33 +2,33 @@
 
 use bincode::{Decode, Encode};
 
-use super::digest::Mixer;
-use crate::types::{ChargeLine, Metadata, Reference};
+use super::digest::DigestMixer;
+use crate::types::{ChargeLine, Metadata, ShopReference};
 
 /// An optional reference (the shop's own id), metadata and edits. One pointer wide, and allocates nothing if
 /// all are absent.
 #[derive(Clone, Default)]
-pub(crate) struct Annotations(Option<Box<Stored>>);
+pub(crate) struct Annotations(Option<Box<StoredAnnotations>>);
 
 #[derive(Clone)]
-enum Stored {
-    Reference(Reference),
-    All(Box<All>),
+enum StoredAnnotations {
+    ReferenceOnly(ShopReference),
+    Full(Box<FullAnnotations>),
 }
 
 #[derive(Clone)]
-struct All {
-    reference: Option<Reference>,
+struct FullAnnotations {
+    reference: Option<ShopReference>,
     metadata: Metadata,
-    edits: Option<Box<Edits>>,
+    edits: Option<Box<ReservationEdits>>,
 }
 
-const _: () = assert!(size_of::<Stored>() == size_of::<Reference>());
+const _: () = assert!(size_of::<StoredAnnotations>() == size_of::<ShopReference>());
 
 /// The data that edits add to a reservation. The resulting order keeps only `charges`: the amounts that the
 /// shop added to the price, such as shipping.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct Edits {
+pub(crate) struct ReservationEdits {
     pub(crate) charges: Option<Vec<ChargeLine>>,
     pub(crate) original: Option<OriginalHold>,
     pub(crate) buyer_edit_count: u8,
@@ -44,42 +44,47 @@ pub(crate) struct OriginalHold {
 }
 
 impl Annotations {
-    pub(crate) fn new(reference: Option<Reference>, metadata: Metadata, edits: Edits) -> Annotations {
-        let edits = (edits != Edits::default()).then(|| Box::new(edits));
+    pub(crate) fn new(
+        reference: Option<ShopReference>,
+        metadata: Metadata,
+        edits: ReservationEdits,
+    ) -> Annotations {
+        let edits = (edits != ReservationEdits::default()).then(|| Box::new(edits));
         let stored = if metadata.is_empty() && edits.is_none() {
-            reference.map(Stored::Reference)
+            reference.map(StoredAnnotations::ReferenceOnly)
         } else {
-            Some(Stored::All(Box::new(All { reference, metadata, edits })))
+            Some(StoredAnnotations::Full(Box::new(FullAnnotations { reference, metadata, edits })))
         };
         Annotations(stored.map(Box::new))
     }
 
     /// Returns the part of a reservation's annotations that its order keeps.
     pub(crate) fn for_order(&self) -> Annotations {
-        let edits = Edits { charges: self.charges().map(<[_]>::to_vec), ..Edits::default() };
+        let edits =
+            ReservationEdits { charges: self.charges().map(<[_]>::to_vec), ..ReservationEdits::default() };
         Annotations::new(self.reference().cloned(), self.metadata(), edits)
     }
 
     /// Returns the annotations without the buyer's current and original metadata.
-    pub(crate) fn erased(&self) -> Annotations {
+    pub(crate) fn without_metadata(&self) -> Annotations {
         let mut edits = self.edits().cloned().unwrap_or_default();
         edits.original.iter_mut().for_each(|original| original.metadata = Metadata::default());
         Annotations::new(self.reference().cloned(), Metadata::default(), edits)
     }
 
-    pub(crate) fn reference(&self) -> Option<&Reference> {
+    pub(crate) fn reference(&self) -> Option<&ShopReference> {
         match self.0.as_deref()? {
-            Stored::Reference(reference) => Some(reference),
-            Stored::All(all) => all.reference.as_ref(),
+            StoredAnnotations::ReferenceOnly(reference) => Some(reference),
+            StoredAnnotations::Full(all) => all.reference.as_ref(),
         }
     }
 
     pub(crate) fn metadata(&self) -> Metadata {
-        self.all().map(|all| all.metadata.clone()).unwrap_or_default()
+        self.as_full().map(|all| all.metadata.clone()).unwrap_or_default()
     }
 
-    pub(crate) fn edits(&self) -> Option<&Edits> {
-        self.all()?.edits.as_deref()
+    pub(crate) fn edits(&self) -> Option<&ReservationEdits> {
+        self.as_full()?.edits.as_deref()
     }
 
     pub(crate) fn buyer_edit_count(&self) -> u8 {
@@ -92,17 +97,18 @@ impl Annotations {
 
     /// Mixes the annotations into `mix`. Absent metadata and edits are skipped, so that the hash equals the
     /// hash that earlier releases compute.
-    pub(crate) fn digest(&self, mix: Mixer) -> Mixer {
-        let mix = mix.text(self.reference().map(|reference| &**reference));
-        let Some(all) = self.all() else { return mix };
-        let mix = all.metadata.iter().fold(mix, |mix, (key, value)| mix.text(Some(key)).text(Some(value)));
-        all.edits.as_ref().map_or(mix, |edits| mix.encoded(edits))
+    pub(crate) fn mix_into(&self, mix: DigestMixer) -> DigestMixer {
+        let mix = mix.mix_text(self.reference().map(|reference| &**reference));
+        let Some(all) = self.as_full() else { return mix };
+        let mix =
+            all.metadata.iter().fold(mix, |mix, (key, value)| mix.mix_text(Some(key)).mix_text(Some(value)));
+        all.edits.as_ref().map_or(mix, |edits| mix.mix_encoded(edits))
     }
 
-    fn all(&self) -> Option<&All> {
+    fn as_full(&self) -> Option<&FullAnnotations> {
         match self.0.as_deref()? {
-            Stored::Reference(_) => None,
-            Stored::All(all) => Some(all),
+            StoredAnnotations::ReferenceOnly(_) => None,
+            StoredAnnotations::Full(all) => Some(all),
         }
     }
 }

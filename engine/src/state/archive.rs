@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::digest::{DigestSum, Kind, Mixer};
+use super::digest::{DigestKind, DigestMixer, DigestSum};
 use super::hash_index::HashIndex;
-use super::pages::{Pages, PagesSnapshot};
-use super::{Slot, hashing};
+use super::paged_slab::{PagedSlab, SlabSnapshot};
+use super::{StorageSlot, hashing};
 use crate::types::archive::ArchiveFile;
 
 /// A shard's archive files. Cloning costs O(1).
@@ -63,43 +63,52 @@ impl ArchiveManifest {
 /// Returns the generation's contribution to the state hash. An unused archive contributes nothing, so a shard
 /// that never archived has the same hash as in earlier releases.
 fn digest_of_generation(generation: u64) -> u64 {
-    if generation == 0 { 0 } else { Mixer::new(Kind::ArchiveGeneration).word(generation).finish() }
+    if generation == 0 {
+        0
+    } else {
+        DigestMixer::new(DigestKind::ArchiveGeneration).mix_u64(generation).finish()
+    }
 }
 
 fn digest_of_file(file: &ArchiveFile) -> u64 {
-    Mixer::new(Kind::ArchiveFile).encoded(file).finish()
+    DigestMixer::new(DigestKind::ArchiveFile).mix_encoded(file).finish()
 }
 
 /// The units that a buyer has in archived orders of one product. They count against the group's limit.
 #[derive(Clone, Copy)]
 pub(crate) struct ArchivedUnits {
-    pub(crate) buyer: Slot,
-    pub(crate) product: Slot,
+    pub(crate) buyer: StorageSlot,
+    pub(crate) product: StorageSlot,
     pub(crate) units: u32,
 }
 
 impl ArchivedUnits {
     pub(crate) fn digest(&self, product_hash: u64, buyer_hash: u64) -> u64 {
-        Mixer::new(Kind::ArchivedUnits).word(product_hash).word(buyer_hash).word(self.units.into()).finish()
+        DigestMixer::new(DigestKind::ArchivedUnits)
+            .mix_u64(product_hash)
+            .mix_u64(buyer_hash)
+            .mix_u64(self.units.into())
+            .finish()
     }
 }
 
 /// All [`ArchivedUnits`], by buyer and product.
 #[derive(Default)]
 pub(crate) struct ArchivedUnitsTable {
-    pages: Pages<ArchivedUnits>,
+    pages: PagedSlab<ArchivedUnits>,
     /// Created on first use, because an empty index is large and most shards never need it.
     index: Option<HashIndex>,
 }
 
 impl ArchivedUnitsTable {
-    pub(crate) fn get(&self, buyer: Slot, product: Slot) -> u32 {
+    pub(crate) fn get(&self, buyer: StorageSlot, product: StorageSlot) -> u32 {
         self.find(buyer, product).map_or(0, |slot| self.pages.at(slot).units)
     }
 
     /// Stores `entry`, or removes it if it has no units.
     pub(crate) fn set(&mut self, entry: ArchivedUnits) {
-        let (old, hash) = (self.find(entry.buyer, entry.product), hash(entry.buyer, entry.product));
+        let (old, hash) =
+            (self.find(entry.buyer, entry.product), buyer_product_hash(entry.buyer, entry.product));
         let index = self.index.get_or_insert_default();
         if let Some(slot) = old {
             index.remove(hash, slot);
@@ -110,18 +119,18 @@ impl ArchivedUnitsTable {
         }
     }
 
-    pub(crate) fn snapshot(&self) -> PagesSnapshot<ArchivedUnits> {
+    pub(crate) fn snapshot(&self) -> SlabSnapshot<ArchivedUnits> {
         self.pages.snapshot()
     }
 
-    fn find(&self, buyer: Slot, product: Slot) -> Option<Slot> {
-        self.index.as_ref()?.find(hash(buyer, product), |slot| {
+    fn find(&self, buyer: StorageSlot, product: StorageSlot) -> Option<StorageSlot> {
+        self.index.as_ref()?.find(buyer_product_hash(buyer, product), |slot| {
             let entry = self.pages.at(slot);
             (entry.buyer, entry.product) == (buyer, product)
         })
     }
 }
 
-fn hash(buyer: Slot, product: Slot) -> u64 {
-    hashing::of_random(u64::from(buyer) << 32 | u64::from(product))
+fn buyer_product_hash(buyer: StorageSlot, product: StorageSlot) -> u64 {
+    hashing::hash_random_bits(u64::from(buyer) << 32 | u64::from(product))
 }

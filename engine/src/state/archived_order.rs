@@ -2,18 +2,18 @@
 
 use bincode::{Decode, Encode};
 
-use super::annotations::{Annotations, Edits};
-use super::digest::{Kind, Mixer};
-use super::order::{Charge, Order};
+use super::annotations::{Annotations, ReservationEdits};
+use super::digest::{DigestKind, DigestMixer};
+use super::order::{Order, ProviderPayment};
 use super::product::Product;
 use super::refund::{ProviderRefund, Refund};
-use super::{NO_SLOT, Slot};
+use super::{NO_SLOT, StorageSlot};
 use crate::types::archive::ArchiveTotals;
-use crate::types::limits::{ARCHIVED_REFUNDS_MAX, RETENTION};
+use crate::types::limits::{ARCHIVED_REFUNDS_MAX, RECORD_RETENTION};
 use crate::types::view::{CaptureStatus, OrderStatus, OrderView, RefundStatus, RefundView};
 use crate::types::{
     BuyerId, IntentId, LogTime, MAX_RULES_VERSION, Metadata, Money, OrderId, PaymentReference, ProductId,
-    Reference, RefundId, ReservationId, Sku,
+    RefundId, ReservationId, ShopReference, Sku,
 };
 
 /// An archived order with its refunds. Its encoding is stored in archive files and in the Raft log.
@@ -24,18 +24,18 @@ pub struct ArchivedOrder {
     pub(crate) product: ProductId,
     buyer: BuyerId,
     sku: Option<Sku>,
-    reference: Option<Reference>,
+    reference: Option<ShopReference>,
     metadata: Metadata,
-    edits: Edits,
+    edits: ReservationEdits,
     payment_reference: Option<PaymentReference>,
     pub(crate) created_at: LogTime,
     pub(crate) price: Money,
-    refunded: u64,
+    refunded_amount: u64,
     quantity: u32,
-    returned: u32,
+    returned_units: u32,
     status: OrderStatus,
     restocked: bool,
-    charge: Option<Box<Charge>>,
+    provider_payment: Option<Box<ProviderPayment>>,
     /// Oldest first.
     refunds: Vec<ArchivedRefund>,
 }
@@ -76,12 +76,12 @@ impl ArchivedOrder {
             payment_reference: order.payment_reference.clone(),
             created_at: order.created_at,
             price: order.price(),
-            refunded: order.refunded,
+            refunded_amount: order.refunded_amount,
             quantity: order.quantity,
-            returned: order.returned,
+            returned_units: order.returned_units,
             status: order.status,
             restocked: order.restocked,
-            charge: order.charge.clone(),
+            provider_payment: order.provider_payment.clone(),
             refunds: refunds.iter().map(archived_refund).collect(),
         }
     }
@@ -94,14 +94,14 @@ impl ArchivedOrder {
         &self.buyer
     }
 
-    pub fn reference(&self) -> Option<&Reference> {
+    pub fn reference(&self) -> Option<&ShopReference> {
         self.reference.as_ref()
     }
 
     /// Returns the ids by which the payment provider's events identify the order, if it was paid through the
     /// provider.
-    pub fn payment(&self) -> Option<(ReservationId, &IntentId)> {
-        self.charge.as_ref().map(|charge| (self.reservation, &charge.intent))
+    pub fn provider_payment_ids(&self) -> Option<(ReservationId, &IntentId)> {
+        self.provider_payment.as_ref().map(|charge| (self.reservation, &charge.intent))
     }
 
     pub fn refund_ids(&self) -> impl Iterator<Item = RefundId> {
@@ -109,7 +109,12 @@ impl ArchivedOrder {
     }
 
     pub fn view(&self) -> OrderView {
-        self.to_order(NO_SLOT, NO_SLOT).view_as(&self.product, None, &self.buyer, MAX_RULES_VERSION)
+        self.to_order(NO_SLOT, NO_SLOT).view_with_product_id(
+            &self.product,
+            None,
+            &self.buyer,
+            MAX_RULES_VERSION,
+        )
     }
 
     /// Returns the order's refunds, newest first.
@@ -119,7 +124,7 @@ impl ArchivedOrder {
 
     /// Converts to an in-memory order. `product` and `buyer` are the storage indexes of its product and
     /// buyer.
-    pub(crate) fn to_order(&self, product: Slot, buyer: Slot) -> Order {
+    pub(crate) fn to_order(&self, product: StorageSlot, buyer: StorageSlot) -> Order {
         Order {
             id: self.id,
             reservation: self.reservation,
@@ -128,20 +133,20 @@ impl ArchivedOrder {
             payment_reference: self.payment_reference.clone(),
             created_at: self.created_at,
             amount: self.price.amount,
-            refunded: self.refunded,
+            refunded_amount: self.refunded_amount,
             product,
             buyer,
             quantity: self.quantity,
-            returned: self.returned,
+            returned_units: self.returned_units,
             currency: self.price.currency,
             status: self.status,
             restocked: self.restocked,
-            charge: self.charge.clone(),
+            provider_payment: self.provider_payment.clone(),
         }
     }
 
     /// Converts the refunds to in-memory records, oldest first. `order` is the order's storage index.
-    pub(crate) fn to_refunds(&self, order: Slot) -> impl DoubleEndedIterator<Item = Refund> {
+    pub(crate) fn to_refunds(&self, order: StorageSlot) -> impl DoubleEndedIterator<Item = Refund> {
         self.refunds.iter().cloned().map(
             move |ArchivedRefund { id, created_at, amount, wants_restock, provider }| Refund {
                 id,
@@ -156,9 +161,9 @@ impl ArchivedOrder {
 
     /// Returns whether the order meets the conditions for archiving. An archived order keeps meeting them, so
     /// this is false only for an order that did not come from an archive file.
-    pub(crate) fn is_settled(&self, now: LogTime) -> bool {
+    pub(crate) fn is_archivable(&self, now: LogTime) -> bool {
         let refunds: Vec<Refund> = self.to_refunds(NO_SLOT).collect();
-        is_settled(&self.to_order(NO_SLOT, NO_SLOT), &refunds.iter().collect::<Vec<_>>(), now)
+        can_archive_order(&self.to_order(NO_SLOT, NO_SLOT), &refunds.iter().collect::<Vec<_>>(), now)
     }
 
     pub(crate) fn erase_buyer(&mut self) {
@@ -166,42 +171,42 @@ impl ArchivedOrder {
     }
 
     pub(crate) fn digest(&self) -> u64 {
-        Mixer::new(Kind::Order).encoded(self).finish()
+        DigestMixer::new(DigestKind::Order).mix_encoded(self).finish()
     }
 
     /// Returns this order's contribution to the totals of its archive file.
     pub(crate) fn totals(&self) -> ArchiveTotals {
         let order = self.to_order(NO_SLOT, NO_SLOT);
-        let (is_active, capture) = (order.status != OrderStatus::Cancelled, order.capture());
+        let (is_active, capture) = (order.status != OrderStatus::Cancelled, order.capture_status());
         let amount_if = |is_counted: bool, amount: u64| if is_counted { amount } else { 0 };
         let failed_refunds =
             self.to_refunds(NO_SLOT).filter(|refund| refund.status() == RefundStatus::Failed);
         ArchiveTotals {
-            orders: std::array::from_fn(|status| u64::from(status == order.status as usize)),
+            order_counts: std::array::from_fn(|status| u64::from(status == order.status as usize)),
             sold_units: order.sold_units().into(),
-            ordered_amount: amount_if(is_active, order.paid()),
-            refunded_amount: amount_if(is_active, order.refunded),
-            captures: u64::from(capture == CaptureStatus::Captured),
+            ordered_amount: amount_if(is_active, order.paid_amount()),
+            refunded_amount: amount_if(is_active, order.refunded_amount),
+            capture_count: u64::from(capture == CaptureStatus::Captured),
             failed_captures: u64::from(capture == CaptureStatus::Failed),
             failed_refunds: failed_refunds.count() as u64,
-            captured_amount: amount_if(capture == CaptureStatus::Captured, order.paid()),
-            provider_refunded_amount: amount_if(order.charge.is_some(), order.refunded),
+            captured_amount: amount_if(capture == CaptureStatus::Captured, order.paid_amount()),
+            provider_refunded_amount: amount_if(order.provider_payment.is_some(), order.refunded_amount),
         }
     }
 }
 
 /// Returns whether an order whose reservation was purged can leave memory: it needs no call to the provider,
 /// needs no attention from an operator, and no idempotency record refers to one of its refunds.
-pub(crate) fn is_settled(order: &Order, refunds: &[&Refund], now: LogTime) -> bool {
+pub(crate) fn can_archive_order(order: &Order, refunds: &[&Refund], now: LogTime) -> bool {
     let is_refund_settled = |refund: &&Refund| {
         refund.status() != RefundStatus::Pending
             && !refund.is_open(now)
-            && refund.created_at.after(RETENTION) <= now
+            && refund.created_at.after(RECORD_RETENTION) <= now
     };
-    order.capture() != CaptureStatus::Pending
+    order.capture_status() != CaptureStatus::Pending
         && order.pending_sync().is_none()
         && !order.has_open_dispute()
-        && !order.has_returned_refund()
+        && !order.has_failed_refund_after_restock()
         && refunds.len() <= ARCHIVED_REFUNDS_MAX
         && refunds.iter().all(is_refund_settled)
 }

@@ -1,39 +1,39 @@
-//! Buyer records, addressed by [`Slot`]. For each buyer, they track the number of idempotency keys, the units
+//! Buyer records, addressed by [`StorageSlot`]. For each buyer, they track the number of idempotency keys, the units
 //! that count against purchase limits, and the live (held or paying) reservations.
 
 use std::hint::black_box;
 
 use super::chunked_vec::ChunkedVec;
 use super::hash_index::{DuplicateKey, HashIndex};
-use super::pages::{Pages, PagesSnapshot};
+use super::paged_slab::{PagedSlab, SlabSnapshot};
 use super::slot_lists::SlotLists;
 use super::usage::{BuyerUsage, ProductUsage, UsageKey};
-use super::{NO_SLOT, Slot, hashing};
+use super::{NO_SLOT, StorageSlot, hashing};
 use crate::types::BuyerId;
 
 /// A buyer's counters, derived from the records that refer to the buyer.
 #[derive(Default)]
-struct Counters {
+struct BuyerCounters {
     /// The keyed hash of the buyer's id.
     hash: u64,
     /// The number of records that refer to the buyer. At zero, the buyer is removed.
     ref_count: u32,
     /// The number of idempotency records that the buyer owns.
-    key_count: u32,
+    idempotency_key_count: u32,
     usage: BuyerUsage,
 }
 
 /// All buyers that at least one record refers to.
 #[derive(Default)]
 pub(crate) struct Buyers {
-    ids: Pages<BuyerId>,
-    counters: ChunkedVec<Counters>,
+    ids: PagedSlab<BuyerId>,
+    counters: ChunkedVec<BuyerCounters>,
     index: HashIndex,
-    live_lists: SlotLists,
+    live_reservation_lists: SlotLists,
 }
 
 impl Buyers {
-    pub(crate) fn find(&self, hash: u64, id: &str) -> Option<Slot> {
+    pub(crate) fn find(&self, hash: u64, id: &str) -> Option<StorageSlot> {
         self.index.find(hash, |slot| &**self.ids.at(slot) == id)
     }
 
@@ -42,28 +42,28 @@ impl Buyers {
     }
 
     /// Prefetches the record that most likely has this id hash into the CPU cache, and returns its slot.
-    pub(crate) fn prefetch_record(&self, hash: u64) -> Option<Slot> {
+    pub(crate) fn prefetch_record(&self, hash: u64) -> Option<StorageSlot> {
         let slot = self.index.find_unverified(hash)?;
-        black_box((self.ids.get(slot).is_some(), self.key_count(slot)));
+        black_box((self.ids.get(slot).is_some(), self.idempotency_key_count(slot)));
         Some(slot)
     }
 
-    pub(crate) fn prefetch_counters(&self, slot: Slot) {
-        black_box(self.key_count(slot));
+    pub(crate) fn prefetch_counters(&self, slot: StorageSlot) {
+        black_box(self.idempotency_key_count(slot));
     }
 
     /// Prefetches the buyer's id string and the list link of its first live reservation.
-    pub(crate) fn prefetch_referenced(&self, slot: Slot) {
+    pub(crate) fn prefetch_referenced(&self, slot: StorageSlot) {
         black_box(self.ids.at(slot).as_bytes().first());
         if let Some(BuyerUsage::One(entry)) = self.usage(slot) {
-            self.live_lists.prefetch(entry.live_head);
+            self.live_reservation_lists.prefetch(entry.live_reservations_head);
         }
     }
 
     /// Adds a new buyer. A call to [`Buyers::add_ref`] must follow, or the buyer leaks.
-    pub(crate) fn add(&mut self, hash: u64, id: &BuyerId) -> Slot {
+    pub(crate) fn add(&mut self, hash: u64, id: &BuyerId) -> StorageSlot {
         let slot = self.ids.insert(id.clone());
-        *self.counters.at_mut(slot) = Counters { hash, ..Counters::default() };
+        *self.counters.at_mut(slot) = BuyerCounters { hash, ..BuyerCounters::default() };
         self.index.insert(hash, slot);
         slot
     }
@@ -78,119 +78,139 @@ impl Buyers {
     }
 
     /// Finds or [adds](Buyers::add) a buyer.
-    pub(crate) fn find_or_add(&mut self, secret: &[u8; 16], id: &BuyerId) -> Slot {
-        let hash = hashing::of_text(secret, id);
+    pub(crate) fn find_or_add(&mut self, secret: &[u8; 16], id: &BuyerId) -> StorageSlot {
+        let hash = hashing::hash_text(secret, id);
         self.find(hash, id).unwrap_or_else(|| self.add(hash, id))
     }
 
-    pub(crate) fn id(&self, slot: Slot) -> &BuyerId {
+    pub(crate) fn id(&self, slot: StorageSlot) -> &BuyerId {
         self.ids.at(slot)
     }
 
-    pub(crate) fn hash(&self, slot: Slot) -> u64 {
+    pub(crate) fn hash(&self, slot: StorageSlot) -> u64 {
         self.counters.get(slot).map_or(0, |counters| counters.hash)
     }
 
-    pub(crate) fn add_ref(&mut self, slot: Slot) {
+    pub(crate) fn add_ref(&mut self, slot: StorageSlot) {
         self.counters.at_mut(slot).ref_count += 1;
     }
 
     /// Drops one reference, and removes the buyer if it was the last.
-    pub(crate) fn remove_ref(&mut self, slot: Slot) {
+    pub(crate) fn remove_ref(&mut self, slot: StorageSlot) {
         let counters = self.counters.at_mut(slot);
         counters.ref_count = counters.ref_count.saturating_sub(1);
         if counters.ref_count == 0 {
             let hash = counters.hash;
-            *counters = Counters::default();
+            *counters = BuyerCounters::default();
             self.index.remove(hash, slot);
             self.ids.remove(slot);
         }
     }
 
-    pub(crate) fn key_count(&self, slot: Slot) -> u32 {
-        self.counters.get(slot).map_or(0, |counters| counters.key_count)
+    pub(crate) fn idempotency_key_count(&self, slot: StorageSlot) -> u32 {
+        self.counters.get(slot).map_or(0, |counters| counters.idempotency_key_count)
     }
 
     /// Counts a new idempotency record, which also references the buyer.
-    pub(crate) fn add_idempotency_ref(&mut self, slot: Slot) {
+    pub(crate) fn add_idempotency_ref(&mut self, slot: StorageSlot) {
         let counters = self.counters.at_mut(slot);
-        counters.key_count += 1;
+        counters.idempotency_key_count += 1;
         counters.ref_count += 1;
     }
 
-    pub(crate) fn remove_idempotency_ref(&mut self, slot: Slot) {
+    pub(crate) fn remove_idempotency_ref(&mut self, slot: StorageSlot) {
         let counters = self.counters.at_mut(slot);
-        counters.key_count = counters.key_count.saturating_sub(1);
+        counters.idempotency_key_count = counters.idempotency_key_count.saturating_sub(1);
         self.remove_ref(slot);
     }
 
     /// Returns the buyer's units of one product that count against the purchase limit.
-    pub(crate) fn units(&self, slot: Slot, usage_key: UsageKey) -> u32 {
+    pub(crate) fn units_of_product(&self, slot: StorageSlot, usage_key: UsageKey) -> u32 {
         self.usage(slot).and_then(|usage| usage.get(usage_key)).map_or(0, |entry| entry.units)
     }
 
     /// Like [`Buyers::units`], across all products of a group.
-    pub(crate) fn units_of_group(&self, slot: Slot, group: u32) -> u64 {
+    pub(crate) fn units_of_group(&self, slot: StorageSlot, group: u32) -> u64 {
         self.usage(slot).map_or(0, |usage| usage.units_of_group(group))
     }
 
     /// Returns, for each product, the buyer's units that count against purchase limits.
-    pub(crate) fn all_usage(&self, slot: Slot) -> Vec<ProductUsage> {
+    pub(crate) fn all_usage(&self, slot: StorageSlot) -> Vec<ProductUsage> {
         self.usage(slot).map(BuyerUsage::to_vec).unwrap_or_default()
     }
 
-    pub(crate) fn add_units(&mut self, slot: Slot, usage_key: UsageKey, units: u32) {
+    pub(crate) fn add_units(&mut self, slot: StorageSlot, usage_key: UsageKey, units: u32) {
         self.counters.at_mut(slot).usage.add(usage_key, units);
     }
 
-    pub(crate) fn remove_units(&mut self, slot: Slot, usage_key: UsageKey, units: u32) {
+    pub(crate) fn remove_units(&mut self, slot: StorageSlot, usage_key: UsageKey, units: u32) {
         self.counters.at_mut(slot).usage.subtract(usage_key, units);
     }
 
     /// Adds a reservation to the buyer's live list. Its units must already be added.
-    pub(crate) fn link_live(&mut self, slot: Slot, usage_key: UsageKey, reservation: Slot) {
+    pub(crate) fn link_live_reservation(
+        &mut self,
+        slot: StorageSlot,
+        usage_key: UsageKey,
+        reservation: StorageSlot,
+    ) {
         if let Some(entry) = self.counters.at_mut(slot).usage.get_mut(usage_key) {
-            self.live_lists.push(&mut entry.live_head, reservation);
+            self.live_reservation_lists.push(&mut entry.live_reservations_head, reservation);
         }
     }
 
     /// Removes a reservation from the buyer's live list. Call this before removing its units.
-    pub(crate) fn unlink_live(&mut self, slot: Slot, usage_key: UsageKey, reservation: Slot) {
+    pub(crate) fn unlink_live_reservation(
+        &mut self,
+        slot: StorageSlot,
+        usage_key: UsageKey,
+        reservation: StorageSlot,
+    ) {
         if let Some(entry) = self.counters.at_mut(slot).usage.get_mut(usage_key) {
-            self.live_lists.remove(&mut entry.live_head, reservation);
+            self.live_reservation_lists.remove(&mut entry.live_reservations_head, reservation);
         }
     }
 
     /// Iterates over the buyer's live reservations of one product, newest first.
-    pub(crate) fn live(&self, slot: Slot, usage_key: UsageKey) -> impl Iterator<Item = Slot> {
+    pub(crate) fn live_reservations_of_product(
+        &self,
+        slot: StorageSlot,
+        usage_key: UsageKey,
+    ) -> impl Iterator<Item = StorageSlot> {
         let entry = self.usage(slot).and_then(|usage| usage.get(usage_key));
-        self.live_lists.iter_back(entry.map_or(NO_SLOT, |entry| entry.live_head))
+        self.live_reservation_lists.iter_back(entry.map_or(NO_SLOT, |entry| entry.live_reservations_head))
     }
 
     /// Iterates over the buyer's live reservations in a group: oldest product first, then newest reservation
     /// first.
-    pub(crate) fn live_of_group(&self, slot: Slot, group: u32) -> impl Iterator<Item = Slot> {
+    pub(crate) fn live_reservations_of_group(
+        &self,
+        slot: StorageSlot,
+        group: u32,
+    ) -> impl Iterator<Item = StorageSlot> {
         /// Maximum number of products to scan. Reservations of further products are omitted.
         const PRODUCTS_SCANNED_MAX: usize = 1_000;
-        let entries = self.usage(slot).into_iter().flat_map(move |entries| entries.of_group(group));
-        entries.take(PRODUCTS_SCANNED_MAX).flat_map(|entry| self.live_lists.iter_back(entry.live_head))
+        let entries = self.usage(slot).into_iter().flat_map(move |entries| entries.iter_group(group));
+        entries
+            .take(PRODUCTS_SCANNED_MAX)
+            .flat_map(|entry| self.live_reservation_lists.iter_back(entry.live_reservations_head))
     }
 
     /// Frees memory that only removed buyers and reservations used.
     pub(crate) fn release_unused(&mut self) {
         self.counters.release_unused(|counters| counters.ref_count == 0 && counters.hash == 0);
-        self.live_lists.release_unused();
+        self.live_reservation_lists.release_unused();
     }
 
     pub(crate) fn len(&self) -> usize {
         self.ids.len()
     }
 
-    pub(crate) fn snapshot(&self) -> PagesSnapshot<BuyerId> {
+    pub(crate) fn snapshot(&self) -> SlabSnapshot<BuyerId> {
         self.ids.snapshot()
     }
 
-    fn usage(&self, slot: Slot) -> Option<&BuyerUsage> {
+    fn usage(&self, slot: StorageSlot) -> Option<&BuyerUsage> {
         self.counters.get(slot).map(|counters| &counters.usage)
     }
 }
@@ -201,6 +221,6 @@ mod tests {
 
     #[test]
     fn counters_are_40_bytes() {
-        assert_eq!(size_of::<Counters>(), 40);
+        assert_eq!(size_of::<BuyerCounters>(), 40);
     }
 }

@@ -1,7 +1,7 @@
-//! An array indexed by [`Slot`] (a record's storage index). It grows one chunk at a time, so existing entries
+//! An array indexed by [`StorageSlot`] (a record's storage index). It grows one chunk at a time, so existing entries
 //! are never copied.
 
-use super::Slot;
+use super::StorageSlot;
 
 const CHUNK_LEN: usize = 1_024;
 
@@ -18,12 +18,12 @@ impl<T> Default for ChunkedVec<T> {
 }
 
 impl<T: Default> ChunkedVec<T> {
-    pub(crate) fn get(&self, slot: Slot) -> Option<&T> {
+    pub(crate) fn get(&self, slot: StorageSlot) -> Option<&T> {
         self.chunks.get(slot as usize / CHUNK_LEN)?.get(slot as usize % CHUNK_LEN)
     }
 
     /// Returns the entry for `slot` in O(1), after allocating its chunk if that is missing.
-    pub(crate) fn at_mut(&mut self, slot: Slot) -> &mut T {
+    pub(crate) fn at_mut(&mut self, slot: StorageSlot) -> &mut T {
         let chunk_index = slot as usize / CHUNK_LEN;
         if self.chunks.get(chunk_index).is_none_or(|chunk| chunk.is_empty()) {
             self.allocate(chunk_index);

@@ -4,7 +4,7 @@
 use bincode::Encode;
 
 use crate::codec;
-use crate::types::command::Register;
+use crate::types::command::NodeRegister;
 
 /// 2^64 divided by the golden ratio: an odd constant that mixes bits well.
 const MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
@@ -18,7 +18,7 @@ pub(crate) fn folded_multiply(a: u64, b: u64) -> u64 {
 
 /// A domain separator, so that objects of different kinds hash differently.
 #[derive(Clone, Copy)]
-pub(crate) enum Kind {
+pub(crate) enum DigestKind {
     Scalars = 1,
     Product,
     Reservation,
@@ -39,64 +39,64 @@ pub(crate) enum Kind {
     AccessListCount,
     AccessList,
     AccessEntry,
-    Register,
+    CasValue,
 }
 
 /// Returns the digest of the register, an opaque compare-and-set value that the shard stores for the node. It
 /// is 0 if the register was never written, so that states from earlier releases keep their hash.
-pub(crate) fn of_register(register: &Register) -> u64 {
-    if register.version == 0 {
+pub(crate) fn cas_value_digest(cas_value: &NodeRegister) -> u64 {
+    if cas_value.version == 0 {
         return 0;
     }
-    Mixer::new(Kind::Register).word(register.version).bytes(&register.value).finish()
+    DigestMixer::new(DigestKind::CasValue).mix_u64(cas_value.version).mix_bytes(&cas_value.value).finish()
 }
 
 /// Computes the digest of one object.
 #[derive(Clone, Copy)]
-pub(crate) struct Mixer(u64);
+pub(crate) struct DigestMixer(u64);
 
-impl Mixer {
-    pub(crate) fn new(kind: Kind) -> Mixer {
-        Mixer(0x243f_6a88_85a3_08d3).word(kind as u64)
+impl DigestMixer {
+    pub(crate) fn new(kind: DigestKind) -> DigestMixer {
+        DigestMixer(0x243f_6a88_85a3_08d3).mix_u64(kind as u64)
     }
 
-    pub(crate) fn word(self, word: u64) -> Mixer {
-        Mixer(folded_multiply(self.0 ^ word, MULTIPLIER).wrapping_add(0x1319_8a2e_0370_7344))
+    pub(crate) fn mix_u64(self, word: u64) -> DigestMixer {
+        DigestMixer(folded_multiply(self.0 ^ word, MULTIPLIER).wrapping_add(0x1319_8a2e_0370_7344))
     }
 
     /// Mixes in two 32-bit numbers as one word.
-    pub(crate) fn pair(self, high: u32, low: u32) -> Mixer {
-        self.word((u64::from(high) << 32) | u64::from(low))
+    pub(crate) fn mix_u32_pair(self, high: u32, low: u32) -> DigestMixer {
+        self.mix_u64((u64::from(high) << 32) | u64::from(low))
     }
 
-    pub(crate) fn id(self, id: [u8; 16]) -> Mixer {
+    pub(crate) fn mix_id(self, id: [u8; 16]) -> DigestMixer {
         let [a, b, c, d, e, f, g, h, rest @ ..] = id;
-        self.word(u64::from_le_bytes([a, b, c, d, e, f, g, h])).word(u64::from_le_bytes(rest))
+        self.mix_u64(u64::from_le_bytes([a, b, c, d, e, f, g, h])).mix_u64(u64::from_le_bytes(rest))
     }
 
     /// Mixes in a length-prefixed byte string.
-    pub(crate) fn bytes(self, bytes: &[u8]) -> Mixer {
+    pub(crate) fn mix_bytes(self, bytes: &[u8]) -> DigestMixer {
         let (words, rest) = bytes.as_chunks();
-        let mix = self.word(bytes.len() as u64);
-        let mix = words.iter().fold(mix, |mix, word| mix.word(u64::from_le_bytes(*word)));
+        let mix = self.mix_u64(bytes.len() as u64);
+        let mix = words.iter().fold(mix, |mix, word| mix.mix_u64(u64::from_le_bytes(*word)));
         match rest {
             [] => mix,
-            _ => mix.word(rest.iter().rev().fold(0, |word, &byte| (word << 8) | u64::from(byte))),
+            _ => mix.mix_u64(rest.iter().rev().fold(0, |word, &byte| (word << 8) | u64::from(byte))),
         }
     }
 
     /// Mixes in the binary encoding of `value`.
-    pub(crate) fn encoded(self, value: &impl Encode) -> Mixer {
+    pub(crate) fn mix_encoded(self, value: &impl Encode) -> DigestMixer {
         let mut bytes = Vec::with_capacity(512);
         codec::encode_into(value, &mut bytes);
-        self.bytes(&bytes)
+        self.mix_bytes(&bytes)
     }
 
     /// Mixes in an optional string. `None` differs from the empty string.
-    pub(crate) fn text(self, text: Option<&str>) -> Mixer {
+    pub(crate) fn mix_text(self, text: Option<&str>) -> DigestMixer {
         match text {
-            None => self.word(u64::MAX),
-            Some(text) => self.bytes(text.as_bytes()),
+            None => self.mix_u64(u64::MAX),
+            Some(text) => self.mix_bytes(text.as_bytes()),
         }
     }
 
@@ -105,8 +105,8 @@ impl Mixer {
     }
 }
 
-pub(crate) fn of_id(id: [u8; 16]) -> u64 {
-    Mixer::new(Kind::Text).id(id).finish()
+pub(crate) fn id_digest(id: [u8; 16]) -> u64 {
+    DigestMixer::new(DigestKind::Text).mix_id(id).finish()
 }
 
 /// The sum of all object digests.
@@ -138,22 +138,22 @@ mod tests {
 
     #[test]
     fn one_input_bit_flips_about_half_the_hash() {
-        let base = Mixer::new(Kind::Order).word(12_345).finish();
+        let base = DigestMixer::new(DigestKind::Order).mix_u64(12_345).finish();
         for bit in 0..64 {
-            let other = Mixer::new(Kind::Order).word(12_345 ^ (1 << bit)).finish();
+            let other = DigestMixer::new(DigestKind::Order).mix_u64(12_345 ^ (1 << bit)).finish();
             assert!((10..=54).contains(&(base ^ other).count_ones()), "bit {bit}");
         }
     }
 
     #[test]
     fn kind_length_and_absence_change_the_hash() {
-        let mix = Mixer::new(Kind::Text);
+        let mix = DigestMixer::new(DigestKind::Text);
         let hashes = [
-            mix.text(None).finish(),
-            mix.text(Some("")).finish(),
-            mix.text(Some("a")).finish(),
-            mix.text(Some("a\0")).finish(),
-            Mixer::new(Kind::Order).text(Some("a")).finish(),
+            mix.mix_text(None).finish(),
+            mix.mix_text(Some("")).finish(),
+            mix.mix_text(Some("a")).finish(),
+            mix.mix_text(Some("a\0")).finish(),
+            DigestMixer::new(DigestKind::Order).mix_text(Some("a")).finish(),
         ];
         for (index, hash) in hashes.iter().enumerate() {
             assert!(!hashes[index + 1..].contains(hash));

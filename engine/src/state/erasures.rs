@@ -8,10 +8,10 @@ use std::sync::Arc;
 use bincode::{Decode, Encode};
 
 use super::archived_order::ArchivedOrder;
-use super::digest::{DigestSum, Kind, Mixer};
+use super::digest::{DigestKind, DigestMixer, DigestSum};
 use crate::types::idempotency::keyed_hash;
 use crate::types::limits::ERASURES_MAX;
-use crate::types::{BuyerId, Done, Event, EventPayload, Metadata};
+use crate::types::{BuyerId, CommandSuccess, Event, EventPayload, Metadata};
 
 /// The point of a buyer's latest erasure, as an event sequence number and an archive generation. Data created
 /// after that point is not affected.
@@ -24,7 +24,7 @@ pub(crate) struct Tombstone {
 
 impl Tombstone {
     pub(crate) fn digest(&self) -> u64 {
-        Mixer::new(Kind::Erasure).encoded(self).finish()
+        DigestMixer::new(DigestKind::Erasure).mix_encoded(self).finish()
     }
 }
 
@@ -36,7 +36,7 @@ pub(crate) struct Tombstones(Arc<BTreeMap<u8, Arc<Partition>>>);
 type Partition = BTreeMap<[u8; 16], Tombstone>;
 
 impl Tombstones {
-    pub(crate) fn has_room_for(&self, buyer_hash: &[u8; 16]) -> bool {
+    pub(crate) fn has_capacity_for(&self, buyer_hash: &[u8; 16]) -> bool {
         self.0.values().map(|partition| partition.len()).sum::<usize>() < ERASURES_MAX
             || self.get(buyer_hash).is_some()
     }
@@ -60,18 +60,18 @@ impl Tombstones {
 
 /// A shard's erased buyers. Apply it to every event and archived order read from disk. Cloning costs O(1).
 #[derive(Clone)]
-pub struct Erasures {
+pub struct ErasedBuyers {
     pub(crate) secret: [u8; 16],
     pub(crate) tombstones: Tombstones,
 }
 
-impl Erasures {
+impl ErasedBuyers {
     pub fn is_empty(&self) -> bool {
         self.tombstones.0.is_empty()
     }
 
     /// Returns the sequence number of the event that records the buyer's latest erasure.
-    pub fn erased_at(&self, buyer: &BuyerId) -> Option<u64> {
+    pub fn erasure_sequence(&self, buyer: &BuyerId) -> Option<u64> {
         self.find(buyer).map(|tombstone| tombstone.event_sequence)
     }
 
@@ -82,18 +82,18 @@ impl Erasures {
             EventPayload::Order(view) => (&mut view.buyer, &mut view.metadata.0),
             EventPayload::Dispute(view) => (&mut view.order.buyer, &mut view.order.metadata.0),
             EventPayload::Return(view) => (&mut view.order.buyer, &mut view.order.metadata.0),
-            EventPayload::Access(access) => (&mut access.buyer, &mut Metadata::default()),
+            EventPayload::WaitingList(access) => (&mut access.buyer, &mut Metadata::default()),
             EventPayload::Product(_)
             | EventPayload::Adjustment(_)
             | EventPayload::Refund(_)
             | EventPayload::Erasure(_) => return,
         };
-        if self.erased_at(buyer).is_some_and(|erased_at| event.sequence < erased_at) {
+        if self.erasure_sequence(buyer).is_some_and(|erased_at| event.sequence < erased_at) {
             (*buyer, *metadata) = (BuyerId::erased(), Metadata::default());
         }
     }
 
-    /// Like [`Erasures::redact_event`], for an order from the archive file with the number `file_number`.
+    /// Like [`ErasedBuyers::redact_event`], for an order from the archive file with the number `file_number`.
     pub fn redact_order(&self, file_number: u64, order: &mut ArchivedOrder) {
         if self.find(order.buyer()).is_some_and(|tombstone| file_number < tombstone.archive_generation) {
             order.erase_buyer();
@@ -112,17 +112,17 @@ pub(crate) fn buyer_hash(secret: &[u8; 16], buyer: &BuyerId) -> [u8; 16] {
 
 /// Returns a copy of a stored result without the id and metadata of `buyer`, or `None` if the result contains
 /// neither.
-pub(crate) fn redacted_result(done: &Done, buyer: &BuyerId) -> Option<Done> {
+pub(crate) fn redacted_result(done: &CommandSuccess, buyer: &BuyerId) -> Option<CommandSuccess> {
     let mut done = match done {
-        Done::Reservation(view) if view.buyer == *buyer => done.clone(),
-        Done::Returned(view) if view.order.buyer == *buyer => done.clone(),
-        Done::SyncRequested(view) if view.buyer == *buyer => done.clone(),
+        CommandSuccess::Reservation(view) if view.buyer == *buyer => done.clone(),
+        CommandSuccess::Returned(view) if view.order.buyer == *buyer => done.clone(),
+        CommandSuccess::SyncRequested(view) if view.buyer == *buyer => done.clone(),
         _ => return None,
     };
     let (buyer, metadata) = match &mut done {
-        Done::Reservation(view) => (&mut view.buyer, &mut view.metadata.0),
-        Done::Returned(view) => (&mut view.order.buyer, &mut view.order.metadata.0),
-        Done::SyncRequested(view) => (&mut view.buyer, &mut view.metadata.0),
+        CommandSuccess::Reservation(view) => (&mut view.buyer, &mut view.metadata.0),
+        CommandSuccess::Returned(view) => (&mut view.order.buyer, &mut view.order.metadata.0),
+        CommandSuccess::SyncRequested(view) => (&mut view.buyer, &mut view.metadata.0),
         _ => return None,
     };
     (*buyer, *metadata) = (BuyerId::erased(), Metadata::default());

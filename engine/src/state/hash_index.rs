@@ -7,7 +7,7 @@
 
 use std::hint::black_box;
 
-use super::Slot;
+use super::StorageSlot;
 
 /// Number of commands whose lookups are prefetched together. Their data should fit in the L1 cache.
 pub const PREFETCH_WINDOW: usize = 32;
@@ -30,26 +30,29 @@ pub(crate) struct DuplicateKey;
 pub(crate) struct HashIndex {
     partitions: Box<[Partition]>,
     /// The entries that wait for [`HashIndex::finish_bulk_insert`].
-    bulk: Option<Vec<BulkEntry>>,
+    deferred_inserts: Option<Vec<BulkEntry>>,
 }
 
 #[derive(Clone, Copy, Default)]
 struct BulkEntry {
     partition: u16,
     tag: u16,
-    slot: Slot,
+    slot: StorageSlot,
 }
 
 impl Default for HashIndex {
     fn default() -> HashIndex {
-        HashIndex { partitions: (0..PARTITIONS).map(|_| Partition::default()).collect(), bulk: None }
+        HashIndex {
+            partitions: (0..PARTITIONS).map(|_| Partition::default()).collect(),
+            deferred_inserts: None,
+        }
     }
 }
 
 impl HashIndex {
     /// Returns the slot with this hash for which `is_match` is true.
-    pub(crate) fn find(&self, hash: u64, is_match: impl FnMut(Slot) -> bool) -> Option<Slot> {
-        self.partitions[usize::from(partition(hash))].find(tag(hash), is_match)
+    pub(crate) fn find(&self, hash: u64, is_match: impl FnMut(StorageSlot) -> bool) -> Option<StorageSlot> {
+        self.partitions[usize::from(partition_of(hash))].find(tag_of(hash), is_match)
     }
 
     /// Loads the cache lines for the first [`PREFETCH_WINDOW`] hashes ahead of a lookup or insert: each home
@@ -57,8 +60,8 @@ impl HashIndex {
     pub(crate) fn prefetch(&self, hashes: impl Iterator<Item = u64>) {
         let (mut runs, mut count): ([&[Bucket]; PREFETCH_WINDOW], _) = ([&[]; PREFETCH_WINDOW], 0);
         for (run, hash) in runs.iter_mut().zip(hashes) {
-            let partition = &self.partitions[usize::from(partition(hash))];
-            *run = &partition.buckets[partition.home(tag(hash))..];
+            let partition = &self.partitions[usize::from(partition_of(hash))];
+            *run = &partition.buckets[partition.home_bucket(tag_of(hash))..];
             count += 1;
         }
         while count > 0 {
@@ -70,21 +73,21 @@ impl HashIndex {
             for index in 0..std::mem::take(&mut count) {
                 let [bucket, rest @ ..] = runs[index] else { continue };
                 runs[count] = rest;
-                count += usize::from(bucket.spills());
+                count += usize::from(bucket.continues_probe());
             }
         }
     }
 
     /// Returns the first slot whose tag matches, without comparing the record. That is usually the wanted
     /// slot.
-    pub(crate) fn find_unverified(&self, hash: u64) -> Option<Slot> {
+    pub(crate) fn find_unverified(&self, hash: u64) -> Option<StorageSlot> {
         self.find(hash, |_| true)
     }
 
     /// Inserts a slot that is not present yet. Cost: O(1), plus an occasional rehash of one partition.
-    pub(crate) fn insert(&mut self, hash: u64, slot: Slot) {
-        let (partition, tag) = (partition(hash), tag(hash));
-        match &mut self.bulk {
+    pub(crate) fn insert(&mut self, hash: u64, slot: StorageSlot) {
+        let (partition, tag) = (partition_of(hash), tag_of(hash));
+        match &mut self.deferred_inserts {
             None => self.partitions[usize::from(partition)].insert(tag, slot),
             Some(entries) => entries.push(BulkEntry { partition, tag, slot }),
         }
@@ -93,7 +96,7 @@ impl HashIndex {
     /// Defers inserts until [`HashIndex::finish_bulk_insert`]. Until then, the inserted slots cannot be found
     /// or removed.
     pub(crate) fn start_bulk_insert(&mut self) {
-        self.bulk.get_or_insert_default();
+        self.deferred_inserts.get_or_insert_default();
     }
 
     /// Performs the deferred inserts, if any. It fills one partition at a time, which stays in the CPU cache
@@ -103,9 +106,9 @@ impl HashIndex {
     /// Fails if `have_same_key` is true for two slots. The index is then incomplete.
     pub(crate) fn finish_bulk_insert(
         &mut self,
-        have_same_key: impl Fn(Slot, Slot) -> bool,
+        have_same_key: impl Fn(StorageSlot, StorageSlot) -> bool,
     ) -> Result<(), DuplicateKey> {
-        let Some(entries) = self.bulk.take() else { return Ok(()) };
+        let Some(entries) = self.deferred_inserts.take() else { return Ok(()) };
         for entries in sort_by_partition(entries).chunk_by(|a, b| a.partition == b.partition) {
             let partition = &mut self.partitions[usize::from(entries[0].partition)];
             partition.resize((partition.len + entries.len()).div_ceil(BUCKET_LOAD_BULK));
@@ -120,17 +123,17 @@ impl HashIndex {
     }
 
     /// Removes a slot. Does nothing if it is absent.
-    pub(crate) fn remove(&mut self, hash: u64, slot: Slot) {
-        self.partitions[usize::from(partition(hash))].remove(tag(hash), slot);
+    pub(crate) fn remove(&mut self, hash: u64, slot: StorageSlot) {
+        self.partitions[usize::from(partition_of(hash))].remove(tag_of(hash), slot);
     }
 }
 
 /// Selects the partition from the high bits of the hash. The tag uses the low bits.
-fn partition(hash: u64) -> u16 {
+fn partition_of(hash: u64) -> u16 {
     u16::try_from(hash >> (u64::BITS - PARTITIONS.ilog2())).unwrap_or(0)
 }
 
-fn tag(hash: u64) -> u16 {
+fn tag_of(hash: u64) -> u16 {
     u16::try_from(hash & 0xffff).unwrap_or(0)
 }
 
@@ -156,12 +159,14 @@ struct Partition {
 }
 
 impl Partition {
-    fn find(&self, tag: u16, mut is_match: impl FnMut(Slot) -> bool) -> Option<Slot> {
-        let mut bucket_index = self.home(tag);
+    fn find(&self, tag: u16, mut is_match: impl FnMut(StorageSlot) -> bool) -> Option<StorageSlot> {
+        let mut bucket_index = self.home_bucket(tag);
         for _ in 0..self.buckets.len() {
             let bucket = &self.buckets[bucket_index];
-            let found =
-                bucket.with_tag(tag).map(|position| bucket.slots[position]).find(|&slot| is_match(slot));
+            let found = bucket
+                .positions_with_tag(tag)
+                .map(|position| bucket.slots[position])
+                .find(|&slot| is_match(slot));
             if found.is_some() || bucket.overflow_count == 0 {
                 return found;
             }
@@ -170,7 +175,7 @@ impl Partition {
         None
     }
 
-    fn insert(&mut self, tag: u16, slot: Slot) {
+    fn insert(&mut self, tag: u16, slot: StorageSlot) {
         if self.len >= self.buckets.len() * BUCKET_LOAD_MAX {
             // Grow by a quarter.
             self.resize(self.buckets.len() + self.buckets.len() / 4 + 1);
@@ -179,16 +184,16 @@ impl Partition {
         self.put(tag, slot);
     }
 
-    fn remove(&mut self, tag: u16, slot: Slot) {
+    fn remove(&mut self, tag: u16, slot: StorageSlot) {
         let position_in =
-            |bucket: &Bucket| bucket.with_tag(tag).find(|&position| bucket.slots[position] == slot);
+            |bucket: &Bucket| bucket.positions_with_tag(tag).find(|&position| bucket.slots[position] == slot);
         let found = self
-            .starting_at(tag)
+            .probe_sequence(tag)
             .map(position_in)
             .enumerate()
             .find_map(|(distance, position)| Some((distance, position?)));
         let Some((distance, position)) = found else { return };
-        let (home, bucket_count) = (self.home(tag), self.buckets.len());
+        let (home, bucket_count) = (self.home_bucket(tag), self.buckets.len());
         for offset in 0..distance {
             self.buckets[(home + offset) % bucket_count].decrement_overflow();
         }
@@ -212,8 +217,8 @@ impl Partition {
 
     /// Stores an entry in the first bucket with space, starting at its home bucket. Such a bucket always
     /// exists, because the partition grows before it is full.
-    fn put(&mut self, tag: u16, slot: Slot) {
-        let mut bucket_index = self.home(tag);
+    fn put(&mut self, tag: u16, slot: StorageSlot) {
+        let mut bucket_index = self.home_bucket(tag);
         while !self.buckets[bucket_index].put(tag, slot) {
             bucket_index = self.next_bucket_index(bucket_index);
         }
@@ -224,13 +229,13 @@ impl Partition {
     }
 
     /// Iterates over all buckets, starting at the tag's home bucket and wrapping around.
-    fn starting_at(&self, tag: u16) -> impl Iterator<Item = &Bucket> {
-        let (before, from_home) = self.buckets.split_at(self.home(tag));
+    fn probe_sequence(&self, tag: u16) -> impl Iterator<Item = &Bucket> {
+        let (before, from_home) = self.buckets.split_at(self.home_bucket(tag));
         from_home.iter().chain(before)
     }
 
     /// Returns the index of the tag's home bucket, by scaling the tag to the bucket count.
-    fn home(&self, tag: u16) -> usize {
+    fn home_bucket(&self, tag: u16) -> usize {
         (usize::from(tag) * self.buckets.len()) >> 16
     }
 }
@@ -240,7 +245,7 @@ impl Partition {
 #[repr(align(64))]
 struct Bucket {
     tags: [u16; BUCKET_WIDTH],
-    slots: [Slot; BUCKET_WIDTH],
+    slots: [StorageSlot; BUCKET_WIDTH],
     len: u16,
     /// The number of entries that overflowed past this bucket. Once saturated, it never decreases.
     overflow_count: u16,
@@ -248,7 +253,7 @@ struct Bucket {
 
 impl Bucket {
     /// Iterates over the positions of the entries with this tag.
-    fn with_tag(&self, tag: u16) -> impl Iterator<Item = usize> + use<> {
+    fn positions_with_tag(&self, tag: u16) -> impl Iterator<Item = usize> + use<> {
         let match_mask = || {
             (0..BUCKET_WIDTH)
                 .fold(0_u32, |mask, position| mask | u32::from(self.tags[position] == tag) << position)
@@ -264,12 +269,12 @@ impl Bucket {
     }
 
     /// Returns whether an unsuccessful lookup or an insert continues to the next bucket.
-    fn spills(&self) -> bool {
+    fn continues_probe(&self) -> bool {
         (self.overflow_count > 0) | (usize::from(self.len) == BUCKET_WIDTH)
     }
 
     /// Adds an entry. If the bucket is full, counts an overflow and returns `false`.
-    fn put(&mut self, tag: u16, slot: Slot) -> bool {
+    fn put(&mut self, tag: u16, slot: StorageSlot) -> bool {
         let position = usize::from(self.len);
         if position == BUCKET_WIDTH {
             self.overflow_count = self.overflow_count.saturating_add(1);
@@ -298,11 +303,11 @@ mod tests {
     use super::*;
     use crate::state::hashing;
 
-    fn hash(slot: Slot) -> u64 {
-        hashing::of_random(u64::from(slot))
+    fn hash(slot: StorageSlot) -> u64 {
+        hashing::hash_random_bits(u64::from(slot))
     }
 
-    fn contains(index: &HashIndex, slot: Slot) -> bool {
+    fn contains(index: &HashIndex, slot: StorageSlot) -> bool {
         index.find(hash(slot), |other| other == slot).is_some()
     }
 
@@ -385,7 +390,7 @@ mod tests {
 
     #[test]
     fn every_hash_maps_to_a_partition() {
-        assert_eq!((partition(0), tag(0)), (0, 0));
-        assert_eq!((usize::from(partition(u64::MAX)), tag(u64::MAX)), (PARTITIONS - 1, u16::MAX));
+        assert_eq!((partition_of(0), tag_of(0)), (0, 0));
+        assert_eq!((usize::from(partition_of(u64::MAX)), tag_of(u64::MAX)), (PARTITIONS - 1, u16::MAX));
     }
 }

@@ -7,19 +7,19 @@ use siphasher::sip::SipHasher13;
 use super::digest::folded_multiply;
 
 /// Hashes a client-controlled string, such as a buyer or product id.
-pub(crate) fn of_text(secret: &[u8; 16], text: &str) -> u64 {
+pub(crate) fn hash_text(secret: &[u8; 16], text: &str) -> u64 {
     let mut hasher = SipHasher13::new_with_key(secret);
     hasher.write(text.as_bytes());
     hasher.finish()
 }
 
 /// Hashes an id's random bits. The gateway generates them, so they need mixing but no key.
-pub(crate) fn of_random(random: u64) -> u64 {
+pub(crate) fn hash_random_bits(random: u64) -> u64 {
     folded_multiply(random ^ 0x2d35_8dcc_aa6c_78a5, 0x9e37_79b9_7f4a_7c15)
 }
 
 /// Derives an index hash from `scope`, the keyed hash of an idempotency key with its caller and route.
-pub(crate) fn of_scope(scope: &[u8; 16]) -> u64 {
+pub(crate) fn hash_idempotency_scope(scope: &[u8; 16]) -> u64 {
     let [a, b, c, d, e, f, g, h, ..] = *scope;
-    of_random(u64::from_le_bytes([a, b, c, d, e, f, g, h]))
+    hash_random_bits(u64::from_le_bytes([a, b, c, d, e, f, g, h]))
 }

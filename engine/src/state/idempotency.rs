@@ -1,19 +1,19 @@
 //! Idempotency records: the result of each successful request that had an idempotency key. They refer to
-//! other records by [`Slot`], and are retained for one day by the replicated clock ([`LogTime`]).
+//! other records by [`StorageSlot`], and are retained for one day by the replicated clock ([`LogTime`]).
 
 use std::sync::Arc;
 
 use bincode::{Decode, Encode};
 
-use super::digest::{Kind, Mixer};
+use super::digest::{DigestKind, DigestMixer};
 use super::hash_index::{DuplicateKey, HashIndex};
-use super::pages::{Pages, PagesSnapshot};
+use super::paged_slab::{PagedSlab, SlabSnapshot};
 use super::queue::PagedQueue;
-use super::{NO_SLOT, Slot, hashing};
-use crate::types::limits::RETENTION;
-use crate::types::{Done, Fingerprint, LogTime};
+use super::{NO_SLOT, StorageSlot, hashing};
+use crate::types::limits::RECORD_RETENTION;
+use crate::types::{CommandSuccess, IdempotencyFingerprint, LogTime};
 
-/// The variant of a recorded [`Done`]. With the record's `subject`, it is enough to rebuild the response.
+/// The variant of a recorded [`CommandSuccess`]. With the record's `subject`, it is enough to rebuild the response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum ResultKind {
     Reserved,
@@ -21,8 +21,8 @@ pub(crate) enum ResultKind {
     Cancelled,
     CheckedOut,
     Confirmed,
-    Released,
-    ReleasedToExpired,
+    CheckoutAbandoned,
+    CheckoutAbandonedAndExpired,
     Refunded,
     /// The whole result is stored. Used for rare commands, such as operator commands and reservation edits.
     Stored,
@@ -40,8 +40,8 @@ impl ResultKind {
             ResultKind::Cancelled => 2,
             ResultKind::CheckedOut => 3,
             ResultKind::Confirmed => 4,
-            ResultKind::Released => 5,
-            ResultKind::ReleasedToExpired => 6,
+            ResultKind::CheckoutAbandoned => 5,
+            ResultKind::CheckoutAbandonedAndExpired => 6,
             ResultKind::Refunded => 7,
             ResultKind::Stored => 8,
             ResultKind::RefundStarted => 9,
@@ -49,55 +49,55 @@ impl ResultKind {
         }
     }
 
-    pub(crate) fn subject(self) -> Subject {
+    pub(crate) fn subject_kind(self) -> SubjectKind {
         match self {
-            ResultKind::Stored => Subject::Stored,
-            ResultKind::Refunded | ResultKind::RefundStarted => Subject::Refund,
-            _ => Subject::Reservation,
+            ResultKind::Stored => SubjectKind::StoredResult,
+            ResultKind::Refunded | ResultKind::RefundStarted => SubjectKind::Refund,
+            _ => SubjectKind::Reservation,
         }
     }
 }
 
 /// The kind of object that a record's `subject` slot refers to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Subject {
+pub(crate) enum SubjectKind {
     Reservation,
     Refund,
-    /// A whole [`Done`], kept in the [`IdempotencyStore`].
-    Stored,
+    /// A whole [`CommandSuccess`], kept in the [`IdempotencyStore`].
+    StoredResult,
 }
 
 /// A recorded result. The objects that it refers to are retained at least as long as the record.
 #[derive(Clone)]
 pub(crate) struct IdempotencyRecord {
-    pub(crate) key: Fingerprint,
+    pub(crate) key: IdempotencyFingerprint,
     pub(crate) created_at: LogTime,
     /// The slot of the reservation, refund or stored result. [`ResultKind::subject`] says which.
-    pub(crate) subject: Slot,
+    pub(crate) subject: StorageSlot,
     /// The buyer who sent the key, or [`NO_SLOT`] for an operator. Each buyer has a limited number of keys.
-    pub(crate) owner: Slot,
+    pub(crate) owner: StorageSlot,
     pub(crate) kind: ResultKind,
 }
 
 impl IdempotencyRecord {
     pub(crate) fn expires_at(&self) -> LogTime {
-        self.created_at.after(RETENTION)
+        self.created_at.after(RECORD_RETENTION)
     }
 
     pub(crate) fn digest(&self, subject_digest: u64, owner_hash: u64) -> u64 {
-        Mixer::new(Kind::Idempotency)
-            .id(self.key.scope)
-            .id(self.key.request)
-            .word(self.created_at.0)
-            .word(self.kind.hash_code())
-            .word(subject_digest)
-            .word(owner_hash)
+        DigestMixer::new(DigestKind::Idempotency)
+            .mix_id(self.key.scope_hash)
+            .mix_id(self.key.request_hash)
+            .mix_u64(self.created_at.0)
+            .mix_u64(self.kind.hash_code())
+            .mix_u64(subject_digest)
+            .mix_u64(owner_hash)
             .finish()
     }
 }
 
-pub(crate) fn digest_of_result(done: &Done) -> u64 {
-    Mixer::new(Kind::Text).encoded(done).finish()
+pub(crate) fn digest_of_result(done: &CommandSuccess) -> u64 {
+    DigestMixer::new(DigestKind::Text).mix_encoded(done).finish()
 }
 
 /// All idempotency records, oldest first.
@@ -105,23 +105,23 @@ pub(crate) fn digest_of_result(done: &Done) -> u64 {
 pub(crate) struct IdempotencyStore {
     records: PagedQueue<IdempotencyRecord>,
     index: HashIndex,
-    stored_results: Pages<Arc<Done>>,
+    stored_results: PagedSlab<Arc<CommandSuccess>>,
     operator_key_count: u32,
 }
 
 impl IdempotencyStore {
     pub(crate) fn find(&self, scope: &[u8; 16]) -> Option<&IdempotencyRecord> {
-        let is_match = |slot| self.records.get(slot).is_some_and(|record| record.key.scope == *scope);
-        self.records.get(self.index.find(hashing::of_scope(scope), is_match)?)
+        let is_match = |slot| self.records.get(slot).is_some_and(|record| record.key.scope_hash == *scope);
+        self.records.get(self.index.find(hashing::hash_idempotency_scope(scope), is_match)?)
     }
 
     pub(crate) fn prefetch<'a>(&self, scopes: impl Iterator<Item = &'a [u8; 16]>) {
-        self.index.prefetch(scopes.map(hashing::of_scope));
+        self.index.prefetch(scopes.map(hashing::hash_idempotency_scope));
     }
 
     /// Adds a record. Its idempotency key must be new, and it must not be older than any stored record.
     pub(crate) fn add(&mut self, record: IdempotencyRecord) {
-        let hash = hashing::of_scope(&record.key.scope);
+        let hash = hashing::hash_idempotency_scope(&record.key.scope_hash);
         self.operator_key_count += u32::from(record.owner == NO_SLOT);
         let slot = self.records.push(record);
         self.index.insert(hash, slot);
@@ -133,7 +133,7 @@ impl IdempotencyStore {
     }
 
     pub(crate) fn finish_bulk_insert(&mut self) -> Result<(), DuplicateKey> {
-        let scope = |slot| self.records.get(slot).map(|record| record.key.scope);
+        let scope = |slot| self.records.get(slot).map(|record| record.key.scope_hash);
         self.index.finish_bulk_insert(|a, b| scope(a) == scope(b))
     }
 
@@ -143,7 +143,7 @@ impl IdempotencyStore {
             return None;
         }
         let (slot, record) = self.records.pop()?;
-        self.index.remove(hashing::of_scope(&record.key.scope), slot);
+        self.index.remove(hashing::hash_idempotency_scope(&record.key.scope_hash), slot);
         self.operator_key_count -= u32::from(record.owner == NO_SLOT);
         Some(record)
     }
@@ -158,21 +158,21 @@ impl IdempotencyStore {
         Some(self.records.nth(self.records.len().checked_sub(1)?)?.created_at)
     }
 
-    pub(crate) fn at(&self, slot: Slot) -> &IdempotencyRecord {
+    pub(crate) fn at(&self, slot: StorageSlot) -> &IdempotencyRecord {
         self.records.get(slot).expect("a referenced slot is occupied")
     }
 
     /// Returns the slots of the matching records. Scans all records.
-    pub(crate) fn slots_where(&self, is_match: impl Fn(&IdempotencyRecord) -> bool) -> Vec<Slot> {
+    pub(crate) fn slots_where(&self, is_match: impl Fn(&IdempotencyRecord) -> bool) -> Vec<StorageSlot> {
         self.records.enumerate().filter(|(_, record)| is_match(record)).map(|(slot, _)| slot).collect()
     }
 
     /// Moves a record from one buyer to another.
-    pub(crate) fn set_owner(&mut self, slot: Slot, owner: Slot) {
+    pub(crate) fn set_owner(&mut self, slot: StorageSlot, owner: StorageSlot) {
         self.records.get_mut(slot).into_iter().for_each(|record| record.owner = owner);
     }
 
-    pub(crate) fn replace_result(&mut self, slot: Slot, done: Done) {
+    pub(crate) fn replace_result(&mut self, slot: StorageSlot, done: CommandSuccess) {
         *self.stored_results.at_mut(slot) = Arc::new(done);
     }
 
@@ -180,15 +180,15 @@ impl IdempotencyStore {
         self.operator_key_count
     }
 
-    pub(crate) fn store_result(&mut self, done: Done) -> Slot {
+    pub(crate) fn store_result(&mut self, done: CommandSuccess) -> StorageSlot {
         self.stored_results.insert(Arc::new(done))
     }
 
-    pub(crate) fn stored_result(&self, slot: Slot) -> Option<&Done> {
+    pub(crate) fn stored_result(&self, slot: StorageSlot) -> Option<&CommandSuccess> {
         self.stored_results.get(slot).map(|done| &**done)
     }
 
-    pub(crate) fn remove_result(&mut self, slot: Slot) -> Option<Arc<Done>> {
+    pub(crate) fn remove_result(&mut self, slot: StorageSlot) -> Option<Arc<CommandSuccess>> {
         self.stored_results.remove(slot)
     }
 
@@ -200,7 +200,7 @@ impl IdempotencyStore {
         self.stored_results.len()
     }
 
-    pub(crate) fn snapshot(&self) -> (PagesSnapshot<IdempotencyRecord>, PagesSnapshot<Arc<Done>>) {
+    pub(crate) fn snapshot(&self) -> (SlabSnapshot<IdempotencyRecord>, SlabSnapshot<Arc<CommandSuccess>>) {
         (self.records.snapshot(), self.stored_results.snapshot())
     }
 }

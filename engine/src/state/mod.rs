@@ -4,15 +4,12 @@
 //! differ between replicas, so no observable behaviour depends on them. Indexes, timers and buyer counters
 //! are derived from the records and are not part of snapshots. All structures grow incrementally.
 
-pub(crate) mod access;
-pub(crate) mod access_list;
 pub(crate) mod annotations;
 pub(crate) mod archive;
 pub(crate) mod archived_order;
 pub(crate) mod buyer;
 pub(crate) mod chunked_vec;
 pub(crate) mod digest;
-pub(crate) mod directory;
 pub(crate) mod erasures;
 pub(crate) mod hash_index;
 pub(crate) mod hashing;
@@ -21,7 +18,8 @@ pub(crate) mod lane;
 pub(crate) mod order;
 pub(crate) mod outbox;
 pub(crate) mod page;
-pub(crate) mod pages;
+pub(crate) mod page_directory;
+pub(crate) mod paged_slab;
 pub(crate) mod pending_tasks;
 pub(crate) mod product;
 pub(crate) mod provider_events;
@@ -34,12 +32,14 @@ pub(crate) mod stats;
 pub(crate) mod stock;
 pub(crate) mod timers;
 pub(crate) mod usage;
-pub(crate) mod waiting;
+pub(crate) mod waiters;
+pub(crate) mod waiting_list;
+pub(crate) mod waiting_lists;
 
-/// A record's index in its [`pages::Pages`].
-pub(crate) type Slot = u32;
+/// A record's index in its [`paged_slab::Pages`].
+pub(crate) type StorageSlot = u32;
 
-pub(crate) const NO_SLOT: Slot = Slot::MAX;
+pub(crate) const NO_SLOT: StorageSlot = StorageSlot::MAX;
 
 /// A broken invariant. The caller leaves the stock unchanged and freezes the product, which stops its sale.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

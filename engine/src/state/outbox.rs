@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use bincode::{Decode, Encode};
 
-use super::digest::{DigestSum, Kind, Mixer};
+use super::digest::{DigestKind, DigestMixer, DigestSum};
 use crate::codec;
 use crate::types::limits::OUTBOX_BYTES_MAX;
 use crate::types::{ConsumerName, Event};
@@ -23,31 +23,33 @@ const LAST_EVENT_BYTES: usize = 1 << 10;
 
 /// A run of consecutive encoded events.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct Page {
+pub(crate) struct OutboxPage {
     first_sequence: u64,
     /// The end offset of each event in `bytes`.
-    ends: Vec<u32>,
-    bytes: Vec<u8>,
+    end_offsets: Vec<u32>,
+    encoded_events: Vec<u8>,
 }
 
-impl Page {
-    fn new(first_sequence: u64) -> Page {
-        Page {
+impl OutboxPage {
+    fn new(first_sequence: u64) -> OutboxPage {
+        OutboxPage {
             first_sequence,
-            ends: Vec::with_capacity(PAGE_BYTES / 128),
-            bytes: Vec::with_capacity(PAGE_BYTES),
+            end_offsets: Vec::with_capacity(PAGE_BYTES / 128),
+            encoded_events: Vec::with_capacity(PAGE_BYTES),
         }
     }
 
     /// Returns the sequence number after the last event.
     fn end_sequence(&self) -> u64 {
-        self.first_sequence.saturating_add(self.ends.len() as u64)
+        self.first_sequence.saturating_add(self.end_offsets.len() as u64)
     }
 
     /// Iterates over the events as (sequence number, bytes). Out-of-range offsets yield empty slices.
     fn events(&self) -> impl Iterator<Item = (u64, &[u8])> {
-        let starts = std::iter::once(0).chain(self.ends.iter().copied());
-        let spans = starts.zip(&self.ends).map(|(start, &end)| self.bytes.get(start as usize..end as usize));
+        let starts = std::iter::once(0).chain(self.end_offsets.iter().copied());
+        let spans = starts
+            .zip(&self.end_offsets)
+            .map(|(start, &end)| self.encoded_events.get(start as usize..end as usize));
         (self.first_sequence..).zip(spans.map(Option::unwrap_or_default))
     }
 
@@ -59,18 +61,19 @@ impl Page {
 
     /// Decodes the events. Returns `None` unless they are consecutive, as [`Outbox::append`] writes them.
     pub(crate) fn decode(&self) -> Option<Vec<Event>> {
-        let fits = self.first_sequence.checked_add(self.ends.len() as u64).is_some();
-        let is_complete = fits && self.ends.last().is_some_and(|&last| last as usize == self.bytes.len());
+        let fits = self.first_sequence.checked_add(self.end_offsets.len() as u64).is_some();
+        let is_complete =
+            fits && self.end_offsets.last().is_some_and(|&last| last as usize == self.encoded_events.len());
         let decode =
             |(sequence, bytes)| codec::decode(bytes).ok().filter(|event: &Event| event.sequence == sequence);
-        (is_complete && self.ends.is_sorted()).then(|| self.events().map(decode).collect())?
+        (is_complete && self.end_offsets.is_sorted()).then(|| self.events().map(decode).collect())?
     }
 }
 
 /// A page with its contribution to the state hash.
 #[derive(Clone, Debug)]
 struct HashedPage {
-    page: Arc<Page>,
+    page: Arc<OutboxPage>,
     digest: u64,
 }
 
@@ -88,7 +91,7 @@ pub(crate) struct Outbox {
 pub(crate) struct JournalState {
     /// The event sequence number at which journaling started. The shard has had a consumer ever since, so
     /// every later event was written to the journal.
-    pub(crate) start: u64,
+    pub(crate) start_sequence: u64,
     /// How often each consumer's cursor was moved by a replay.
     pub(crate) replay_counts: BTreeMap<ConsumerName, u32>,
 }
@@ -97,7 +100,11 @@ impl JournalState {
     /// Returns the contribution to the state hash. It is 0 for the default value, so that states from earlier
     /// releases keep their hash.
     pub(crate) fn digest(&self) -> u64 {
-        if *self == JournalState::default() { 0 } else { Mixer::new(Kind::Journal).encoded(self).finish() }
+        if *self == JournalState::default() {
+            0
+        } else {
+            DigestMixer::new(DigestKind::Journal).mix_encoded(self).finish()
+        }
     }
 }
 
@@ -131,7 +138,7 @@ impl Outbox {
         }
     }
 
-    pub(crate) fn pages(&self) -> impl Iterator<Item = &Arc<Page>> {
+    pub(crate) fn pages(&self) -> impl Iterator<Item = &Arc<OutboxPage>> {
         self.pages.iter().map(|entry| &entry.page)
     }
 
@@ -152,18 +159,18 @@ impl Outbox {
     }
 
     pub(crate) fn append(&mut self, event: &Event, state_hash: &mut DigestSum) {
-        let is_full = |entry: &HashedPage| entry.page.bytes.len() > PAGE_BYTES - LAST_EVENT_BYTES;
+        let is_full = |entry: &HashedPage| entry.page.encoded_events.len() > PAGE_BYTES - LAST_EVENT_BYTES;
         if self.pages.back().is_none_or(is_full) {
-            self.pages.push_back(HashedPage { page: Arc::new(Page::new(event.sequence)), digest: 0 });
+            self.pages.push_back(HashedPage { page: Arc::new(OutboxPage::new(event.sequence)), digest: 0 });
         }
         let Some(HashedPage { page, digest }) = self.pages.back_mut() else { return };
         let page = Arc::make_mut(page);
-        let start = page.bytes.len();
-        page.bytes.push(codec::FORMAT);
-        codec::encode_into(event, &mut page.bytes);
-        page.ends.push(u32::try_from(page.bytes.len()).unwrap_or(u32::MAX));
-        self.total_bytes += page.bytes.len() - start;
-        let event_digest = digest_of_event(event.sequence, &page.bytes[start..]);
+        let start = page.encoded_events.len();
+        page.encoded_events.push(codec::FORMAT_VERSION);
+        codec::encode_into(event, &mut page.encoded_events);
+        page.end_offsets.push(u32::try_from(page.encoded_events.len()).unwrap_or(u32::MAX));
+        self.total_bytes += page.encoded_events.len() - start;
+        let event_digest = digest_of_event(event.sequence, &page.encoded_events[start..]);
         *digest = digest.wrapping_add(event_digest);
         state_hash.add(event_digest);
         while self.total_bytes > OUTBOX_BYTES_MAX && self.pages.len() > 1 {
@@ -172,14 +179,14 @@ impl Outbox {
     }
 
     /// Appends a page from a snapshot. Returns the digest to add to the state hash.
-    pub(crate) fn restore_page(&mut self, page: Page) -> u64 {
-        self.total_bytes += page.bytes.len();
+    pub(crate) fn restore_page(&mut self, page: OutboxPage) -> u64 {
+        self.total_bytes += page.encoded_events.len();
         let digest = page.digest();
         self.pages.push_back(HashedPage { page: Arc::new(page), digest });
         digest
     }
 
-    pub(crate) fn can_append_page(&self, page: &Page) -> bool {
+    pub(crate) fn can_append_page(&self, page: &OutboxPage) -> bool {
         self.pages.back().is_none_or(|last| last.page.end_sequence() == page.first_sequence)
     }
 
@@ -204,16 +211,16 @@ impl Outbox {
 
     fn drop_oldest_page(&mut self, state_hash: &mut DigestSum) {
         let Some(HashedPage { page, digest }) = self.pages.pop_front() else { return };
-        self.total_bytes -= page.bytes.len();
+        self.total_bytes -= page.encoded_events.len();
         state_hash.subtract(digest);
     }
 }
 
 fn digest_of_event(sequence: u64, bytes: &[u8]) -> u64 {
-    Mixer::new(Kind::Outbox).word(sequence).bytes(bytes).finish()
+    DigestMixer::new(DigestKind::Outbox).mix_u64(sequence).mix_bytes(bytes).finish()
 }
 
 /// Returns a consumer's contribution to the state hash.
 pub(crate) fn digest_of_consumer(consumer: &ConsumerName, sequence: u64) -> u64 {
-    Mixer::new(Kind::Consumer).text(Some(consumer)).word(sequence).finish()
+    DigestMixer::new(DigestKind::Consumer).mix_text(Some(consumer)).mix_u64(sequence).finish()
 }

@@ -1,6 +1,6 @@
 //! A page of records: the unit of copy-on-write.
 
-use super::Slot;
+use super::StorageSlot;
 
 /// Records per page, one for each bit of the occupancy mask. Larger pages make snapshots cheaper, and smaller
 /// pages make copy-on-write cheaper.
@@ -47,7 +47,7 @@ impl<T> Page<T> {
         self.occupied_mask
     }
 
-    pub(crate) fn enumerate(&self) -> impl Iterator<Item = (Slot, &T)> {
+    pub(crate) fn enumerate(&self) -> impl Iterator<Item = (StorageSlot, &T)> {
         (0..).zip(&self.records).filter_map(|(offset, record)| Some((offset, record.as_ref()?)))
     }
 
@@ -58,7 +58,7 @@ impl<T> Page<T> {
 }
 
 /// Splits a record's index into its page number and its offset within that page.
-pub(crate) fn locate(slot: Slot) -> (usize, usize) {
+pub(crate) fn page_and_offset(slot: StorageSlot) -> (usize, usize) {
     let slot = slot as usize;
     (slot / PAGE_LEN, slot % PAGE_LEN)
 }

@@ -4,22 +4,22 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-use super::Slot;
+use super::StorageSlot;
 use crate::types::{LogTime, ReservationId};
 
 #[derive(Default)]
 pub(crate) struct PendingTaskIndex {
     /// Reservations with at least one open payment attempt.
     sagas: BTreeSet<ReservationId>,
-    /// The [`Slot`]s of the open refunds, by reservation. A refund can outlive its reservation.
-    refunds: BTreeMap<ReservationId, BTreeSet<Slot>>,
+    /// The [`StorageSlot`]s of the open refunds, by reservation. A refund can outlive its reservation.
+    refunds: BTreeMap<ReservationId, BTreeSet<StorageSlot>>,
     /// The orders whose payment must be read from the provider. They can outlive their reservation too.
-    syncs: BTreeMap<ReservationId, BTreeSet<Slot>>,
+    syncs: BTreeMap<ReservationId, BTreeSet<StorageSlot>>,
     /// When to stop polling each succeeded refund, which could still fail at the buyer's bank. Entries may be
     /// stale, so callers must check the record.
-    expiries: BTreeSet<(LogTime, ReservationId)>,
+    refund_poll_expiries: BTreeSet<(LogTime, ReservationId)>,
     /// Reservations that changed since the last [`PendingTaskIndex::take_changed`].
-    changed: BTreeSet<ReservationId>,
+    changed_reservations: BTreeSet<ReservationId>,
 }
 
 impl PendingTaskIndex {
@@ -29,42 +29,42 @@ impl PendingTaskIndex {
         } else {
             self.sagas.remove(&reservation);
         }
-        self.changed.insert(reservation);
+        self.changed_reservations.insert(reservation);
     }
 
-    pub(crate) fn update_refund(&mut self, reservation: ReservationId, refund: Slot, is_open: bool) {
+    pub(crate) fn update_refund(&mut self, reservation: ReservationId, refund: StorageSlot, is_open: bool) {
         set_membership(&mut self.refunds, reservation, refund, is_open);
-        self.changed.insert(reservation);
+        self.changed_reservations.insert(reservation);
     }
 
-    pub(crate) fn update_sync(&mut self, reservation: ReservationId, order: Slot, is_pending: bool) {
+    pub(crate) fn update_sync(&mut self, reservation: ReservationId, order: StorageSlot, is_pending: bool) {
         set_membership(&mut self.syncs, reservation, order, is_pending);
-        self.changed.insert(reservation);
+        self.changed_reservations.insert(reservation);
     }
 
     /// Iterates over the reservation's orders whose payment must be read from the provider.
-    pub(crate) fn syncs(&self, reservation: ReservationId) -> impl Iterator<Item = Slot> {
+    pub(crate) fn orders_to_sync(&self, reservation: ReservationId) -> impl Iterator<Item = StorageSlot> {
         self.syncs.get(&reservation).into_iter().flatten().copied()
     }
 
     /// Records that polling of a succeeded refund of `reservation` ends at `expires_at`.
-    pub(crate) fn add_expiry(&mut self, reservation: ReservationId, expires_at: LogTime) {
-        self.expiries.insert((expires_at, reservation));
+    pub(crate) fn add_refund_poll_expiry(&mut self, reservation: ReservationId, expires_at: LogTime) {
+        self.refund_poll_expiries.insert((expires_at, reservation));
     }
 
-    pub(crate) fn expiries(&self) -> impl Iterator<Item = LogTime> {
-        self.expiries.iter().map(|&(expires_at, _)| expires_at)
+    pub(crate) fn refund_poll_expiries(&self) -> impl Iterator<Item = LogTime> {
+        self.refund_poll_expiries.iter().map(|&(expires_at, _)| expires_at)
     }
 
     /// Removes the earliest expiry due by `now`, marks its reservation as changed, and returns it.
     pub(crate) fn pop_expired(&mut self, now: LogTime) -> Option<ReservationId> {
-        self.expiries.first().filter(|(expires_at, _)| *expires_at <= now)?;
-        let (_, reservation) = self.expiries.pop_first()?;
-        self.changed.insert(reservation);
+        self.refund_poll_expiries.first().filter(|(expires_at, _)| *expires_at <= now)?;
+        let (_, reservation) = self.refund_poll_expiries.pop_first()?;
+        self.changed_reservations.insert(reservation);
         Some(reservation)
     }
 
-    pub(crate) fn refunds(&self, reservation: ReservationId) -> impl Iterator<Item = Slot> {
+    pub(crate) fn open_refunds(&self, reservation: ReservationId) -> impl Iterator<Item = StorageSlot> {
         self.refunds.get(&reservation).into_iter().flatten().copied()
     }
 
@@ -88,15 +88,15 @@ impl PendingTaskIndex {
 
     /// Returns the reservations that changed since the last call.
     pub(crate) fn take_changed(&mut self) -> BTreeSet<ReservationId> {
-        std::mem::take(&mut self.changed)
+        std::mem::take(&mut self.changed_reservations)
     }
 }
 
 /// Adds `slot` to the reservation's set or removes it. Empty sets are dropped.
 fn set_membership(
-    sets: &mut BTreeMap<ReservationId, BTreeSet<Slot>>,
+    sets: &mut BTreeMap<ReservationId, BTreeSet<StorageSlot>>,
     reservation: ReservationId,
-    slot: Slot,
+    slot: StorageSlot,
     is_member: bool,
 ) {
     let slots = sets.entry(reservation).or_default();
@@ -130,7 +130,7 @@ mod tests {
         index.update_saga(id(2), false);
         index.update_refund(id(4), 7, false);
         assert_eq!(index.open_reservations(None).collect::<Vec<_>>(), [2, 3].map(id));
-        assert!(index.refunds(id(2)).eq([7]) && index.refunds(id(4)).next().is_none());
+        assert!(index.open_refunds(id(2)).eq([7]) && index.open_refunds(id(4)).next().is_none());
     }
 
     #[test]
@@ -138,7 +138,7 @@ mod tests {
         let mut index = PendingTaskIndex::default();
         [(1, 20), (2, 10), (1, 20)]
             .into_iter()
-            .for_each(|(number, expires_at)| index.add_expiry(id(number), LogTime(expires_at)));
+            .for_each(|(number, expires_at)| index.add_refund_poll_expiry(id(number), LogTime(expires_at)));
         assert_eq!(index.pop_expired(LogTime(9)), None);
         assert_eq!(index.pop_expired(LogTime(20)), Some(id(2)));
         assert_eq!(index.pop_expired(LogTime(20)), Some(id(1)));

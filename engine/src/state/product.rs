@@ -1,25 +1,25 @@
-//! Product records, addressed by [`Slot`], with their indexes and the timers that open and close sales.
+//! Product records, addressed by [`StorageSlot`], with their indexes and the timers that open and close sales.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::digest::{DigestSum, Kind, Mixer};
+use super::digest::{DigestKind, DigestMixer, DigestSum};
 use super::hash_index::HashIndex;
 use super::lane::Lane;
-use super::pages::{Pages, PagesSnapshot};
-use super::stock::{self, Pool};
-use super::{InvariantViolation, Slot, hashing};
+use super::paged_slab::{PagedSlab, SlabSnapshot};
+use super::stock::{self, StockCounter};
+use super::{InvariantViolation, StorageSlot, hashing};
 use crate::codec::Extension;
-use crate::lanes::whole_product;
+use crate::lanes::whole_product_view;
 use crate::types::view::ProductView;
 use crate::types::{
-    ConflictState, Details, GroupId, LogTime, ProductId, ProductStatus, Refusal, SaleTerms, Stock,
+    ConflictState, GroupId, LogTime, ProductDetails, ProductId, ProductStatus, Refusal, SaleTerms, Stock,
 };
 
 #[derive(Clone)]
 pub(crate) struct Product {
     pub(crate) id: ProductId,
     pub(crate) terms: SaleTerms,
-    pub(crate) details: Extension<Details>,
+    pub(crate) details: Extension<ProductDetails>,
     pub(crate) revision: u64,
     pub(crate) stock: Stock,
     pub(crate) created_at: LogTime,
@@ -33,7 +33,7 @@ pub(crate) struct Product {
     /// The local number of the product's group (the products whose ids share the part before the first dot).
     pub(crate) group: u32,
     /// The keyed hash of the id.
-    pub(crate) hash: u64,
+    pub(crate) id_hash: u64,
     /// The cached digest of the id, sale terms and details, which rarely change.
     pub(crate) catalog_digest: u64,
     /// Set if the stock is split across shards. A lane is one shard's share. Boxed because it is rare.
@@ -53,7 +53,7 @@ pub(crate) struct ChangeTracking {
     is_unreported: bool,
     /// Whether the product's group has or had a queue, a draw (lottery) or a waitlist. If not, reservations
     /// skip the checks for those features.
-    pub(crate) is_watched: bool,
+    pub(crate) has_waiting_lists: bool,
 }
 
 impl Product {
@@ -73,7 +73,7 @@ impl Product {
             archived: false,
             archived_at: None,
             group: 0,
-            hash: 0,
+            id_hash: 0,
             tracking: ChangeTracking::default(),
         }
     }
@@ -83,19 +83,19 @@ impl Product {
         self.lane.as_ref().map_or(0, |lane| lane.index)
     }
 
-    pub(crate) fn with_details(self, details: Details) -> Product {
+    pub(crate) fn with_details(self, details: ProductDetails) -> Product {
         let details = Extension(details);
         Product { catalog_digest: digest_of_catalog_data(&self.id, &self.terms, &details), details, ..self }
     }
 
-    pub(crate) fn revise(&mut self, terms: SaleTerms, details: Details) {
+    pub(crate) fn revise(&mut self, terms: SaleTerms, details: ProductDetails) {
         self.details = Extension(details);
         self.catalog_digest = digest_of_catalog_data(&self.id, &terms, &self.details);
         self.terms = terms;
         self.revision += 1;
     }
 
-    /// Replaces the stock counters. Keeps the version, which [`Products::change`] has already incremented.
+    /// Replaces the stock counters. Keeps the version, which [`Products::mark_changed_mut`] has already incremented.
     pub(crate) fn set_stock(&mut self, stock: Stock) {
         if let Some(lane) = &mut self.lane
             && stock.available > self.stock.available
@@ -125,13 +125,13 @@ impl Product {
 
     /// Returns whether the product was archived at or before `archived_by`, has no held units and is not
     /// frozen.
-    pub(crate) fn is_finished(&self, archived_by: LogTime) -> bool {
+    pub(crate) fn is_sale_finished(&self, archived_by: LogTime) -> bool {
         self.archived_at.is_some_and(|time| time <= archived_by) && self.stock.held == 0 && !self.frozen
     }
 
     /// Returns the refusal for a command that the product's payment mode does not support.
     pub(crate) fn payment_mode_mismatch(&self, now: LogTime) -> Refusal {
-        Refusal::Conflict(ConflictState::PaymentModeMismatch(self.status(now), self.terms.payment))
+        Refusal::Conflict(ConflictState::PaymentModeMismatch(self.status(now), self.terms.payment_mode))
     }
 
     pub(crate) fn view(&self, now: LogTime) -> ProductView {
@@ -148,8 +148,8 @@ impl Product {
     }
 
     /// Like [`Product::view`], but in lane 0 it includes the other lanes as they were last reported.
-    pub(crate) fn whole_view(&self, now: LogTime) -> ProductView {
-        whole_product(self.view(now), self.lane.iter().flat_map(|lane| &lane.reports).copied())
+    pub(crate) fn view_across_lanes(&self, now: LogTime) -> ProductView {
+        whole_product_view(self.view(now), self.lane.iter().flat_map(|lane| &lane.usage_reports).copied())
     }
 
     pub(crate) fn digest(&self) -> u64 {
@@ -166,36 +166,40 @@ impl Product {
             self.created_at.0,
             flags,
         ];
-        let mix = numbers.into_iter().fold(Mixer::new(Kind::Product), Mixer::word);
-        let mix = self.archived_at.map_or(mix, |time| mix.word(time.0));
-        self.lane.as_ref().map_or(mix, |lane| lane.digest(mix)).finish()
+        let mixer = numbers.into_iter().fold(DigestMixer::new(DigestKind::Product), DigestMixer::mix_u64);
+        let mixer = self.archived_at.map_or(mixer, |time| mixer.mix_u64(time.0));
+        self.lane.as_ref().map_or(mixer, |lane| lane.mix_into(mixer)).finish()
     }
 }
 
-pub(crate) fn digest_of_catalog_data(id: &ProductId, terms: &SaleTerms, details: &Extension<Details>) -> u64 {
-    Mixer::new(Kind::Text).text(Some(id)).encoded(&(terms, details)).finish()
+pub(crate) fn digest_of_catalog_data(
+    id: &ProductId,
+    terms: &SaleTerms,
+    details: &Extension<ProductDetails>,
+) -> u64 {
+    DigestMixer::new(DigestKind::Text).mix_text(Some(id)).mix_encoded(&(terms, details)).finish()
 }
 
 /// All products of a shard. They are never removed, so slots are in creation order.
 #[derive(Default)]
 pub(crate) struct Products {
-    pages: Pages<Product>,
+    pages: PagedSlab<Product>,
     index: HashIndex,
-    by_id: BTreeMap<ProductId, Slot>,
+    by_id: BTreeMap<ProductId, StorageSlot>,
     /// Each group's number and oldest product.
-    groups: BTreeMap<String, (u32, Slot)>,
+    groups: BTreeMap<String, (u32, StorageSlot)>,
     sale_timers: BTreeSet<(LogTime, ProductId)>,
     /// The products that changed since the last [`Products::flush_digests`].
-    dirty: Vec<Slot>,
+    dirty_slots: Vec<StorageSlot>,
     /// The products that changed since the last [`Products::take_changed`].
-    unreported: Vec<Slot>,
+    unreported_slots: Vec<StorageSlot>,
     /// The groups that have or had a queue, draw or waitlist.
-    watched_groups: BTreeSet<u32>,
+    groups_with_waiting_lists: BTreeSet<u32>,
     groups_with_lanes: BTreeSet<u32>,
-    /// The changed products of `watched_groups`. Their queue, draw or waitlist must be checked for new work.
-    touched: Vec<Slot>,
+    /// The changed products of `groups_with_waiting_lists`. Their queue, draw or waitlist must be checked for new work.
+    waiting_list_recheck_slots: Vec<StorageSlot>,
     /// The product that changed last. During a flash sale, most lookups are for this product.
-    last_changed: Option<Slot>,
+    last_changed: Option<StorageSlot>,
 }
 
 impl Products {
@@ -204,37 +208,37 @@ impl Products {
     }
 
     /// Finds a product by id. Skips hashing and lookup for the product that changed last.
-    pub(crate) fn find(&self, secret: &[u8; 16], id: &str) -> Option<Slot> {
+    pub(crate) fn find(&self, secret: &[u8; 16], id: &str) -> Option<StorageSlot> {
         let is_match = |slot| &*self.pages.at(slot).id == id;
         self.last_changed
             .filter(|&slot| is_match(slot))
-            .or_else(|| self.index.find(hashing::of_text(secret, id), is_match))
+            .or_else(|| self.index.find(hashing::hash_text(secret, id), is_match))
     }
 
-    pub(crate) fn at(&self, slot: Slot) -> &Product {
+    pub(crate) fn at(&self, slot: StorageSlot) -> &Product {
         self.pages.at(slot)
     }
 
     /// Returns a product for writing, increments its stock version and marks it as changed.
-    pub(crate) fn change(&mut self, slot: Slot) -> &mut Product {
+    pub(crate) fn mark_changed_mut(&mut self, slot: StorageSlot) -> &mut Product {
         self.last_changed = Some(slot);
         let product = self.pages.at_mut(slot);
         product.stock.version = product.stock.version.saturating_add(1);
         if !std::mem::replace(&mut product.tracking.is_dirty, true) {
-            self.dirty.push(slot);
+            self.dirty_slots.push(slot);
         }
         if !std::mem::replace(&mut product.tracking.is_unreported, true) {
-            self.unreported.push(slot);
+            self.unreported_slots.push(slot);
         }
-        if product.tracking.is_watched {
-            self.touched.push(slot);
+        if product.tracking.has_waiting_lists {
+            self.waiting_list_recheck_slots.push(slot);
         }
         product
     }
 
-    /// Like [`Products::change`], for a change that the product's other lanes must copy.
-    pub(crate) fn edit(&mut self, slot: Slot) -> &mut Product {
-        let product = self.change(slot);
+    /// Like [`Products::mark_changed_mut`], for a change that the product's other lanes must copy.
+    pub(crate) fn mark_edited_mut(&mut self, slot: StorageSlot) -> &mut Product {
+        let product = self.mark_changed_mut(slot);
         if let Some(lane) = &mut product.lane {
             lane.terms_version = lane.terms_version.saturating_add(1);
         }
@@ -242,10 +246,10 @@ impl Products {
     }
 
     /// Returns a product for a change that clients do not see, so that it keeps its stock version.
-    pub(crate) fn change_silently(&mut self, slot: Slot) -> &mut Product {
+    pub(crate) fn mark_dirty_mut(&mut self, slot: StorageSlot) -> &mut Product {
         let product = self.pages.at_mut(slot);
         if !std::mem::replace(&mut product.tracking.is_dirty, true) {
-            self.dirty.push(slot);
+            self.dirty_slots.push(slot);
         }
         product
     }
@@ -253,60 +257,60 @@ impl Products {
     /// Moves units between available, held and sold. On an error, the product is unchanged.
     pub(crate) fn move_units(
         &mut self,
-        slot: Slot,
-        from: Pool,
-        to: Pool,
+        slot: StorageSlot,
+        from: StockCounter,
+        to: StockCounter,
         units: u32,
     ) -> Result<(), InvariantViolation> {
         let mut stock = self.at(slot).stock;
         stock::move_units(&mut stock, from, to, units)?;
-        self.change(slot).set_stock(stock);
+        self.mark_changed_mut(slot).set_stock(stock);
         Ok(())
     }
 
     /// Adds a product. Its id must be unused.
-    pub(crate) fn add(&mut self, secret: &[u8; 16], mut product: Product) -> Slot {
-        product.hash = hashing::of_text(secret, &product.id);
-        product.group = self.group_number(product.id.group());
-        let is_watched = self.watched_groups.contains(&product.group);
+    pub(crate) fn add(&mut self, secret: &[u8; 16], mut product: Product) -> StorageSlot {
+        product.id_hash = hashing::hash_text(secret, &product.id);
+        product.group = self.find_or_add_group(product.id.group());
+        let has_waiting_lists = self.groups_with_waiting_lists.contains(&product.group);
         product.tracking =
-            ChangeTracking { is_dirty: true, is_unreported: true, flushed_digest: 0, is_watched };
-        let (id, hash) = (product.id.clone(), product.hash);
+            ChangeTracking { is_dirty: true, is_unreported: true, flushed_digest: 0, has_waiting_lists };
+        let (id, hash) = (product.id.clone(), product.id_hash);
         let slot = self.pages.insert(product);
         self.index.insert(hash, slot);
         self.by_id.insert(id, slot);
-        self.dirty.push(slot);
-        self.unreported.push(slot);
-        self.touched.extend(is_watched.then_some(slot));
+        self.dirty_slots.push(slot);
+        self.unreported_slots.push(slot);
+        self.waiting_list_recheck_slots.extend(has_waiting_lists.then_some(slot));
         slot
     }
 
-    /// Watches the group of the product in `slot`. [`Products::pop_touched`] then returns each of the group's
+    /// Watches the group of the product in `slot`. [`Products::pop_waiting_list_recheck`] then returns each of the group's
     /// products once, and again after every change to it.
-    pub(crate) fn watch_group(&mut self, slot: Slot) {
-        if self.watched_groups.insert(self.at(slot).group) {
-            for member in self.group_members(slot) {
-                self.pages.at_mut(member).tracking.is_watched = true;
-                self.touched.push(member);
+    pub(crate) fn enable_waiting_list_checks(&mut self, slot: StorageSlot) {
+        if self.groups_with_waiting_lists.insert(self.at(slot).group) {
+            for member in self.same_group_slots(slot) {
+                self.pages.at_mut(member).tracking.has_waiting_lists = true;
+                self.waiting_list_recheck_slots.push(member);
             }
         }
     }
 
-    pub(crate) fn pop_touched(&mut self) -> Option<Slot> {
-        self.touched.pop()
+    pub(crate) fn pop_waiting_list_recheck(&mut self) -> Option<StorageSlot> {
+        self.waiting_list_recheck_slots.pop()
     }
 
     /// Records `now` as the time of archiving, if the product is archived and has no such time yet. Clients
     /// see no change.
-    pub(crate) fn date_archiving(&mut self, slot: Slot, now: LogTime) {
+    pub(crate) fn record_archive_time(&mut self, slot: StorageSlot, now: LogTime) {
         if self.at(slot).archived {
-            self.change_silently(slot).archived_at.get_or_insert(now);
+            self.mark_dirty_mut(slot).archived_at.get_or_insert(now);
         }
     }
 
-    pub(crate) fn set_lane(&mut self, slot: Slot, lane: Lane) {
+    pub(crate) fn set_lane(&mut self, slot: StorageSlot, lane: Lane) {
         self.groups_with_lanes.insert(self.at(slot).group);
-        self.change_silently(slot).lane = Some(Box::new(lane));
+        self.mark_dirty_mut(slot).lane = Some(Box::new(lane));
     }
 
     pub(crate) fn has_lanes(&self) -> bool {
@@ -314,12 +318,12 @@ impl Products {
     }
 
     /// Returns whether any product of the group of `slot` has lanes.
-    pub(crate) fn has_lanes_in_group_of(&self, slot: Slot) -> bool {
+    pub(crate) fn has_lanes_in_group_of(&self, slot: StorageSlot) -> bool {
         self.groups_with_lanes.contains(&self.at(slot).group)
     }
 
     /// Sets timers for the product's future opening and closing times.
-    pub(crate) fn schedule(&mut self, slot: Slot, now: LogTime) {
+    pub(crate) fn set_sale_timers(&mut self, slot: StorageSlot, now: LogTime) {
         let product = self.pages.at(slot);
         if product.archived {
             return;
@@ -329,8 +333,8 @@ impl Products {
         }
     }
 
-    /// Removes the timers set by [`Products::schedule`].
-    pub(crate) fn unschedule(&mut self, slot: Slot) {
+    /// Removes the timers set by [`Products::set_sale_timers`].
+    pub(crate) fn clear_sale_timers(&mut self, slot: StorageSlot) {
         let product = self.pages.at(slot);
         for time in open_and_close_times(&product.terms) {
             self.sale_timers.remove(&(time, product.id.clone()));
@@ -348,7 +352,7 @@ impl Products {
     }
 
     /// Removes the earliest opening or closing timer if its time equals `due_at`, and returns its product.
-    pub(crate) fn pop_sale_timer(&mut self, due_at: LogTime) -> Option<Slot> {
+    pub(crate) fn pop_sale_timer(&mut self, due_at: LogTime) -> Option<StorageSlot> {
         if self.next_scheduled_time() != Some(due_at) {
             return None;
         }
@@ -358,7 +362,7 @@ impl Products {
 
     /// Updates the state hash for the products that changed.
     pub(crate) fn flush_digests(&mut self, state_hash: &mut DigestSum) {
-        for slot in self.dirty.drain(..) {
+        for slot in self.dirty_slots.drain(..) {
             let product = self.pages.at_mut(slot);
             let new_digest = product.digest();
             state_hash.replace(product.tracking.flushed_digest, new_digest);
@@ -368,49 +372,49 @@ impl Products {
     }
 
     /// Returns the products that changed since the last call.
-    pub(crate) fn take_changed(&mut self) -> Vec<Slot> {
-        let unreported = std::mem::take(&mut self.unreported);
+    pub(crate) fn take_changed(&mut self) -> Vec<StorageSlot> {
+        let unreported = std::mem::take(&mut self.unreported_slots);
         unreported.iter().for_each(|&slot| self.pages.at_mut(slot).tracking.is_unreported = false);
         unreported
     }
 
-    pub(crate) fn in_id_order(&self) -> impl Iterator<Item = &Product> {
+    pub(crate) fn iter_by_id(&self) -> impl Iterator<Item = &Product> {
         self.by_id.values().map(|&slot| self.pages.at(slot))
     }
 
     /// Returns the products of a group, in id order.
-    pub(crate) fn of_group(&self, group: &GroupId) -> Vec<Slot> {
+    pub(crate) fn group_slots(&self, group: &GroupId) -> Vec<StorageSlot> {
         group.members(&self.by_id, None).copied().collect()
     }
 
     /// Iterates over the products that share a group with the product in `slot`, including that product.
-    pub(crate) fn in_group_of(&self, slot: Slot) -> impl Iterator<Item = &Product> {
-        self.group_members(slot).into_iter().map(|slot| self.at(slot))
+    pub(crate) fn iter_same_group(&self, slot: StorageSlot) -> impl Iterator<Item = &Product> {
+        self.same_group_slots(slot).into_iter().map(|slot| self.at(slot))
     }
 
-    fn group_members(&self, slot: Slot) -> Vec<Slot> {
+    fn same_group_slots(&self, slot: StorageSlot) -> Vec<StorageSlot> {
         // An id that starts with a dot has no valid group name.
         let group = GroupId::new(self.at(slot).id.group()).ok();
-        group.map_or_else(|| self.slots_in_group(self.at(slot).group), |group| self.of_group(&group))
+        group.map_or_else(|| self.scan_group_slots(self.at(slot).group), |group| self.group_slots(&group))
     }
 
     /// Returns the group's oldest product.
-    pub(crate) fn first_of_group(&self, group: &str) -> Option<Slot> {
+    pub(crate) fn oldest_in_group(&self, group: &str) -> Option<StorageSlot> {
         self.groups.get(group).map(|&(_, first)| first)
     }
 
     /// Returns the products of a group by scanning all products.
-    fn slots_in_group(&self, group: u32) -> Vec<Slot> {
+    fn scan_group_slots(&self, group: u32) -> Vec<StorageSlot> {
         self.snapshot().slots_where(|product| product.group == group)
     }
 
-    pub(crate) fn snapshot(&self) -> PagesSnapshot<Product> {
+    pub(crate) fn snapshot(&self) -> SlabSnapshot<Product> {
         self.pages.snapshot()
     }
 
     /// Returns the number of the group `name`. If the group is new, creates it with the next product to be
     /// added as its oldest.
-    fn group_number(&mut self, name: &str) -> u32 {
+    fn find_or_add_group(&mut self, name: &str) -> u32 {
         if let Some(&(group, _)) = self.groups.get(name) {
             return group;
         }

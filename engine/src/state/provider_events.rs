@@ -6,50 +6,50 @@
 
 use bincode::{Decode, Encode};
 
-use super::digest::{Kind, Mixer};
-use crate::types::limits::SEEN_EVENTS_MAX;
+use super::digest::{DigestKind, DigestMixer};
+use crate::types::limits::RECENT_PROVIDER_EVENTS_MAX;
 use crate::types::{AccountName, LogTime};
 
 /// Counts the events received for one provider object, and how many of them a poll has covered.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct ProviderEventCounter {
-    received: u64,
-    polled: u64,
+    received_count: u64,
+    polled_count: u64,
 }
 
 impl ProviderEventCounter {
     pub(crate) fn increment(&mut self) {
-        self.received = self.received.saturating_add(1);
+        self.received_count = self.received_count.saturating_add(1);
     }
 
     /// Marks the events up to `last_seen` as polled. Events that were not received yet are unaffected.
     pub(crate) fn mark_polled(&mut self, last_seen: u64) {
-        self.polled = self.polled.max(last_seen.min(self.received));
+        self.polled_count = self.polled_count.max(last_seen.min(self.received_count));
     }
 
     /// Returns the latest event's number if no poll has covered it yet.
-    pub(crate) fn pending(self) -> Option<u64> {
-        (self.received > self.polled).then_some(self.received)
+    pub(crate) fn pending_event(self) -> Option<u64> {
+        (self.received_count > self.polled_count).then_some(self.received_count)
     }
 
     /// Returns whether a poll that started after event number `last_seen` covers at least one pending event.
     pub(crate) fn is_advanced_by(self, last_seen: u64) -> bool {
-        last_seen.min(self.received) > self.polled
+        last_seen.min(self.received_count) > self.polled_count
     }
 }
 
 /// Keyed hashes of the latest event ids for one payment saga or refund. When the list is full, the oldest
 /// hash is evicted. A duplicate of an evicted event only costs one extra poll.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct SeenEvents(Vec<u64>);
+pub(crate) struct RecentEventHashes(Vec<u64>);
 
-impl SeenEvents {
+impl RecentEventHashes {
     /// Records an event and returns whether it is new.
     pub(crate) fn insert(&mut self, event_hash: u64) -> bool {
         if self.0.contains(&event_hash) {
             return false;
         }
-        if self.0.len() >= SEEN_EVENTS_MAX {
+        if self.0.len() >= RECENT_PROVIDER_EVENTS_MAX {
             self.0.remove(0);
         }
         self.0.push(event_hash);
@@ -59,7 +59,7 @@ impl SeenEvents {
 
 /// Returns the digest of an account's cursor: the time up to which its events have been handled.
 pub(crate) fn digest_of_cursor(account: &AccountName, cursor: LogTime) -> u64 {
-    Mixer::new(Kind::ProviderCursor).text(Some(account)).word(cursor.0).finish()
+    DigestMixer::new(DigestKind::ProviderCursor).mix_text(Some(account)).mix_u64(cursor.0).finish()
 }
 
 #[cfg(test)]
@@ -71,22 +71,22 @@ mod tests {
         let mut counter = ProviderEventCounter::default();
         counter.mark_polled(3);
         counter.increment();
-        assert_eq!(counter.pending(), Some(1), "a poll cannot cover an event received after it");
+        assert_eq!(counter.pending_event(), Some(1), "a poll cannot cover an event received after it");
         counter.increment();
         counter.mark_polled(1);
-        assert_eq!(counter.pending(), Some(2));
+        assert_eq!(counter.pending_event(), Some(2));
         counter.mark_polled(2);
         counter.mark_polled(1);
-        assert_eq!(counter.pending(), None);
+        assert_eq!(counter.pending_event(), None);
     }
 
     #[test]
     fn detects_duplicates_and_evicts_oldest() {
-        let mut seen = SeenEvents::default();
-        let events = || 0..SEEN_EVENTS_MAX as u64;
+        let mut seen = RecentEventHashes::default();
+        let events = || 0..RECENT_PROVIDER_EVENTS_MAX as u64;
         assert!(events().all(|event| seen.insert(event)));
         assert!(events().all(|event| !seen.insert(event)));
         assert!(seen.insert(1_000));
-        assert_eq!((seen.0.len(), seen.insert(1), seen.insert(0)), (SEEN_EVENTS_MAX, false, true));
+        assert_eq!((seen.0.len(), seen.insert(1), seen.insert(0)), (RECENT_PROVIDER_EVENTS_MAX, false, true));
     }
 }

@@ -1,21 +1,21 @@
 //! A FIFO queue in copy-on-write pages.
 
-use super::Slot;
-use super::directory::PageDirectory;
+use super::StorageSlot;
 use super::page::{self, PAGE_LEN, Page};
-use super::pages::PagesSnapshot;
+use super::page_directory::PageDirectory;
+use super::paged_slab::SlabSnapshot;
 
 /// Records in insertion order. Each is addressed by its slot: its insertion index modulo 2^32.
 pub(crate) struct PagedQueue<T> {
     pages: PageDirectory<T>,
     /// The slot of the oldest record, which is in the first page.
-    first: Slot,
+    first_slot: StorageSlot,
     len: u32,
 }
 
 impl<T> Default for PagedQueue<T> {
     fn default() -> PagedQueue<T> {
-        PagedQueue { pages: PageDirectory::default(), first: 0, len: 0 }
+        PagedQueue { pages: PageDirectory::default(), first_slot: 0, len: 0 }
     }
 }
 
@@ -25,8 +25,8 @@ impl<T: Clone> PagedQueue<T> {
     }
 
     /// Appends a record. Cost: O(1), plus one page copy if a snapshot shares it.
-    pub(crate) fn push(&mut self, value: T) -> Slot {
-        let slot = self.first.wrapping_add(self.len);
+    pub(crate) fn push(&mut self, value: T) -> StorageSlot {
+        let slot = self.first_slot.wrapping_add(self.len);
         let (page, offset) = self.locate(slot);
         if page == self.pages.len() {
             self.pages.push(Page::new());
@@ -36,11 +36,11 @@ impl<T: Clone> PagedQueue<T> {
         slot
     }
 
-    pub(crate) fn pop(&mut self) -> Option<(Slot, T)> {
-        let slot = self.first;
+    pub(crate) fn pop(&mut self) -> Option<(StorageSlot, T)> {
+        let slot = self.first_slot;
         let (page, offset) = self.locate(slot);
         let value = self.pages.get_mut(page)?.take(offset)?;
-        self.first = slot.wrapping_add(1);
+        self.first_slot = slot.wrapping_add(1);
         self.len -= 1;
         if offset + 1 == PAGE_LEN {
             self.pages.pop_front();
@@ -48,34 +48,34 @@ impl<T: Clone> PagedQueue<T> {
         Some((slot, value))
     }
 
-    pub(crate) fn get(&self, slot: Slot) -> Option<&T> {
+    pub(crate) fn get(&self, slot: StorageSlot) -> Option<&T> {
         let (page, offset) = self.locate(slot);
         self.pages.get(page)?.get(offset)
     }
 
-    pub(crate) fn get_mut(&mut self, slot: Slot) -> Option<&mut T> {
+    pub(crate) fn get_mut(&mut self, slot: StorageSlot) -> Option<&mut T> {
         let (page, offset) = self.locate(slot);
         self.pages.get_mut(page)?.get_mut(offset)
     }
 
     /// Iterates over the records with their slots, oldest first.
-    pub(crate) fn enumerate(&self) -> impl Iterator<Item = (Slot, &T)> {
-        let slots = (0..self.len).map(|n| self.first.wrapping_add(n));
+    pub(crate) fn enumerate(&self) -> impl Iterator<Item = (StorageSlot, &T)> {
+        let slots = (0..self.len).map(|n| self.first_slot.wrapping_add(n));
         slots.zip(self.pages.iter().flat_map(Page::iter))
     }
 
     /// Returns the `n`th oldest record, counting from 0.
     pub(crate) fn nth(&self, n: u32) -> Option<&T> {
-        self.get(self.first.wrapping_add(n))
+        self.get(self.first_slot.wrapping_add(n))
     }
 
-    pub(crate) fn snapshot(&self) -> PagesSnapshot<T> {
-        PagesSnapshot { pages: self.pages.clone() }
+    pub(crate) fn snapshot(&self) -> SlabSnapshot<T> {
+        SlabSnapshot { pages: self.pages.clone() }
     }
 
-    fn locate(&self, slot: Slot) -> (usize, usize) {
-        let (_, first_offset) = page::locate(self.first);
-        let distance = slot.wrapping_sub(self.first) as usize + first_offset;
+    fn locate(&self, slot: StorageSlot) -> (usize, usize) {
+        let (_, first_offset) = page::page_and_offset(self.first_slot);
+        let distance = slot.wrapping_sub(self.first_slot) as usize + first_offset;
         (distance / PAGE_LEN, distance % PAGE_LEN)
     }
 }
@@ -88,7 +88,7 @@ mod tests {
 
     #[test]
     fn is_fifo_across_slot_wraparound() {
-        let mut queue = PagedQueue { first: Slot::MAX - 100, ..PagedQueue::default() };
+        let mut queue = PagedQueue { first_slot: StorageSlot::MAX - 100, ..PagedQueue::default() };
         let mut expected = VecDeque::new();
         for number in 0..1_000_u64 {
             let slot = queue.push(number);

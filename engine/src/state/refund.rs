@@ -1,14 +1,14 @@
-//! Refund records, addressed by [`Slot`], and their indexes. A refund is removed only with its order.
+//! Refund records, addressed by [`StorageSlot`], and their indexes. A refund is removed only with its order.
 
 use std::collections::BTreeSet;
 
 use bincode::{Decode, Encode};
 
-use super::digest::{Kind, Mixer};
+use super::digest::{DigestKind, DigestMixer};
 use super::hash_index::HashIndex;
-use super::pages::{Pages, PagesSnapshot};
-use super::provider_events::{ProviderEventCounter, SeenEvents};
-use super::{Slot, hashing};
+use super::paged_slab::{PagedSlab, SlabSnapshot};
+use super::provider_events::{ProviderEventCounter, RecentEventHashes};
+use super::{StorageSlot, hashing};
 use crate::codec::Extension;
 use crate::types::limits::REFUND_RECHECK_PERIOD;
 use crate::types::view::{RefundStatus, RefundView};
@@ -23,7 +23,7 @@ pub(crate) struct ProviderRefund {
     pub(crate) id: Option<ProviderRefundId>,
     pub(crate) error: Option<DeclineCode>,
     pub(crate) event_counter: ProviderEventCounter,
-    pub(crate) seen_events: SeenEvents,
+    pub(crate) seen_events: RecentEventHashes,
 }
 
 /// How a provider refund came about.
@@ -36,7 +36,7 @@ pub(crate) enum RefundOrigin {
     /// The refund is reduced if less remains at the provider.
     Remainder(u64),
     /// The refund was made directly at the provider, for example in its dashboard.
-    Outside,
+    AtProvider,
 }
 
 impl ProviderRefund {
@@ -47,17 +47,17 @@ impl ProviderRefund {
             id: None,
             error: None,
             event_counter: ProviderEventCounter::default(),
-            seen_events: SeenEvents::default(),
+            seen_events: RecentEventHashes::default(),
         }
     }
 
     /// Returns whether the provider's id is known and a webhook event has arrived since the last poll.
     pub(crate) fn needs_poll(&self) -> bool {
-        self.event_counter.pending().is_some() && self.id.is_some()
+        self.event_counter.pending_event().is_some() && self.id.is_some()
     }
 
     fn digest(&self) -> u64 {
-        Mixer::new(Kind::ProviderRefund).encoded(self).finish()
+        DigestMixer::new(DigestKind::ProviderRefund).mix_encoded(self).finish()
     }
 }
 
@@ -67,7 +67,7 @@ pub(crate) struct Refund {
     pub(crate) created_at: LogTime,
     /// The amount, in minor units of the order's currency.
     pub(crate) amount: u64,
-    pub(crate) order: Slot,
+    pub(crate) order: StorageSlot,
     pub(crate) wants_restock: bool,
     /// `None` for a refund that the shop made itself, which is complete when it is recorded.
     pub(crate) provider: Option<Box<ProviderRefund>>,
@@ -105,7 +105,7 @@ impl Refund {
     pub(crate) fn open_until(&self) -> Option<LogTime> {
         // A refund made directly at the provider is never polled individually. The provider's events announce
         // its changes.
-        let provider = self.provider.as_ref().filter(|_| self.origin() != RefundOrigin::Outside)?;
+        let provider = self.provider.as_ref().filter(|_| self.origin() != RefundOrigin::AtProvider)?;
         match provider.status {
             _ if provider.needs_poll() => Some(LogTime::NEVER),
             RefundStatus::Pending => Some(LogTime::NEVER),
@@ -126,7 +126,7 @@ impl Refund {
             id: self.id,
             order,
             price: Money { amount: self.amount, currency },
-            is_outside: Extension(self.origin() == RefundOrigin::Outside),
+            is_made_at_provider: Extension(self.origin() == RefundOrigin::AtProvider),
             restock: self.wants_restock,
             status: self.status(),
             error: self.provider.as_ref().and_then(|provider| provider.error.clone()),
@@ -135,41 +135,41 @@ impl Refund {
     }
 
     pub(crate) fn digest(&self, order: OrderId) -> u64 {
-        let mix = Mixer::new(Kind::Refund)
-            .id(self.id.0)
-            .id(order.0)
-            .word(self.created_at.0)
-            .word(self.amount)
-            .word(u64::from(self.wants_restock));
-        self.provider.as_ref().map_or(mix, |provider| mix.word(provider.digest())).finish()
+        let mixer = DigestMixer::new(DigestKind::Refund)
+            .mix_id(self.id.0)
+            .mix_id(order.0)
+            .mix_u64(self.created_at.0)
+            .mix_u64(self.amount)
+            .mix_u64(u64::from(self.wants_restock));
+        self.provider.as_ref().map_or(mixer, |provider| mixer.mix_u64(provider.digest())).finish()
     }
 }
 
 #[derive(Default)]
 pub(crate) struct Refunds {
-    pages: Pages<Refund>,
+    pages: PagedSlab<Refund>,
     index: HashIndex,
     /// Pairs of order slot and refund slot. Slots are not reused, so an order's refunds are in creation order
     /// on every replica.
-    by_order: BTreeSet<(Slot, Slot)>,
+    by_order: BTreeSet<(StorageSlot, StorageSlot)>,
 }
 
 impl Refunds {
-    pub(crate) fn find(&self, id: RefundId) -> Option<Slot> {
-        self.index.find(hashing::of_random(id.random()), |slot| self.pages.at(slot).id == id)
+    pub(crate) fn find(&self, id: RefundId) -> Option<StorageSlot> {
+        self.index.find(hashing::hash_random_bits(id.random_bits()), |slot| self.pages.at(slot).id == id)
     }
 
-    pub(crate) fn at(&self, slot: Slot) -> &Refund {
+    pub(crate) fn at(&self, slot: StorageSlot) -> &Refund {
         self.pages.at(slot)
     }
 
-    pub(crate) fn at_mut(&mut self, slot: Slot) -> &mut Refund {
+    pub(crate) fn at_mut(&mut self, slot: StorageSlot) -> &mut Refund {
         self.pages.at_mut(slot)
     }
 
     /// Adds a refund. Its id must be unused.
-    pub(crate) fn add(&mut self, refund: Refund) -> Slot {
-        let hash = hashing::of_random(refund.id.random());
+    pub(crate) fn add(&mut self, refund: Refund) -> StorageSlot {
+        let hash = hashing::hash_random_bits(refund.id.random_bits());
         let order = refund.order;
         let slot = self.pages.append(refund);
         self.by_order.insert((order, slot));
@@ -177,23 +177,30 @@ impl Refunds {
         slot
     }
 
-    pub(crate) fn remove(&mut self, slot: Slot) -> Option<Refund> {
+    pub(crate) fn remove(&mut self, slot: StorageSlot) -> Option<Refund> {
         let refund = self.pages.remove(slot)?;
         self.by_order.remove(&(refund.order, slot));
-        self.index.remove(hashing::of_random(refund.id.random()), slot);
+        self.index.remove(hashing::hash_random_bits(refund.id.random_bits()), slot);
         Some(refund)
     }
 
     /// Iterates over an order's refunds that are older than the refund `before`, newest first.
-    pub(crate) fn of_order(&self, order: Slot, before: Option<Slot>) -> impl Iterator<Item = Slot> {
-        self.by_order.range((order, 0)..(order, before.unwrap_or(Slot::MAX))).rev().map(|&(_, slot)| slot)
+    pub(crate) fn iter_for_order(
+        &self,
+        order: StorageSlot,
+        before: Option<StorageSlot>,
+    ) -> impl Iterator<Item = StorageSlot> {
+        self.by_order
+            .range((order, 0)..(order, before.unwrap_or(StorageSlot::MAX)))
+            .rev()
+            .map(|&(_, slot)| slot)
     }
 
     pub(crate) fn len(&self) -> usize {
         self.pages.len()
     }
 
-    pub(crate) fn snapshot(&self) -> PagesSnapshot<Refund> {
+    pub(crate) fn snapshot(&self) -> SlabSnapshot<Refund> {
         self.pages.snapshot()
     }
 }

@@ -1,15 +1,15 @@
-//! Reservation records, addressed by [`Slot`], and their index by id. A reservation is live while it is held
+//! Reservation records, addressed by [`StorageSlot`], and their index by id. A reservation is live while it is held
 //! or being paid. It is final once paid, expired or cancelled, and is then retained for at least a day.
 
 use std::borrow::Cow;
 
-use super::annotations::{Annotations, Edits, OriginalHold};
-use super::digest::{Kind, Mixer};
+use super::annotations::{Annotations, OriginalHold, ReservationEdits};
+use super::digest::{DigestKind, DigestMixer};
 use super::hash_index::{DuplicateKey, HashIndex};
-use super::pages::{Pages, PagesSnapshot};
-use super::{Slot, hashing};
+use super::paged_slab::{PagedSlab, SlabSnapshot};
+use super::{StorageSlot, hashing};
 use crate::codec::Extension;
-use crate::types::limits::{EXTERNAL_GRACE, PROVIDER_GRACE};
+use crate::types::limits::{EXTERNAL_PAYMENT_GRACE, PROVIDER_PAYMENT_GRACE};
 use crate::types::view::{PaymentView, ReservationStatus, ReservationView};
 use crate::types::{BuyerId, Currency, LogDuration, LogTime, Money, OrderId, ProductId, ReservationId};
 
@@ -23,11 +23,11 @@ pub(crate) struct Reservation {
     /// The total price including added charges such as shipping, in minor units.
     pub(crate) amount: u64,
     pub(crate) annotations: Annotations,
-    pub(crate) product: Slot,
-    pub(crate) buyer: Slot,
+    pub(crate) product: StorageSlot,
+    pub(crate) buyer: StorageSlot,
     pub(crate) quantity: u32,
     /// The resulting order, or `NO_SLOT`. Derived from the order, which stores the reservation's id.
-    pub(crate) order: Slot,
+    pub(crate) order: StorageSlot,
     /// The hold duration in milliseconds, at most 14 days.
     pub(crate) hold_ms: u32,
     pub(crate) currency: Currency,
@@ -42,12 +42,12 @@ impl Reservation {
     /// Returns the deadline for confirming a payment that the shop collects, regardless of when the payment
     /// started.
     pub(crate) fn confirm_by(&self) -> LogTime {
-        self.expires_at().after(EXTERNAL_GRACE)
+        self.expires_at().after(EXTERNAL_PAYMENT_GRACE)
     }
 
     /// Returns the time at which the units are released even if a provider payment is still in progress.
     pub(crate) fn release_by(&self) -> LogTime {
-        self.expires_at().after(PROVIDER_GRACE)
+        self.expires_at().after(PROVIDER_PAYMENT_GRACE)
     }
 
     /// Returns a view with the given `status` and `payment`, which may be past values when a response is
@@ -81,14 +81,15 @@ impl Reservation {
 
     /// Returns the reservation as it was before its first edit.
     pub(crate) fn before_edits(&self) -> Cow<'_, Reservation> {
-        let Some(original) = self.original() else { return Cow::Borrowed(self) };
+        let Some(original) = self.original_hold() else { return Cow::Borrowed(self) };
         let OriginalHold { quantity, amount, hold_ms, metadata } = original.clone();
-        let annotations = Annotations::new(self.annotations.reference().cloned(), metadata, Edits::default());
+        let annotations =
+            Annotations::new(self.annotations.reference().cloned(), metadata, ReservationEdits::default());
         Cow::Owned(Reservation { quantity, amount, hold_ms, annotations, ..*self })
     }
 
     /// Returns the values before the first edit, or `None` if the reservation was never edited.
-    pub(crate) fn original(&self) -> Option<&OriginalHold> {
+    pub(crate) fn original_hold(&self) -> Option<&OriginalHold> {
         self.annotations.edits()?.original.as_ref()
     }
 
@@ -112,53 +113,53 @@ impl Reservation {
 
     pub(crate) fn digest(&self, product_hash: u64, buyer_hash: u64) -> u64 {
         let [a, b, c] = *self.currency.as_bytes();
-        let mix = Mixer::new(Kind::Reservation)
-            .id(self.id.0)
-            .word(self.sequence_or_purge_time)
-            .word(self.created_at.0)
-            .word(self.amount)
-            .pair(self.quantity, self.hold_ms)
-            .pair(u32::from_le_bytes([a, b, c, 0]), self.status as u32)
-            .word(product_hash)
-            .word(buyer_hash);
-        self.annotations.digest(mix).finish()
+        let mixer = DigestMixer::new(DigestKind::Reservation)
+            .mix_id(self.id.0)
+            .mix_u64(self.sequence_or_purge_time)
+            .mix_u64(self.created_at.0)
+            .mix_u64(self.amount)
+            .mix_u32_pair(self.quantity, self.hold_ms)
+            .mix_u32_pair(u32::from_le_bytes([a, b, c, 0]), self.status as u32)
+            .mix_u64(product_hash)
+            .mix_u64(buyer_hash);
+        self.annotations.mix_into(mixer).finish()
     }
 }
 
 /// All live and retained reservations of a shard.
 #[derive(Default)]
 pub(crate) struct Reservations {
-    pages: Pages<Reservation>,
+    pages: PagedSlab<Reservation>,
     index: HashIndex,
 }
 
 impl Reservations {
-    pub(crate) fn find(&self, id: ReservationId) -> Option<Slot> {
-        self.index.find(hashing::of_random(id.random()), |slot| self.pages.at(slot).id == id)
+    pub(crate) fn find(&self, id: ReservationId) -> Option<StorageSlot> {
+        self.index.find(hashing::hash_random_bits(id.random_bits()), |slot| self.pages.at(slot).id == id)
     }
 
     pub(crate) fn prefetch(&self, ids: impl Iterator<Item = ReservationId>) {
-        self.index.prefetch(ids.map(|id| hashing::of_random(id.random())));
+        self.index.prefetch(ids.map(|id| hashing::hash_random_bits(id.random_bits())));
     }
 
     /// Prefetches the record that most likely has this id into the CPU cache, and returns its slot.
-    pub(crate) fn prefetch_record(&self, id: ReservationId) -> Option<Slot> {
-        let slot = self.index.find_unverified(hashing::of_random(id.random()))?;
+    pub(crate) fn prefetch_record(&self, id: ReservationId) -> Option<StorageSlot> {
+        let slot = self.index.find_unverified(hashing::hash_random_bits(id.random_bits()))?;
         std::hint::black_box(self.at(slot).buyer);
         Some(slot)
     }
 
-    pub(crate) fn at(&self, slot: Slot) -> &Reservation {
+    pub(crate) fn at(&self, slot: StorageSlot) -> &Reservation {
         self.pages.at(slot)
     }
 
-    pub(crate) fn at_mut(&mut self, slot: Slot) -> &mut Reservation {
+    pub(crate) fn at_mut(&mut self, slot: StorageSlot) -> &mut Reservation {
         self.pages.at_mut(slot)
     }
 
     /// Adds a reservation. Its id must be unused.
-    pub(crate) fn add(&mut self, reservation: Reservation) -> Slot {
-        let hash = hashing::of_random(reservation.id.random());
+    pub(crate) fn add(&mut self, reservation: Reservation) -> StorageSlot {
+        let hash = hashing::hash_random_bits(reservation.id.random_bits());
         let slot = self.pages.insert(reservation);
         self.index.insert(hash, slot);
         slot
@@ -173,9 +174,9 @@ impl Reservations {
         self.index.finish_bulk_insert(|a, b| self.pages.at(a).id == self.pages.at(b).id)
     }
 
-    pub(crate) fn remove(&mut self, slot: Slot) -> Option<Reservation> {
+    pub(crate) fn remove(&mut self, slot: StorageSlot) -> Option<Reservation> {
         let removed = self.pages.remove(slot)?;
-        self.index.remove(hashing::of_random(removed.id.random()), slot);
+        self.index.remove(hashing::hash_random_bits(removed.id.random_bits()), slot);
         Some(removed)
     }
 
@@ -183,7 +184,7 @@ impl Reservations {
         self.pages.len()
     }
 
-    pub(crate) fn snapshot(&self) -> PagesSnapshot<Reservation> {
+    pub(crate) fn snapshot(&self) -> SlabSnapshot<Reservation> {
         self.pages.snapshot()
     }
 }

@@ -6,17 +6,18 @@
 
 use bincode::{Decode, Encode};
 
-use super::digest::{Kind, Mixer};
+use super::digest::{DigestKind, DigestMixer};
 use super::hash_index::HashIndex;
-use super::pages::{Pages, PagesSnapshot};
-use super::provider_events::{ProviderEventCounter, SeenEvents};
-use super::{Slot, hashing};
+use super::paged_slab::{PagedSlab, SlabSnapshot};
+use super::provider_events::{ProviderEventCounter, RecentEventHashes};
+use super::{StorageSlot, hashing};
 use crate::codec::Extension;
 use crate::types::limits::{
-    FINAL_CHECK_GRACE, PAYMENT_ATTEMPTS_HARD_MAX, PAYMENT_ATTEMPTS_MAX, PAYMENT_WINDOW, REFUND_RECHECK_PERIOD,
+    FINAL_PAYMENT_CHECK_GRACE, PAYMENT_ATTEMPTS_HARD_MAX, PAYMENT_ATTEMPTS_MAX, PAYMENT_WINDOW,
+    REFUND_RECHECK_PERIOD,
 };
 use crate::types::saga::{IntentOptions, PaymentParams};
-use crate::types::view::{Alarms, PaymentError, PaymentStatus, PaymentView, ReservationStatus};
+use crate::types::view::{AlarmCounts, PaymentError, PaymentStatus, PaymentView, ReservationStatus};
 use crate::types::{
     AccountName, IntentId, LogDuration, LogTime, NextAction, OrderId, PaymentMethod, ProviderRefundId,
     ReservationId, ReturnUrl,
@@ -24,7 +25,7 @@ use crate::types::{
 
 /// The stage of a payment attempt. See `shard/saga` for the transition table.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub(crate) enum Stage {
+pub(crate) enum PaymentStage {
     /// No request has been sent to the provider.
     Queued,
     /// The first request may have been sent, but no payment intent is recorded.
@@ -70,7 +71,7 @@ pub(crate) struct PaymentAttempt {
     /// reached the provider earlier. When a compensating refund succeeds, this time is reset and marks the
     /// start of the refund's polling period.
     pub(crate) step_started_at: LogTime,
-    pub(crate) stage: Stage,
+    pub(crate) stage: PaymentStage,
     pub(crate) intent: Option<IntentId>,
     pub(crate) capture_before: Option<LogTime>,
     /// The provider's id of the compensating refund. It is kept after the refund succeeds.
@@ -86,7 +87,7 @@ pub(crate) struct AttemptTerms {
     /// The total to charge. The reservation's total can change while this attempt is still being cancelled.
     pub(crate) amount: Option<u64>,
     /// The time allowed for the authorization, if not [`PAYMENT_WINDOW`]. It is set when the attempt starts.
-    pub(crate) window: Option<LogDuration>,
+    pub(crate) authorization_window: Option<LogDuration>,
     /// The options for the payment intent. They are kept until the intent is confirmed.
     pub(crate) intent_options: Option<Box<IntentOptions>>,
 }
@@ -107,7 +108,7 @@ impl PaymentAttempt {
             requested_at: now,
             started_at: None,
             step_started_at: now,
-            stage: Stage::Queued,
+            stage: PaymentStage::Queued,
             intent: None,
             capture_before: None,
             compensating_refund_id: None,
@@ -117,21 +118,21 @@ impl PaymentAttempt {
     }
 
     /// Moves to `stage`, and drops the buyer's payment details once they are no longer needed.
-    pub(crate) fn set_stage(&mut self, stage: Stage) {
-        if !matches!(stage, Stage::Queued | Stage::Started | Stage::Created) {
+    pub(crate) fn set_stage(&mut self, stage: PaymentStage) {
+        if !matches!(stage, PaymentStage::Queued | PaymentStage::Started | PaymentStage::Created) {
             (self.method, self.return_url, self.terms.0.intent_options) = (None, None, None);
         }
         self.stage = stage;
     }
 
     /// Moves to a failure stage. Only the first error is kept.
-    pub(crate) fn fail(&mut self, stage: Stage, error: PaymentError) {
+    pub(crate) fn fail(&mut self, stage: PaymentStage, error: PaymentError) {
         self.error.get_or_insert(error);
         self.set_stage(stage);
     }
 
     pub(crate) fn can_be_authorized(&self) -> bool {
-        use Stage::{Created, Processing, Queued, RequiresAction, Started};
+        use PaymentStage::{Created, Processing, Queued, RequiresAction, Started};
         matches!(self.stage, Queued | Started | Created | Processing | RequiresAction(_))
     }
 
@@ -140,9 +141,9 @@ impl PaymentAttempt {
     /// the buyer's bank.
     pub(crate) fn open_until(&self) -> Option<LogTime> {
         match self.stage {
-            Stage::Captured => None,
-            Stage::Closed if self.needs_poll() => Some(LogTime::NEVER),
-            Stage::Closed => self
+            PaymentStage::Captured => None,
+            PaymentStage::Closed if self.needs_poll() => Some(LogTime::NEVER),
+            PaymentStage::Closed => self
                 .compensating_refund_id
                 .as_ref()
                 .map(|_| self.step_started_at.after(REFUND_RECHECK_PERIOD)),
@@ -152,13 +153,13 @@ impl PaymentAttempt {
 
     /// Returns whether the intent is known and a webhook event has arrived since the last poll.
     pub(crate) fn needs_poll(&self) -> bool {
-        self.event_counter.pending().is_some() && self.intent.is_some()
+        self.event_counter.pending_event().is_some() && self.intent.is_some()
     }
 
     /// Returns the authorization deadline: the end of the payment window, capped at `release_by`. For a
     /// queued attempt it is `release_by`.
     pub(crate) fn pay_by(&self, release_by: LogTime) -> LogTime {
-        let window = self.terms.window.unwrap_or(PAYMENT_WINDOW);
+        let window = self.terms.authorization_window.unwrap_or(PAYMENT_WINDOW);
         self.started_at.map_or(release_by, |started_at| started_at.after(window).min(release_by))
     }
 
@@ -167,26 +168,26 @@ impl PaymentAttempt {
     /// period.
     fn times_out_at(&self, release_by: LogTime) -> LogTime {
         let pay_by = self.pay_by(release_by);
-        let has_grace = self.terms.window.is_some() && self.intent.is_some();
-        if has_grace { pay_by.after(FINAL_CHECK_GRACE).min(release_by) } else { pay_by }
+        let has_grace = self.terms.authorization_window.is_some() && self.intent.is_some();
+        if has_grace { pay_by.after(FINAL_PAYMENT_CHECK_GRACE).min(release_by) } else { pay_by }
     }
 
     /// Returns the conditions that need an operator, each as 0 or 1. A failed capture stops counting if the
     /// amount was captured after all and then refunded.
-    pub(crate) fn alarms(&self) -> Alarms {
+    pub(crate) fn alarms(&self) -> AlarmCounts {
         let capture_failed = matches!(self.error, Some(PaymentError::CaptureFailed(_)));
-        let is_refunded = self.stage == Stage::Closed && self.compensating_refund_id.is_some();
-        Alarms {
-            unsettled: u64::from(self.stage == Stage::Unsettled),
-            compensating: u64::from(self.stage == Stage::Compensating),
+        let is_refunded = self.stage == PaymentStage::Closed && self.compensating_refund_id.is_some();
+        AlarmCounts {
+            unsettled: u64::from(self.stage == PaymentStage::Unsettled),
+            compensating: u64::from(self.stage == PaymentStage::Compensating),
             capture_failed: u64::from(capture_failed && !is_refunded),
-            ..Alarms::default()
+            ..AlarmCounts::default()
         }
     }
 
     fn view(&self, attempt: u8, release_by: LogTime, is_paying: bool) -> PaymentView {
         let next_action = match &self.stage {
-            Stage::RequiresAction(action) => Some(action.clone()),
+            PaymentStage::RequiresAction(action) => Some(action.clone()),
             _ => None,
         };
         let (pay_by, error) = (self.pay_by(release_by), self.error.clone());
@@ -196,14 +197,16 @@ impl PaymentAttempt {
 
     fn status(&self, is_paying: bool) -> PaymentStatus {
         match self.stage {
-            Stage::Queued => PaymentStatus::Queued,
-            Stage::Started | Stage::Created | Stage::Processing => PaymentStatus::Processing,
-            Stage::RequiresAction(_) => PaymentStatus::RequiresAction,
-            Stage::Authorized | Stage::Captured => PaymentStatus::Authorized,
-            Stage::Cancelling => PaymentStatus::Cancelling,
-            Stage::Compensating if is_paying => PaymentStatus::Cancelling,
-            Stage::Declined | Stage::Closed => PaymentStatus::Declined,
-            Stage::Unsettled | Stage::Compensating => PaymentStatus::Unsettled,
+            PaymentStage::Queued => PaymentStatus::Queued,
+            PaymentStage::Started | PaymentStage::Created | PaymentStage::Processing => {
+                PaymentStatus::Processing
+            }
+            PaymentStage::RequiresAction(_) => PaymentStatus::RequiresAction,
+            PaymentStage::Authorized | PaymentStage::Captured => PaymentStatus::Authorized,
+            PaymentStage::Cancelling => PaymentStatus::Cancelling,
+            PaymentStage::Compensating if is_paying => PaymentStatus::Cancelling,
+            PaymentStage::Declined | PaymentStage::Closed => PaymentStatus::Declined,
+            PaymentStage::Unsettled | PaymentStage::Compensating => PaymentStatus::Unsettled,
         }
     }
 }
@@ -213,7 +216,7 @@ impl PaymentAttempt {
 pub(crate) struct Saga {
     pub(crate) reservation: ReservationId,
     pub(crate) attempts: Vec<PaymentAttempt>,
-    pub(crate) seen_events: SeenEvents,
+    pub(crate) seen_events: RecentEventHashes,
 }
 
 impl Saga {
@@ -274,51 +277,54 @@ impl Saga {
     /// Returns whether the buyer may start another attempt. Failures that the buyer did not cause count only
     /// towards the hard limit.
     pub(crate) fn has_attempts_left(&self) -> bool {
-        let counted = self
+        let counted_attempts = self
             .attempts
             .iter()
             .filter(|attempt| !matches!(attempt.error, Some(PaymentError::RequestFailed(_))));
-        counted.count() < usize::from(PAYMENT_ATTEMPTS_MAX)
+        counted_attempts.count() < usize::from(PAYMENT_ATTEMPTS_MAX)
             && self.last_attempt_number() < PAYMENT_ATTEMPTS_HARD_MAX
     }
 
-    pub(crate) fn alarms(&self) -> Alarms {
-        self.attempts.iter().map(PaymentAttempt::alarms).fold(Alarms::default(), Alarms::saturating_add)
+    pub(crate) fn alarms(&self) -> AlarmCounts {
+        self.attempts
+            .iter()
+            .map(PaymentAttempt::alarms)
+            .fold(AlarmCounts::default(), AlarmCounts::saturating_add)
     }
 
     pub(crate) fn digest(&self) -> u64 {
-        Mixer::new(Kind::Saga).encoded(self).finish()
+        DigestMixer::new(DigestKind::Saga).mix_encoded(self).finish()
     }
 }
 
 /// All sagas. Each is retained as long as its reservation.
 #[derive(Default)]
 pub(crate) struct Sagas {
-    pages: Pages<Saga>,
+    pages: PagedSlab<Saga>,
     index: HashIndex,
-    alarms: Alarms,
+    alarms: AlarmCounts,
 }
 
 impl Sagas {
     pub(crate) fn find(&self, reservation: ReservationId) -> Option<&Saga> {
-        Some(self.pages.at(self.slot(reservation)?))
+        Some(self.pages.at(self.find_slot(reservation)?))
     }
 
     /// Adds a saga. Its reservation must not have one yet.
     pub(crate) fn add(&mut self, saga: Saga) {
-        self.update_alarms(&Alarms::default(), &saga.alarms());
-        let hash = hashing::of_random(saga.reservation.random());
+        self.update_alarms(&AlarmCounts::default(), &saga.alarms());
+        let hash = hashing::hash_random_bits(saga.reservation.random_bits());
         let slot = self.pages.insert(saga);
         self.index.insert(hash, slot);
     }
 
     /// Updates a reservation's saga, if it has one, and returns the previous value.
-    pub(crate) fn change(
+    pub(crate) fn update(
         &mut self,
         reservation: ReservationId,
         change: impl FnOnce(&mut Saga),
     ) -> Option<Saga> {
-        let slot = self.slot(reservation)?;
+        let slot = self.find_slot(reservation)?;
         let saga = self.pages.at_mut(slot);
         let before = saga.clone();
         change(saga);
@@ -328,14 +334,14 @@ impl Sagas {
     }
 
     pub(crate) fn remove(&mut self, reservation: ReservationId) -> Option<Saga> {
-        let slot = self.slot(reservation)?;
+        let slot = self.find_slot(reservation)?;
         let removed = self.pages.remove(slot)?;
-        self.index.remove(hashing::of_random(reservation.random()), slot);
-        self.update_alarms(&removed.alarms(), &Alarms::default());
+        self.index.remove(hashing::hash_random_bits(reservation.random_bits()), slot);
+        self.update_alarms(&removed.alarms(), &AlarmCounts::default());
         Some(removed)
     }
 
-    pub(crate) fn alarms(&self) -> Alarms {
+    pub(crate) fn alarms(&self) -> AlarmCounts {
         self.alarms
     }
 
@@ -343,19 +349,19 @@ impl Sagas {
         self.pages.len()
     }
 
-    pub(crate) fn snapshot(&self) -> PagesSnapshot<Saga> {
+    pub(crate) fn snapshot(&self) -> SlabSnapshot<Saga> {
         self.pages.snapshot()
     }
 
-    fn slot(&self, reservation: ReservationId) -> Option<Slot> {
+    fn find_slot(&self, reservation: ReservationId) -> Option<StorageSlot> {
         if self.pages.len() == 0 {
             return None;
         }
-        let hash = hashing::of_random(reservation.random());
+        let hash = hashing::hash_random_bits(reservation.random_bits());
         self.index.find(hash, |slot| self.pages.at(slot).reservation == reservation)
     }
 
-    fn update_alarms(&mut self, before: &Alarms, after: &Alarms) {
+    fn update_alarms(&mut self, before: &AlarmCounts, after: &AlarmCounts) {
         let total = &mut self.alarms;
         total.unsettled = total.unsettled + after.unsettled - before.unsettled;
         total.compensating = total.compensating + after.compensating - before.compensating;

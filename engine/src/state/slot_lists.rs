@@ -1,13 +1,13 @@
 //! Doubly linked lists of slots (record indexes), in one shared array. A slot is in at most one list.
 
 use super::chunked_vec::ChunkedVec;
-use super::{NO_SLOT, Slot};
+use super::{NO_SLOT, StorageSlot};
 
 /// A slot's neighbours. Lists are circular.
 #[derive(Clone, Copy)]
 struct Link {
-    previous: Slot,
-    next: Slot,
+    previous: StorageSlot,
+    next: StorageSlot,
 }
 
 impl Default for Link {
@@ -23,7 +23,7 @@ pub(crate) struct SlotLists {
 }
 
 impl SlotLists {
-    pub(crate) fn push(&mut self, first: &mut Slot, slot: Slot) {
+    pub(crate) fn push(&mut self, first: &mut StorageSlot, slot: StorageSlot) {
         if *first == NO_SLOT {
             *self.links.at_mut(slot) = Link { previous: slot, next: slot };
             *first = slot;
@@ -36,7 +36,7 @@ impl SlotLists {
     }
 
     /// Removes `slot` from the list. Does nothing if the slot is in no list.
-    pub(crate) fn remove(&mut self, first: &mut Slot, slot: Slot) {
+    pub(crate) fn remove(&mut self, first: &mut StorageSlot, slot: StorageSlot) {
         let Link { previous, next } = self.link(slot);
         if next == NO_SLOT {
             return;
@@ -54,23 +54,23 @@ impl SlotLists {
     }
 
     /// Loads the slot's link into the CPU cache.
-    pub(crate) fn prefetch(&self, slot: Slot) {
+    pub(crate) fn prefetch(&self, slot: StorageSlot) {
         std::hint::black_box(self.link(slot).next);
     }
 
     /// Returns whether `slot` is in any list.
-    pub(crate) fn contains(&self, slot: Slot) -> bool {
+    pub(crate) fn contains(&self, slot: StorageSlot) -> bool {
         self.link(slot).next != NO_SLOT
     }
 
-    pub(crate) fn iter(&self, first: Slot) -> impl Iterator<Item = Slot> {
+    pub(crate) fn iter(&self, first: StorageSlot) -> impl Iterator<Item = StorageSlot> {
         std::iter::successors((first != NO_SLOT).then_some(first), move |&slot| {
             let next = self.link(slot).next;
             (next != first && next != NO_SLOT).then_some(next)
         })
     }
 
-    pub(crate) fn iter_back(&self, first: Slot) -> impl Iterator<Item = Slot> {
+    pub(crate) fn iter_back(&self, first: StorageSlot) -> impl Iterator<Item = StorageSlot> {
         let last = if first == NO_SLOT { None } else { Some(self.link(first).previous) };
         std::iter::successors(last, move |&slot| (slot != first).then(|| self.link(slot).previous))
     }
@@ -80,7 +80,7 @@ impl SlotLists {
         self.links.release_unused(|link| link.next == NO_SLOT);
     }
 
-    fn link(&self, slot: Slot) -> Link {
+    fn link(&self, slot: StorageSlot) -> Link {
         self.links.get(slot).copied().unwrap_or_default()
     }
 }

@@ -1,17 +1,17 @@
-//! Sales statistics per product, indexed by the product's [`Slot`] (record index). The statistics are updated
+//! Sales statistics per product, indexed by the product's [`StorageSlot`] (record index). The statistics are updated
 //! whenever a reservation or order changes, and are not part of snapshots or the state hash.
 
-use super::Slot;
+use super::StorageSlot;
 use super::order::Order;
-use super::pages::Pages;
+use super::paged_slab::PagedSlab;
 use crate::types::SalesStats;
 use crate::types::archive::ArchiveFile;
 use crate::types::view::{OrderStatus, ReservationStatus};
 
 #[derive(Default)]
 pub(crate) struct StatsByProduct {
-    pages: Pages<TrackedStats>,
-    changed: Vec<Slot>,
+    pages: PagedSlab<TrackedStats>,
+    changed_products: Vec<StorageSlot>,
 }
 
 #[derive(Clone, Default)]
@@ -23,9 +23,9 @@ struct TrackedStats {
 
 impl StatsByProduct {
     /// Counts a status change. `from` is `None` for a new reservation, and `to` is `None` for a purged one.
-    pub(crate) fn move_reservation(
+    pub(crate) fn record_reservation_transition(
         &mut self,
-        product: Slot,
+        product: StorageSlot,
         from: Option<ReservationStatus>,
         to: Option<ReservationStatus>,
     ) {
@@ -33,48 +33,53 @@ impl StatsByProduct {
             return;
         }
         let stats = self.stats_to_update(product);
-        from.into_iter().for_each(|status| subtract(stats.reservations_mut(status), 1));
-        to.into_iter().for_each(|status| *stats.reservations_mut(status) += 1);
+        from.into_iter().for_each(|status| subtract(stats.reservation_count_mut(status), 1));
+        to.into_iter().for_each(|status| *stats.reservation_count_mut(status) += 1);
     }
 
     /// Adds the order's status and amounts to its product's statistics.
     pub(crate) fn add_order(&mut self, order: &Order) {
         let stats = self.stats_to_update(order.product);
-        *stats.orders_mut(order.status) += 1;
+        *stats.order_count_mut(order.status) += 1;
         if order.status != OrderStatus::Cancelled {
             let revenue = stats.revenue_mut(order.currency);
-            revenue.ordered = revenue.ordered.saturating_add(order.paid());
-            revenue.refunded = revenue.refunded.saturating_add(order.refunded);
+            revenue.ordered_amount = revenue.ordered_amount.saturating_add(order.paid_amount());
+            revenue.refunded_amount = revenue.refunded_amount.saturating_add(order.refunded_amount);
         }
     }
 
     /// Adds the orders of an archive file of `product`.
-    pub(crate) fn add_archived(&mut self, product: Slot, ArchiveFile { totals, currency, .. }: &ArchiveFile) {
+    pub(crate) fn add_archive_file(
+        &mut self,
+        product: StorageSlot,
+        ArchiveFile { totals, currency, .. }: &ArchiveFile,
+    ) {
         use OrderStatus::{Cancelled, Confirmed, PartiallyRefunded, Refunded};
         let stats = self.stats_to_update(product);
         for status in [Confirmed, PartiallyRefunded, Refunded, Cancelled] {
-            *stats.orders_mut(status) = stats.orders(status).saturating_add(totals.order_count(Some(status)));
+            *stats.order_count_mut(status) =
+                stats.order_count(status).saturating_add(totals.order_count(Some(status)));
         }
         if totals.order_count(None) > totals.order_count(Some(Cancelled)) {
             let revenue = stats.revenue_mut(*currency);
-            revenue.ordered = revenue.ordered.saturating_add(totals.ordered_amount);
-            revenue.refunded = revenue.refunded.saturating_add(totals.refunded_amount);
+            revenue.ordered_amount = revenue.ordered_amount.saturating_add(totals.ordered_amount);
+            revenue.refunded_amount = revenue.refunded_amount.saturating_add(totals.refunded_amount);
         }
     }
 
     pub(crate) fn remove_order(&mut self, order: &Order) {
         let stats = self.stats_to_update(order.product);
-        subtract(stats.orders_mut(order.status), 1);
+        subtract(stats.order_count_mut(order.status), 1);
         if order.status != OrderStatus::Cancelled {
             let revenue = stats.revenue_mut(order.currency);
-            subtract(&mut revenue.ordered, order.paid());
-            subtract(&mut revenue.refunded, order.refunded);
+            subtract(&mut revenue.ordered_amount, order.paid_amount());
+            subtract(&mut revenue.refunded_amount, order.refunded_amount);
         }
     }
 
     /// Returns the statistics that changed since the last call.
-    pub(crate) fn take_changed(&mut self) -> Vec<(Slot, SalesStats)> {
-        let changed = std::mem::take(&mut self.changed);
+    pub(crate) fn take_changed(&mut self) -> Vec<(StorageSlot, SalesStats)> {
+        let changed = std::mem::take(&mut self.changed_products);
         let take_stats = |slot| {
             let entry = self.pages.at_mut(slot);
             entry.is_changed = false;
@@ -83,14 +88,14 @@ impl StatsByProduct {
         changed.into_iter().map(take_stats).collect()
     }
 
-    fn stats_to_update(&mut self, product: Slot) -> &mut SalesStats {
+    fn stats_to_update(&mut self, product: StorageSlot) -> &mut SalesStats {
         // Products are never removed, so their slots have no gaps.
         while self.pages.len() <= product as usize {
             self.pages.insert(TrackedStats::default());
         }
         let entry = self.pages.at_mut(product);
         if !std::mem::replace(&mut entry.is_changed, true) {
-            self.changed.push(product);
+            self.changed_products.push(product);
         }
         &mut entry.stats
     }

@@ -6,14 +6,14 @@ use crate::types::limits::STOCK_MAX;
 
 /// One of the counters that make up the total stock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Pool {
+pub(crate) enum StockCounter {
     Available,
     Held,
     Sold,
 }
 
 /// Checks that the counters add up to the total and that the total is within the limit.
-pub(crate) fn check(stock: &Stock) -> Result<(), InvariantViolation> {
+pub(crate) fn check_invariant(stock: &Stock) -> Result<(), InvariantViolation> {
     let sum = stock.available.checked_add(stock.held).and_then(|sum| sum.checked_add(stock.sold));
     if sum == Some(stock.total) && stock.total <= STOCK_MAX { Ok(()) } else { Err(InvariantViolation) }
 }
@@ -25,25 +25,25 @@ pub(crate) fn check(stock: &Stock) -> Result<(), InvariantViolation> {
 /// few units.
 pub(crate) fn move_units(
     stock: &mut Stock,
-    from: Pool,
-    to: Pool,
+    from: StockCounter,
+    to: StockCounter,
     units: u32,
 ) -> Result<(), InvariantViolation> {
-    check(stock)?;
+    check_invariant(stock)?;
     let mut moved = *stock;
-    let source = pool(&mut moved, from);
+    let source = counter_mut(&mut moved, from);
     *source = source.checked_sub(u64::from(units)).ok_or(InvariantViolation)?;
-    let target = pool(&mut moved, to);
+    let target = counter_mut(&mut moved, to);
     *target = target.checked_add(u64::from(units)).ok_or(InvariantViolation)?;
     *stock = moved;
     Ok(())
 }
 
-fn pool(stock: &mut Stock, pool: Pool) -> &mut u64 {
+fn counter_mut(stock: &mut Stock, pool: StockCounter) -> &mut u64 {
     match pool {
-        Pool::Available => &mut stock.available,
-        Pool::Held => &mut stock.held,
-        Pool::Sold => &mut stock.sold,
+        StockCounter::Available => &mut stock.available,
+        StockCounter::Held => &mut stock.held,
+        StockCounter::Sold => &mut stock.sold,
     }
 }
 
@@ -58,9 +58,9 @@ mod tests {
     #[test]
     fn move_preserves_total() {
         let mut counters = stock(10, 7, 2, 1);
-        assert_eq!(move_units(&mut counters, Pool::Available, Pool::Held, 7), Ok(()));
+        assert_eq!(move_units(&mut counters, StockCounter::Available, StockCounter::Held, 7), Ok(()));
         assert_eq!(counters, stock(10, 0, 9, 1));
-        assert_eq!(move_units(&mut counters, Pool::Held, Pool::Sold, 9), Ok(()));
+        assert_eq!(move_units(&mut counters, StockCounter::Held, StockCounter::Sold, 9), Ok(()));
         assert_eq!(counters, stock(10, 0, 0, 10));
     }
 
@@ -68,7 +68,10 @@ mod tests {
     fn inconsistent_stock_is_unchanged() {
         for mut counters in [stock(10, 7, 2, 2), stock(2, u64::MAX, 2, 1), stock(u64::MAX, u64::MAX, 0, 0)] {
             let before = counters;
-            assert_eq!(move_units(&mut counters, Pool::Available, Pool::Held, 1), Err(InvariantViolation));
+            assert_eq!(
+                move_units(&mut counters, StockCounter::Available, StockCounter::Held, 1),
+                Err(InvariantViolation)
+            );
             assert_eq!(counters, before);
         }
     }
@@ -76,7 +79,10 @@ mod tests {
     #[test]
     fn overdraw_is_rejected() {
         let mut counters = stock(10, 7, 2, 1);
-        assert_eq!(move_units(&mut counters, Pool::Held, Pool::Sold, 3), Err(InvariantViolation));
+        assert_eq!(
+            move_units(&mut counters, StockCounter::Held, StockCounter::Sold, 3),
+            Err(InvariantViolation)
+        );
         assert_eq!(counters, stock(10, 7, 2, 1));
     }
 }

@@ -1,4 +1,4 @@
-//! Reservation timers, keyed by the reservation's [`Slot`] (record index). A reservation has at most one
+//! Reservation timers, keyed by the reservation's [`StorageSlot`] (record index). A reservation has at most one
 //! timer.
 //!
 //! While a reservation is held or being paid, its timer is the hold or payment deadline. Once the reservation
@@ -8,42 +8,42 @@
 use std::collections::BTreeMap;
 
 use super::slot_lists::SlotLists;
-use super::{InvariantViolation, NO_SLOT, Slot};
+use super::{InvariantViolation, NO_SLOT, StorageSlot};
 use crate::types::LogTime;
 
 /// The reservations with the same deadline.
-struct Bucket {
-    first: Slot,
+struct DeadlineBucket {
+    first: StorageSlot,
     count: u32,
 }
 
 /// A shard's reservation timers. Updates are O(1), plus a search among the distinct deadlines.
-pub(crate) struct Timers {
+pub(crate) struct ReservationTimers {
     lists: SlotLists,
-    deadlines: BTreeMap<LogTime, Bucket>,
-    retained_head: Slot,
+    deadlines: BTreeMap<LogTime, DeadlineBucket>,
+    retained_head: StorageSlot,
 }
 
-impl Default for Timers {
-    fn default() -> Timers {
-        Timers { lists: SlotLists::default(), deadlines: BTreeMap::new(), retained_head: NO_SLOT }
+impl Default for ReservationTimers {
+    fn default() -> ReservationTimers {
+        ReservationTimers { lists: SlotLists::default(), deadlines: BTreeMap::new(), retained_head: NO_SLOT }
     }
 }
 
-impl Timers {
+impl ReservationTimers {
     /// Sets the timer of a reservation that is held or being paid.
-    pub(crate) fn arm(&mut self, deadline: LogTime, slot: Slot) {
+    pub(crate) fn arm(&mut self, deadline: LogTime, slot: StorageSlot) {
         // Fast path: holds on one product have the same duration, so most share the latest deadline.
         let mut last = self.deadlines.last_entry().filter(|last| *last.key() == deadline);
         let bucket = match &mut last {
             Some(last) => last.get_mut(),
-            None => self.deadlines.entry(deadline).or_insert(Bucket { first: NO_SLOT, count: 0 }),
+            None => self.deadlines.entry(deadline).or_insert(DeadlineBucket { first: NO_SLOT, count: 0 }),
         };
         self.lists.push(&mut bucket.first, slot);
         bucket.count += 1;
     }
 
-    pub(crate) fn disarm(&mut self, deadline: LogTime, slot: Slot) {
+    pub(crate) fn disarm(&mut self, deadline: LogTime, slot: StorageSlot) {
         let Some(bucket) = self.deadlines.get_mut(&deadline) else { return };
         if !self.lists.contains(slot) {
             return;
@@ -57,12 +57,12 @@ impl Timers {
 
     /// Checks that the reservation has a timer and that some timer is set for `deadline`. It does not check
     /// that the reservation's own timer has that deadline, which would need a scan.
-    pub(crate) fn check(&self, deadline: LogTime, slot: Slot) -> Result<(), InvariantViolation> {
+    pub(crate) fn check_armed(&self, deadline: LogTime, slot: StorageSlot) -> Result<(), InvariantViolation> {
         let is_armed = self.lists.contains(slot) && self.deadlines.contains_key(&deadline);
         if is_armed { Ok(()) } else { Err(InvariantViolation) }
     }
 
-    pub(crate) fn prefetch(&self, slot: Slot) {
+    pub(crate) fn prefetch(&self, slot: StorageSlot) {
         self.lists.prefetch(slot);
     }
 
@@ -70,7 +70,7 @@ impl Timers {
         self.deadlines.first_key_value().map(|(&deadline, _)| deadline)
     }
 
-    pub(crate) fn due_at(&self, due_at: LogTime) -> impl Iterator<Item = Slot> {
+    pub(crate) fn slots_due_at(&self, due_at: LogTime) -> impl Iterator<Item = StorageSlot> {
         let first = self.deadlines.get(&due_at).map_or(NO_SLOT, |bucket| bucket.first);
         self.lists.iter(first)
     }
@@ -90,12 +90,12 @@ impl Timers {
     }
 
     /// Starts or restarts an ended reservation's retention by moving it to the back of the retained list.
-    pub(crate) fn start_retention(&mut self, slot: Slot) {
+    pub(crate) fn start_retention(&mut self, slot: StorageSlot) {
         self.lists.remove(&mut self.retained_head, slot);
         self.lists.push(&mut self.retained_head, slot);
     }
 
-    pub(crate) fn end_retention(&mut self, slot: Slot) {
+    pub(crate) fn end_retention(&mut self, slot: StorageSlot) {
         self.lists.remove(&mut self.retained_head, slot);
     }
 
@@ -104,7 +104,7 @@ impl Timers {
     }
 
     /// Iterates over the retained reservations, oldest first.
-    pub(crate) fn retained(&self) -> impl Iterator<Item = Slot> {
+    pub(crate) fn retained_slots(&self) -> impl Iterator<Item = StorageSlot> {
         self.lists.iter(self.retained_head)
     }
 }
@@ -115,44 +115,44 @@ mod tests {
 
     #[test]
     fn deadlines_are_sorted_with_counts() {
-        let mut timers = Timers::default();
+        let mut timers = ReservationTimers::default();
         for (deadline, slot) in [(30, 0), (10, 1), (30, 2), (20, 3)] {
             timers.arm(LogTime(deadline), slot);
         }
         timers.disarm(LogTime(20), 3);
         assert_eq!(timers.deadline_counts().collect::<Vec<_>>(), [(LogTime(10), 1), (LogTime(30), 2)]);
         assert_eq!(timers.next_deadline(), Some(LogTime(10)));
-        assert_eq!(timers.due_at(LogTime(30)).collect::<Vec<_>>(), [0, 2]);
+        assert_eq!(timers.slots_due_at(LogTime(30)).collect::<Vec<_>>(), [0, 2]);
     }
 
     #[test]
     fn missing_timer_is_detected() {
-        let mut timers = Timers::default();
+        let mut timers = ReservationTimers::default();
         timers.arm(LogTime(10), 1);
-        assert_eq!(timers.check(LogTime(10), 1), Ok(()));
-        assert_eq!(timers.check(LogTime(11), 1), Err(InvariantViolation));
-        assert_eq!(timers.check(LogTime(10), 2), Err(InvariantViolation));
+        assert_eq!(timers.check_armed(LogTime(10), 1), Ok(()));
+        assert_eq!(timers.check_armed(LogTime(11), 1), Err(InvariantViolation));
+        assert_eq!(timers.check_armed(LogTime(10), 2), Err(InvariantViolation));
         timers.disarm(LogTime(10), 2);
         timers.disarm(LogTime(11), 1);
-        assert_eq!(timers.check(LogTime(10), 1), Ok(()));
+        assert_eq!(timers.check_armed(LogTime(10), 1), Ok(()));
     }
 
     #[test]
     fn restarted_retention_ends_last() {
-        let mut timers = Timers::default();
+        let mut timers = ReservationTimers::default();
         (0..3).for_each(|slot| timers.start_retention(slot));
         timers.start_retention(0);
-        assert_eq!(timers.retained().collect::<Vec<_>>(), [1, 2, 0]);
+        assert_eq!(timers.retained_slots().collect::<Vec<_>>(), [1, 2, 0]);
         timers.end_retention(1);
-        assert_eq!(timers.retained().next(), Some(2));
+        assert_eq!(timers.retained_slots().next(), Some(2));
     }
 
     #[test]
     fn clear_removes_all_timers() {
-        let mut timers = Timers::default();
+        let mut timers = ReservationTimers::default();
         (0..3).for_each(|slot| timers.arm(LogTime(10), slot));
         timers.clear(LogTime(10));
         assert_eq!(timers.next_deadline(), None);
-        assert_eq!(timers.check(LogTime(10), 1), Err(InvariantViolation));
+        assert_eq!(timers.check_armed(LogTime(10), 1), Err(InvariantViolation));
     }
 }

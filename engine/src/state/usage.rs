@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use super::{NO_SLOT, Slot};
+use super::{NO_SLOT, StorageSlot};
 
 /// Identifies a product by its group (its set of variants) and its record index. Sorts by group first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct UsageKey {
     pub(crate) group: u32,
-    pub(crate) product: Slot,
+    pub(crate) product: StorageSlot,
 }
 
 /// A buyer's usage of one product.
@@ -18,7 +18,7 @@ pub(crate) struct ProductUsage {
     /// Units in live reservations and in orders whose units did not go back on sale.
     pub(crate) units: u32,
     /// The head of the list of the buyer's live reservations of this product.
-    pub(crate) live_head: Slot,
+    pub(crate) live_reservations_head: StorageSlot,
 }
 
 /// Maximum number of entries that are kept in a vector and searched linearly. More entries are kept in a
@@ -65,12 +65,12 @@ impl BuyerUsage {
     pub(crate) fn units_of_group(&self, group: u32) -> u64 {
         match self {
             BuyerUsage::Many(tree) => tree.units_by_group.get(&group).copied().unwrap_or(0),
-            _ => self.of_group(group).map(|entry| u64::from(entry.units)).sum(),
+            _ => self.iter_group(group).map(|entry| u64::from(entry.units)).sum(),
         }
     }
 
     /// Iterates over the entries of a group's products, in product creation order.
-    pub(crate) fn of_group(&self, group: u32) -> impl Iterator<Item = &ProductUsage> {
+    pub(crate) fn iter_group(&self, group: u32) -> impl Iterator<Item = &ProductUsage> {
         let (few, many) = match self {
             BuyerUsage::None => (&[][..], None),
             BuyerUsage::One(entry) => (std::slice::from_ref(entry), None),
@@ -102,7 +102,7 @@ impl BuyerUsage {
         }
         match self.get_mut(key) {
             Some(entry) => entry.units = entry.units.saturating_add(units),
-            None => self.insert(ProductUsage { key, units, live_head: NO_SLOT }),
+            None => self.insert(ProductUsage { key, units, live_reservations_head: NO_SLOT }),
         }
     }
 
@@ -110,7 +110,7 @@ impl BuyerUsage {
     pub(crate) fn subtract(&mut self, key: UsageKey, units: u32) {
         let Some(entry) = self.get_mut(key) else { return };
         entry.units = entry.units.saturating_sub(units);
-        let is_empty = entry.units == 0 && entry.live_head == NO_SLOT;
+        let is_empty = entry.units == 0 && entry.live_reservations_head == NO_SLOT;
         if let BuyerUsage::Many(tree) = self {
             let sum = tree.units_by_group.entry(key.group).or_default();
             *sum = sum.saturating_sub(u64::from(units));
@@ -185,7 +185,7 @@ mod tests {
         let units = (0..40).filter_map(|number| usage.get(key(number))).map(|entry| entry.units).sum();
         let groups = [0, 1, 2];
         let group_units = groups.iter().map(|&group| usage.units_of_group(group)).sum();
-        (units, group_units, groups.iter().map(|&group| usage.of_group(group).count()).sum())
+        (units, group_units, groups.iter().map(|&group| usage.iter_group(group).count()).sum())
     }
 
     #[test]
@@ -208,7 +208,7 @@ mod tests {
         for size in [1, 2, 8, 9, 30] {
             let mut usage = BuyerUsage::default();
             (0..size).rev().for_each(|number| usage.add(UsageKey { group: 7, product: number }, 1));
-            let products = usage.of_group(7).map(|entry| entry.key.product).collect::<Vec<_>>();
+            let products = usage.iter_group(7).map(|entry| entry.key.product).collect::<Vec<_>>();
             assert_eq!(products, (0..size).collect::<Vec<_>>());
         }
     }

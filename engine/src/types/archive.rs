@@ -35,9 +35,9 @@ pub struct ArchiveFile {
     pub currency: Currency,
     /// The number of positions for orders in the file, including emptied ones. An order keeps its position in
     /// every version of the file.
-    pub len: u16,
+    pub position_count: u16,
     /// The positions of orders that returned to memory. Readers must skip them, and a rewrite empties them.
-    pub restored: BTreeSet<u16>,
+    pub restored_positions: BTreeSet<u16>,
     /// Bounds on the creation times of the orders.
     pub newest_at: LogTime,
     pub oldest_at: LogTime,
@@ -49,13 +49,13 @@ pub struct ArchiveFile {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct ArchiveTotals {
     /// Indexed by [`OrderStatus`].
-    pub(crate) orders: [u64; 4],
+    pub(crate) order_counts: [u64; 4],
     pub(crate) sold_units: u64,
     /// The amounts of the orders that were not cancelled.
     pub(crate) ordered_amount: u64,
     pub(crate) refunded_amount: u64,
     /// The remaining fields count only payments through the provider.
-    pub(crate) captures: u64,
+    pub(crate) capture_count: u64,
     pub(crate) failed_captures: u64,
     pub(crate) failed_refunds: u64,
     pub(crate) captured_amount: u64,
@@ -64,18 +64,18 @@ pub struct ArchiveTotals {
 
 impl ArchiveTotals {
     /// Computes the totals of `orders`.
-    pub fn of<'a>(orders: impl IntoIterator<Item = &'a ArchivedOrder>) -> ArchiveTotals {
+    pub fn from_orders<'a>(orders: impl IntoIterator<Item = &'a ArchivedOrder>) -> ArchiveTotals {
         orders.into_iter().fold(ArchiveTotals::default(), |sum, order| sum.plus(&order.totals()))
     }
 
     /// Returns the number of orders with `status`, or of all orders.
     pub fn order_count(&self, status: Option<OrderStatus>) -> u64 {
-        let all = || self.orders.iter().copied().fold(0, u64::saturating_add);
-        status.map_or_else(all, |status| self.orders[status as usize])
+        let all = || self.order_counts.iter().copied().fold(0, u64::saturating_add);
+        status.map_or_else(all, |status| self.order_counts[status as usize])
     }
 
     /// Returns whether each sum in `self` is at least the same sum in `other`.
-    pub(crate) fn includes(&self, other: &ArchiveTotals) -> bool {
+    pub(crate) fn is_at_least(&self, other: &ArchiveTotals) -> bool {
         self.combine(other, u64::max) == *self
     }
 
@@ -89,11 +89,13 @@ impl ArchiveTotals {
 
     fn combine(&self, other: &ArchiveTotals, op: fn(u64, u64) -> u64) -> ArchiveTotals {
         ArchiveTotals {
-            orders: std::array::from_fn(|status| op(self.orders[status], other.orders[status])),
+            order_counts: std::array::from_fn(|status| {
+                op(self.order_counts[status], other.order_counts[status])
+            }),
             sold_units: op(self.sold_units, other.sold_units),
             ordered_amount: op(self.ordered_amount, other.ordered_amount),
             refunded_amount: op(self.refunded_amount, other.refunded_amount),
-            captures: op(self.captures, other.captures),
+            capture_count: op(self.capture_count, other.capture_count),
             failed_captures: op(self.failed_captures, other.failed_captures),
             failed_refunds: op(self.failed_refunds, other.failed_refunds),
             captured_amount: op(self.captured_amount, other.captured_amount),

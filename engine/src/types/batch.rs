@@ -6,7 +6,7 @@ use bincode::error::DecodeError;
 use bincode::{Decode, Encode};
 
 use super::command::Command;
-use super::idempotency::Fingerprint;
+use super::idempotency::IdempotencyFingerprint;
 use super::time::LogTime;
 
 /// The newest rules version that this build supports. A rules version is a version of the state machine: it
@@ -67,7 +67,7 @@ impl Batch {
 pub struct Proposal {
     pub command: Command,
     /// The fingerprint of the request's idempotency key, if any.
-    pub key: Option<Fingerprint>,
+    pub key_fingerprint: Option<IdempotencyFingerprint>,
     /// The client's deadline. The command is refused if it is applied later.
     pub not_after: LogTime,
 }
@@ -75,6 +75,6 @@ pub struct Proposal {
 impl Proposal {
     /// Creates a proposal without a key or deadline, for internal commands.
     pub fn new(command: Command) -> Proposal {
-        Proposal { command, key: None, not_after: LogTime::NEVER }
+        Proposal { command, key_fingerprint: None, not_after: LogTime::NEVER }
     }
 }

@@ -6,26 +6,26 @@
 
 use bincode::{Decode, Encode};
 
-use super::access::AccessCommand;
 use super::archive::{ArchiveFileId, ArchiveOrders, RestoreOrder};
 use super::edit::EditReservation;
 use super::id::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId};
-use super::lane::{LaneUsage, SyncLane, Transfer};
+use super::lane::{LaneTransfer, LaneUsage, SyncLane};
 use super::metadata::Metadata;
 use super::money::Money;
-use super::product::{Details, SaleTerms};
-use super::saga::{PaymentParams, TaskReport};
+use super::product::{ProductDetails, SaleTerms};
+use super::saga::{PaymentParams, PaymentTaskReport};
 use super::text::{
-    AccountName, BuyerId, ConsumerName, GroupId, IntentId, PaymentReference, ProductId, ProviderEventId,
-    Reason, Reference, rules_for_id,
+    AccountName, AdjustmentReason, BuyerId, ConsumerName, GroupId, IntentId, PaymentReference, ProductId,
+    ProviderEventId, ShopReference, rules_version_for_id,
 };
 use super::time::LogTime;
+use super::waiting_lists::WaitingListCommand;
 use crate::codec::Extension;
 
 /// A command proposed to a shard. Variant order is persisted: add new variants at the end.
 ///
 /// A new command, a newly allowed field value or an [`Extension`] field needs a new rules version
-/// ([`MAX_RULES_VERSION`](crate::MAX_RULES_VERSION)), declared in [`Command::required_rules`]. Otherwise an
+/// ([`MAX_RULES_VERSION`](crate::MAX_RULES_VERSION)), declared in [`Command::required_rules_version`]. Otherwise an
 /// older replica would fail to decode the command during a rolling upgrade.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Command {
@@ -43,24 +43,24 @@ pub enum Command {
     Cancel(Cancel),
     Checkout(Checkout),
     Confirm(Confirm),
-    Release(Release),
+    AbandonCheckout(AbandonCheckout),
     Refund(Refund),
     Pay(Box<Pay>),
     Purchase(Box<Purchase>),
     /// Records the result of a call to the payment provider.
-    Report(TaskReport),
+    ReportTask(PaymentTaskReport),
     ProviderEvent(ProviderEvent),
     /// Creates or updates a lane with a copy of the product's terms and status from lane 0.
     SyncLane(Box<SyncLane>),
     /// Moves the units of a transfer from the source lane's stock into transit.
-    SendUnits(Transfer),
+    SendUnits(LaneTransfer),
     /// Adds the units to the destination lane. Propose it only after `SendUnits` succeeded.
-    ReceiveUnits(Transfer),
+    ReceiveUnits(LaneTransfer),
     /// Completes the transfer at the source lane. Propose it only after `ReceiveUnits` succeeded.
-    SettleUnits(Transfer),
+    SettleUnits(LaneTransfer),
     /// Registers a consumer of the shard's event outbox. It receives all later events.
     Subscribe(ConsumerName),
-    Acknowledge(Acknowledge),
+    AcknowledgeEvents(AcknowledgeEvents),
     Unsubscribe(ConsumerName),
     SaveProduct(Box<SaveProduct>),
     ChangeStatus(ChangeStatus),
@@ -77,7 +77,7 @@ pub enum Command {
     /// Records that the provider's events for this account have been handled up to this time.
     AdvanceProviderCursor(AccountName, LogTime),
     /// Moves a consumer's cursor, usually back, so that the events after it are delivered again.
-    Replay(Replay),
+    ReplayEvents(ReplayEvents),
     ArchiveOrders(Box<ArchiveOrders>),
     RestoreOrder(Box<RestoreOrder>),
     /// Replaces an archive file (the orders of a finished sale) with this version of the file, which omits
@@ -87,10 +87,10 @@ pub enum Command {
     /// Removes a buyer's id and metadata from the shard's records.
     EraseBuyer(BuyerId),
     /// A command for a queue (waiting room), a waitlist or a draw (lottery).
-    Access(Box<AccessCommand>),
-    /// Replaces the shard's [`Register`], an opaque compare-and-set value. The new version must be the
+    WaitingList(Box<WaitingListCommand>),
+    /// Replaces the shard's [`NodeRegister`], an opaque compare-and-set value. The new version must be the
     /// current version plus 1.
-    SetRegister(Box<Register>),
+    SetNodeRegister(Box<NodeRegister>),
     /// Records the other lanes' stock counts in lane 0, so that lane 0's events and results show the stock of
     /// the whole product.
     ReportLanes(ProductId, Vec<LaneUsage>),
@@ -98,22 +98,26 @@ pub enum Command {
 
 /// A reservation request, standalone or as the first half of a purchase. "Attempt" does not imply a retry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Attempt<'a> {
+pub struct ReservationAttempt<'a> {
     pub reserve: &'a Reserve,
     pub has_payment_params: bool,
     /// The total that the buyer agreed to pay, if the request states it.
     pub expected_amount: Option<u64>,
 }
 
-impl<'a> From<&'a Reserve> for Attempt<'a> {
-    fn from(reserve: &'a Reserve) -> Attempt<'a> {
-        Attempt { reserve, has_payment_params: false, expected_amount: None }
+impl<'a> From<&'a Reserve> for ReservationAttempt<'a> {
+    fn from(reserve: &'a Reserve) -> ReservationAttempt<'a> {
+        ReservationAttempt { reserve, has_payment_params: false, expected_amount: None }
     }
 }
 
-impl<'a> From<&'a Purchase> for Attempt<'a> {
-    fn from(Purchase { reserve, params }: &'a Purchase) -> Attempt<'a> {
-        Attempt { reserve, has_payment_params: true, expected_amount: params.options.expected_amount }
+impl<'a> From<&'a Purchase> for ReservationAttempt<'a> {
+    fn from(Purchase { reserve, params }: &'a Purchase) -> ReservationAttempt<'a> {
+        ReservationAttempt {
+            reserve,
+            has_payment_params: true,
+            expected_amount: params.options.expected_amount,
+        }
     }
 }
 
@@ -139,10 +143,10 @@ pub struct ActivateRules {
 
 /// A compare-and-set value that the shard stores for the node. The engine does not interpret it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub struct Register {
+pub struct NodeRegister {
     /// The number of writes so far.
     pub version: u64,
-    /// At most [`REGISTER_BYTES_MAX`](super::limits::REGISTER_BYTES_MAX) bytes.
+    /// At most [`NODE_REGISTER_BYTES_MAX`](super::limits::NODE_REGISTER_BYTES_MAX) bytes.
     pub value: Vec<u8>,
 }
 
@@ -160,7 +164,7 @@ pub struct PutProduct {
 pub struct SaveProduct {
     /// The product and its sale terms.
     pub put: PutProduct,
-    pub details: Details,
+    pub details: ProductDetails,
     /// Pauses or resumes the product in the same step.
     pub paused: Option<bool>,
 }
@@ -205,7 +209,7 @@ pub struct ChangeStock {
     pub product: ProductId,
     pub change: StockChange,
     /// The operator's reason.
-    pub reason: Reason,
+    pub reason: AdjustmentReason,
     /// If set, the command is refused unless exactly this many units are sold.
     pub expected_sold: Option<u64>,
     /// If set, the product must be at this revision.
@@ -231,7 +235,7 @@ pub struct AdjustStock {
     /// The units to add, or to remove if negative.
     pub delta: i64,
     /// The operator's reason.
-    pub reason: Reason,
+    pub reason: AdjustmentReason,
 }
 
 /// Holds units for a buyer.
@@ -246,18 +250,18 @@ pub struct Reserve {
     /// Contact and shipping data supplied with the reservation.
     pub metadata: Extension<Metadata>,
     /// The shop's own id for the reservation.
-    pub reference: Option<Reference>,
+    pub reference: Option<ShopReference>,
     /// Whether the buyer requests an immediate order without a payment method. Only products with payment
     /// mode `None` allow this.
     pub order_immediately: bool,
 }
 
 impl Reserve {
-    pub(super) fn required_rules(&self) -> u16 {
+    pub(super) fn required_rules_version(&self) -> u16 {
         if !self.metadata.is_empty() {
             return 2;
         }
-        rules_for_id(Some(&self.buyer)).max(rules_for_id(self.reference.as_deref()))
+        rules_version_for_id(Some(&self.buyer)).max(rules_version_for_id(self.reference.as_deref()))
     }
 }
 
@@ -292,7 +296,7 @@ pub struct Confirm {
 
 /// Reports that an external payment failed or was abandoned.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Release {
+pub struct AbandonCheckout {
     pub reservation: ReservationId,
     /// If set, the reservation must belong to this buyer.
     pub buyer: Option<BuyerId>,
@@ -333,9 +337,9 @@ pub struct Purchase {
 /// Advances an outbox consumer's cursor, after it has processed events or has skipped them by rereading the
 /// current state.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Acknowledge {
+pub struct AcknowledgeEvents {
     pub consumer: ConsumerName,
-    /// The consumer's replay count when it read the events. If a [`Replay`] has raised the count since then,
+    /// The consumer's replay count when it read the events. If a [`ReplayEvents`] has raised the count since then,
     /// this command has no effect.
     pub replay_count: Extension<u32>,
     /// The sequence number of the last processed event.
@@ -382,7 +386,7 @@ pub struct PaymentChanged {
 
 /// Sets a consumer's cursor and increments its replay count.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Replay {
+pub struct ReplayEvents {
     pub consumer: ConsumerName,
     /// The sequence number after which delivery continues.
     pub sequence: u64,

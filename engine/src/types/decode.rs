@@ -46,15 +46,15 @@ pub(crate) fn u64(decoder: &mut impl Decoder) -> Result<u64, DecodeError> {
     Ok(value)
 }
 
-/// Decodes an `Option` whose content `some` decodes.
+/// Decodes an `Option` whose content `decode_content` decodes.
 #[inline(always)]
 pub(crate) fn option<D: Decoder, T: Decode<D::Context>>(
     decoder: &mut D,
-    some: impl FnOnce(&mut D) -> Result<T, DecodeError>,
+    decode_content: impl FnOnce(&mut D) -> Result<T, DecodeError>,
 ) -> Result<Option<T>, DecodeError> {
     let Some(&[tag @ (0 | 1)]) = decoder.reader().peek_read(1) else { return Decode::decode(decoder) };
     decoder.reader().consume(1);
-    if tag == 0 { Ok(None) } else { some(decoder).map(Some) }
+    if tag == 0 { Ok(None) } else { decode_content(decoder).map(Some) }
 }
 
 #[cfg(test)]

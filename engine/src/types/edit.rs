@@ -22,7 +22,7 @@ pub struct EditReservation {
     /// metadata, and only if the product allows it.
     pub is_from_buyer: bool,
     /// Whether the metadata is contact details from the sale page, which a buyer can set for any product.
-    pub is_contact: bool,
+    pub is_contact_details: bool,
     pub quantity: Option<u32>,
     pub metadata: Option<MetadataPatch>,
     pub expires_at: Option<LogTime>,

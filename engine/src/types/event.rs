@@ -2,11 +2,11 @@
 
 use bincode::{Decode, Encode};
 
-use super::access::AccessEvent;
 use super::id::{EventId, ShardId};
 use super::text::BuyerId;
 use super::time::LogTime;
 use super::view::{Adjustment, DisputeView, OrderView, ProductView, RefundView, ReservationView, ReturnView};
+use super::waiting_lists::WaitingListEvent;
 
 /// A domain event in a shard's history.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -50,5 +50,5 @@ pub enum EventPayload {
     Erasure(BuyerId),
     /// A buyer was admitted from a queue (waiting room), got a waitlist offer, or won or lost a draw
     /// (lottery).
-    Access(Box<AccessEvent>),
+    WaitingList(Box<WaitingListEvent>),
 }

@@ -17,7 +17,7 @@ const BLOCK_BYTES: usize = 60 << 10;
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct EventBlock {
     pub first_sequence: u64,
-    pub count: u32,
+    pub event_count: u32,
     /// No event in the block is later than this.
     pub newest_at: LogTime,
     /// For each event, its length as a little-endian `u32`, then its [`codec::encode`] output.
@@ -34,23 +34,23 @@ impl EventBlock {
             let bytes = Vec::with_capacity(if last.is_some() { BLOCK_BYTES + 4096 } else { 1024 });
             blocks.push(EventBlock {
                 first_sequence: event.sequence,
-                count: 0,
+                event_count: 0,
                 newest_at: LogTime(0),
                 bytes,
             });
         }
         let Some(block) = blocks.last_mut() else { return };
         let start = block.bytes.len();
-        block.bytes.extend_from_slice(&[0, 0, 0, 0, codec::FORMAT]);
+        block.bytes.extend_from_slice(&[0, 0, 0, 0, codec::FORMAT_VERSION]);
         codec::encode_into(event, &mut block.bytes);
         let len = u32::try_from(block.bytes.len() - start - 4).unwrap_or(u32::MAX);
         block.bytes[start..start + 4].copy_from_slice(&len.to_le_bytes());
-        block.count += 1;
+        block.event_count += 1;
         block.newest_at = event.occurred_at;
     }
 
     pub fn last_sequence(&self) -> u64 {
-        self.first_sequence.saturating_add(self.count.into()).saturating_sub(1)
+        self.first_sequence.saturating_add(self.event_count.into()).saturating_sub(1)
     }
 
     /// Returns whether `bytes` holds exactly `count` events. It does not decode them.
@@ -58,7 +58,7 @@ impl EventBlock {
         let (count, len) =
             self.records().fold((0, 0), |(count, len), record| (count + 1, len + record.len()));
         let is_in_range = self.first_sequence > 0 && self.first_sequence.checked_add(count).is_some();
-        is_in_range && count > 0 && count == u64::from(self.count) && len == self.bytes.len()
+        is_in_range && count > 0 && count == u64::from(self.event_count) && len == self.bytes.len()
     }
 
     /// Decodes the events whose sequence number is above `cursor`.
@@ -75,8 +75,8 @@ impl EventBlock {
         let numbered = (self.first_sequence..=self.last_sequence()).zip(self.records());
         let records: Vec<&[u8]> =
             numbered.filter(|(sequence, _)| range.contains(sequence)).map(|(_, record)| record).collect();
-        let count = u32::try_from(records.len()).ok().filter(|&count| count > 0)?;
-        Some(EventBlock { first_sequence, count, newest_at: self.newest_at, bytes: records.concat() })
+        let event_count = u32::try_from(records.len()).ok().filter(|&count| count > 0)?;
+        Some(EventBlock { first_sequence, event_count, newest_at: self.newest_at, bytes: records.concat() })
     }
 
     /// Iterates over the events with their length prefixes. Stops at a truncated event.

@@ -64,14 +64,14 @@ macro_rules! id {
             }
 
             /// Returns the creation timestamp in milliseconds.
-            pub fn millis(&self) -> u64 {
+            pub fn timestamp_ms(&self) -> u64 {
                 let [a, b, c, d, e, f, ..] = self.0;
                 u64::from_be_bytes([0, 0, a, b, c, d, e, f])
             }
 
             /// Returns the low 64 bits, of which 62 are random. Clients cannot choose them, so they can serve
             /// as a hash.
-            pub fn random(&self) -> u64 {
+            pub fn random_bits(&self) -> u64 {
                 let [.., a, b, c, d, e, f, g, h] = self.0;
                 u64::from_be_bytes([a, b, c, d, e, f, g, h])
             }
@@ -135,7 +135,7 @@ mod tests {
         assert_eq!(uuid.get_version_num(), 7);
         assert_eq!(uuid.get_variant(), uuid::Variant::RFC4122);
         assert_eq!(uuid.get_timestamp().map(|t| t.to_unix()), Some((1_763_856_000, 123_000_000)));
-        assert_eq!((id.shard(), id.millis()), (ShardId(2_731), 1_763_856_000_123));
+        assert_eq!((id.shard(), id.timestamp_ms()), (ShardId(2_731), 1_763_856_000_123));
         assert_eq!(id.to_string().parse(), Ok(id));
     }
 

@@ -25,35 +25,38 @@ pub struct IdempotencyScope {
 /// The hashes of an [`IdempotencyScope`] and of the request sent with it. They use 128-bit SipHash-2-4 keyed
 /// by the shard's secret, so clients cannot cause collisions or flood a hash bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Encode)]
-pub struct Fingerprint {
+pub struct IdempotencyFingerprint {
     /// Hash of the key and its namespace (the [`IdempotencyScope`]).
-    pub scope: [u8; 16],
+    pub scope_hash: [u8; 16],
     /// Hash of the parsed request, without the ids and the payment account that the server assigns.
-    pub request: [u8; 16],
+    pub request_hash: [u8; 16],
 }
 
-impl<C> Decode<C> for Fingerprint {
+impl<C> Decode<C> for IdempotencyFingerprint {
     #[inline]
-    fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Fingerprint, DecodeError> {
-        Ok(Fingerprint { scope: decode::array(decoder)?, request: decode::array(decoder)? })
+    fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<IdempotencyFingerprint, DecodeError> {
+        Ok(IdempotencyFingerprint {
+            scope_hash: decode::array(decoder)?,
+            request_hash: decode::array(decoder)?,
+        })
     }
 }
 
-bincode::impl_borrow_decode!(Fingerprint);
+bincode::impl_borrow_decode!(IdempotencyFingerprint);
 
-impl Fingerprint {
+impl IdempotencyFingerprint {
     /// Computes the fingerprint with two hashes and one encoding, in well under a microsecond.
-    pub fn new(secret: &[u8; 16], scope: &IdempotencyScope, command: &Command) -> Fingerprint {
+    pub fn new(secret: &[u8; 16], scope: &IdempotencyScope, command: &Command) -> IdempotencyFingerprint {
         // Concatenate first: the hasher is slow on short writes.
         let mut bytes = Vec::with_capacity(256);
         for part in [&scope.principal, &scope.route, &scope.key] {
             bytes.extend_from_slice(&(part.len() as u64).to_le_bytes());
             bytes.extend_from_slice(part.as_bytes());
         }
-        let scope = keyed_hash(secret, &bytes);
+        let scope_hash = keyed_hash(secret, &bytes);
         bytes.clear();
-        crate::codec::encode_into(&command.normalized(), &mut bytes);
-        Fingerprint { scope, request: keyed_hash(secret, &bytes) }
+        crate::codec::encode_into(&command.normalized_for_fingerprint(), &mut bytes);
+        IdempotencyFingerprint { scope_hash, request_hash: keyed_hash(secret, &bytes) }
     }
 }
 
@@ -94,11 +97,17 @@ mod tests {
     #[test]
     fn fingerprint_ignores_generated_ids() {
         let secret = [7; 16];
-        let first = Fingerprint::new(&secret, &scope("k"), &reserve(1, 1));
-        assert_eq!(first, Fingerprint::new(&secret, &scope("k"), &reserve(2, 1)));
-        assert_ne!(first.request, Fingerprint::new(&secret, &scope("k"), &reserve(1, 2)).request);
-        assert_ne!(first.scope, Fingerprint::new(&secret, &scope("l"), &reserve(1, 1)).scope);
-        assert_ne!(first, Fingerprint::new(&[8; 16], &scope("k"), &reserve(1, 1)));
+        let first = IdempotencyFingerprint::new(&secret, &scope("k"), &reserve(1, 1));
+        assert_eq!(first, IdempotencyFingerprint::new(&secret, &scope("k"), &reserve(2, 1)));
+        assert_ne!(
+            first.request_hash,
+            IdempotencyFingerprint::new(&secret, &scope("k"), &reserve(1, 2)).request_hash
+        );
+        assert_ne!(
+            first.scope_hash,
+            IdempotencyFingerprint::new(&secret, &scope("l"), &reserve(1, 1)).scope_hash
+        );
+        assert_ne!(first, IdempotencyFingerprint::new(&[8; 16], &scope("k"), &reserve(1, 1)));
     }
 
     #[test]
@@ -110,7 +119,7 @@ mod tests {
             let reservation = ReservationId::new(ShardId(0), 1, 1);
             let order = OrderId::new(ShardId(0), 1, random);
             let pay = Command::Pay(Box::new(Pay { reservation, buyer: None, order, params }));
-            Fingerprint::new(&[7; 16], &scope("k"), &pay)
+            IdempotencyFingerprint::new(&[7; 16], &scope("k"), &pay)
         };
         assert_eq!(pay(1, "eu", "pm_1"), pay(2, "us", "pm_1"));
         assert_ne!(pay(1, "eu", "pm_1"), pay(1, "eu", "pm_2"));
@@ -120,8 +129,9 @@ mod tests {
     /// server may be upgraded during that day.
     #[test]
     fn fingerprint_is_stable_across_versions() {
-        let Fingerprint { scope, request } = Fingerprint::new(&[7; 16], &scope("k"), &reserve(1, 1));
-        let hashes = [scope, request].map(|hash| format!("{:032x}", u128::from_be_bytes(hash)));
+        let IdempotencyFingerprint { scope_hash, request_hash } =
+            IdempotencyFingerprint::new(&[7; 16], &scope("k"), &reserve(1, 1));
+        let hashes = [scope_hash, request_hash].map(|hash| format!("{:032x}", u128::from_be_bytes(hash)));
         assert_eq!(hashes, ["cb1b690b4aeefbeb2d6e4f598b45ebed", "f236cf14b40950d5e49e011579b105a9"]);
     }
 
@@ -130,7 +140,7 @@ mod tests {
         let scope_hash = |principal: &str, route: &str| {
             let scope =
                 IdempotencyScope { principal: principal.into(), route: route.into(), key: "k".into() };
-            Fingerprint::new(&[0; 16], &scope, &reserve(1, 1)).scope
+            IdempotencyFingerprint::new(&[0; 16], &scope, &reserve(1, 1)).scope_hash
         };
         assert_ne!(scope_hash("ab", "c"), scope_hash("a", "bc"));
     }

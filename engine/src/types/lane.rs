@@ -15,7 +15,7 @@
 
 use bincode::{Decode, Encode};
 
-use super::product::{Details, SaleTerms, Stock};
+use super::product::{ProductDetails, SaleTerms, Stock};
 use super::text::ProductId;
 use super::time::LogTime;
 
@@ -27,7 +27,7 @@ pub struct LaneTerms {
     /// resuming and archiving.
     pub version: u64,
     pub terms: SaleTerms,
-    pub details: Details,
+    pub details: ProductDetails,
     pub revision: u64,
     pub paused: bool,
     pub archived: bool,
@@ -40,15 +40,15 @@ pub struct LaneTerms {
 pub struct SyncLane {
     /// The index of the lane on this shard, at least 1.
     pub lane: u16,
-    pub source: LaneTerms,
+    pub source_terms: LaneTerms,
 }
 
 /// Identifies the lane that a [`ProductView`](super::view::ProductView) shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct LaneShare {
+pub struct LaneInfo {
     pub index: u16,
-    /// See [`LaneView::exported`].
-    pub exported: i64,
+    /// See [`LaneView::net_exported_units`].
+    pub net_exported_units: i64,
     /// The [`LaneTerms::version`] that the lane has.
     pub terms_version: u64,
 }
@@ -77,7 +77,7 @@ impl From<&LaneView> for LaneUsage {
 
 /// A transfer of available units from one lane to another.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
-pub struct Transfer {
+pub struct LaneTransfer {
     pub product: ProductId,
     /// The zero-based source lane.
     pub from: u16,
@@ -90,13 +90,13 @@ pub struct Transfer {
 
 /// A lane's transfer state with one other lane.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub struct Neighbour {
+pub struct LaneLink {
     /// The number of the last transfer sent to the other lane.
-    pub last_sent: u64,
+    pub last_sent_number: u64,
     /// The units of that transfer, or 0 once it is settled. The destination may already have received them.
-    pub in_transit: u64,
+    pub units_in_transit: u64,
     /// The number of the last transfer received from the other lane.
-    pub last_received: u64,
+    pub last_received_number: u64,
 }
 
 /// A point-in-time view of a lane.
@@ -108,12 +108,12 @@ pub struct LaneView {
     pub stock: Stock,
     /// The units sent to other lanes, minus those received. Transfers do not change `stock.total + exported`,
     /// which is the product's total in lane 0 and zero in the others.
-    pub exported: i64,
+    pub net_exported_units: i64,
     /// The [`LaneTerms::version`] that the lane has.
     pub terms_version: u64,
     /// A counter that increases whenever units become available here: from an expired or cancelled hold, a
     /// refund, an adjustment or a transfer. While it is unchanged, available stock can only decrease.
-    pub gain_count: u64,
+    pub stock_increase_count: u64,
     /// The state of transfers with each other lane, by index. This lane's own entry is unused.
-    pub neighbours: Vec<Neighbour>,
+    pub links: Vec<LaneLink>,
 }

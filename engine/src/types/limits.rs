@@ -8,14 +8,14 @@ pub const STOCK_MAX: u64 = 1_000_000_000;
 pub const QUANTITY_MAX: u32 = 1_000_000;
 /// Maximum unit price, in minor units. A total for [`QUANTITY_MAX`] units is below 2^53, so it is exact in
 /// JSON.
-pub const AMOUNT_MAX: u64 = 5_000_000_000;
+pub const UNIT_PRICE_MAX: u64 = 5_000_000_000;
 /// Minimum duration of a hold, a waitlist offer or an admission from a queue.
-pub const HOLD_MIN: LogDuration = LogDuration::from_secs(1);
+pub const HOLD_DURATION_MIN: LogDuration = LogDuration::from_secs(1);
 /// Maximum hold duration, unless the shop collects the payment itself.
-pub const HOLD_MAX: LogDuration = LogDuration::from_secs(86_400);
+pub const HOLD_DURATION_MAX: LogDuration = LogDuration::from_secs(86_400);
 
 /// Maximum hold duration if the shop collects the payment itself. A bank transfer can take this long.
-pub const EXTERNAL_HOLD_MAX: LogDuration = LogDuration::from_secs(14 * 86_400);
+pub const EXTERNAL_HOLD_DURATION_MAX: LogDuration = LogDuration::from_secs(14 * 86_400);
 
 /// Maximum number of charges, such as shipping or tax, on one reservation.
 pub const CHARGES_MAX: usize = 20;
@@ -23,10 +23,10 @@ pub const CHARGES_MAX: usize = 20;
 /// Maximum magnitude of one such charge, in minor units. Totals stay exact as JSON numbers (2^53).
 pub const CHARGE_AMOUNT_MAX: i64 = 10_000_000_000_000;
 /// Time after a hold expires during which a payment that the shop is collecting can still be confirmed.
-pub const EXTERNAL_GRACE: LogDuration = LogDuration::from_secs(15 * 60);
+pub const EXTERNAL_PAYMENT_GRACE: LogDuration = LogDuration::from_secs(15 * 60);
 /// Time after a hold expires during which a provider payment can still complete. Then the units are released
 /// unconditionally.
-pub const PROVIDER_GRACE: LogDuration = EXTERNAL_GRACE;
+pub const PROVIDER_PAYMENT_GRACE: LogDuration = EXTERNAL_PAYMENT_GRACE;
 /// Default time allowed for a provider payment, measured from its first request.
 pub const PAYMENT_WINDOW: LogDuration = LogDuration::from_secs(120);
 /// Maximum payment attempts per reservation, not counting the failures that the buyer did not cause, such as
@@ -38,7 +38,7 @@ pub const PAYMENT_ATTEMPTS_HARD_MAX: u8 = 10;
 
 /// Time after a payment's deadline in which the leader can check once more whether the payment was
 /// authorized.
-pub const FINAL_CHECK_GRACE: LogDuration = LogDuration::from_secs(30);
+pub const FINAL_PAYMENT_CHECK_GRACE: LogDuration = LogDuration::from_secs(30);
 
 /// Maximum disputes stored per order. A payment rarely has more than one.
 pub const DISPUTES_MAX: usize = 10;
@@ -47,17 +47,17 @@ pub const DISPUTES_MAX: usize = 10;
 pub const PROVIDER_CURSORS_MAX: usize = 10_000;
 /// Number of webhook event ids kept per payment saga or refund to detect duplicates. A duplicate of an
 /// evicted event only costs one extra poll.
-pub const SEEN_EVENTS_MAX: usize = 16;
+pub const RECENT_PROVIDER_EVENTS_MAX: usize = 16;
 /// Period during which a succeeded refund is still polled, because a bank may return it weeks later. This
 /// includes the automatic refund of a payment that should have been cancelled.
 pub const REFUND_RECHECK_PERIOD: LogDuration = LogDuration::from_secs(30 * 24 * 3600);
 /// Retention period of idempotency records and of paid, expired or cancelled reservations.
-pub const RETENTION: LogDuration = LogDuration::from_secs(24 * 3600);
+pub const RECORD_RETENTION: LogDuration = LogDuration::from_secs(24 * 3600);
 /// Maximum idempotency records per buyer. Records are never evicted early, so requests with further keys get
 /// `rate_limited`.
-pub const KEYS_PER_BUYER: u32 = 1_000;
+pub const IDEMPOTENCY_KEYS_PER_BUYER: u32 = 1_000;
 /// Maximum idempotency records per shard for all operators together.
-pub const OPERATOR_KEYS_PER_SHARD: u32 = 100_000;
+pub const OPERATOR_IDEMPOTENCY_KEYS_PER_SHARD: u32 = 100_000;
 /// Maximum number of a buyer's held or paying reservations listed in a refusal.
 pub const LISTED_HOLDS_MAX: usize = 20;
 /// Maximum products per shard.
@@ -96,26 +96,26 @@ pub const ARCHIVED_REFUNDS_MAX: usize = 100;
 pub const ERASURES_MAX: usize = 10_000_000;
 /// Maximum size of a shard's [register](super::command::Register), the compare-and-set value that it stores
 /// for the node.
-pub const REGISTER_BYTES_MAX: usize = 256 << 10;
+pub const NODE_REGISTER_BYTES_MAX: usize = 256 << 10;
 /// Maximum entries of one queue, waitlist or draw (lottery), including ended entries that are still retained.
-pub const LIST_ENTRIES_MAX: u32 = 2_000_000;
+pub const WAITING_LIST_ENTRIES_MAX: u32 = 2_000_000;
 /// Maximum entries in all queues, waitlists and draws of a shard. A draw's losers get their waitlist entries
 /// even above this limit.
-pub const ENTRIES_PER_SHARD: u32 = 10_000_000;
+pub const WAITING_LIST_ENTRIES_PER_SHARD: u32 = 10_000_000;
 /// Maximum buyers that an operator admits with one command.
 pub const ADMIT_BUYERS_MAX: usize = 1_000;
 /// Maximum draw entries whose result one command decides, so that it applies within a few milliseconds.
-pub const ALLOCATE_ENTRIES_MAX: usize = 250;
+pub const DRAW_ALLOCATION_ENTRIES_MAX: usize = 250;
 /// Maximum work that one batch does for queues, waitlists and draws, in steps of about two microseconds.
-pub const ACCESS_STEPS_PER_BATCH: usize = 2_000;
+pub const WAITING_LIST_STEPS_PER_BATCH: usize = 2_000;
 /// The steps of such work that a batch may take for each millisecond since the previous batch. With a fixed
 /// number per batch, the frequent small batches of a busy shard would leave no time for its other products.
-pub const ACCESS_STEPS_PER_MS: usize = 100;
+pub const WAITING_LIST_STEPS_PER_MS: usize = 100;
 /// Minimum budget of such steps per batch, however soon it follows the previous batch.
-pub const ACCESS_STEPS_MIN: usize = 128;
+pub const WAITING_LIST_STEPS_MIN: usize = 128;
 /// Retention period of a finished draw's entries. It also applies to entries that are still waiting when a
 /// sale has ended or a queue's group has sold out.
-pub const ACCESS_RETENTION: LogDuration = LogDuration::from_secs(30 * 24 * 3600);
+pub const WAITING_LIST_RETENTION: LogDuration = LogDuration::from_secs(30 * 24 * 3600);
 /// Period during which a draw cannot be cancelled. It starts when the randomness beacon is due to publish the
 /// value that decides the draw.
 pub const DRAW_CANCEL_DELAY: LogDuration = LogDuration::from_secs(24 * 3600);

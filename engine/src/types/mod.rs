@@ -1,6 +1,5 @@
 //! Domain types: ids, products, money, commands, refusals, events and views.
 
-pub mod access;
 pub mod archive;
 pub mod batch;
 pub mod command;
@@ -24,6 +23,7 @@ pub mod stats;
 pub mod text;
 pub mod time;
 pub mod view;
+pub mod waiting_lists;
 
 pub use batch::{Batch, INITIAL_RULES_VERSION, MAX_RULES_VERSION, Proposal};
 pub use command::Command;
@@ -31,17 +31,18 @@ pub use edit::{ChargeKind, ChargeLine, EditReservation, MetadataPatch};
 pub use event::{Event, EventPayload};
 pub use event_block::EventBlock;
 pub use id::{AdjustmentId, EventId, OrderId, RefundId, ReservationId, ReturnId, ShardId};
-pub use idempotency::{Fingerprint, IdempotencyScope};
+pub use idempotency::{IdempotencyFingerprint, IdempotencyScope};
 pub use metadata::{InvalidMetadata, Metadata};
 pub use money::{AmountLimits, Currency, Money};
-pub use outcome::{CommandResult, Done, Outcome, SubmitError};
-pub use product::{Details, PaymentMode, ProductFilter, ProductStatus, SaleTerms, Stock};
+pub use outcome::{CommandResult, CommandSuccess, Outcome, SubmitError};
+pub use product::{PaymentMode, ProductDetails, ProductFilter, ProductStatus, SaleTerms, Stock};
 pub use query::{Query, ShardResponse};
-pub use refusal::{ConflictState, Field, Refusal};
+pub use refusal::{ConflictState, InvalidField, Refusal};
 pub use stats::{Revenue, SalesStats};
 pub use text::{
-    AccountName, BuyerId, ConsumerName, CustomerId, DeclineCode, DisputeCode, DisputeId, EmailAddress,
-    GroupId, ImageUrl, IntentId, LongText, Message, Name, NextAction, PaymentMethod, PaymentReference,
-    ProductId, ProviderEventId, ProviderRefundId, Reason, Reference, ReturnUrl, Sku,
+    AccountName, AdjustmentReason, BuyerId, ConsumerName, CustomerId, DeclineCode, DisputeCode, DisputeId,
+    EmailAddress, GroupId, ImageUrl, IntentId, LongText, NextAction, OperatorMessage, PaymentMethod,
+    PaymentReference, ProductId, ProductName, ProviderEventId, ProviderRefundId, ReturnUrl, ShopReference,
+    Sku,
 };
 pub use time::{LogDuration, LogTime};

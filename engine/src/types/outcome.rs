@@ -2,26 +2,26 @@
 
 use bincode::{Decode, Encode};
 
-use super::access::{AccessView, EntryView};
 use super::id::{RefundId, ReservationId};
 use super::query::ShardResponse;
 use super::refusal::Refusal;
 use super::time::LogTime;
 use super::view::{Adjustment, GroupSummary, OrderView, ProductView, ReservationView, ReturnView};
+use super::waiting_lists::{EntryView, WaitingListsView};
 
 /// The outcome of applying a command.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Outcome {
-    Done(Done),
+    Done(CommandSuccess),
     /// The idempotency key was already used for this request. Holds the original result.
-    Replayed(Done),
+    Replayed(CommandSuccess),
     /// The command was refused and changed nothing.
     Refused(Refusal),
 }
 
 /// The result of a successful command, with enough data to rebuild the original response for a retry.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum Done {
+pub enum CommandSuccess {
     /// An internal command, which has no response.
     Internal,
     /// A product was created, changed, paused, resumed or archived.
@@ -46,9 +46,9 @@ pub enum Done {
     /// The reservation was paid and became an order.
     Confirmed(ReservationId),
     /// The external payment was abandoned, and the reservation is held again.
-    Released(ReservationId),
+    CheckoutAbandoned(ReservationId),
     /// The external payment was abandoned after the reservation's expiry time, so it expired.
-    ReleasedToExpired(ReservationId),
+    CheckoutAbandonedAndExpired(ReservationId),
     /// A refund that the shop made itself was recorded.
     Refunded(RefundId),
     /// A payment through the payment provider started.
@@ -69,7 +69,7 @@ pub enum Done {
     SyncRequested(Box<OrderView>),
     /// A product group's sale mode (open, queue or draw) and waiting lists after the command. A draw is a
     /// lottery.
-    Access(Box<AccessView>),
+    WaitingLists(Box<WaitingListsView>),
     /// A buyer joined a queue, waitlist or draw, by this command or an earlier one.
     Entry(Box<EntryView>),
 }

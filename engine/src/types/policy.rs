@@ -5,22 +5,24 @@
 //! needs.
 #![deny(clippy::wildcard_enum_match_arm)]
 
-use super::access::{AccessCommand, JoinRequest, Ticket};
-use super::command::{AbandonPayment, Attempt, Cancel, Checkout, Command, Confirm, Pay, Purchase, Release};
+use super::command::{
+    AbandonCheckout, AbandonPayment, Cancel, Checkout, Command, Confirm, Pay, Purchase, ReservationAttempt,
+};
 use super::id::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId};
-use super::limits::{HOLD_MAX, LANES_MAX};
+use super::limits::{HOLD_DURATION_MAX, LANES_MAX};
 use super::product::SaleTerms;
-use super::text::{AccountName, rules_for_id};
+use super::text::{AccountName, rules_version_for_id};
+use super::waiting_lists::{DrawTicket, JoinRequest, WaitingListCommand};
 
 /// How a command is treated by the shard's leader and by the router that forwards and retries requests.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Policy<'a> {
+pub struct CommandPolicy<'a> {
     /// The reservation request in the command, if any. The leader checks stock and limits before it proposes
     /// the command.
-    pub attempt: Option<Attempt<'a>>,
+    pub attempt: Option<ReservationAttempt<'a>>,
     /// The object that must exist. If it does not, the leader refuses the command without a log entry, so
     /// that made-up ids cannot fill the log.
-    pub target: Option<Target>,
+    pub target: Option<TargetObject>,
     /// The payment that the command starts, if any. It needs capacity within the provider's rate limits.
     pub payment: Option<PaymentStart<'a>>,
     /// Whether a retry without an idempotency key is safe: repeating the command returns the same result, or
@@ -31,7 +33,7 @@ pub struct Policy<'a> {
 
 /// An existing object that a command changes.
 #[derive(Clone, Copy, Debug)]
-pub enum Target {
+pub enum TargetObject {
     Reservation(ReservationId),
     Order(OrderId),
 }
@@ -58,19 +60,23 @@ impl<'a> PaymentStart<'a> {
 impl Command {
     /// Returns the rules version that this command requires. It must not be proposed or sent to another node
     /// until that version is active.
-    pub fn required_rules(&self) -> u16 {
+    pub fn required_rules_version(&self) -> u16 {
         match self {
-            Command::Reserve(reserve) => reserve.required_rules(),
+            Command::Reserve(reserve) => reserve.required_rules_version(),
             Command::Purchase(purchase) => {
-                purchase.reserve.required_rules().max(purchase.params.required_rules())
+                purchase.reserve.required_rules_version().max(purchase.params.required_rules_version())
             }
             Command::Cancel(Cancel { buyer, .. })
             | Command::Checkout(Checkout { buyer, .. })
             | Command::Confirm(Confirm { buyer, .. })
-            | Command::Release(Release { buyer, .. }) => rules_for_id(buyer.as_deref()),
-            Command::Pay(pay) => rules_for_id(pay.buyer.as_deref()).max(pay.params.required_rules()),
-            Command::Report(report) => report.result.required_rules(),
-            Command::PutProduct(put) => rules_for_terms(&put.terms),
+            | Command::AbandonCheckout(AbandonCheckout { buyer, .. }) => {
+                rules_version_for_id(buyer.as_deref())
+            }
+            Command::Pay(pay) => {
+                rules_version_for_id(pay.buyer.as_deref()).max(pay.params.required_rules_version())
+            }
+            Command::ReportTask(report) => report.result.required_rules_version(),
+            Command::PutProduct(put) => rules_version_for_terms(&put.terms),
             Command::SaveProduct(_)
             | Command::SyncLane(_)
             | Command::ReportLanes(..)
@@ -86,14 +92,14 @@ impl Command {
             | Command::SyncOrder(_)
             | Command::PaymentChanged(_)
             | Command::AdvanceProviderCursor(..)
-            | Command::Replay(_)
+            | Command::ReplayEvents(_)
             | Command::ArchiveOrders(_)
             | Command::RestoreOrder(_)
             | Command::RewriteArchiveFile(_)
-            | Command::SetRegister(_)
+            | Command::SetNodeRegister(_)
             | Command::EraseBuyer(_)
-            | Command::Access(_) => 2,
-            Command::Acknowledge(acknowledge) => {
+            | Command::WaitingList(_) => 2,
+            Command::AcknowledgeEvents(acknowledge) => {
                 if *acknowledge.replay_count == 0 {
                     1
                 } else {
@@ -114,34 +120,42 @@ impl Command {
     }
 
     #[inline]
-    pub fn policy(&self) -> Policy<'_> {
-        let base = Policy::default();
-        let targeting =
-            |reservation: ReservationId| Policy { target: Some(Target::Reservation(reservation)), ..base };
+    pub fn policy(&self) -> CommandPolicy<'_> {
+        let base = CommandPolicy::default();
+        let targeting = |reservation: ReservationId| CommandPolicy {
+            target: Some(TargetObject::Reservation(reservation)),
+            ..base
+        };
         match self {
-            Command::Reserve(reserve) => Policy { attempt: Some(Attempt::from(reserve)), ..base },
-            Command::Purchase(purchase) => Policy {
-                attempt: Some(Attempt::from(&**purchase)),
+            Command::Reserve(reserve) => {
+                CommandPolicy { attempt: Some(ReservationAttempt::from(reserve)), ..base }
+            }
+            Command::Purchase(purchase) => CommandPolicy {
+                attempt: Some(ReservationAttempt::from(&**purchase)),
                 payment: Some(PaymentStart::Purchase(purchase)),
                 ..base
             },
             Command::Pay(pay) => {
-                Policy { payment: Some(PaymentStart::Pay(pay)), ..targeting(pay.reservation) }
+                CommandPolicy { payment: Some(PaymentStart::Pay(pay)), ..targeting(pay.reservation) }
             }
             Command::Cancel(Cancel { reservation, .. }) | Command::Confirm(Confirm { reservation, .. }) => {
-                Policy { is_idempotent: true, ..targeting(*reservation) }
+                CommandPolicy { is_idempotent: true, ..targeting(*reservation) }
             }
             Command::Checkout(Checkout { reservation, .. })
-            | Command::Release(Release { reservation, .. })
+            | Command::AbandonCheckout(AbandonCheckout { reservation, .. })
             | Command::AbandonPayment(AbandonPayment { reservation, .. }) => targeting(*reservation),
             Command::EditReservation(edit) => targeting(edit.reservation),
-            Command::ReturnUnits(units) => Policy { target: Some(Target::Order(units.order)), ..base },
-            Command::SyncOrder(order) => {
-                Policy { target: Some(Target::Order(*order)), is_idempotent: true, ..base }
+            Command::ReturnUnits(units) => {
+                CommandPolicy { target: Some(TargetObject::Order(units.order)), ..base }
             }
-            Command::Refund(refund) => Policy { target: Some(Target::Order(refund.order)), ..base },
-            Command::Access(command) => Policy { is_idempotent: command.is_idempotent(), ..base },
-            Command::Report(_)
+            Command::SyncOrder(order) => {
+                CommandPolicy { target: Some(TargetObject::Order(*order)), is_idempotent: true, ..base }
+            }
+            Command::Refund(refund) => {
+                CommandPolicy { target: Some(TargetObject::Order(refund.order)), ..base }
+            }
+            Command::WaitingList(command) => CommandPolicy { is_idempotent: command.is_idempotent(), ..base },
+            Command::ReportTask(_)
             | Command::ProviderEvent(_)
             | Command::SyncLane(_)
             | Command::ReportLanes(..)
@@ -153,8 +167,8 @@ impl Command {
             | Command::ArchiveOrders(_)
             | Command::RestoreOrder(_)
             | Command::RewriteArchiveFile(_)
-            | Command::SetRegister(_)
-            | Command::EraseBuyer(_) => Policy { is_idempotent: true, ..base },
+            | Command::SetNodeRegister(_)
+            | Command::EraseBuyer(_) => CommandPolicy { is_idempotent: true, ..base },
             Command::InitShard(_)
             | Command::ActivateRules(_)
             | Command::PutProduct(_)
@@ -163,26 +177,26 @@ impl Command {
             | Command::ArchiveProduct(_)
             | Command::AdjustStock(_)
             | Command::Subscribe(_)
-            | Command::Acknowledge(_)
+            | Command::AcknowledgeEvents(_)
             | Command::Unsubscribe(_)
             | Command::SaveProduct(_)
             | Command::ChangeStatus(_)
             | Command::ChangeGroup(_)
             | Command::ChangeStock(_)
-            | Command::Replay(_) => base,
+            | Command::ReplayEvents(_) => base,
         }
     }
 
     /// Returns the reservation request in this command, if any.
     #[inline]
-    pub fn attempt(&self) -> Option<Attempt<'_>> {
+    pub fn reservation_attempt(&self) -> Option<ReservationAttempt<'_>> {
         self.policy().attempt
     }
 
     /// Returns the form of the command that is fingerprinted. It blanks the fields that may differ between
     /// retries of one request: generated ids, and the payment account, which can change when an account is
     /// added.
-    pub(super) fn normalized(&self) -> Command {
+    pub(super) fn normalized_for_fingerprint(&self) -> Command {
         // This name is hashed into stored fingerprints, so it must never change.
         let placeholder_account = || AccountName::new("main").expect("valid account name");
         let mut command = self.clone();
@@ -197,9 +211,9 @@ impl Command {
             Command::Refund(refund) => refund.id = RefundId::default(),
             Command::ReturnUnits(units) => units.id = ReturnId::default(),
             Command::EditReservation(edit) => edit.provider_limits = None,
-            Command::Access(command) => {
-                if let AccessCommand::Join(_, JoinRequest::Draw { ticket, .. }) = &mut **command {
-                    *ticket = Ticket::default();
+            Command::WaitingList(command) => {
+                if let WaitingListCommand::Join(_, JoinRequest::Draw { ticket, .. }) = &mut **command {
+                    *ticket = DrawTicket::default();
                 }
             }
             Command::Pay(pay) => {
@@ -219,8 +233,8 @@ impl Command {
             | Command::ArchiveProduct(_)
             | Command::Cancel(_)
             | Command::Checkout(_)
-            | Command::Release(_)
-            | Command::Report(_)
+            | Command::AbandonCheckout(_)
+            | Command::ReportTask(_)
             | Command::ProviderEvent(_)
             | Command::SyncLane(_)
             | Command::ReportLanes(..)
@@ -228,7 +242,7 @@ impl Command {
             | Command::ReceiveUnits(_)
             | Command::SettleUnits(_)
             | Command::Subscribe(_)
-            | Command::Acknowledge(_)
+            | Command::AcknowledgeEvents(_)
             | Command::Unsubscribe(_)
             | Command::SaveProduct(_)
             | Command::ChangeStatus(_)
@@ -237,33 +251,33 @@ impl Command {
             | Command::SyncOrder(_)
             | Command::PaymentChanged(_)
             | Command::AdvanceProviderCursor(..)
-            | Command::Replay(_)
+            | Command::ReplayEvents(_)
             | Command::ArchiveOrders(_)
             | Command::RestoreOrder(_)
             | Command::RewriteArchiveFile(_)
-            | Command::SetRegister(_)
+            | Command::SetNodeRegister(_)
             | Command::EraseBuyer(_) => {}
         }
         command
     }
 }
 
-impl AccessCommand {
+impl WaitingListCommand {
     /// Returns whether this queue, waitlist or draw (lottery) command is safe to retry without an idempotency
     /// key. A command is unsafe if a delayed retry could undo a later command: a retried `Leave`, for
     /// example, could undo the buyer's next `Join`.
     fn is_idempotent(&self) -> bool {
         match self {
-            AccessCommand::Join(..)
-            | AccessCommand::Shuffle { .. }
-            | AccessCommand::CommitDraw { .. }
-            | AccessCommand::RevealDraw { .. }
-            | AccessCommand::AllocateDraw { .. } => true,
-            AccessCommand::SetMode { .. }
-            | AccessCommand::ChangeQueue(..)
-            | AccessCommand::Admit { .. }
-            | AccessCommand::ClearWaitlist(_)
-            | AccessCommand::Leave(..) => false,
+            WaitingListCommand::Join(..)
+            | WaitingListCommand::Shuffle { .. }
+            | WaitingListCommand::CommitDraw { .. }
+            | WaitingListCommand::RevealDraw { .. }
+            | WaitingListCommand::AllocateDraw { .. } => true,
+            WaitingListCommand::SetMode { .. }
+            | WaitingListCommand::ChangeQueue(..)
+            | WaitingListCommand::Admit { .. }
+            | WaitingListCommand::ClearWaitlist(_)
+            | WaitingListCommand::Leave(..) => false,
         }
     }
 }
@@ -271,7 +285,8 @@ impl AccessCommand {
 /// Returns the rules version that a product's terms need. Version 1 has no lanes (stock split over several
 /// shards) and limits holds to a day. For a value that no version allows, this returns 1, because every
 /// version refuses that value as invalid.
-fn rules_for_terms(terms: &SaleTerms) -> u16 {
-    let is_long_hold = terms.hold > HOLD_MAX && terms.hold <= terms.payment.hold_max();
-    if is_long_hold || (2..=LANES_MAX).contains(&terms.lanes) { 2 } else { 1 }
+fn rules_version_for_terms(terms: &SaleTerms) -> u16 {
+    let is_long_hold = terms.hold_duration > HOLD_DURATION_MAX
+        && terms.hold_duration <= terms.payment_mode.hold_duration_max();
+    if is_long_hold || (2..=LANES_MAX).contains(&terms.lane_count) { 2 } else { 1 }
 }

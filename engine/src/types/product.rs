@@ -2,10 +2,10 @@
 
 use bincode::{Decode, Encode};
 
-use super::limits::{EXTERNAL_HOLD_MAX, HOLD_MAX};
+use super::limits::{EXTERNAL_HOLD_DURATION_MAX, HOLD_DURATION_MAX};
 use super::metadata::Metadata;
 use super::money::Money;
-use super::text::{GroupId, ImageUrl, LongText, Name, ProductId, Sku};
+use super::text::{GroupId, ImageUrl, LongText, ProductId, ProductName, Sku};
 use super::time::{LogDuration, LogTime};
 
 /// The way a hold becomes an order. Variant order is persisted: add new variants at the end.
@@ -21,15 +21,15 @@ pub enum PaymentMode {
 
 impl PaymentMode {
     /// Returns the longest hold that a product with this payment mode can have.
-    pub fn hold_max(self) -> LogDuration {
-        if self == PaymentMode::External { EXTERNAL_HOLD_MAX } else { HOLD_MAX }
+    pub fn hold_duration_max(self) -> LogDuration {
+        if self == PaymentMode::External { EXTERNAL_HOLD_DURATION_MAX } else { HOLD_DURATION_MAX }
     }
 }
 
 /// A product's name and sale terms, set by the merchant.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SaleTerms {
-    pub name: Name,
+    pub name: ProductName,
     /// The unit price. Existing holds keep their original price.
     pub price: Money,
     /// The initial stock. Later changes are adjustments.
@@ -39,19 +39,19 @@ pub struct SaleTerms {
     /// An optional per-buyer limit across all products of the group.
     pub max_per_buyer_in_group: Option<u32>,
     /// How long an unpaid reservation keeps its units.
-    pub hold: LogDuration,
+    pub hold_duration: LogDuration,
     pub opens_at: LogTime,
     /// The end of the sale. Existing holds stay valid.
     pub closes_at: Option<LogTime>,
-    pub payment: PaymentMode,
+    pub payment_mode: PaymentMode,
     /// The number of shards that the stock is split across. Each shard's share is called a lane.
-    pub lanes: u16,
+    pub lane_count: u16,
 }
 
-/// A product's optional catalog data and checkout settings. A command without `Details` keeps the stored
+/// A product's optional catalog data and checkout settings. A command without `ProductDetails` keeps the stored
 /// values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub struct Details {
+pub struct ProductDetails {
     /// The merchant's stock keeping unit, copied to each order.
     pub sku: Option<Sku>,
     /// The text shown to buyers.
@@ -65,10 +65,10 @@ pub struct Details {
     /// Whether the shop must set a hold's charges, such as shipping, before it can be paid.
     pub require_charges: bool,
     /// Whether buyers can join the product's waitlist. Existing entries are served regardless.
-    pub waitlist: bool,
+    pub has_waitlist: bool,
     /// How long units are held for a buyer who gets an offer from the waitlist. `None` means the product's
     /// normal hold duration.
-    pub offer: Option<LogDuration>,
+    pub offer_duration: Option<LogDuration>,
 }
 
 /// Selects products for a list. A field that is `None` matches every product.
@@ -79,7 +79,7 @@ pub struct ProductFilter {
 }
 
 impl ProductFilter {
-    pub fn matches(&self, id: &ProductId, details: &Details) -> bool {
+    pub fn matches(&self, id: &ProductId, details: &ProductDetails) -> bool {
         (self.sku.is_none() || self.sku == details.sku)
             && self.group.as_deref().is_none_or(|group| group == id.group())
     }

@@ -2,14 +2,14 @@
 
 use bincode::{Decode, Encode};
 
-use super::access::{AccessView, EntryView, ListName};
-use super::command::Register;
+use super::command::NodeRegister;
 use super::id::{OrderId, RefundId, ReservationId};
 use super::lane::{LaneTerms, LaneView};
-use super::text::{BuyerId, GroupId, ProductId, rules_for_id};
+use super::text::{BuyerId, GroupId, ProductId, rules_version_for_id};
 use super::view::{
     Adjustment, GroupSummary, OrderView, ProductView, RefundView, ReservationView, ReturnView,
 };
+use super::waiting_lists::{EntryView, WaitingListName, WaitingListsView};
 
 /// A read-only request. If it names a buyer, other buyers' objects are reported as not found.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -34,11 +34,11 @@ pub enum Query {
     /// Whether the buyer can be erased now. The response is empty, or the refusal that the command would get.
     CanErase(BuyerId),
     /// A product group's sale mode and the state of its queue, waitlists and draw (lottery).
-    Access(GroupId),
+    WaitingLists(GroupId),
     /// A buyer's entry in a queue, waitlist or draw.
-    Entry(ListName, BuyerId),
+    Entry(WaitingListName, BuyerId),
     /// The shard's register: the compare-and-set value that it stores for the node.
-    Register,
+    NodeRegister,
     /// This shard's lane of a product: its share of a stock that is split across shards.
     Lane(ProductId),
     /// The terms of this shard's lane of a product.
@@ -48,16 +48,16 @@ pub enum Query {
 impl Query {
     /// Returns the [rules version](crate::MAX_RULES_VERSION) (state machine version) that a leader needs to
     /// decode this query.
-    pub fn required_rules(&self) -> u16 {
+    pub fn required_rules_version(&self) -> u16 {
         match self {
             Query::Product(_) | Query::Refund(_) => 1,
-            Query::Reservation(_, buyer) | Query::Order(_, buyer) => rules_for_id(buyer.as_deref()),
+            Query::Reservation(_, buyer) | Query::Order(_, buyer) => rules_version_for_id(buyer.as_deref()),
             Query::Refunds { .. }
             | Query::EventSequence
             | Query::ArchiveGeneration
             | Query::CanErase(_)
-            | Query::Register
-            | Query::Access(_)
+            | Query::NodeRegister
+            | Query::WaitingLists(_)
             | Query::Lane(_)
             | Query::LaneTerms(_)
             | Query::Entry(..) => 2,
@@ -82,9 +82,9 @@ pub enum ShardResponse {
     EventSequence(u64),
     Return(Box<ReturnView>),
     ArchiveGeneration(u64),
-    Access(Box<AccessView>),
+    WaitingLists(Box<WaitingListsView>),
     Entry(Box<EntryView>),
-    Register(Box<Register>),
+    NodeRegister(Box<NodeRegister>),
     Lane(Box<LaneView>),
     LaneTerms(Box<LaneTerms>),
 }

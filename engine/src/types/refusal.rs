@@ -4,12 +4,12 @@
 
 use bincode::{Decode, Encode};
 
-use super::access::{AccessConflict, AccessField, ModeKind};
 use super::id::ReservationId;
 use super::money::AmountLimits;
 use super::product::{PaymentMode, ProductStatus};
 use super::time::LogTime;
 use super::view::{OrderStatus, ReservationStatus};
+use super::waiting_lists::{SaleModeKind, WaitingListConflict, WaitingListField};
 
 /// The reason why a command was refused without effect. Variants are declared in order of precedence: if
 /// several apply, the first is returned. The exception is an edit of a hold. There, the total, deadline,
@@ -24,7 +24,7 @@ pub enum Refusal {
     /// The limit on idempotency keys was reached. Each buyer has a limit, and all operators share one limit.
     TooManyKeys,
     /// A field has an invalid value.
-    Invalid(Field),
+    Invalid(InvalidField),
     /// The object does not exist or belongs to another buyer.
     NotFound,
     /// The idempotency key was already used for a different request.
@@ -43,16 +43,16 @@ pub enum Refusal {
     /// The reservation request would exceed the per-buyer limit.
     LimitReached {
         limit: u32,
-        in_group: bool,
+        is_group_limit: bool,
         /// The buyer's reservations that are held or being paid and count against the limit, at most
         /// [`LISTED_HOLDS_MAX`](super::limits::LISTED_HOLDS_MAX).
-        live: Vec<ReservationId>,
+        live_reservations: Vec<ReservationId>,
     },
     /// Fewer units are available than requested.
     SoldOut {
         available: u64,
         /// Whether any units are held and could become available again.
-        may_return: bool,
+        may_become_available: bool,
     },
     /// The object's state does not allow the command.
     Conflict(ConflictState),
@@ -80,15 +80,15 @@ pub enum Refusal {
     EditForbidden,
     /// The group's queue or draw has not given the buyer a turn. In precedence it comes before
     /// `SaleNotStarted`.
-    NotAdmitted(ModeKind),
+    NotAdmitted(SaleModeKind),
     /// A queue, waitlist or draw already has `limit` entries, or all of the shard's lists together have that
     /// many.
     ListFull { limit: u32 },
-    /// The buyer's [home lane](crate::lanes::home_lane), the only lane that the buyer reserves from, is on
+    /// The buyer's [home lane](crate::lane_count::home_lane), the only lane that the buyer reserves from, is on
     /// another shard. In precedence it directly follows `NotFound`.
     WrongLane {
         /// The product's number of lanes.
-        lanes: u16,
+        lane_count: u16,
     },
 }
 
@@ -133,7 +133,7 @@ pub enum ConflictState {
     /// The buyer to erase is in a queue, on a waitlist or in an undecided draw.
     BuyerIsWaiting,
     /// The state of a queue, waitlist or draw does not allow the command.
-    Access(AccessConflict),
+    WaitingList(WaitingListConflict),
     /// The group would have both a product with lanes and a per-buyer group limit. They cannot be combined,
     /// because that limit counts only the units on one shard.
     LanesWithGroupLimit,
@@ -144,7 +144,7 @@ pub enum ConflictState {
 
 /// The invalid field in a [`Refusal::Invalid`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum Field {
+pub enum InvalidField {
     /// The requested units: 1 to 1,000,000.
     Quantity,
     /// The initial stock: 0 to 1,000,000,000.
@@ -203,7 +203,7 @@ pub enum Field {
     /// The shard already has the maximum number of erased buyers.
     Erasures,
     /// A field of a queue, waitlist or draw.
-    Access(AccessField),
-    /// The value for the shard's [`Register`](super::command::Register) is too large.
-    Register,
+    WaitingList(WaitingListField),
+    /// The value for the shard's [`NodeRegister`](super::command::NodeRegister) is too large.
+    NodeRegister,
 }

@@ -1,7 +1,7 @@
 //! The public interface of the payment saga: tasks to run at the payment provider, and their results.
 //!
-//! The saga's state is replicated with the reservation. Pending [`Task`]s are derived from that state, so a
-//! new leader needs no handover. Each result is proposed as a [`TaskReport`] and validated against the state
+//! The saga's state is replicated with the reservation. Pending [`PaymentTask`]s are derived from that state, so a
+//! new leader needs no handover. Each result is proposed as a [`PaymentTaskReport`] and validated against the state
 //! when it is applied, so it is safe for two leaders to run the same task.
 
 use bincode::{Decode, Encode};
@@ -10,7 +10,7 @@ use super::id::{OrderId, RefundId, ReservationId};
 use super::money::Money;
 use super::text::{
     AccountName, BuyerId, CustomerId, DeclineCode, EmailAddress, IntentId, NextAction, PaymentMethod,
-    ProductId, ProviderRefundId, Reference, ReturnUrl,
+    ProductId, ProviderRefundId, ReturnUrl, ShopReference,
 };
 use super::time::{LogDuration, LogTime};
 use super::view::{Dispute, RefundStatus};
@@ -29,7 +29,7 @@ pub struct PaymentParams {
 }
 
 impl PaymentParams {
-    pub(super) fn required_rules(&self) -> u16 {
+    pub(super) fn required_rules_version(&self) -> u16 {
         if *self.options == PaymentOptions::default() { 1 } else { 2 }
     }
 }
@@ -51,14 +51,14 @@ pub struct PaymentOptions {
 pub struct IntentOptions {
     pub payment: PaymentOptions,
     /// The shop's own id for the reservation.
-    pub reference: Option<Reference>,
+    pub reference: Option<ShopReference>,
     pub has_return_url: bool,
 }
 
 /// An operation to run at the provider. It holds every input of the provider request, so retries on any node
 /// send identical requests.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Task {
+pub struct PaymentTask {
     pub reservation: ReservationId,
     /// The payment attempt number, starting at 1.
     pub attempt: u8,
@@ -72,28 +72,28 @@ pub struct Task {
     pub step_started_at: LogTime,
     /// The deadline. The task with the earliest deadline runs first, and [`LogTime::NEVER`] means retry
     /// indefinitely.
-    pub due: LogTime,
+    pub deadline: LogTime,
     /// The number of the latest webhook event, if the provider has not been polled since that event. Events
     /// are numbered per payment attempt or refund. If set, poll immediately and return the number in
-    /// [`TaskReport::last_seen_event`].
+    /// [`PaymentTaskReport::last_seen_event`].
     pub pending_event: Option<u64>,
     /// Present until the intent is confirmed, for payments that started under rules (state machine) version 2
     /// or later. Older payments must keep sending the request bodies of version 1, because the provider binds
     /// each idempotency key to its request body.
     pub intent_options: Option<Box<IntentOptions>>,
-    pub step: TaskStep,
+    pub step: PaymentTaskStep,
 }
 
-impl Task {
+impl PaymentTask {
     /// Returns whether the step's payment method is a confirmation token.
     pub fn has_confirmation_token(&self) -> bool {
         self.intent_options.as_ref().is_some_and(|options| options.payment.is_confirmation_token)
     }
 }
 
-/// The provider operation that a [`Task`] requires.
+/// The provider operation that a [`PaymentTask`] requires.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum TaskStep {
+pub enum PaymentTaskStep {
     /// Report [`ProviderResult::Started`] before the first request, because the authorization deadline counts
     /// from that report.
     Start,
@@ -132,7 +132,7 @@ pub enum TaskStep {
     /// is lost. No report is needed while it is unchanged.
     Recheck {
         provider_refund: ProviderRefundId,
-        /// The refund that an operator requested, or `None` for a refund made by [`TaskStep::Compensate`].
+        /// The refund that an operator requested, or `None` for a refund made by [`PaymentTaskStep::Compensate`].
         refund: Option<RefundId>,
     },
     /// Read the captured amount, refunds and disputes of an order's intent, which can change in the
@@ -145,12 +145,12 @@ pub enum TaskStep {
 pub struct SagaTasks {
     pub reservation: ReservationId,
     /// The complete set of pending tasks, one per payment attempt or refund. It replaces any earlier set.
-    pub tasks: Vec<Task>,
+    pub tasks: Vec<PaymentTask>,
 }
 
 /// The result of a task, proposed to the log.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct TaskReport {
+pub struct PaymentTaskReport {
     pub reservation: ReservationId,
     /// The payment attempt number.
     pub attempt: u8,
@@ -185,7 +185,7 @@ pub enum ProviderResult {
     Captured,
     /// The amount can no longer be captured.
     CaptureFailed(DeclineCode),
-    /// The refund for [`TaskStep::Compensate`] was created with this id.
+    /// The refund for [`PaymentTaskStep::Compensate`] was created with this id.
     CompensationCreated(ProviderRefundId),
     /// The compensating refund succeeded.
     Compensated,
@@ -210,14 +210,14 @@ pub enum ProviderResult {
     PartiallyCaptured(u64),
     /// A refund of the remaining amount was refused, because only this amount remains at the provider.
     RefundReduced(RefundId, u64),
-    /// The result of a [`TaskStep::Sync`].
+    /// The result of a [`PaymentTaskStep::Sync`].
     Synced(Box<ObservedPayment>),
 }
 
 impl ProviderResult {
     /// Returns the closest result that a shard with rules version 1 can apply, for use during an upgrade.
     #[must_use]
-    pub fn for_initial_rules(self) -> ProviderResult {
+    pub fn downgrade_to_initial_rules(self) -> ProviderResult {
         match self {
             ProviderResult::StartedWithWindow(_) => ProviderResult::Started,
             ProviderResult::RequestFailed(code) => ProviderResult::Rejected(code),
@@ -228,7 +228,7 @@ impl ProviderResult {
         }
     }
 
-    pub(super) fn required_rules(&self) -> u16 {
+    pub(super) fn required_rules_version(&self) -> u16 {
         use ProviderResult::{
             PartiallyCaptured, RefundReduced, RequestFailed, StartedWithWindow, Synced, TimedOut,
         };
@@ -245,7 +245,7 @@ impl ProviderResult {
 pub struct ObservedPayment {
     pub order: OrderId,
     /// The captured amount, in minor units.
-    pub captured: u64,
+    pub captured_amount: u64,
     /// All refunds, oldest first.
     pub refunds: Vec<ObservedRefund>,
     /// The disputes, oldest first.
@@ -258,7 +258,7 @@ pub struct ObservedRefund {
     pub id: ProviderRefundId,
     /// The id that this server gave the refund, read from the refund's metadata. `None` for a refund made
     /// elsewhere.
-    pub requested_as: Option<RefundId>,
+    pub own_refund_id: Option<RefundId>,
     /// The amount, in minor units.
     pub amount: u64,
     pub status: RefundStatus,

@@ -9,8 +9,8 @@ use super::view::{OrderStatus, ReservationStatus};
 /// replicas and restarts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct SalesStats {
-    reservations: [u64; 5],
-    orders: [u64; 4],
+    reservation_counts: [u64; 5],
+    order_counts: [u64; 4],
     revenues: Vec<Revenue>,
 }
 
@@ -19,21 +19,21 @@ pub struct SalesStats {
 pub struct Revenue {
     pub currency: Currency,
     /// The total price of all orders that were not cancelled.
-    pub ordered: u64,
-    /// The refunded part of `ordered`.
-    pub refunded: u64,
+    pub ordered_amount: u64,
+    /// The refunded part of `ordered_amount`.
+    pub refunded_amount: u64,
 }
 
 impl SalesStats {
     /// Returns the number of reservations in `status`. Paid, expired and cancelled ones are counted until
     /// they are purged after a day.
-    pub fn reservations(&self, status: ReservationStatus) -> u64 {
-        self.reservations[status as usize]
+    pub fn reservation_count(&self, status: ReservationStatus) -> u64 {
+        self.reservation_counts[status as usize]
     }
 
     /// Returns the number of orders in `status`. Archived orders are included.
-    pub fn orders(&self, status: OrderStatus) -> u64 {
-        self.orders[status as usize]
+    pub fn order_count(&self, status: OrderStatus) -> u64 {
+        self.order_counts[status as usize]
     }
 
     /// Returns the revenue for each currency that has orders, sorted by currency.
@@ -43,22 +43,22 @@ impl SalesStats {
 
     /// Adds another product's statistics.
     pub fn add(&mut self, other: &SalesStats) {
-        let counts = self.reservations.iter_mut().chain(&mut self.orders);
-        let other_counts = other.reservations.iter().chain(&other.orders);
+        let counts = self.reservation_counts.iter_mut().chain(&mut self.order_counts);
+        let other_counts = other.reservation_counts.iter().chain(&other.order_counts);
         counts.zip(other_counts).for_each(|(count, other)| *count = count.saturating_add(*other));
-        for &Revenue { currency, ordered, refunded } in &other.revenues {
+        for &Revenue { currency, ordered_amount, refunded_amount } in &other.revenues {
             let revenue = self.revenue_mut(currency);
-            revenue.ordered = revenue.ordered.saturating_add(ordered);
-            revenue.refunded = revenue.refunded.saturating_add(refunded);
+            revenue.ordered_amount = revenue.ordered_amount.saturating_add(ordered_amount);
+            revenue.refunded_amount = revenue.refunded_amount.saturating_add(refunded_amount);
         }
     }
 
-    pub(crate) fn reservations_mut(&mut self, status: ReservationStatus) -> &mut u64 {
-        &mut self.reservations[status as usize]
+    pub(crate) fn reservation_count_mut(&mut self, status: ReservationStatus) -> &mut u64 {
+        &mut self.reservation_counts[status as usize]
     }
 
-    pub(crate) fn orders_mut(&mut self, status: OrderStatus) -> &mut u64 {
-        &mut self.orders[status as usize]
+    pub(crate) fn order_count_mut(&mut self, status: OrderStatus) -> &mut u64 {
+        &mut self.order_counts[status as usize]
     }
 
     /// Returns or creates the entry for `currency`. A product has several entries only if its currency
@@ -67,7 +67,7 @@ impl SalesStats {
         // Sorted, because a replica that loads a snapshot does not count the orders in creation order.
         let index = self.revenues.binary_search_by_key(&currency, |revenue| revenue.currency);
         let index = index.unwrap_or_else(|index| {
-            self.revenues.insert(index, Revenue { currency, ordered: 0, refunded: 0 });
+            self.revenues.insert(index, Revenue { currency, ordered_amount: 0, refunded_amount: 0 });
             index
         });
         &mut self.revenues[index]

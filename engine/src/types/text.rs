@@ -15,15 +15,15 @@ use smol_str::SmolStr;
 /// The error returned when a string is not valid for its type.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 #[error("{expected}")]
-pub struct Error {
+pub struct InvalidText {
     /// A description of the expected format.
     pub expected: &'static str,
 }
 
 /// Declares a validated string type from its length range, allowed characters and their description.
-macro_rules! text {
+macro_rules! validated_string {
     ($(#[$doc:meta])* $name:ident, $length:expr, $allowed:expr, $expected:literal) => {
-        hidden_text!($(#[$doc])* $name, $length, $allowed, $expected);
+        sensitive_string!($(#[$doc])* $name, $length, $allowed, $expected);
 
         impl fmt::Display for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -39,8 +39,8 @@ macro_rules! text {
     };
 }
 
-/// Like `text!`, for sensitive strings: implements neither `Display` nor `Debug`.
-macro_rules! hidden_text {
+/// Like `validated_string!`, for sensitive strings: implements neither `Display` nor `Debug`.
+macro_rules! sensitive_string {
     ($(#[$doc:meta])* $name:ident, $length:expr, $allowed:expr, $expected:literal) => {
         $(#[$doc])*
         #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -54,11 +54,11 @@ macro_rules! hidden_text {
             ///
             /// # Errors
             /// Returns [`Error`] if the length or a character is not allowed.
-            pub fn new(text: &str) -> Result<$name, Error> {
+            pub fn new(text: &str) -> Result<$name, InvalidText> {
                 if is_valid(text, &$length, $allowed) {
                     Ok($name(SmolStr::new(text)))
                 } else {
-                    Err(Error { expected: $expected })
+                    Err(InvalidText { expected: $expected })
                 }
             }
         }
@@ -78,9 +78,9 @@ macro_rules! hidden_text {
         }
 
         impl FromStr for $name {
-            type Err = Error;
+            type Err = InvalidText;
 
-            fn from_str(text: &str) -> Result<$name, Error> {
+            fn from_str(text: &str) -> Result<$name, InvalidText> {
                 $name::new(text)
             }
         }
@@ -113,7 +113,7 @@ fn is_valid(text: &str, length: &RangeInclusive<usize>, allowed: impl Fn(char) -
 /// Decodes a string without allocating a `String`: validates the bytes in place and copies them once.
 fn decode<T, D: Decoder>(
     decoder: &mut D,
-    parse: impl Fn(&str) -> Result<T, Error>,
+    parse: impl Fn(&str) -> Result<T, InvalidText>,
 ) -> Result<T, DecodeError> {
     let length = super::decode::u64(decoder)?;
     let length = usize::try_from(length).map_err(|_| DecodeError::OutsideUsizeRange(length))?;
@@ -126,7 +126,7 @@ fn decode<T, D: Decoder>(
     Ok(text)
 }
 
-text!(
+validated_string!(
     /// A product's id, chosen by the merchant. The part before the first dot is the product's group.
     ProductId,
     1..=64,
@@ -134,7 +134,7 @@ text!(
     "1 to 64 characters of A-Z a-z 0-9 _ . -"
 );
 
-text!(
+validated_string!(
     /// A product group: the part of a [`ProductId`] before the first dot.
     GroupId,
     1..=64,
@@ -142,7 +142,7 @@ text!(
     "1 to 64 characters of A-Z a-z 0-9 _ - (the part of a product id before the first dot)"
 );
 
-text!(
+validated_string!(
     /// The merchant's stock keeping unit. Several products may have the same SKU.
     Sku,
     1..=255,
@@ -150,7 +150,7 @@ text!(
     "1 to 255 characters of text without control characters"
 );
 
-text!(
+validated_string!(
     /// Plain text that may span several lines.
     LongText,
     1..=20_000,
@@ -158,15 +158,15 @@ text!(
     "1 to 20000 characters of text without control characters other than line breaks and tabs"
 );
 
-text!(
+validated_string!(
     /// An operator's plain-text message to waiting buyers.
-    Message,
+    OperatorMessage,
     1..=1_000,
     |c| !c.is_control() || matches!(c, '\n' | '\r' | '\t'),
     "1 to 1000 characters of text without control characters other than line breaks and tabs"
 );
 
-text!(
+validated_string!(
     /// The URL of a product image. The gateway checks the scheme and the host.
     ImageUrl,
     1..=2048,
@@ -174,7 +174,7 @@ text!(
     "an http or https URL of at most 2048 characters"
 );
 
-text!(
+validated_string!(
     /// An opaque buyer id.
     BuyerId,
     1..=255,
@@ -182,31 +182,31 @@ text!(
     "1 to 255 visible ASCII characters"
 );
 
-text!(
+validated_string!(
     /// The shop's own id for a reservation, such as a cart id or an order number.
-    Reference,
+    ShopReference,
     1..=255,
     |c| !c.is_control(),
     "1 to 255 characters of text without control characters"
 );
 
-text!(
+validated_string!(
     /// A product's display name.
-    Name,
+    ProductName,
     1..=200,
     |c| !c.is_control(),
     "1 to 200 characters of text without control characters"
 );
 
-text!(
+validated_string!(
     /// An operator's reason for a manual change.
-    Reason,
+    AdjustmentReason,
     1..=200,
     |c| !c.is_control(),
     "1 to 200 characters of text without control characters"
 );
 
-text!(
+validated_string!(
     /// A payment's id in the system that collected it. It can hold any [`IntentId`].
     PaymentReference,
     1..=255,
@@ -214,7 +214,7 @@ text!(
     "1 to 255 visible ASCII characters"
 );
 
-text!(
+validated_string!(
     /// The configured name of one of the shop's accounts at the payment provider.
     AccountName,
     1..=64,
@@ -222,7 +222,7 @@ text!(
     "1 to 64 visible ASCII characters"
 );
 
-text!(
+validated_string!(
     /// The name of a consumer of a shard's event outbox.
     ConsumerName,
     1..=64,
@@ -230,7 +230,7 @@ text!(
     "1 to 64 characters of a-z 0-9 _ -"
 );
 
-text!(
+validated_string!(
     /// The provider's id for a card or other payment method.
     PaymentMethod,
     1..=255,
@@ -238,7 +238,7 @@ text!(
     "1 to 255 visible ASCII characters"
 );
 
-text!(
+validated_string!(
     /// The URL that the provider redirects a buyer to.
     ReturnUrl,
     1..=2048,
@@ -246,7 +246,7 @@ text!(
     "a URL of 1 to 2048 visible ASCII characters"
 );
 
-text!(
+validated_string!(
     /// The provider's id for a payment intent.
     IntentId,
     1..=255,
@@ -254,7 +254,7 @@ text!(
     "1 to 255 visible ASCII characters"
 );
 
-text!(
+validated_string!(
     /// The provider's id for a refund.
     ProviderRefundId,
     1..=255,
@@ -262,7 +262,7 @@ text!(
     "1 to 255 visible ASCII characters"
 );
 
-text!(
+validated_string!(
     /// The provider's id for a webhook event.
     ProviderEventId,
     1..=255,
@@ -270,7 +270,7 @@ text!(
     "1 to 255 visible ASCII characters"
 );
 
-text!(
+validated_string!(
     /// The provider's or the bank's reason for a decline.
     DeclineCode,
     1..=64,
@@ -278,35 +278,35 @@ text!(
     "1 to 64 visible ASCII characters"
 );
 
-text!(
+validated_string!(
     /// The provider's id for a customer, who owns saved payment methods.
     CustomerId,
     1..=255,
     |c| c.is_ascii_graphic(),
     "1 to 255 visible ASCII characters"
 );
-text!(
+validated_string!(
     /// The provider's id for a dispute.
     DisputeId,
     1..=255,
     |c| c.is_ascii_graphic(),
     "1 to 255 visible ASCII characters"
 );
-text!(
+validated_string!(
     /// A dispute's status or reason, as the provider spells it.
     DisputeCode,
     1..=64,
     |c| c.is_ascii_graphic(),
     "1 to 64 visible ASCII characters"
 );
-hidden_text!(
+sensitive_string!(
     /// A buyer's email address. It is personal data, so `Debug` redacts it. The gateway checks its form.
     EmailAddress,
     3..=254,
     |c| !c.is_control() && !c.is_whitespace(),
     "an email address of at most 254 characters"
 );
-hidden_text!(
+sensitive_string!(
     /// The action that the buyer must complete: a JSON object passed to the client unchanged. It lets its
     /// holder continue the payment as the buyer, so `Debug` redacts it.
     NextAction,
@@ -361,9 +361,9 @@ impl From<&GroupId> for ProductId {
     }
 }
 
-/// Returns the [rules version](crate::MAX_RULES_VERSION) needed to decode a [`BuyerId`] or a [`Reference`].
+/// Returns the [rules version](crate::MAX_RULES_VERSION) needed to decode a [`BuyerId`] or a [`ShopReference`].
 /// Version 1 limits both to 64 characters.
-pub(super) fn rules_for_id(id: Option<&str>) -> u16 {
+pub(super) fn rules_version_for_id(id: Option<&str>) -> u16 {
     if id.is_some_and(|id| id.len() > 64 && id.chars().count() > 64) { 2 } else { 1 }
 }
 
@@ -403,8 +403,8 @@ mod tests {
 
     #[test]
     fn length_counts_characters_not_bytes() {
-        assert!(Reference::new(&"é".repeat(255)).is_ok());
-        assert!(Reference::new(&"é".repeat(256)).is_err());
+        assert!(ShopReference::new(&"é".repeat(255)).is_ok());
+        assert!(ShopReference::new(&"é".repeat(256)).is_err());
     }
 
     #[test]

@@ -4,13 +4,13 @@ use bincode::{Decode, Encode};
 
 use super::edit::ChargeLine;
 use super::id::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId};
-use super::lane::LaneShare;
+use super::lane::LaneInfo;
 use super::metadata::Metadata;
 use super::money::Money;
-use super::product::{Details, ProductStatus, SaleTerms, Stock};
+use super::product::{ProductDetails, ProductStatus, SaleTerms, Stock};
 use super::text::{
-    BuyerId, DeclineCode, DisputeCode, DisputeId, NextAction, PaymentReference, ProductId, Reason, Reference,
-    Sku,
+    AdjustmentReason, BuyerId, DeclineCode, DisputeCode, DisputeId, NextAction, PaymentReference, ProductId,
+    ShopReference, Sku,
 };
 use super::time::LogTime;
 use crate::codec::Extension;
@@ -20,12 +20,12 @@ pub struct ProductView {
     pub id: ProductId,
     pub terms: SaleTerms,
     /// The catalog data.
-    pub details: Extension<Details>,
+    pub details: Extension<ProductDetails>,
     /// The revision of the sale terms and details, starting at 1.
     pub revision: u64,
     /// Set if `status` and `stock` describe only one lane (one shard's share of the product's stock).
     /// [`merge`](crate::lanes::merge) combines the lanes' views into a view of the whole product.
-    pub lane: Extension<Option<LaneShare>>,
+    pub lane: Extension<Option<LaneInfo>>,
     pub status: ProductStatus,
     pub stock: Stock,
     pub created_at: LogTime,
@@ -42,14 +42,14 @@ impl ProductView {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct GroupSummary {
     /// Products in the group.
-    pub products: u32,
+    pub product_count: u32,
     /// Whether any product of the group has lanes on other shards. If so, the change must still be copied to
     /// those lanes.
     pub has_lanes: Extension<bool>,
     /// Products that changed.
-    pub changed: u32,
+    pub changed_count: u32,
     /// Products skipped because they are archived or [frozen](ProductStatus::Frozen).
-    pub skipped: u32,
+    pub skipped_count: u32,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
@@ -86,7 +86,7 @@ pub struct ReservationView {
     /// Contact and shipping data supplied with the reservation.
     pub metadata: Extension<Metadata>,
     /// The shop's own id for the reservation.
-    pub reference: Option<Reference>,
+    pub reference: Option<ShopReference>,
     pub status: ReservationStatus,
     pub created_at: LogTime,
     /// The time at which the reservation expires if it is unpaid.
@@ -182,23 +182,23 @@ pub struct OrderView {
     pub charges: Extension<Option<Vec<ChargeLine>>>,
     pub quantity: u32,
     /// The units that went back on sale, by a return, a refund with restock or a failed capture.
-    pub returned: Extension<u32>,
+    pub returned_units: Extension<u32>,
     /// The total price.
     pub price: Money,
     /// Contact and shipping data supplied with the reservation.
     pub metadata: Extension<Metadata>,
     /// The shop's own id for the reservation.
-    pub reference: Option<Reference>,
+    pub reference: Option<ShopReference>,
     /// The payment's id in the system that collected it.
     pub payment: Option<PaymentReference>,
     pub status: OrderStatus,
     /// The part of the total that a partial capture left uncollected, in minor units.
-    pub uncaptured: Extension<u64>,
+    pub uncaptured_amount: Extension<u64>,
     pub capture: CaptureStatus,
     /// The newest open dispute or, if none is open, the newest closed dispute.
     pub dispute: Extension<Option<Box<Dispute>>>,
     /// The refunded amount, in minor units.
-    pub refunded: u64,
+    pub refunded_amount: u64,
     pub created_at: LogTime,
 }
 
@@ -209,7 +209,7 @@ pub struct RefundView {
     pub price: Money,
     /// Whether the refund was made outside this server, directly at the provider (for example, in its
     /// dashboard).
-    pub is_outside: Extension<bool>,
+    pub is_made_at_provider: Extension<bool>,
     /// Whether the units go back on sale once the order is fully refunded.
     pub restock: bool,
     pub status: RefundStatus,
@@ -269,7 +269,7 @@ pub struct ReturnView {
 
 /// Counts of unresolved payment problems that need an operator's attention.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub struct Alarms {
+pub struct AlarmCounts {
     /// Orders with an open dispute.
     pub disputed: Extension<u64>,
     /// Payments whose units were released but whose intent is not confirmed as cancelled.
@@ -283,10 +283,10 @@ pub struct Alarms {
     pub refund_returned: u64,
 }
 
-impl Alarms {
+impl AlarmCounts {
     /// Returns the field-wise saturating sum.
-    pub fn saturating_add(self, other: Alarms) -> Alarms {
-        Alarms {
+    pub fn saturating_add(self, other: AlarmCounts) -> AlarmCounts {
+        AlarmCounts {
             disputed: Extension(self.disputed.saturating_add(*other.disputed)),
             unsettled: self.unsettled.saturating_add(other.unsettled),
             compensating: self.compensating.saturating_add(other.compensating),
@@ -304,7 +304,7 @@ pub struct Adjustment {
     /// The units added, or removed if negative.
     pub delta: i64,
     /// The operator's reason.
-    pub reason: Reason,
+    pub reason: AdjustmentReason,
     /// The stock after the adjustment.
     pub stock: Stock,
     pub created_at: LogTime,

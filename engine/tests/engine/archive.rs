@@ -5,49 +5,53 @@ use allocation_counter::measure;
 use engine::archive::{ArchiveOrders, ArchivedOrder, RestoreOrder};
 use engine::command::{Refund, Reserve};
 use engine::limits::{ARCHIVE_FILE_ORDERS_MAX, ARCHIVED_REFUNDS_MAX};
-use engine::lists::{self, Filter, ListCursor, ShardLists};
+use engine::lists::{self, ListCursor, ListFilter, ShardLists};
 use engine::{
     Command, ConflictState, LogTime, Outcome, PaymentMode, Proposal, Refusal, SaleTerms, Shard, ShardId,
 };
 
-use crate::archive_files::ArchiveFiles;
+use crate::archive_files::FakeArchiveFiles;
 use crate::fixtures::{
-    ACTIVATE_RULES_2, INIT, START, apply, one_unit, order_id, proposal, put_product, refund_id, reloaded,
-    sale_terms, text, usd,
+    ACTIVATE_RULES_2, INIT_SHARD, START_TIME, apply, order_id, parse_valid, proposal, put_product, refund_id,
+    reload_from_snapshot, reserve_one_unit, sale_terms, usd,
 };
 use crate::sample;
 
-const LATER: LogTime = LogTime(START.0 + 2 * 86_400_000);
-const STALE: Outcome = Outcome::Refused(Refusal::Conflict(ConflictState::ArchiveChanged));
+const TWO_DAYS_LATER: LogTime = LogTime(START_TIME.0 + 2 * 86_400_000);
+const STALE_ARCHIVE_REFUSAL: Outcome = Outcome::Refused(Refusal::Conflict(ConflictState::ArchiveChanged));
 
 /// Returns a shard in which each of `count` buyers has ordered one ticket, with an idempotency key.
-fn sell(count: u32) -> Shard {
+fn shard_with_orders(count: u32) -> Shard {
     let mut shard = Shard::new(ShardId(0));
-    let terms = SaleTerms { payment: PaymentMode::None, price: usd(1_000), ..sale_terms(1_000_000, 1) };
-    apply(&mut shard, START, [INIT, ACTIVATE_RULES_2, put_product("ticket", terms)].map(Proposal::new))
-        .assert_done();
+    let terms = SaleTerms { payment_mode: PaymentMode::None, price: usd(1_000), ..sale_terms(1_000_000, 1) };
+    apply(
+        &mut shard,
+        START_TIME,
+        [INIT_SHARD, ACTIVATE_RULES_2, put_product("ticket", terms)].map(Proposal::new),
+    )
+    .assert_all_succeeded();
     for number in 0..count {
-        let reserve = one_unit(number.into(), "ticket", &format!("buyer-{number}"));
+        let reserve = reserve_one_unit(number.into(), "ticket", &format!("buyer-{number}"));
         let purchase = Command::Reserve(Reserve { order_immediately: true, ..reserve });
-        apply(&mut shard, LogTime(START.0 + u64::from(number)), [proposal(Some(number), purchase)])
-            .assert_done();
+        apply(&mut shard, LogTime(START_TIME.0 + u64::from(number)), [proposal(Some(number), purchase)])
+            .assert_all_succeeded();
     }
     shard
 }
 
 /// Archives the product, waits until its reservations are purged, and returns the content of its files.
 fn finish_sale(shard: &mut Shard) -> Vec<Vec<ArchivedOrder>> {
-    send(shard, Command::ArchiveProduct(text("ticket")));
-    shard.snapshot().into_archive_files(LATER).collect()
+    send(shard, Command::ArchiveProduct(parse_valid("ticket")));
+    shard.snapshot().into_archive_files(TWO_DAYS_LATER).collect()
 }
 
 fn send(shard: &mut Shard, command: Command) -> Outcome {
-    apply(shard, LATER, [Proposal::new(command)]).outcomes.remove(0)
+    apply(shard, TWO_DAYS_LATER, [Proposal::new(command)]).outcomes.remove(0)
 }
 
-fn archive(shard: &mut Shard, files: &mut ArchiveFiles, orders: &[ArchivedOrder]) {
-    let command = files.write(shard.archive().generation(), orders);
-    apply(shard, LATER, [Proposal::new(command)]).assert_done();
+fn archive_orders(shard: &mut Shard, files: &mut FakeArchiveFiles, orders: &[ArchivedOrder]) {
+    let command = files.write(shard.archive_manifest().generation(), orders);
+    apply(shard, TWO_DAYS_LATER, [Proposal::new(command)]).assert_all_succeeded();
 }
 
 #[test]
@@ -56,9 +60,9 @@ fn archiving_releases_the_memory_of_orders_and_buyers() {
     let retained_bytes = |count, is_archived: bool| {
         let mut shard = None;
         let allocated = measure(|| {
-            let shard = shard.insert(sell(count));
+            let shard = shard.insert(shard_with_orders(count));
             for orders in finish_sale(shard).iter().filter(|_| is_archived) {
-                archive(shard, &mut ArchiveFiles::default(), orders);
+                archive_orders(shard, &mut FakeArchiveFiles::default(), orders);
             }
         });
         assert_eq!(
@@ -77,10 +81,11 @@ fn archiving_releases_the_memory_of_orders_and_buyers() {
 }
 
 #[test]
-fn files_are_full_and_in_list_order_and_lists_follow_the_archive() {
-    let (mut shard, mut files) = (sell(5_000), ArchiveFiles::default());
+fn archiving_fills_files_in_list_order_and_updates_lists() {
+    let (mut shard, mut files) = (shard_with_orders(5_000), FakeArchiveFiles::default());
     let mut index = ShardLists::new(shard.snapshot());
-    let list = |index: &ShardLists| lists::orders([index], &Filter::default(), None, usize::MAX).items;
+    let list =
+        |index: &ShardLists| lists::list_orders([index], &ListFilter::default(), None, usize::MAX).items;
     let before = list(&index);
     let plan = finish_sale(&mut shard);
     assert_eq!(
@@ -90,62 +95,71 @@ fn files_are_full_and_in_list_order_and_lists_follow_the_archive() {
     assert!(plan.iter().flatten().map(ArchivedOrder::view).eq(before.iter().cloned()));
     assert!(before.is_sorted_by_key(ListCursor::of_order));
 
-    plan.iter().for_each(|orders| archive(&mut shard, &mut files, orders));
+    plan.iter().for_each(|orders| archive_orders(&mut shard, &mut files, orders));
     index.update(shard.snapshot());
-    assert_eq!((list(&index), shard.has_finished_sales(LATER)), (Vec::new(), false));
+    assert_eq!((list(&index), shard.has_finished_sales(TWO_DAYS_LATER)), (Vec::new(), false));
     // `shard` reuses the storage pages that archiving released, while `loaded` starts without free pages.
-    let mut loaded = reloaded(&shard);
-    let restores =
-        files.entries(&shard).into_iter().rev().map(|at| Proposal::new(Command::RestoreOrder(Box::new(at))));
+    let mut loaded = reload_from_snapshot(&shard);
+    let restores = files
+        .restore_commands(&shard)
+        .into_iter()
+        .rev()
+        .map(|location| Proposal::new(Command::RestoreOrder(Box::new(location))));
     let restores: Vec<_> = restores.collect();
     for replica in [&mut shard, &mut loaded] {
-        apply(replica, LATER, restores.clone()).assert_done();
-        assert_eq!((replica.archive().files().len(), replica.hash()), (0, replica.recomputed_hash()));
+        apply(replica, TWO_DAYS_LATER, restores.clone()).assert_all_succeeded();
+        assert_eq!(
+            (replica.archive_manifest().files().len(), replica.state_hash()),
+            (0, replica.recompute_state_hash())
+        );
     }
     index.update(shard.snapshot());
-    assert_eq!((list(&index), shard.hash()), (before, loaded.hash()));
+    assert_eq!((list(&index), shard.state_hash()), (before, loaded.state_hash()));
 }
 
 #[test]
 fn order_with_too_many_refunds_for_one_command_stays_in_memory() {
-    let mut shard = sell(2);
+    let mut shard = shard_with_orders(2);
     let refund = |order: u64, number: usize| {
         let id = refund_id(1_000 * order + number as u64);
         Proposal::new(Command::Refund(Refund { id, order: order_id(order), amount: Some(1), restock: false }))
     };
     let refunds = (0..ARCHIVED_REFUNDS_MAX).flat_map(|number| [refund(0, number), refund(1, number)]);
-    apply(&mut shard, START, refunds.chain([refund(1, ARCHIVED_REFUNDS_MAX)])).assert_done();
+    apply(&mut shard, START_TIME, refunds.chain([refund(1, ARCHIVED_REFUNDS_MAX)])).assert_all_succeeded();
     assert!(finish_sale(&mut shard).iter().flatten().map(ArchivedOrder::id).eq([order_id(0)]));
 }
 
 #[test]
 fn malformed_files_are_refused() {
-    let mut shard = sell(2_100);
+    let mut shard = shard_with_orders(2_100);
     let orders = finish_sale(&mut shard).concat();
-    let hash = shard.hash();
+    let hash = shard.state_hash();
     let repeated = [orders[0].clone(), orders[0].clone()];
     for orders in [&[][..], &repeated, &orders[..=ARCHIVE_FILE_ORDERS_MAX]] {
         assert_eq!(
-            send(&mut shard, ArchiveFiles::default().write(0, orders)),
-            STALE,
+            send(&mut shard, FakeArchiveFiles::default().write(0, orders)),
+            STALE_ARCHIVE_REFUSAL,
             "{} orders",
             orders.len()
         );
     }
-    let Command::ArchiveOrders(valid) = ArchiveFiles::default().write(0, &orders[..2]) else {
+    let Command::ArchiveOrders(valid) = FakeArchiveFiles::default().write(0, &orders[..2]) else {
         unreachable!()
     };
     let wrong_digest = ArchiveOrders { digest: valid.digest ^ 1, ..*valid };
-    assert_eq!(send(&mut shard, Command::ArchiveOrders(Box::new(wrong_digest))), STALE);
-    assert_eq!(shard.hash(), hash);
+    assert_eq!(send(&mut shard, Command::ArchiveOrders(Box::new(wrong_digest))), STALE_ARCHIVE_REFUSAL);
+    assert_eq!(shard.state_hash(), hash);
 }
 
 #[test]
 fn order_that_the_file_cannot_hold_is_not_restored() {
-    let sample::History { mut shard, archived, commands } = sample::history();
-    let location =
-        archived.iter().find(|at| at.order.payment().is_some()).expect("one such order is archived");
-    let other_product = archived.iter().find(|at| at.file != location.file).expect("there are several files");
+    let sample::ArchivedSample { mut shard, archived_orders, commands } = sample::archived_sample();
+    let location = archived_orders
+        .iter()
+        .find(|entry| entry.order.provider_payment_ids().is_some())
+        .expect("one such order is archived");
+    let other_product =
+        archived_orders.iter().find(|entry| entry.file != location.file).expect("there are several files");
     let already_restored = commands.iter().find_map(|command| match command {
         Command::RestoreOrder(restore) => Some(restore.order.clone()),
         _ => None,
@@ -155,9 +169,9 @@ fn order_that_the_file_cannot_hold_is_not_restored() {
         RestoreOrder { order: other_product.order.clone(), ..*location },
         RestoreOrder { order: already_restored.expect("an order was restored"), ..*location },
     ];
-    let hash = shard.hash();
+    let hash = shard.state_hash();
     for attempt in attempts {
-        assert_eq!(send(&mut shard, Command::RestoreOrder(Box::new(attempt))), STALE);
+        assert_eq!(send(&mut shard, Command::RestoreOrder(Box::new(attempt))), STALE_ARCHIVE_REFUSAL);
     }
-    assert_eq!(shard.hash(), hash);
+    assert_eq!(shard.state_hash(), hash);
 }

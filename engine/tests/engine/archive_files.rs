@@ -6,9 +6,9 @@ use engine::{Command, Shard, codec};
 /// Every version of every file that was written: the encoded orders by position. In place of a real checksum,
 /// a file's id holds its index in this vector.
 #[derive(Default)]
-pub(crate) struct ArchiveFiles(Vec<Vec<Option<Vec<u8>>>>);
+pub(crate) struct FakeArchiveFiles(Vec<Vec<Option<Vec<u8>>>>);
 
-impl ArchiveFiles {
+impl FakeArchiveFiles {
     /// Writes a new file, and returns the command that archives its orders.
     pub(crate) fn write(&mut self, generation: u64, orders: &[ArchivedOrder]) -> Command {
         let checksum = self.add(orders.iter().map(|order| Some(codec::encode(order))).collect());
@@ -19,16 +19,17 @@ impl ArchiveFiles {
     /// Writes a version of `file` without its restored orders, and returns the command that switches to it.
     pub(crate) fn rewrite(&mut self, file: &ArchiveFile, version: u64) -> Command {
         let mut records = self.records(file).to_vec();
-        file.restored.iter().for_each(|&position| records[usize::from(position)] = None);
+        file.restored_positions.iter().for_each(|&position| records[usize::from(position)] = None);
         Command::RewriteArchiveFile(ArchiveFileId { version, checksum: self.add(records), ..file.id })
     }
 
     /// Returns each archived order of `shard` as it is stored, with its location.
-    pub(crate) fn entries(&self, shard: &Shard) -> Vec<RestoreOrder> {
+    pub(crate) fn restore_commands(&self, shard: &Shard) -> Vec<RestoreOrder> {
         let mut entries = Vec::new();
-        for file in shard.archive().files() {
+        for file in shard.archive_manifest().files() {
             for (position, record) in (0..).zip(self.records(file)) {
-                if let Some(bytes) = record.as_ref().filter(|_| !file.restored.contains(&position)) {
+                if let Some(bytes) = record.as_ref().filter(|_| !file.restored_positions.contains(&position))
+                {
                     let order = codec::decode(bytes).expect("an archived order should decode");
                     entries.push(RestoreOrder { file: file.id, position, order });
                 }
@@ -38,12 +39,12 @@ impl ArchiveFiles {
     }
 
     /// Returns each archived order of `shard` as a client may see it, without the data of erased buyers.
-    pub(crate) fn read(&self, shard: &Shard) -> Vec<ArchivedOrder> {
+    pub(crate) fn redacted_orders(&self, shard: &Shard) -> Vec<ArchivedOrder> {
         let redact = |RestoreOrder { file, mut order, .. }| {
-            shard.erasures().redact_order(file.number, &mut order);
+            shard.erased_buyers().redact_order(file.number, &mut order);
             order
         };
-        self.entries(shard).into_iter().map(redact).collect()
+        self.restore_commands(shard).into_iter().map(redact).collect()
     }
 
     fn add(&mut self, records: Vec<Option<Vec<u8>>>) -> [u8; 16] {

@@ -2,23 +2,24 @@
 //! event. The script tests and the model test cover the other cases.
 
 use engine::command::Refund;
-use engine::limits::KEYS_PER_BUYER;
+use engine::limits::IDEMPOTENCY_KEYS_PER_BUYER;
 use engine::{Command, Outcome, PaymentMode, Proposal, SaleTerms, Shard, ShardId, codec};
 
 use crate::fixtures::{
-    ACTIVATE_RULES_2, INIT, START, apply, cancel, one_unit, order_id, proposal, put_product, refund_id,
-    reloaded, sale_terms, take_journaled, text,
+    ACTIVATE_RULES_2, INIT_SHARD, START_TIME, apply, cancel, order_id, parse_valid, proposal, put_product,
+    refund_id, reload_from_snapshot, reserve_one_unit, sale_terms, take_journal_events,
 };
 use crate::sample;
 
 #[test]
 fn every_kind_of_event_is_redacted_for_the_erased_buyer_only() {
-    let mut shard = sample::history().shard;
-    let events = take_journaled(&mut shard);
-    apply(&mut shard, START, [Proposal::new(Command::EraseBuyer(text("buyer-31")))]).assert_done();
-    let erasures = reloaded(&shard).erasures();
+    let mut shard = sample::archived_sample().shard;
+    let events = take_journal_events(&mut shard);
+    apply(&mut shard, START_TIME, [Proposal::new(Command::EraseBuyer(parse_valid("buyer-31")))])
+        .assert_all_succeeded();
+    let erasures = reload_from_snapshot(&shard).erased_buyers();
     assert_eq!(
-        [text("buyer-31"), text("buyer-32")].map(|buyer| erasures.erased_at(&buyer)),
+        [parse_valid("buyer-31"), parse_valid("buyer-32")].map(|buyer| erasures.erasure_sequence(&buyer)),
         [Some(shard.event_sequence()), None]
     );
     let contains = |bytes: &[u8], text: &[u8]| bytes.windows(text.len()).any(|window| window == text);
@@ -46,16 +47,20 @@ fn every_kind_of_event_is_redacted_for_the_erased_buyer_only() {
 #[test]
 fn keys_of_erased_buyers_do_not_block_refunds() {
     let mut shard = Shard::new(ShardId(0));
-    let terms = SaleTerms { payment: PaymentMode::None, ..sale_terms(5, 5) };
-    let setup = [INIT, ACTIVATE_RULES_2, put_product("held", sale_terms(5, 5)), put_product("free", terms)];
-    let reserves = [one_unit(1, "held", "alice"), one_unit(2, "free", "alice")].map(Command::Reserve);
-    apply(&mut shard, START, setup.into_iter().chain(reserves).map(Proposal::new)).assert_done();
-    apply(&mut shard, START, (0..KEYS_PER_BUYER).map(|key| proposal(Some(key), cancel(1)))).assert_done();
-    let erase = [Command::ArchiveProduct(text("free")), Command::EraseBuyer(text("alice"))];
-    apply(&mut shard, START, erase.map(Proposal::new)).assert_done();
+    let terms = SaleTerms { payment_mode: PaymentMode::None, ..sale_terms(5, 5) };
+    let setup =
+        [INIT_SHARD, ACTIVATE_RULES_2, put_product("held", sale_terms(5, 5)), put_product("free", terms)];
+    let reserves =
+        [reserve_one_unit(1, "held", "alice"), reserve_one_unit(2, "free", "alice")].map(Command::Reserve);
+    apply(&mut shard, START_TIME, setup.into_iter().chain(reserves).map(Proposal::new))
+        .assert_all_succeeded();
+    apply(&mut shard, START_TIME, (0..IDEMPOTENCY_KEYS_PER_BUYER).map(|key| proposal(Some(key), cancel(1))))
+        .assert_all_succeeded();
+    let erase = [Command::ArchiveProduct(parse_valid("free")), Command::EraseBuyer(parse_valid("alice"))];
+    apply(&mut shard, START_TIME, erase.map(Proposal::new)).assert_all_succeeded();
 
     let refund = Refund { id: refund_id(1), order: order_id(2), amount: None, restock: false };
-    let refund = proposal(Some(KEYS_PER_BUYER), Command::Refund(refund));
-    let outcomes = apply(&mut reloaded(&shard), START, [refund.clone(), refund]).outcomes;
+    let refund = proposal(Some(IDEMPOTENCY_KEYS_PER_BUYER), Command::Refund(refund));
+    let outcomes = apply(&mut reload_from_snapshot(&shard), START_TIME, [refund.clone(), refund]).outcomes;
     assert!(matches!(outcomes[..], [Outcome::Done(_), Outcome::Replayed(_)]), "{outcomes:?}");
 }

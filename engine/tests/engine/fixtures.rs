@@ -3,29 +3,29 @@
 use std::fmt::Debug;
 use std::str::FromStr;
 
-use engine::access::{AccessCommand, BeaconRound, DrawSettings, Mode, QueueSettings};
 use engine::command::{ActivateRules, Cancel, InitShard, PutProduct, Reserve, SaveProduct};
 use engine::saga::PaymentParams;
+use engine::waiting_lists::{BeaconRound, DrawSettings, QueueSettings, SaleMode, WaitingListCommand};
 use engine::{
-    AdjustmentId, Batch, Command, Details, Event, EventBlock, Fingerprint, IdempotencyScope, Loader,
-    LogDuration, LogTime, Money, OrderId, Outcome, PaymentMode, Proposal, RefundId, ReservationId, ReturnId,
-    SaleTerms, Shard, ShardId, ShardResponse, limits, snapshot,
+    AdjustmentId, Batch, Command, Event, EventBlock, IdempotencyFingerprint, IdempotencyScope, LogDuration,
+    LogTime, Money, OrderId, Outcome, PaymentMode, ProductDetails, Proposal, RefundId, ReservationId,
+    ReturnId, SaleTerms, Shard, ShardId, ShardResponse, SnapshotLoader, limits, snapshot,
 };
 
 /// Friday, 27 November 2026, midnight.
-pub(crate) const START: LogTime = LogTime(1_795_737_600_000);
+pub(crate) const START_TIME: LogTime = LogTime(1_795_737_600_000);
 pub(crate) const SECRET: [u8; 16] = [5; 16];
-pub(crate) const INIT: Command = Command::InitShard(InitShard { secret: SECRET });
+pub(crate) const INIT_SHARD: Command = Command::InitShard(InitShard { secret: SECRET });
 /// Switches a shard to rules version 2, the second version of the state machine.
 pub(crate) const ACTIVATE_RULES_2: Command = Command::ActivateRules(ActivateRules { version: 2 });
 
 /// Parses text that is known to be valid.
-pub(crate) fn text<T: FromStr<Err: Debug>>(text: &str) -> T {
+pub(crate) fn parse_valid<T: FromStr<Err: Debug>>(text: &str) -> T {
     text.parse().expect("fixture text should be valid")
 }
 
 pub(crate) fn usd(amount: u64) -> Money {
-    Money { amount, currency: text("usd") }
+    Money { amount, currency: parse_valid("usd") }
 }
 
 pub(crate) fn reservation_id(number: u64) -> ReservationId {
@@ -53,36 +53,40 @@ pub(crate) fn adjustment_id(number: u64) -> AdjustmentId {
 /// Do not change the values: the files in `engine/tests/samples/` encode them.
 pub(crate) fn sale_terms(stock: u64, max_per_buyer: u32) -> SaleTerms {
     SaleTerms {
-        name: text("A thing"),
+        name: parse_valid("A thing"),
         price: usd(100),
         stock,
         max_per_buyer,
         max_per_buyer_in_group: None,
-        hold: LogDuration::from_secs(600),
+        hold_duration: LogDuration::from_secs(600),
         opens_at: LogTime(0),
         closes_at: None,
-        payment: PaymentMode::External,
-        lanes: 1,
+        payment_mode: PaymentMode::External,
+        lane_count: 1,
     }
 }
 
 pub(crate) fn put_product(product: &str, terms: SaleTerms) -> Command {
-    Command::PutProduct(Box::new(PutProduct { product: text(product), terms, if_revision: None }))
+    Command::PutProduct(Box::new(PutProduct { product: parse_valid(product), terms, if_revision: None }))
 }
 
-pub(crate) fn put_with_waitlist(product: &str, terms: SaleTerms) -> Command {
-    let put = PutProduct { product: text(product), terms, if_revision: None };
-    let details = Details { waitlist: true, offer: Some(LogDuration::from_secs(120)), ..Details::default() };
+pub(crate) fn put_product_with_waitlist(product: &str, terms: SaleTerms) -> Command {
+    let put = PutProduct { product: parse_valid(product), terms, if_revision: None };
+    let details = ProductDetails {
+        has_waitlist: true,
+        offer_duration: Some(LogDuration::from_secs(120)),
+        ..ProductDetails::default()
+    };
     Command::SaveProduct(Box::new(SaveProduct { put, details, paused: None }))
 }
 
 /// Wraps a command for a queue, waitlist or draw (lottery).
-pub(crate) fn access(command: AccessCommand) -> Command {
-    Command::Access(Box::new(command))
+pub(crate) fn waiting_list_command(command: WaitingListCommand) -> Command {
+    Command::WaitingList(Box::new(command))
 }
 
-pub(crate) fn set_mode(group: &str, mode: Mode) -> Command {
-    access(AccessCommand::SetMode { group: text(group), mode, force: false })
+pub(crate) fn set_mode(group: &str, mode: SaleMode) -> Command {
+    waiting_list_command(WaitingListCommand::SetMode { group: parse_valid(group), mode, force: false })
 }
 
 /// The settings of a queue that is open from the start.
@@ -92,9 +96,9 @@ pub(crate) fn queue_settings(max_active: u32) -> QueueSettings {
     QueueSettings {
         max_active,
         admit_per_minute: None,
-        admission: LogDuration::from_secs(300),
+        admission_duration: LogDuration::from_secs(300),
         opens_at: None,
-        max_waiting: limits::LIST_ENTRIES_MAX,
+        max_waiting: limits::WAITING_LIST_ENTRIES_MAX,
         paused: false,
         message: None,
     }
@@ -103,19 +107,19 @@ pub(crate) fn queue_settings(max_active: u32) -> QueueSettings {
 /// A draw that is open from the start.
 ///
 /// Do not change the values: the files in `engine/tests/samples/` encode them.
-pub(crate) fn draw_mode(closes_at: LogTime) -> Mode {
+pub(crate) fn draw_mode(closes_at: LogTime) -> SaleMode {
     let beacon =
-        BeaconRound { chain: [4; 32], round: 123, due_at: closes_at.after(LogDuration::from_secs(300)) };
-    Mode::Draw(DrawSettings { opens_at: None, closes_at, beacon, offer: None, message: None })
+        BeaconRound { chain_hash: [4; 32], round: 123, due_at: closes_at.after(LogDuration::from_secs(300)) };
+    SaleMode::Draw(DrawSettings { opens_at: None, closes_at, beacon, offer_duration: None, message: None })
 }
 
 /// A request to reserve one unit. Its reservation and order ids derive from `number`.
-pub(crate) fn one_unit(number: u64, product: &str, buyer: &str) -> Reserve {
+pub(crate) fn reserve_one_unit(number: u64, product: &str, buyer: &str) -> Reserve {
     Reserve {
         reservation: reservation_id(number),
         order: order_id(number),
-        product: text(product),
-        buyer: text(buyer),
+        product: parse_valid(product),
+        buyer: parse_valid(buyer),
         quantity: 1,
         metadata: Default::default(),
         reference: None,
@@ -125,9 +129,9 @@ pub(crate) fn one_unit(number: u64, product: &str, buyer: &str) -> Reserve {
 
 pub(crate) fn payment_params(account: &str, method: &str) -> PaymentParams {
     PaymentParams {
-        account: text(account),
+        account: parse_valid(account),
         options: Default::default(),
-        method: text(method),
+        method: parse_valid(method),
         return_url: None,
     }
 }
@@ -145,27 +149,27 @@ pub(crate) fn proposal(key: Option<u32>, command: Command) -> Proposal {
         route: "POST /".into(),
         key: key.to_string(),
     };
-    let key = key.map(|key| Fingerprint::new(&SECRET, &scope(key), &command));
-    Proposal { key, ..Proposal::new(command) }
+    let key_fingerprint = key.map(|key| IdempotencyFingerprint::new(&SECRET, &scope(key), &command));
+    Proposal { key_fingerprint, ..Proposal::new(command) }
 }
 
 /// The outcomes and events of some commands.
 #[derive(Debug, Default, PartialEq)]
-pub(crate) struct Applied {
+pub(crate) struct ApplyOutput {
     pub(crate) outcomes: Vec<Outcome>,
     pub(crate) events: Vec<Event>,
 }
 
-impl Applied {
+impl ApplyOutput {
     #[track_caller]
-    pub(crate) fn assert_done(&self) {
+    pub(crate) fn assert_all_succeeded(&self) {
         let outcomes = &self.outcomes;
         assert!(outcomes.iter().all(|outcome| matches!(outcome, Outcome::Done(_))), "{outcomes:?}");
     }
 }
 
-pub(crate) fn apply_batch(shard: &mut Shard, batch: &Batch) -> Applied {
-    let mut applied = Applied::default();
+pub(crate) fn apply_batch(shard: &mut Shard, batch: &Batch) -> ApplyOutput {
+    let mut applied = ApplyOutput::default();
     shard.apply(batch, &mut applied.outcomes, &mut applied.events);
     assert_eq!(applied.outcomes.len(), batch.proposals.len(), "one outcome per command");
     applied
@@ -176,25 +180,25 @@ pub(crate) fn apply(
     shard: &mut Shard,
     now: LogTime,
     proposals: impl IntoIterator<Item = Proposal>,
-) -> Applied {
+) -> ApplyOutput {
     let batch =
         Batch { now, rules_version: shard.rules_version(), proposals: proposals.into_iter().collect() };
     apply_batch(shard, &batch)
 }
 
-pub(crate) fn load(
+pub(crate) fn load_snapshot(
     shard: ShardId,
     chunks: impl IntoIterator<Item: AsRef<[u8]>>,
 ) -> Result<Shard, snapshot::Error> {
-    let mut loader = Loader::new(shard);
+    let mut loader = SnapshotLoader::new(shard);
     chunks.into_iter().try_for_each(|chunk| loader.feed(chunk.as_ref()))?;
     loader.finish()
 }
 
 /// Returns a copy of the shard, loaded from its snapshot.
-pub(crate) fn reloaded(shard: &Shard) -> Shard {
-    let loaded = load(shard.id(), shard.snapshot().chunks()).expect("a fresh snapshot should load");
-    assert_eq!(loaded.hash(), shard.hash(), "a loaded shard has the same hash");
+pub(crate) fn reload_from_snapshot(shard: &Shard) -> Shard {
+    let loaded = load_snapshot(shard.id(), shard.snapshot().chunks()).expect("a fresh snapshot should load");
+    assert_eq!(loaded.state_hash(), shard.state_hash(), "a loaded shard has the same hash");
     loaded
 }
 
@@ -204,7 +208,7 @@ pub(crate) fn snapshot_contains(shard: &Shard, bytes: &[u8]) -> bool {
 }
 
 /// Takes the events that the shard hands to its journal (the node's event files), and decodes them.
-pub(crate) fn take_journaled(shard: &mut Shard) -> Vec<Event> {
+pub(crate) fn take_journal_events(shard: &mut Shard) -> Vec<Event> {
     let blocks = shard.take_event_blocks();
     assert!(blocks.iter().all(EventBlock::is_well_formed), "every block should be well formed");
     let events = blocks.iter().flat_map(|block| block.events_after(0));

@@ -15,26 +15,31 @@ use engine::command::{
     ReturnUnits, SaveProduct, StatusChange, StockChange,
 };
 use engine::{
-    Batch, Command, Details, Extension, LogDuration, LogTime, MAX_RULES_VERSION, Metadata, Outcome, Proposal,
-    Shard, codec,
+    Batch, Command, Extension, LogDuration, LogTime, MAX_RULES_VERSION, Metadata, Outcome, ProductDetails,
+    Proposal, Shard, codec,
 };
 
-use crate::fixtures::{ACTIVATE_RULES_2, INIT, START, apply, env_number, load, refund_id, return_id, text};
-use crate::{sample, sample_access};
+use crate::fixtures::{
+    ACTIVATE_RULES_2, INIT_SHARD, START_TIME, apply, env_number, load_snapshot, parse_valid, refund_id,
+    return_id,
+};
+use crate::{sample, sample_waiting_lists};
 
 /// A decoder's peak memory allowance per input byte. See `codec::decode`.
-const BYTES_PER_INPUT_BYTE: usize = 128;
+const ALLOCATION_PER_INPUT_BYTE_MAX: usize = 128;
 /// The fixed allowance for any input.
-const BASE_BYTES: usize = 32 * 1_024;
+const BASE_ALLOCATION_BYTES: usize = 32 * 1_024;
 /// The loader's extra allowance, for an empty shard's indexes and the first chunks of its arrays.
-const LOADER_BYTES: usize = 512 * 1_024;
+const LOADER_ALLOCATION_BYTES: usize = 512 * 1_024;
 
 #[test]
 fn command_and_batch_decoders_never_panic() {
-    run(&batches(), |bytes| {
-        let (command, batch) =
-            (decode_bounded(bytes, 0, entry::decode_command), decode_bounded(bytes, 0, entry::decode_batch));
-        batch.iter().for_each(entry::apply);
+    fuzz_decoder(&encoded_command_samples(), |bytes| {
+        let (command, batch) = (
+            decode_within_memory_limit(bytes, 0, entry::decode_command),
+            decode_within_memory_limit(bytes, 0, entry::decode_batch),
+        );
+        batch.iter().for_each(entry::apply_to_new_shard);
         command.is_some() || batch.is_some()
     });
 }
@@ -44,21 +49,23 @@ fn command_and_batch_decoders_never_panic() {
 #[test]
 fn checkout_commands_with_arbitrary_values_never_panic() {
     let proposals = sample::checkout_commands().into_iter().map(Proposal::new).collect();
-    let batch = Batch { now: START, rules_version: MAX_RULES_VERSION, proposals };
-    run(&[codec::encode(&batch)], |bytes| entry::decode_batch(bytes).inspect(entry::apply).is_some());
+    let batch = Batch { now: START_TIME, rules_version: MAX_RULES_VERSION, proposals };
+    fuzz_decoder(&[codec::encode(&batch)], |bytes| {
+        entry::decode_batch(bytes).inspect(entry::apply_to_new_shard).is_some()
+    });
 }
 
 /// Applies a mutated batch of queue, waitlist and lottery commands before, at and long after the queue's
 /// opening, so that unusual values reach every phase.
 #[test]
-fn access_commands_with_arbitrary_values_never_panic() {
-    let proposals = sample_access::commands().into_iter().flatten().map(Proposal::new).collect();
-    let batch = Batch { now: START, rules_version: MAX_RULES_VERSION, proposals };
-    run(&[codec::encode(&batch)], |bytes| {
+fn waiting_list_commands_with_arbitrary_values_never_panic() {
+    let proposals = sample_waiting_lists::commands().into_iter().flatten().map(Proposal::new).collect();
+    let batch = Batch { now: START_TIME, rules_version: MAX_RULES_VERSION, proposals };
+    fuzz_decoder(&[codec::encode(&batch)], |bytes| {
         let Some(Batch { now, proposals, .. }) = entry::decode_batch(bytes) else { return false };
         let mut shard = Shard::new(sample::SHARD);
-        apply(&mut shard, START, [INIT, ACTIVATE_RULES_2].map(Proposal::new));
-        for now in [now, sample_access::OPENING, LogTime::NEVER] {
+        apply(&mut shard, START_TIME, [INIT_SHARD, ACTIVATE_RULES_2].map(Proposal::new));
+        for now in [now, sample_waiting_lists::OPENS_AT, LogTime::NEVER] {
             apply(&mut shard, now, proposals.clone());
             entry::check_hash(&shard);
         }
@@ -69,17 +76,17 @@ fn access_commands_with_arbitrary_values_never_panic() {
 #[test]
 fn snapshot_loader_never_panics() {
     let samples = [
-        sample::shard(),
+        sample::base_shard(),
         sample::shard_with_payments(),
         sample::shard_with_checkout(),
         catalog_shard(),
         sample::shard_with_outbox(),
-        sample::history().shard,
-        sample_access::shard(),
+        sample::archived_sample().shard,
+        sample_waiting_lists::shard(),
     ]
-    .map(|shard| entry::framed(&sample::chunks(&shard)));
-    run(&samples, |bytes| {
-        let loaded = decode_bounded(bytes, LOADER_BYTES, entry::load_snapshot);
+    .map(|shard| entry::frame_chunks(&sample::snapshot_chunks(&shard)));
+    fuzz_decoder(&samples, |bytes| {
+        let loaded = decode_within_memory_limit(bytes, LOADER_ALLOCATION_BYTES, entry::load_snapshot);
         loaded.iter().for_each(entry::check_hash);
         loaded.is_some()
     });
@@ -87,14 +94,14 @@ fn snapshot_loader_never_panics() {
 
 #[test]
 fn event_block_decoder_never_panics() {
-    let blocks = [sample::history().shard, sample_access::shard()]
+    let blocks = [sample::archived_sample().shard, sample_waiting_lists::shard()]
         .map(|mut shard| shard.take_event_blocks().remove(0));
     let samples = blocks.iter().flat_map(|block| {
         let starts = (block.first_sequence..block.last_sequence()).step_by(2);
         starts.filter_map(|first| block.slice(&(first..=first + 2)))
     });
-    run(&samples.map(|block| codec::encode(&block)).collect::<Vec<_>>(), |bytes| {
-        decode_bounded(bytes, 0, entry::decode_event_block).is_some()
+    fuzz_decoder(&samples.map(|block| codec::encode(&block)).collect::<Vec<_>>(), |bytes| {
+        decode_within_memory_limit(bytes, 0, entry::decode_event_block).is_some()
     });
 }
 
@@ -102,22 +109,26 @@ fn event_block_decoder_never_panics() {
 /// arbitrary order.
 #[test]
 fn restoring_an_arbitrary_order_never_panics() {
-    let sample::History { shard, archived, .. } = sample::history();
-    let chunks = sample::chunks(&shard);
-    let samples: Vec<_> = archived.iter().map(|at| codec::encode(&at.order)).collect();
-    run(&samples, |bytes| {
-        let Some(order) = decode_bounded(bytes, 0, entry::decode_archived_order) else { return false };
+    let sample::ArchivedSample { shard, archived_orders, .. } = sample::archived_sample();
+    let chunks = sample::snapshot_chunks(&shard);
+    let samples: Vec<_> = archived_orders.iter().map(|restore| codec::encode(&restore.order)).collect();
+    fuzz_decoder(&samples, |bytes| {
+        let Some(order) = decode_within_memory_limit(bytes, 0, entry::decode_archived_order) else {
+            return false;
+        };
         let view = order.view();
-        let location =
-            archived.iter().find(|at| at.order.view().product == view.product).unwrap_or(&archived[0]);
+        let location = archived_orders
+            .iter()
+            .find(|restore| restore.order.view().product == view.product)
+            .unwrap_or(&archived_orders[0]);
         let commands = [
             Command::RestoreOrder(Box::new(RestoreOrder { order, ..*location })),
             Command::ReturnUnits(ReturnUnits { id: return_id(1), order: view.id, quantity: 1 }),
             Command::EraseBuyer(view.buyer),
             Command::Refund(Refund { id: refund_id(1), order: view.id, amount: None, restock: true }),
         ];
-        let mut shard = load(sample::SHARD, &chunks).expect("the sample should load");
-        apply(&mut shard, START, commands.map(Proposal::new));
+        let mut shard = load_snapshot(sample::SHARD, &chunks).expect("the sample should load");
+        apply(&mut shard, START_TIME, commands.map(Proposal::new));
         entry::check_hash(&shard);
         true
     });
@@ -127,7 +138,8 @@ fn restoring_an_arbitrary_order_never_panics() {
 /// batches of the smallest command, just below and above each length at which the limit changes.
 #[test]
 fn smallest_commands_decode_at_any_batch_length() {
-    let smallest = Proposal { not_after: LogTime(0), ..Proposal::new(Command::ResumeProduct(text("x"))) };
+    let smallest =
+        Proposal { not_after: LogTime(0), ..Proposal::new(Command::ResumeProduct(parse_valid("x"))) };
     let batch = |count| Batch {
         now: LogTime(0),
         rules_version: MAX_RULES_VERSION,
@@ -142,16 +154,16 @@ fn smallest_commands_decode_at_any_batch_length() {
     }
 }
 
-/// Runs `decodes` on mutated samples. Asserts that it never panics and rejects at least one input.
-fn run(samples: &[Vec<u8>], decodes: impl Fn(&[u8]) -> bool) {
-    samples.iter().for_each(|sample| assert!(decodes(sample), "unmodified samples should decode"));
+/// Runs `try_decode` on mutated samples. Asserts that it never panics and rejects at least one input.
+fn fuzz_decoder(samples: &[Vec<u8>], try_decode: impl Fn(&[u8]) -> bool) {
+    samples.iter().for_each(|sample| assert!(try_decode(sample), "unmodified samples should decode"));
     let (first_seed, cases) =
         (env_number("FUZZ_SEED").unwrap_or(1), env_number("FUZZ_CASES").unwrap_or(30_000));
     let mut rejections = 0;
     for seed in first_seed..first_seed + cases {
-        let mut random = Random(seed);
-        let bytes = random.input(samples);
-        let result = catch_unwind(AssertUnwindSafe(|| decodes(&bytes)));
+        let mut random = SplitMix64(seed);
+        let bytes = random.next_input(samples);
+        let result = catch_unwind(AssertUnwindSafe(|| try_decode(&bytes)));
         let Ok(is_decoded) = result else {
             panic!("reproduce with FUZZ_SEED={seed} FUZZ_CASES=1; input: {bytes:02x?}")
         };
@@ -160,26 +172,31 @@ fn run(samples: &[Vec<u8>], decodes: impl Fn(&[u8]) -> bool) {
     assert!(rejections > 0, "no input was rejected");
 }
 
-/// Runs `decode` and asserts that its peak memory stays within the common allowance plus `extra`.
-fn decode_bounded<T>(bytes: &[u8], extra: usize, decode: impl Fn(&[u8]) -> Option<T>) -> Option<T> {
+/// Runs `decode` and asserts that its peak memory stays within the common allowance plus `extra_bytes`.
+fn decode_within_memory_limit<T>(
+    bytes: &[u8],
+    extra_bytes: usize,
+    decode: impl Fn(&[u8]) -> Option<T>,
+) -> Option<T> {
     let mut value = None;
     let used = measure(|| value = decode(bytes)).bytes_max;
-    let limit = (extra + BASE_BYTES + BYTES_PER_INPUT_BYTE * bytes.len()) as u64;
+    let limit = (extra_bytes + BASE_ALLOCATION_BYTES + ALLOCATION_PER_INPUT_BYTE_MAX * bytes.len()) as u64;
     assert!(used <= limit, "decoding {} bytes allocated {used} bytes", bytes.len());
     value
 }
 
 /// Returns encoded samples: each command alone and in its own batch, an empty batch, and a batch of all
 /// commands.
-fn batches() -> Vec<Vec<u8>> {
-    let batch = |proposals| codec::encode(&Batch { now: START, rules_version: MAX_RULES_VERSION, proposals });
-    let all = sample::commands()
+fn encoded_command_samples() -> Vec<Vec<u8>> {
+    let batch =
+        |proposals| codec::encode(&Batch { now: START_TIME, rules_version: MAX_RULES_VERSION, proposals });
+    let all = sample::base_commands()
         .into_iter()
         .chain(sample::payment_commands())
         .chain(catalog_commands())
         .chain(sample::checkout_commands())
-        .chain(sample::history().commands)
-        .chain(sample_access::commands().concat())
+        .chain(sample::archived_sample().commands)
+        .chain(sample_waiting_lists::commands().concat())
         .map(Proposal::new)
         .collect::<Vec<_>>();
     let singles =
@@ -193,15 +210,15 @@ fn catalog_commands() -> Vec<Command> {
     let metadata = Metadata::new([("city".to_owned(), "Köln".to_owned())].into()).expect("metadata");
     let (sku, description, image_url) =
         ("Größe M".parse().ok(), "a\nb".parse().ok(), "https://a/b".parse().ok());
-    let details = Details {
+    let details = ProductDetails {
         sku,
         description,
         image_url,
         metadata: metadata.clone(),
         buyer_can_edit: true,
         require_charges: false,
-        waitlist: true,
-        offer: Some(LogDuration::from_secs(60)),
+        has_waitlist: true,
+        offer_duration: Some(LogDuration::from_secs(60)),
     };
     let upgrade = |command| match command {
         Command::PutProduct(put) => {
@@ -227,8 +244,8 @@ fn catalog_commands() -> Vec<Command> {
         other => other,
     };
     let change = GroupChange { paused: Some(true), opens_at: Some(LogTime(1)), closes_at: Some(None) };
-    let group = Command::ChangeGroup(ChangeGroup { group: text("shoe"), change });
-    sample::commands().into_iter().map(upgrade).chain([group]).collect()
+    let group = Command::ChangeGroup(ChangeGroup { group: parse_valid("shoe"), change });
+    sample::base_commands().into_iter().map(upgrade).chain([group]).collect()
 }
 
 fn catalog_shard() -> Shard {
@@ -237,7 +254,7 @@ fn catalog_shard() -> Shard {
     let (mut shard, mut outcomes) = (Shard::new(sample::SHARD), Vec::new());
     for command in commands {
         let batch = Batch {
-            now: START,
+            now: START_TIME,
             rules_version: shard.rules_version(),
             proposals: vec![Proposal::new(command)],
         };
@@ -248,52 +265,52 @@ fn catalog_shard() -> Shard {
 }
 
 /// A splitmix64 random number generator.
-struct Random(u64);
+struct SplitMix64(u64);
 
-impl Random {
-    fn below(&mut self, bound: usize) -> usize {
+impl SplitMix64 {
+    fn next_below(&mut self, bound: usize) -> usize {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let a = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         let b = (a ^ (a >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
         usize::try_from((b ^ (b >> 31)) >> 33).unwrap_or(0) % bound.max(1)
     }
 
-    fn byte(&mut self) -> u8 {
+    fn next_byte(&mut self) -> u8 {
         /// Small lengths, varint markers and their boundary values.
         const INTERESTING: [u8; 10] = [0, 1, 2, 127, 128, 250, 251, 252, 253, 255];
-        if self.below(2) == 0 {
-            INTERESTING[self.below(10)]
+        if self.next_below(2) == 0 {
+            INTERESTING[self.next_below(10)]
         } else {
-            u8::try_from(self.below(256)).unwrap_or(0)
+            u8::try_from(self.next_below(256)).unwrap_or(0)
         }
     }
 
     /// Returns a sample with a few mutations or, one time in eight, random bytes.
-    fn input(&mut self, samples: &[Vec<u8>]) -> Vec<u8> {
-        if self.below(8) == 0 {
-            return (0..self.below(300)).map(|_| self.byte()).collect();
+    fn next_input(&mut self, samples: &[Vec<u8>]) -> Vec<u8> {
+        if self.next_below(8) == 0 {
+            return (0..self.next_below(300)).map(|_| self.next_byte()).collect();
         }
-        let mut bytes = samples[self.below(samples.len())].clone();
-        (0..=self.below(4)).for_each(|_| self.mutate(&mut bytes, samples));
+        let mut bytes = samples[self.next_below(samples.len())].clone();
+        (0..=self.next_below(4)).for_each(|_| self.mutate(&mut bytes, samples));
         bytes
     }
 
     fn mutate(&mut self, bytes: &mut Vec<u8>, samples: &[Vec<u8>]) {
-        let offset = self.below(bytes.len());
-        match self.below(6) {
-            _ if bytes.is_empty() => bytes.push(self.byte()),
+        let offset = self.next_below(bytes.len());
+        match self.next_below(6) {
+            _ if bytes.is_empty() => bytes.push(self.next_byte()),
             0 => bytes.truncate(offset),
-            1 => bytes[offset] ^= 1 << self.below(8),
-            2 => bytes[offset] = self.byte(),
-            3 => bytes.insert(offset, self.byte()),
+            1 => bytes[offset] ^= 1 << self.next_below(8),
+            2 => bytes[offset] = self.next_byte(),
+            3 => bytes.insert(offset, self.next_byte()),
             4 => {
-                let to = (offset + self.below(16)).min(bytes.len());
+                let to = (offset + self.next_below(16)).min(bytes.len());
                 bytes.drain(offset..to);
             }
             _ => {
-                let other = &samples[self.below(samples.len())];
-                let from = self.below(other.len());
-                let to = (from + self.below(200)).min(other.len());
+                let other = &samples[self.next_below(samples.len())];
+                let from = self.next_below(other.len());
+                let to = (from + self.next_below(200)).min(other.len());
                 bytes.splice(offset..offset, other[from..to].iter().copied());
             }
         }

@@ -1,18 +1,18 @@
 //! Tests of the engine's public interface.
 
-mod access;
 mod archive;
 mod archive_files;
-mod bounds;
 mod erasure;
 mod fixtures;
+mod format_compatibility;
 mod fuzz;
 mod lanes;
+mod limits;
 mod lists;
 mod model;
 mod outbox;
 mod property;
 mod sample;
-mod sample_access;
-mod samples;
+mod sample_waiting_lists;
 mod snapshots;
+mod waiting_lists;

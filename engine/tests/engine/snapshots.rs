@@ -2,24 +2,24 @@
 //! never panics.
 
 use engine::command::{ActivateRules, InitShard, Reserve};
-use engine::lists::{self, Filter, ShardLists};
+use engine::lists::{self, ListFilter, ShardLists};
 use engine::snapshot::Error;
 use engine::{
-    Batch, Command, INITIAL_RULES_VERSION, Loader, LogTime, PaymentMode, Proposal, Query, SaleTerms, Shard,
-    ShardId, ShardResponse, codec,
+    Batch, Command, INITIAL_RULES_VERSION, LogTime, PaymentMode, Proposal, Query, SaleTerms, Shard, ShardId,
+    ShardResponse, SnapshotLoader, codec,
 };
 
 use crate::fixtures::{
-    self, INIT, START, apply, one_unit, order_id, proposal, put_product, reloaded, reservation_id,
-    sale_terms, usd,
+    self, INIT_SHARD, START_TIME, apply, order_id, proposal, put_product, reload_from_snapshot,
+    reservation_id, reserve_one_unit, sale_terms, usd,
 };
-use crate::sample::{SHARD, chunks, shard_with_payments as shard};
+use crate::sample::{SHARD, shard_with_payments as shard, snapshot_chunks};
 
 fn load(chunks: &[Vec<u8>]) -> Result<Shard, Error> {
-    fixtures::load(SHARD, chunks)
+    fixtures::load_snapshot(SHARD, chunks)
 }
 
-fn without(chunks: &[Vec<u8>], index: usize) -> Vec<Vec<u8>> {
+fn without_chunk(chunks: &[Vec<u8>], index: usize) -> Vec<Vec<u8>> {
     let mut chunks = chunks.to_vec();
     chunks.remove(index);
     chunks
@@ -28,25 +28,25 @@ fn without(chunks: &[Vec<u8>], index: usize) -> Vec<Vec<u8>> {
 #[test]
 fn snapshot_round_trips() {
     let shard = shard();
-    let loaded = reloaded(&shard);
-    assert_eq!(loaded.hash(), shard.hash());
-    assert_eq!(loaded.recomputed_hash(), shard.hash());
+    let loaded = reload_from_snapshot(&shard);
+    assert_eq!(loaded.state_hash(), shard.state_hash());
+    assert_eq!(loaded.recompute_state_hash(), shard.state_hash());
     assert_eq!(loaded.event_sequence(), shard.event_sequence());
     assert_eq!(loaded.next_deadline(), shard.next_deadline());
     assert!(loaded.products().eq(shard.products()));
-    assert_eq!(loaded.snapshot().audit(None), shard.snapshot().audit(None));
+    assert_eq!(loaded.snapshot().audit_stock(None), shard.snapshot().audit_stock(None));
     assert_eq!(loaded.snapshot().audit_payments(None), shard.snapshot().audit_payments(None));
     assert_eq!(loaded.alarms(), shard.alarms());
-    assert!(loaded.tasks(None).eq(shard.tasks(None)));
-    assert!(shard.tasks(None).count() > 4);
+    assert!(loaded.payment_tasks(None).eq(shard.payment_tasks(None)));
+    assert!(shard.payment_tasks(None).count() > 4);
 }
 
 #[test]
 fn loaded_shard_reports_open_sagas_once() {
-    let mut loaded = reloaded(&shard());
+    let mut loaded = reload_from_snapshot(&shard());
     let changed = loaded.take_changed_tasks();
     let open = changed.into_iter().filter(|saga| !saga.tasks.is_empty()).collect::<Vec<_>>();
-    assert_eq!(open, loaded.tasks(None).collect::<Vec<_>>());
+    assert_eq!(open, loaded.payment_tasks(None).collect::<Vec<_>>());
     assert!(loaded.take_changed_tasks().is_empty());
 }
 
@@ -54,18 +54,18 @@ fn loaded_shard_reports_open_sagas_once() {
 fn listed_views_match_queries() {
     let shard = shard();
     let lists = ShardLists::new(shard.snapshot());
-    for view in lists::reservations([&lists], &Filter::default(), None, usize::MAX).items {
+    for view in lists::list_reservations([&lists], &ListFilter::default(), None, usize::MAX).items {
         let response = shard.query(&Query::Reservation(view.id, None));
         assert_eq!(response, Ok(ShardResponse::Reservation(Box::new(view))));
     }
-    for view in lists::orders([&lists], &Filter::default(), None, usize::MAX).items {
+    for view in lists::list_orders([&lists], &ListFilter::default(), None, usize::MAX).items {
         assert_eq!(shard.query(&Query::Order(view.id, None)), Ok(ShardResponse::Order(Box::new(view))));
     }
 }
 
 #[test]
 fn loaded_shard_reports_products_as_changed_once() {
-    let mut loaded = reloaded(&shard());
+    let mut loaded = reload_from_snapshot(&shard());
     let product_ids = loaded.products().map(|view| view.id).collect::<Vec<_>>();
     let mut changed = loaded.take_changed_products().into_iter().map(|view| view.id).collect::<Vec<_>>();
     changed.sort();
@@ -76,7 +76,7 @@ fn loaded_shard_reports_products_as_changed_once() {
 #[test]
 fn every_bit_flip_is_detected() {
     let shard = shard();
-    let chunks = chunks(&shard);
+    let chunks = snapshot_chunks(&shard);
     let mut undetected = 0;
     for (index, chunk) in chunks.iter().enumerate() {
         for offset in 0..chunk.len() {
@@ -85,8 +85,8 @@ fn every_bit_flip_is_detected() {
                 corrupted[index][offset] ^= 1 << bit;
                 if let Ok(loaded) = load(&corrupted) {
                     assert_eq!(
-                        loaded.recomputed_hash(),
-                        shard.hash(),
+                        loaded.recompute_state_hash(),
+                        shard.state_hash(),
                         "chunk {index}, byte {offset}, bit {bit}"
                     );
                     undetected += 1;
@@ -99,10 +99,10 @@ fn every_bit_flip_is_detected() {
 
 #[test]
 fn feeding_after_an_error_does_not_panic() {
-    let chunks = chunks(&shard());
+    let chunks = snapshot_chunks(&shard());
     for index in 0..chunks.len() {
         for offset in 0..chunks[index].len() {
-            let mut loader = Loader::new(SHARD);
+            let mut loader = SnapshotLoader::new(SHARD);
             for (number, chunk) in chunks.iter().enumerate() {
                 let mut chunk = chunk.clone();
                 if number == index {
@@ -118,7 +118,7 @@ fn feeding_after_an_error_does_not_panic() {
 
 #[test]
 fn truncated_chunk_is_an_error() {
-    let chunks = chunks(&shard());
+    let chunks = snapshot_chunks(&shard());
     for (index, chunk) in chunks.iter().enumerate() {
         for len in 0..chunk.len() {
             let mut corrupted = chunks.clone();
@@ -130,9 +130,9 @@ fn truncated_chunk_is_an_error() {
 
 #[test]
 fn missing_repeated_and_swapped_chunks_are_errors() {
-    let chunks = chunks(&shard());
+    let chunks = snapshot_chunks(&shard());
     for index in 0..chunks.len() {
-        assert!(load(&without(&chunks, index)).is_err(), "without chunk {index}");
+        assert!(load(&without_chunk(&chunks, index)).is_err(), "without chunk {index}");
         let mut repeated = chunks.clone();
         repeated.insert(index, chunks[index].clone());
         assert!(load(&repeated).is_err(), "chunk {index} twice");
@@ -147,26 +147,26 @@ fn missing_repeated_and_swapped_chunks_are_errors() {
 
 #[test]
 fn duplicate_records_are_detected_after_their_last_chunk() {
-    let chunks = chunks(&shard());
+    let chunks = snapshot_chunks(&shard());
     // The tags of the sections of buyers, reservations and orders.
     for tag in [2, 3, 4] {
         let index = chunks.iter().position(|chunk| chunk[1] == tag).expect("the sample has every kind");
         let mut repeated = chunks.clone();
         repeated.insert(index, chunks[index].clone());
-        assert_eq!(load(&repeated).err(), Some(Error::Duplicate), "section {tag}");
+        assert_eq!(load(&repeated).err(), Some(Error::DuplicateId), "section {tag}");
     }
     // Use a shard whose idempotency keys all have the same age. Otherwise the repeated chunk would be refused
     // as out of order, not as a duplicate.
-    let mut chunks = crate::sample::chunks(&shard_with_orders(2));
+    let mut chunks = crate::sample::snapshot_chunks(&shard_with_orders(2));
     let index = chunks.iter().position(|chunk| chunk[1] == 7).expect("the shard has idempotency records");
     chunks.insert(index, chunks[index].clone());
-    assert_eq!(load(&chunks).err(), Some(Error::Duplicate));
+    assert_eq!(load(&chunks).err(), Some(Error::DuplicateId));
 }
 
 /// Returns a proposal that orders a free unit, with ids and an idempotency key derived from `number`. A
 /// buyer's second order exceeds the limit.
-fn order(number: u32, buyer: u32) -> Proposal {
-    let reserve = one_unit(number.into(), "free", &format!("buyer-{buyer}"));
+fn order_proposal(number: u32, buyer: u32) -> Proposal {
+    let reserve = reserve_one_unit(number.into(), "free", &format!("buyer-{buyer}"));
     proposal(Some(number), Command::Reserve(Reserve { order_immediately: true, ..reserve }))
 }
 
@@ -174,10 +174,11 @@ fn shard_with_orders(count: u32) -> Shard {
     let mut shard = Shard::new(SHARD);
     let product = put_product(
         "free",
-        SaleTerms { payment: PaymentMode::None, price: usd(0), ..sale_terms(1_000_000, 1) },
+        SaleTerms { payment_mode: PaymentMode::None, price: usd(0), ..sale_terms(1_000_000, 1) },
     );
-    apply(&mut shard, START, [INIT, product].map(Proposal::new)).assert_done();
-    apply(&mut shard, START, (0..count).map(|number| order(number, number))).assert_done();
+    apply(&mut shard, START_TIME, [INIT_SHARD, product].map(Proposal::new)).assert_all_succeeded();
+    apply(&mut shard, START_TIME, (0..count).map(|number| order_proposal(number, number)))
+        .assert_all_succeeded();
     shard
 }
 
@@ -188,30 +189,31 @@ fn shard_with_orders(count: u32) -> Shard {
 fn indexes_built_in_bulk_answer_like_those_built_by_commands() {
     const ORDERS: u32 = 7_000;
     let built = shard_with_orders(ORDERS);
-    let [loaded, built] = [reloaded(&built), built].map(|mut shard| {
+    let [loaded, built] = [reload_from_snapshot(&built), built].map(|mut shard| {
         let queries = (0..u64::from(ORDERS) + 10).flat_map(|number| {
             [Query::Reservation(reservation_id(number), None), Query::Order(order_id(number), None)]
         });
         let responses = Vec::from_iter(queries.map(|query| shard.query(&query)));
         // A retry, a known buyer with a new key, and a new buyer.
-        let attempts =
-            (0..ORDERS).flat_map(|n| [order(n, n), order(ORDERS + n, n), order(2 * ORDERS + n, ORDERS + n)]);
-        let applied = apply(&mut shard, START, attempts);
+        let attempts = (0..ORDERS).flat_map(|n| {
+            [order_proposal(n, n), order_proposal(ORDERS + n, n), order_proposal(2 * ORDERS + n, ORDERS + n)]
+        });
+        let applied = apply(&mut shard, START_TIME, attempts);
         assert_eq!(shard.order_count(), 2 * ORDERS as usize);
-        (responses, applied, shard.hash())
+        (responses, applied, shard.state_hash())
     });
     assert!(loaded == built);
 }
 
 #[test]
 fn wrong_shard_and_unknown_format_have_distinct_errors() {
-    let chunks = chunks(&shard());
-    let mut loader = Loader::new(ShardId(4));
+    let chunks = snapshot_chunks(&shard());
+    let mut loader = SnapshotLoader::new(ShardId(4));
     assert_eq!(loader.feed(&chunks[0]), Err(Error::WrongShard { found: SHARD, expected: ShardId(4) }));
     let mut newer = chunks[0].clone();
     newer[0] = 2;
     let unknown_format = Error::Codec(codec::Error::UnknownFormat { found: 2 });
-    assert_eq!(Loader::new(SHARD).feed(&newer), Err(unknown_format));
+    assert_eq!(SnapshotLoader::new(SHARD).feed(&newer), Err(unknown_format));
 }
 
 #[test]
@@ -223,31 +225,31 @@ fn loader_rejects_unsupported_rules_version() {
     assert_eq!(batch.activated_rules_version(), Some(2));
     shard.apply(&batch, &mut Vec::new(), &mut Vec::new());
     assert_eq!(shard.rules_version(), 2);
-    let chunks = chunks(&shard);
+    let chunks = snapshot_chunks(&shard);
     assert_eq!(
-        Loader::new(SHARD).with_max_rules(1).feed(&chunks[0]),
-        Err(Error::UnknownRules { found: 2, known: 1 })
+        SnapshotLoader::new(SHARD).with_max_rules(1).feed(&chunks[0]),
+        Err(Error::UnsupportedRulesVersion { found: 2, max_supported: 1 })
     );
-    let mut loader = Loader::new(SHARD).with_max_rules(2);
+    let mut loader = SnapshotLoader::new(SHARD).with_max_rules(2);
     chunks.iter().for_each(|chunk| loader.feed(chunk).expect("the loader supports rules version 2"));
-    assert_eq!(loader.finish().expect("a fresh snapshot should load").hash(), shard.hash());
+    assert_eq!(loader.finish().expect("a fresh snapshot should load").state_hash(), shard.state_hash());
 }
 
 #[test]
 fn snapshot_ignores_later_changes() {
     let mut shard = shard();
     let snapshot = shard.snapshot();
-    let (hash_before, sequence) = (shard.hash(), shard.event_sequence());
+    let (hash_before, sequence) = (shard.state_hash(), shard.event_sequence());
     let later = Batch {
         now: LogTime(shard.now().0 + 10_000_000_000),
         rules_version: INITIAL_RULES_VERSION,
         proposals: Vec::new(),
     };
     shard.apply(&later, &mut Vec::new(), &mut Vec::new());
-    assert_ne!(shard.hash(), hash_before);
-    assert_eq!((snapshot.hash(), snapshot.recomputed_hash()), (hash_before, hash_before));
+    assert_ne!(shard.state_hash(), hash_before);
+    assert_eq!((snapshot.state_hash(), snapshot.recompute_state_hash()), (hash_before, hash_before));
     let loaded = load(&snapshot.chunks().collect::<Vec<_>>()).expect("a fresh snapshot should load");
-    assert_eq!((loaded.hash(), loaded.event_sequence()), (hash_before, sequence));
+    assert_eq!((loaded.state_hash(), loaded.event_sequence()), (hash_before, sequence));
 }
 
 #[test]
@@ -255,7 +257,7 @@ fn snapshot_can_be_encoded_on_another_thread() {
     let shard = shard();
     let snapshot = shard.snapshot();
     let encoded = std::thread::scope(|scope| scope.spawn(|| snapshot.chunks().collect::<Vec<_>>()).join());
-    assert_eq!(encoded.expect("the thread does not panic"), chunks(&shard));
+    assert_eq!(encoded.expect("the thread does not panic"), snapshot_chunks(&shard));
 }
 
 #[test]
@@ -263,5 +265,5 @@ fn shard_snapshot_and_loader_are_send() {
     fn assert_send<T: Send + 'static>() {}
     assert_send::<Shard>();
     assert_send::<engine::StateSnapshot>();
-    assert_send::<Loader>();
+    assert_send::<SnapshotLoader>();
 }

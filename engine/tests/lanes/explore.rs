@@ -1,12 +1,12 @@
-//! Depth-first search over all reachable states of a [`World`].
+//! Depth-first search over all reachable states of a [`SystemState`].
 
 use std::collections::BTreeMap;
 
-use super::world::{Move, Scenario, World};
+use super::system_state::{Scenario, SystemState, Transition};
 
 #[derive(Debug, Default)]
-pub(crate) struct Stats {
-    pub(crate) states: usize,
+pub(crate) struct ExplorationStats {
+    pub(crate) state_count: usize,
     /// The largest number of stock transfers between shards in any final state.
     pub(crate) max_transfers: u64,
     /// The largest number of buyers who got their units in any final state.
@@ -15,12 +15,12 @@ pub(crate) struct Stats {
     pub(crate) max_refused: usize,
 }
 
-impl Stats {
-    fn record(&mut self, world: &World) {
-        self.states += 1;
-        if world.is_final() {
-            let (granted, refused) = world.granted_and_refused();
-            self.max_transfers = self.max_transfers.max(world.transfers());
+impl ExplorationStats {
+    fn record(&mut self, state: &SystemState) {
+        self.state_count += 1;
+        if state.is_final() {
+            let (granted, refused) = state.granted_and_refused();
+            self.max_transfers = self.max_transfers.max(state.transfer_count());
             self.max_granted = self.max_granted.max(granted);
             self.max_refused = self.max_refused.max(refused);
         }
@@ -31,7 +31,7 @@ impl Stats {
     #[track_caller]
     pub(crate) fn assert_outcomes(&self, max_granted: usize, max_refused: usize) {
         assert_eq!((self.max_granted, self.max_refused), (max_granted, max_refused), "{self:?}");
-        assert!(self.max_transfers > 0 && self.states > 100, "{self:?}");
+        assert!(self.max_transfers > 0 && self.state_count > 100, "{self:?}");
     }
 }
 
@@ -40,21 +40,21 @@ impl Stats {
 /// # Panics
 /// Panics if an invariant is violated or a state cannot reach a final state. The message lists the moves that
 /// lead there.
-pub(crate) fn explore(scenario: &Scenario) -> Stats {
-    let mut stats = Stats::default();
-    let mut graph = Graph::default();
-    let initial = World::new(scenario.clone());
-    graph.add(initial.key(), None);
+pub(crate) fn explore(scenario: &Scenario) -> ExplorationStats {
+    let mut stats = ExplorationStats::default();
+    let mut graph = StateGraph::default();
+    let initial = SystemState::new(scenario.clone());
+    graph.add(initial.state_key(), None);
     let mut stack = vec![(0, initial)];
-    while let Some((index, world)) = stack.pop() {
-        stats.record(&world);
-        if world.is_final() {
+    while let Some((index, state)) = stack.pop() {
+        stats.record(&state);
+        if state.is_final() {
             graph.final_states.push(index);
         }
-        for step in world.moves() {
-            let mut next = world.clone();
-            let violation = next.apply_move(step).err();
-            let (to, is_new) = graph.add(next.key(), Some((index, step)));
+        for step in state.enabled_transitions() {
+            let mut next = state.clone();
+            let violation = next.apply_transition(step).err();
+            let (to, is_new) = graph.add(next.state_key(), Some((index, step)));
             if let Some(violation) = violation {
                 panic!("{violation}\nin {scenario:?}\nafter {:?}", graph.path(to));
             }
@@ -63,7 +63,7 @@ pub(crate) fn explore(scenario: &Scenario) -> Stats {
             }
         }
     }
-    if let Some(stuck) = graph.find_stuck() {
+    if let Some(stuck) = graph.find_stuck_state() {
         panic!("no final state is reachable\nin {scenario:?}\nafter {:?}", graph.path(stuck));
     }
     stats
@@ -71,17 +71,17 @@ pub(crate) fn explore(scenario: &Scenario) -> Stats {
 
 /// The state graph, with states numbered in order of discovery.
 #[derive(Default)]
-struct Graph {
+struct StateGraph {
     indexes: BTreeMap<String, usize>,
     /// The state and move from which each state was first reached.
-    parents: Vec<Option<(usize, Move)>>,
+    parents: Vec<Option<(usize, Transition)>>,
     predecessors: Vec<Vec<usize>>,
     final_states: Vec<usize>,
 }
 
-impl Graph {
+impl StateGraph {
     /// Records a state and the edge to it. Returns the state's index and whether it is new.
-    fn add(&mut self, key: String, from: Option<(usize, Move)>) -> (usize, bool) {
+    fn add(&mut self, key: String, from: Option<(usize, Transition)>) -> (usize, bool) {
         let next = self.parents.len();
         let index = *self.indexes.entry(key).or_insert(next);
         if index == next {
@@ -93,7 +93,7 @@ impl Graph {
     }
 
     /// Returns the moves that lead to a state.
-    fn path(&self, mut index: usize) -> Vec<Move> {
+    fn path(&self, mut index: usize) -> Vec<Transition> {
         let mut path = Vec::new();
         while let Some((previous, step)) = self.parents[index] {
             path.push(step);
@@ -104,7 +104,7 @@ impl Graph {
     }
 
     /// Returns a state that cannot reach a final state, if there is one.
-    fn find_stuck(&self) -> Option<usize> {
+    fn find_stuck_state(&self) -> Option<usize> {
         let mut reaches_final = vec![false; self.parents.len()];
         let mut stack = self.final_states.clone();
         while let Some(index) = stack.pop() {

@@ -10,16 +10,16 @@ mod explore;
 #[path = "../engine/fixtures.rs"]
 mod fixtures;
 mod plans;
-mod world;
+mod system_state;
 
 use explore::explore;
-use world::{BuyerPlan, Scenario};
+use system_state::{BuyerPlan, Scenario};
 
-fn reserves(home: u16, quantity: u32) -> BuyerPlan {
+fn reserving_buyer(home: u16, quantity: u32) -> BuyerPlan {
     BuyerPlan { home_lane: home, quantity, cancels: false }
 }
 
-fn reserves_and_cancels(home: u16, quantity: u32) -> BuyerPlan {
+fn cancelling_buyer(home: u16, quantity: u32) -> BuyerPlan {
     BuyerPlan { home_lane: home, quantity, cancels: true }
 }
 
@@ -28,24 +28,24 @@ fn reserves_and_cancels(home: u16, quantity: u32) -> BuyerPlan {
 /// be reported as sold out.
 #[test]
 fn units_moving_during_scan_are_not_sold_out() {
-    let buyers = vec![reserves_and_cancels(1, 1), reserves(0, 1), reserves(1, 1)];
+    let buyers = vec![cancelling_buyer(1, 1), reserving_buyer(0, 1), reserving_buyer(1, 1)];
     explore(&Scenario { stock: 2, lanes: 2, buyers, lost_responses: 0, failovers: 0 }).assert_outcomes(3, 1);
 }
 
 #[test]
 fn last_unit_is_sold_once() {
-    let buyers = vec![reserves(0, 1), reserves(1, 1), reserves(0, 1)];
+    let buyers = vec![reserving_buyer(0, 1), reserving_buyer(1, 1), reserving_buyer(0, 1)];
     explore(&Scenario { stock: 2, lanes: 2, buyers, lost_responses: 1, failovers: 1 }).assert_outcomes(2, 1);
 }
 
 #[test]
 fn competing_lanes_do_not_lose_units() {
-    let buyers = vec![reserves(0, 2), reserves(1, 2)];
+    let buyers = vec![reserving_buyer(0, 2), reserving_buyer(1, 2)];
     explore(&Scenario { stock: 2, lanes: 2, buyers, lost_responses: 1, failovers: 1 }).assert_outcomes(1, 1);
 }
 
 #[test]
 fn units_are_gathered_from_several_lanes() {
-    let buyers = vec![reserves(0, 3), reserves_and_cancels(1, 1)];
+    let buyers = vec![reserving_buyer(0, 3), cancelling_buyer(1, 1)];
     explore(&Scenario { stock: 3, lanes: 3, buyers, lost_responses: 0, failovers: 0 }).assert_outcomes(2, 1);
 }

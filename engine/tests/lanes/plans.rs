@@ -3,27 +3,37 @@
 //! transfers.
 
 use engine::Stock;
-use engine::lane::{LaneView, Neighbour};
-use engine::lanes::{Demand, Plan, Rebalancer};
+use engine::lane::{LaneLink, LaneView};
+use engine::lanes::{LaneDemand, RebalancePlan, Rebalancer};
 
-use crate::fixtures::text;
+use crate::fixtures::parse_valid;
 
-fn views(available: &[u64]) -> Vec<Option<LaneView>> {
+fn lane_views(available: &[u64]) -> Vec<Option<LaneView>> {
     let view = |(lane, &units): (u16, &u64)| {
         let stock = Stock { total: units, available: units, ..Stock::default() };
-        let neighbours = vec![Neighbour::default(); available.len()];
-        Some(LaneView { lane, stock, exported: 0, terms_version: 1, gain_count: 0, neighbours })
+        let links = vec![LaneLink::default(); available.len()];
+        Some(LaneView {
+            lane,
+            stock,
+            net_exported_units: 0,
+            terms_version: 1,
+            stock_increase_count: 0,
+            links,
+        })
     };
     (0..).zip(available).map(view).collect()
 }
 
 /// Returns each lane's available units after one round. A demand is `(lane, quantity, extra)`: the lane's
-/// first waiting request needs `quantity` units, and the requests behind it can use `extra` more.
-fn after_round(available: &[u64], demands: &[(u16, u64, u64)]) -> Vec<u64> {
-    let demands =
-        Vec::from_iter(demands.iter().map(|&(lane, quantity, extra)| Demand { lane, quantity, extra }));
+/// first waiting request needs `first_request_units` units, and the requests behind it can use `other_request_units` more.
+fn available_after_round(available: &[u64], demands: &[(u16, u64, u64)]) -> Vec<u64> {
+    let demands = Vec::from_iter(demands.iter().map(|&(lane, first_request_units, other_request_units)| {
+        LaneDemand { lane, first_request_units, other_request_units }
+    }));
     let mut after = available.to_vec();
-    for transfer in Rebalancer::new(text("shoe")).on_round(&views(available), &demands).new {
+    for transfer in
+        Rebalancer::new(parse_valid("shoe")).plan_from_reads(&lane_views(available), &demands).new_transfers
+    {
         after[usize::from(transfer.from)] -= transfer.units;
         after[usize::from(transfer.to)] += transfer.units;
     }
@@ -32,32 +42,33 @@ fn after_round(available: &[u64], demands: &[(u16, u64, u64)]) -> Vec<u64> {
 
 #[test]
 fn low_lanes_get_an_even_share_ahead_of_demand() {
-    assert_eq!(after_round(&[101, 0, 0, 0], &[]), [26, 25, 25, 25]);
-    assert_eq!(after_round(&[60, 15, 15], &[]), [60, 15, 15], "half a share is enough");
-    assert_eq!(after_round(&[60, 16, 14], &[]), [44, 16, 30]);
-    assert_eq!(after_round(&[2, 0, 0], &[]), [2, 0, 0], "the last units move only on demand");
+    assert_eq!(available_after_round(&[101, 0, 0, 0], &[]), [26, 25, 25, 25]);
+    assert_eq!(available_after_round(&[60, 15, 15], &[]), [60, 15, 15], "half a share is enough");
+    assert_eq!(available_after_round(&[60, 16, 14], &[]), [44, 16, 30]);
+    assert_eq!(available_after_round(&[2, 0, 0], &[]), [2, 0, 0], "the last units move only on demand");
 }
 
 #[test]
 fn demands_are_served_in_order_and_share_the_rest() {
-    assert_eq!(after_round(&[1; 64], &[(7, 64, 0)])[7], 64, "one round gathers from all lanes");
-    assert_eq!(after_round(&[2, 1, 0], &[(1, 3, 0), (0, 3, 0)]), [0, 3, 0]);
+    assert_eq!(available_after_round(&[1; 64], &[(7, 64, 0)])[7], 64, "one round gathers from all lanes");
+    assert_eq!(available_after_round(&[2, 1, 0], &[(1, 3, 0), (0, 3, 0)]), [0, 3, 0]);
     assert_eq!(
-        after_round(&[2, 0, 0], &[(1, 3, 0), (2, 1, 0)]),
+        available_after_round(&[2, 0, 0], &[(1, 3, 0), (2, 1, 0)]),
         [1, 0, 1],
         "an impossible demand takes nothing"
     );
-    assert_eq!(after_round(&[13, 0, 0, 0], &[(1, 1, 99), (2, 1, 99), (3, 1, 2)]), [0, 5, 5, 3]);
+    assert_eq!(available_after_round(&[13, 0, 0, 0], &[(1, 1, 99), (2, 1, 99), (3, 1, 2)]), [0, 5, 5, 3]);
 }
 
 /// The bound is an upper bound on the total available stock, which justifies a sold-out refusal.
 #[test]
-fn unreachable_lane_prevents_a_bound_but_not_transfers() {
-    let (mut rebalancer, mut lanes) = (Rebalancer::new(text("shoe")), views(&[1, 0, 0]));
-    assert_eq!(rebalancer.on_round(&lanes, &[]), Plan::default(), "one round proves nothing");
-    let bound = rebalancer.on_round(&lanes, &[]).bound.expect("no lane gained units");
-    assert!(bound.refusal(1).is_none() && bound.refusal(2).is_some());
+fn unreachable_lane_prevents_stock_bound_but_not_transfers() {
+    let (mut rebalancer, mut lanes) = (Rebalancer::new(parse_valid("shoe")), lane_views(&[1, 0, 0]));
+    assert_eq!(rebalancer.plan_from_reads(&lanes, &[]), RebalancePlan::default(), "one round proves nothing");
+    let bound = rebalancer.plan_from_reads(&lanes, &[]).stock_bound.expect("no lane gained units");
+    assert!(bound.sold_out_refusal(1).is_none() && bound.sold_out_refusal(2).is_some());
     lanes[1] = None;
-    let plan = rebalancer.on_round(&lanes, &[Demand { lane: 2, quantity: 1, extra: 0 }]);
-    assert_eq!((plan.bound, plan.new.len()), (None, 1));
+    let plan = rebalancer
+        .plan_from_reads(&lanes, &[LaneDemand { lane: 2, first_request_units: 1, other_request_units: 0 }]);
+    assert_eq!((plan.stock_bound, plan.new_transfers.len()), (None, 1));
 }

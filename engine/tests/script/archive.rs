@@ -6,13 +6,13 @@ use std::collections::BTreeMap;
 use engine::archive::{ArchivedOrder, RestoreOrder};
 use engine::{Command, LogTime, OrderId, Shard};
 
-use super::words::Words;
-use super::{names, print};
-use crate::archive_files::ArchiveFiles;
+use super::tokenizer::Tokenizer;
+use super::{id_names, print};
+use crate::archive_files::FakeArchiveFiles;
 
 #[derive(Default)]
 pub(crate) struct Archiver {
-    files: ArchiveFiles,
+    files: FakeArchiveFiles,
     /// The orders of each file that the last `plan` step proposed to write.
     plan: Vec<Vec<ArchivedOrder>>,
     /// The latest location of each order that was ever archived.
@@ -26,28 +26,31 @@ impl Archiver {
         self.plan = shard.snapshot().into_archive_files(archived_by).collect();
         assert!(self.plan.is_empty() || shard.has_finished_sales(archived_by), "the node would not plan");
         let describe = |(number, orders): (u8, &Vec<ArchivedOrder>)| {
-            let names: Vec<_> = orders.iter().map(|order| names::order_name(order.id())).collect();
+            let names: Vec<_> = orders.iter().map(|order| id_names::order_name(order.id())).collect();
             format!("part {number}: {}", names.join(" "))
         };
-        or_else((1..).zip(&self.plan).map(describe).collect(), "nothing to archive")
+        lines_or_fallback((1..).zip(&self.plan).map(describe).collect(), "nothing to archive")
     }
 
     /// Parses an `archive-orders`, `restore` or `rewrite` step.
-    pub(crate) fn command(&mut self, verb: &str, words: &mut Words<'_>, shard: &Shard) -> Command {
-        let generation = shard.archive().generation();
+    pub(crate) fn parse_command(&mut self, verb: &str, words: &mut Tokenizer<'_>, shard: &Shard) -> Command {
+        let generation = shard.archive_manifest().generation();
         match verb {
             "archive-orders" => {
                 let orders = &self.plan[words.parse::<usize>("a part of the plan") - 1];
                 self.files.write(parse_version(words).unwrap_or(generation), orders)
             }
             "restore" => {
-                self.locations.extend(self.files.entries(shard).into_iter().map(|at| (at.order.id(), at)));
-                let mut command = self.locations[&words.order()].clone();
+                self.locations.extend(
+                    self.files.restore_commands(shard).into_iter().map(|entry| (entry.order.id(), entry)),
+                );
+                let mut command = self.locations[&words.parse_order_id()].clone();
                 command.file.version = parse_version(words).unwrap_or(command.file.version);
                 Command::RestoreOrder(Box::new(command))
             }
             _ => {
-                let file = words.read("a file", |word| shard.archive().file(word.parse().ok()?));
+                let file =
+                    words.parse_with("a file", |word| shard.archive_manifest().file(word.parse().ok()?));
                 self.files.rewrite(file, parse_version(words).unwrap_or(generation))
             }
         }
@@ -55,34 +58,34 @@ impl Archiver {
 
     /// Formats the manifest, then the archived orders with their refunds.
     pub(crate) fn describe(&self, shard: &Shard) -> Vec<String> {
-        let mut lines = vec![format!("generation {}", shard.archive().generation())];
-        lines.extend(shard.archive().files().map(|file| {
+        let mut lines = vec![format!("generation {}", shard.archive_manifest().generation())];
+        lines.extend(shard.archive_manifest().files().map(|file| {
             let (id, count) = (file.id, file.totals.order_count(None));
             format!(
                 "file {} version {}: {count} of {} orders of {}, restored positions {:?}",
-                id.number, id.version, file.len, file.product, file.restored
+                id.number, id.version, file.position_count, file.product, file.restored_positions
             )
         }));
-        for order in self.files.read(shard) {
-            lines.push(print::order(&order.view()));
-            lines.extend(order.refund_views().iter().map(print::refund));
+        for order in self.files.redacted_orders(shard) {
+            lines.push(print::format_order(&order.view()));
+            lines.extend(order.refund_views().iter().map(print::format_refund));
         }
         lines
     }
 }
 
-fn parse_version(words: &mut Words<'_>) -> Option<u64> {
+fn parse_version(words: &mut Tokenizer<'_>) -> Option<u64> {
     let mut version = None;
     while let Some(word) = words.next() {
         match word {
             "version" => version = Some(words.parse("a number")),
-            _ => words.option(word),
+            _ => words.parse_option(word),
         }
     }
     version
 }
 
 /// Returns `lines`, or the line `fallback` if there are none.
-pub(crate) fn or_else(lines: Vec<String>, fallback: &str) -> Vec<String> {
+pub(crate) fn lines_or_fallback(lines: Vec<String>, fallback: &str) -> Vec<String> {
     if lines.is_empty() { vec![fallback.into()] } else { lines }
 }

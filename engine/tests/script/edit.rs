@@ -3,39 +3,45 @@
 use engine::{AmountLimits, ChargeKind, ChargeLine, EditReservation, MetadataPatch};
 
 use super::parse;
-use super::words::Words;
+use super::tokenizer::Tokenizer;
 
-pub(crate) fn edit(words: &mut Words<'_>) -> EditReservation {
-    let mut edit = EditReservation { reservation: words.reservation(), ..EditReservation::default() };
+pub(crate) fn parse_edit(words: &mut Tokenizer<'_>) -> EditReservation {
+    let mut edit =
+        EditReservation { reservation: words.parse_reservation_id(), ..EditReservation::default() };
     while let Some(word) = words.next() {
         match word {
             "by" | "for" => (edit.buyer, edit.is_from_buyer) = (Some(words.parse("a buyer")), word == "by"),
-            "contact" => edit.is_contact = true,
+            "contact" => edit.is_contact_details = true,
             "quantity" => edit.quantity = Some(words.parse("units")),
-            "metadata" => edit.metadata = Some(MetadataPatch::Merge(parse::metadata(words))),
+            "metadata" => edit.metadata = Some(MetadataPatch::Merge(parse::parse_metadata(words))),
             "clear-metadata" => edit.metadata = Some(MetadataPatch::Clear),
-            "expires" => edit.expires_at = Some(words.time()),
-            "charge" => edit.charges.get_or_insert_default().get_or_insert_default().push(charge(words)),
+            "expires" => edit.expires_at = Some(words.parse_time()),
+            "charge" => {
+                edit.charges.get_or_insert_default().get_or_insert_default().push(parse_charge(words))
+            }
             "no-charges" => edit.charges = Some(Some(Vec::new())),
             "unset-charges" => edit.charges = Some(None),
             "limits" => {
                 edit.provider_limits =
-                    Some(AmountLimits { min: words.amount(), max: words.amount(), step: 1 })
+                    Some(AmountLimits { min: words.parse_amount(), max: words.parse_amount(), step: 1 })
             }
-            _ => words.option(word),
+            _ => words.parse_option(word),
         }
     }
     words.options.principal = edit.buyer.as_ref().map(ToString::to_string);
     edit
 }
 
-fn charge(words: &mut Words<'_>) -> ChargeLine {
-    let kind = words.read("shipping, tax, fee or discount", |word| match word {
+fn parse_charge(words: &mut Tokenizer<'_>) -> ChargeLine {
+    let kind = words.parse_with("shipping, tax, fee or discount", |word| match word {
         "shipping" => Some(ChargeKind::Shipping),
         "tax" => Some(ChargeKind::Tax),
         "fee" => Some(ChargeKind::Fee),
         "discount" => Some(ChargeKind::Discount),
         _ => None,
     });
-    ChargeLine { kind, amount: words.read("an amount like -4.95", |word| word.replace('.', "").parse().ok()) }
+    ChargeLine {
+        kind,
+        amount: words.parse_with("an amount like -4.95", |word| word.replace('.', "").parse().ok()),
+    }
 }

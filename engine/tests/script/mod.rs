@@ -1,16 +1,16 @@
 //! Parses golden scripts and runs them against a shard.
 
-mod access;
 mod archive;
 mod clock;
 mod edit;
-mod names;
+mod id_names;
 mod parse;
 mod print;
 mod provider;
 mod runner;
-mod words;
-mod world;
+mod session;
+mod tokenizer;
+mod waiting_lists;
 
 pub(crate) use runner::{diff, run};
-pub(crate) use world::World;
+pub(crate) use session::ScriptSession;

@@ -3,40 +3,44 @@
 
 use engine::RefundId;
 use engine::command::{PaymentChanged, ProviderEvent};
-use engine::saga::{ObservedPayment, ObservedRefund, ProviderResult, TaskReport};
+use engine::saga::{ObservedPayment, ObservedRefund, PaymentTaskReport, ProviderResult};
 use engine::view::{Dispute, RefundStatus};
 
-use super::words::Words;
-use crate::fixtures::{START, text};
+use super::tokenizer::Tokenizer;
+use crate::fixtures::{START_TIME, parse_valid};
 
 /// Parses a task report. By default it refers to the first payment attempt and covers all provider events so
 /// far.
-pub(crate) fn report(words: &mut Words<'_>) -> TaskReport {
-    let reservation = words.reservation();
+pub(crate) fn parse_task_report(words: &mut Tokenizer<'_>) -> PaymentTaskReport {
+    let reservation = words.parse_reservation_id();
     let (mut attempt, mut last_seen_event, mut parsed) = (1, u64::MAX, None);
     while let Some(word) = words.next() {
         match word {
             "try" => attempt = words.parse("a number"),
             "seen-event" => last_seen_event = words.parse("a number"),
             "refund" | "own-refund" | "dispute" => {
-                let Some(ProviderResult::Synced(payment)) = &mut parsed else { words.fail("synced first") };
+                let Some(ProviderResult::Synced(payment)) = &mut parsed else {
+                    words.panic_expected("synced first")
+                };
                 match word {
-                    "refund" => payment.refunds.push(observed_refund(None, words)),
-                    "own-refund" => payment.refunds.push(observed_refund(Some(words.refund()), words)),
-                    _ => payment.disputes.push(dispute(payment.captured, words)),
+                    "refund" => payment.refunds.push(parse_observed_refund(None, words)),
+                    "own-refund" => {
+                        payment.refunds.push(parse_observed_refund(Some(words.parse_refund_id()), words))
+                    }
+                    _ => payment.disputes.push(parse_dispute(payment.captured_amount, words)),
                 }
             }
-            _ => match provider_result(word, words) {
+            _ => match parse_provider_result(word, words) {
                 Some(result) => parsed = Some(result),
-                None => words.option(word),
+                None => words.parse_option(word),
             },
         }
     }
-    let result = parsed.unwrap_or_else(|| words.fail("a provider result"));
-    TaskReport { reservation, attempt, last_seen_event, result }
+    let result = parsed.unwrap_or_else(|| words.panic_expected("a provider result"));
+    PaymentTaskReport { reservation, attempt, last_seen_event, result }
 }
 
-fn provider_result(word: &str, words: &mut Words<'_>) -> Option<ProviderResult> {
+fn parse_provider_result(word: &str, words: &mut Tokenizer<'_>) -> Option<ProviderResult> {
     let result = match word {
         "started" => ProviderResult::Started,
         "created" => ProviderResult::Created(words.parse("an intent")),
@@ -44,7 +48,7 @@ fn provider_result(word: &str, words: &mut Words<'_>) -> Option<ProviderResult> 
         "action" => ProviderResult::ActionRequired(words.parse("an action")),
         "processing" => ProviderResult::Processing,
         "authorized" => ProviderResult::Authorized { capture_before: None },
-        "authorized-until" => ProviderResult::Authorized { capture_before: Some(words.time()) },
+        "authorized-until" => ProviderResult::Authorized { capture_before: Some(words.parse_time()) },
         "declined" => ProviderResult::Declined(words.parse("a reason")),
         "cancelled" => ProviderResult::Cancelled,
         "captured" => ProviderResult::Captured,
@@ -52,19 +56,21 @@ fn provider_result(word: &str, words: &mut Words<'_>) -> Option<ProviderResult> 
         "compensation-made" => ProviderResult::CompensationCreated(words.parse("the provider's refund")),
         "compensated" => ProviderResult::Compensated,
         "compensation-failed" => ProviderResult::CompensationFailed(words.parse("a reason")),
-        "refund-made" => ProviderResult::RefundCreated(words.refund(), words.parse("the provider's refund")),
-        "refund-succeeded" => ProviderResult::RefundSucceeded(words.refund()),
-        "refund-failed" => ProviderResult::RefundFailed(words.refund(), words.parse("a reason")),
-        "refund-unchanged" => ProviderResult::RefundUnchanged(words.refund()),
+        "refund-made" => {
+            ProviderResult::RefundCreated(words.parse_refund_id(), words.parse("the provider's refund"))
+        }
+        "refund-succeeded" => ProviderResult::RefundSucceeded(words.parse_refund_id()),
+        "refund-failed" => ProviderResult::RefundFailed(words.parse_refund_id(), words.parse("a reason")),
+        "refund-unchanged" => ProviderResult::RefundUnchanged(words.parse_refund_id()),
         "unchanged" => ProviderResult::Unchanged,
-        "started-with" => ProviderResult::StartedWithWindow(words.duration()),
+        "started-with" => ProviderResult::StartedWithWindow(words.parse_duration()),
         "request-failed" => ProviderResult::RequestFailed(words.parse("a reason")),
         "timed-out" => ProviderResult::TimedOut,
-        "captured-only" => ProviderResult::PartiallyCaptured(words.amount()),
-        "refund-reduced" => ProviderResult::RefundReduced(words.refund(), words.amount()),
+        "captured-only" => ProviderResult::PartiallyCaptured(words.parse_amount()),
+        "refund-reduced" => ProviderResult::RefundReduced(words.parse_refund_id(), words.parse_amount()),
         "synced" => ProviderResult::Synced(Box::new(ObservedPayment {
-            order: words.order(),
-            captured: words.amount(),
+            order: words.parse_order_id(),
+            captured_amount: words.parse_amount(),
             refunds: Vec::new(),
             disputes: Vec::new(),
         })),
@@ -74,43 +80,50 @@ fn provider_result(word: &str, words: &mut Words<'_>) -> Option<ProviderResult> 
 }
 
 /// Parses `re-1 5.00 succeeded`.
-fn observed_refund(requested_as: Option<RefundId>, words: &mut Words<'_>) -> ObservedRefund {
-    let (id, amount) = (words.parse("the provider's refund"), words.amount());
-    let status = words.read("pending, succeeded or failed", |word| match word {
+fn parse_observed_refund(own_refund_id: Option<RefundId>, words: &mut Tokenizer<'_>) -> ObservedRefund {
+    let (id, amount) = (words.parse("the provider's refund"), words.parse_amount());
+    let status = words.parse_with("pending, succeeded or failed", |word| match word {
         "pending" => Some(RefundStatus::Pending),
         "succeeded" => Some(RefundStatus::Succeeded),
         "failed" => Some(RefundStatus::Failed),
         _ => None,
     });
-    let error = (status == RefundStatus::Failed).then(|| text("account_closed"));
-    ObservedRefund { id, requested_as, amount, status, error }
+    let error = (status == RefundStatus::Failed).then(|| parse_valid("account_closed"));
+    ObservedRefund { id, own_refund_id, amount, status, error }
 }
 
 /// Parses `dp-1 needs_response`.
-fn dispute(amount: u64, words: &mut Words<'_>) -> Dispute {
+fn parse_dispute(amount: u64, words: &mut Tokenizer<'_>) -> Dispute {
     let (id, status) = (words.parse("a dispute"), words.parse("a status"));
-    Dispute { id, status, reason: text("fraudulent"), amount, evidence_due_by: None, created_at: START }
+    Dispute {
+        id,
+        status,
+        reason: parse_valid("fraudulent"),
+        amount,
+        evidence_due_by: None,
+        created_at: START_TIME,
+    }
 }
 
 /// Parses `r1 pi-1 evt-1`.
-pub(crate) fn payment_changed(words: &mut Words<'_>) -> PaymentChanged {
+pub(crate) fn parse_payment_changed(words: &mut Tokenizer<'_>) -> PaymentChanged {
     PaymentChanged {
-        reservation: words.reservation(),
+        reservation: words.parse_reservation_id(),
         intent: words.parse("an intent"),
         event: words.parse("an event"),
     }
 }
 
-pub(crate) fn provider_event(words: &mut Words<'_>) -> ProviderEvent {
-    let reservation = words.reservation();
-    let event = text("evt-1");
+pub(crate) fn parse_provider_event(words: &mut Tokenizer<'_>) -> ProviderEvent {
+    let reservation = words.parse_reservation_id();
+    let event = parse_valid("evt-1");
     let mut provider_event = ProviderEvent { event, reservation, intent: None, refund: None };
     while let Some(word) = words.next() {
         match word {
             "event" => provider_event.event = words.parse("an event"),
             "intent" => provider_event.intent = Some(words.parse("an intent")),
-            "refund" => provider_event.refund = Some(words.refund()),
-            _ => words.option(word),
+            "refund" => provider_event.refund = Some(words.parse_refund_id()),
+            _ => words.parse_option(word),
         }
     }
     provider_event

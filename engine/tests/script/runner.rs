@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
-use super::world::World;
+use super::session::ScriptSession;
 
 /// Runs the steps in `text` and returns the script with fresh output. The existing output (indented lines) is
 /// discarded.
-pub(crate) fn run(path: &Path, text: &str, mut world: World) -> String {
+pub(crate) fn run(path: &Path, text: &str, mut session: ScriptSession) -> String {
     let mut result = String::new();
     let mut batch = Vec::new();
     let lines = text.lines().filter(|line| !line.starts_with(' ')).collect::<Vec<_>>();
@@ -17,7 +17,7 @@ pub(crate) fn run(path: &Path, text: &str, mut world: World) -> String {
             continue;
         }
         let output =
-            run_line(line, &mut world, &mut batch, lines.get(index + 1).copied().unwrap_or_default());
+            run_line(line, &mut session, &mut batch, lines.get(index + 1).copied().unwrap_or_default());
         output.iter().for_each(|line| {
             assert!(!line.contains('\n'), "{}: output lines must not contain newlines", path.display());
             result.push_str(&format!("    {line}\n"));
@@ -27,25 +27,30 @@ pub(crate) fn run(path: &Path, text: &str, mut world: World) -> String {
 }
 
 /// Runs one line. Consecutive commands that start with a dash are collected and sent as one batch.
-fn run_line<'a>(line: &'a str, world: &mut World, batch: &mut Vec<&'a str>, next_line: &str) -> Vec<String> {
+fn run_line<'a>(
+    line: &'a str,
+    session: &mut ScriptSession,
+    batch: &mut Vec<&'a str>,
+    next_line: &str,
+) -> Vec<String> {
     if let Some(command) = line.strip_prefix("- ") {
         batch.push(command);
-        return if next_line.starts_with("- ") { Vec::new() } else { world.send(&std::mem::take(batch)) };
+        return if next_line.starts_with("- ") { Vec::new() } else { session.send(&std::mem::take(batch)) };
     }
     if let Some((times, command)) = line.split_once(" times ") {
         let times = times.parse().expect("expected a number before 'times'");
-        return run_repeated(times, command, world);
+        return run_repeated(times, command, session);
     }
-    world.run(line)
+    session.run_step(line)
 }
 
 /// Repeats a command, replacing `#` with the iteration number. Returns each distinct output line with its
 /// count.
-fn run_repeated(times: u32, command: &str, world: &mut World) -> Vec<String> {
+fn run_repeated(times: u32, command: &str, session: &mut ScriptSession) -> Vec<String> {
     let mut output = Vec::<(String, u32)>::new();
     for number in 1..=times {
-        for line in world.send(&[command.replace('#', &number.to_string()).as_str()]) {
-            match output.iter_mut().find(|(seen, _)| *seen == line) {
+        for line in session.send(&[command.replace('#', &number.to_string()).as_str()]) {
+            match output.iter_mut().find(|(earlier_line, _)| *earlier_line == line) {
                 Some((_, count)) => *count += 1,
                 None => output.push((line, 1)),
             }
@@ -56,7 +61,7 @@ fn run_repeated(times: u32, command: &str, world: &mut World) -> Vec<String> {
 
 /// Returns a diff of the steps whose output differs.
 pub(crate) fn diff(expected: &str, actual: &str) -> String {
-    let (expected, actual) = (blocks(expected), blocks(actual));
+    let (expected, actual) = (split_into_steps(expected), split_into_steps(actual));
     let mut text = String::new();
     for (old, new) in expected.iter().zip(&actual).filter(|(old, new)| old != new) {
         text.push_str(&format!("  {}\n", new[0]));
@@ -76,7 +81,7 @@ pub(crate) fn diff(expected: &str, actual: &str) -> String {
 }
 
 /// Splits a script into blocks of one unindented line and its indented output.
-fn blocks(text: &str) -> Vec<Vec<&str>> {
+fn split_into_steps(text: &str) -> Vec<Vec<&str>> {
     let mut blocks = Vec::<Vec<&str>>::new();
     for line in text.lines() {
         match blocks.last_mut() {

@@ -19,13 +19,13 @@ pub(super) fn run(address: &str, count: u64) {
     let address: SocketAddr = address.parse().unwrap();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     LocalSet::new().block_on(&runtime, async {
-        let fan_out = Rc::new(FanOut { stream_count: count, ..FanOut::default() });
+        let fan_out = Rc::new(FanOutProgress { stream_count: count, ..FanOutProgress::default() });
         let mut tasks = Vec::new();
         for first in (0..count).step_by(CONNECT_CONCURRENCY) {
-            let connects =
-                (first..count.min(first + CONNECT_CONCURRENCY as u64)).map(|number| open(address, number));
+            let connects = (first..count.min(first + CONNECT_CONCURRENCY as u64))
+                .map(|number| open_stream(address, number));
             for stream in futures_util::future::join_all(connects).await {
-                tasks.push(tokio::task::spawn_local(watch(stream, Rc::clone(&fan_out))));
+                tasks.push(tokio::task::spawn_local(watch_stream(stream, Rc::clone(&fan_out))));
             }
         }
         println!("all subscribed");
@@ -35,27 +35,27 @@ pub(super) fn run(address: &str, count: u64) {
 
 /// Delivery progress across all streams.
 #[derive(Default)]
-struct FanOut {
+struct FanOutProgress {
     stream_count: u64,
     /// The highest `held` value that any stream has received.
-    held: Cell<u64>,
+    held_units_max: Cell<u64>,
     receiver_count: Cell<u64>,
 }
 
-impl FanOut {
+impl FanOutProgress {
     fn record(&self, held: u64) {
-        if held > self.held.get() {
-            self.held.set(held);
+        if held > self.held_units_max.get() {
+            self.held_units_max.set(held);
             self.receiver_count.set(0);
         }
-        self.receiver_count.set(self.receiver_count.get() + u64::from(held == self.held.get()));
+        self.receiver_count.set(self.receiver_count.get() + u64::from(held == self.held_units_max.get()));
         if held > 0 && self.receiver_count.get() == self.stream_count {
             println!("{}", now_ms());
         }
     }
 }
 
-async fn open(address: SocketAddr, number: u64) -> TcpStream {
+async fn open_stream(address: SocketAddr, number: u64) -> TcpStream {
     let socket = TcpSocket::new_v4().unwrap();
     let source = 1 + u8::try_from(number / CONNECTIONS_PER_ADDRESS).unwrap();
     socket.bind(SocketAddr::from(([127, 0, 0, source], 0))).unwrap();
@@ -64,19 +64,19 @@ async fn open(address: SocketAddr, number: u64) -> TcpStream {
         "GET /v1/products/phone/stock/stream HTTP/1.1\r\nHost: shop\r\nAccept: text/event-stream\r\n\r\n";
     stream.write_all(request.as_bytes()).await.unwrap();
     // Wait for the response head and the first event.
-    while !read(&mut stream).await.unwrap().contains("\"held\":") {}
+    while !read_chunk(&mut stream).await.unwrap().contains("\"held\":") {}
     stream
 }
 
-async fn watch(mut stream: TcpStream, fan_out: Rc<FanOut>) {
-    while let Some(text) = read(&mut stream).await {
+async fn watch_stream(mut stream: TcpStream, fan_out: Rc<FanOutProgress>) {
+    while let Some(text) = read_chunk(&mut stream).await {
         if let Some((_, rest)) = text.rsplit_once("\"held\":") {
             fan_out.record(rest.split(',').next().unwrap().parse().unwrap());
         }
     }
 }
 
-async fn read(stream: &mut TcpStream) -> Option<String> {
+async fn read_chunk(stream: &mut TcpStream) -> Option<String> {
     let mut buffer = [0; 1_024];
     let length = stream.read(&mut buffer).await.ok().filter(|length| *length > 0)?;
     Some(String::from_utf8_lossy(&buffer[..length]).into_owned())

@@ -1,12 +1,12 @@
 //! The body of `POST …/stock-adjustments`.
 
 use engine::command::StockChange;
-use engine::{Reason, limits};
+use engine::{AdjustmentReason, limits};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
 use super::fields::{EXPECTED_SINGLE_LINE, integer_or_null};
-use super::form::{Field, Form};
+use super::json_body::{FieldSpec, JsonBody};
 use crate::problem::Problem;
 use crate::schemas;
 
@@ -14,8 +14,8 @@ use crate::schemas;
 #[derive(Deserialize, ToSchema)]
 #[schema(as = StockAdjustment)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct AdjustmentForm {
-    #[schema(schema_with = schemas::delta)]
+pub(crate) struct AdjustmentBody {
+    #[schema(schema_with = schemas::stock_delta)]
     #[serde(default, deserialize_with = "integer_or_null")]
     delta: Option<i64>,
     #[schema(maximum = 1_000_000_000)]
@@ -26,12 +26,12 @@ pub(crate) struct AdjustmentForm {
     on_hand: Option<u64>,
     #[serde(default, deserialize_with = "integer_or_null")]
     expected_sold: Option<u64>,
-    #[schema(schema_with = schemas::line)]
+    #[schema(schema_with = schemas::single_line_text)]
     reason: String,
 }
 
-impl Form for AdjustmentForm {
-    const FIELDS: &'static [Field] = &[
+impl JsonBody for AdjustmentBody {
+    const FIELDS: &'static [FieldSpec] = &[
         ("delta", "an integer other than 0, from -1000000000 to 1000000000"),
         ("total", "an integer from 0 to 1000000000 (available + held + sold)"),
         ("on_hand", "an integer from 0 to 1000000000 (available + held)"),
@@ -40,29 +40,33 @@ impl Form for AdjustmentForm {
     ];
 }
 
-impl AdjustmentForm {
+impl AdjustmentBody {
     /// Validates the fields and returns the change, the expected number of sold units and the reason.
-    pub(crate) fn validate(self) -> Result<(StockChange, Option<u64>, Reason), Problem> {
+    pub(crate) fn validate(self) -> Result<(StockChange, Option<u64>, AdjustmentReason), Problem> {
         let change = match (self.delta, self.total, self.on_hand) {
             (Some(delta), None, None) => {
-                Self::check("delta", delta != 0 && delta.unsigned_abs() <= limits::STOCK_MAX)?;
+                Self::check_field("delta", delta != 0 && delta.unsigned_abs() <= limits::STOCK_MAX)?;
                 StockChange::Delta(delta)
             }
             (None, Some(total), None) => {
-                Self::check("total", total <= limits::STOCK_MAX)?;
+                Self::check_field("total", total <= limits::STOCK_MAX)?;
                 StockChange::Total(total)
             }
             (None, None, Some(_)) if self.expected_sold.is_none() => {
-                return Err(Problem::invalid(
+                return Err(Problem::invalid_request(
                     "`on_hand` requires `expected_sold`, the `sold` value at the time of the count; without \
                      it, units sold since the count would go on sale again",
                 ));
             }
             (None, None, Some(units)) => {
-                Self::check("on_hand", units <= limits::STOCK_MAX)?;
+                Self::check_field("on_hand", units <= limits::STOCK_MAX)?;
                 StockChange::OnHand(units)
             }
-            _ => return Err(Problem::invalid("provide exactly one of `delta`, `total` and `on_hand`")),
+            _ => {
+                return Err(Problem::invalid_request(
+                    "provide exactly one of `delta`, `total` and `on_hand`",
+                ));
+            }
         };
         Ok((change, self.expected_sold, Self::parse_field("reason", &self.reason)?))
     }

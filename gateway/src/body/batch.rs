@@ -13,12 +13,12 @@ use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
-use super::bytes::too_large;
-use super::fields::{METADATA, MetadataForm, QUANTITY, integer};
-use super::form::{Field, Form, parse_text};
-use super::reservation::{REFERENCE, ReservationFields, ReservationForm};
+use super::bytes::payload_too_large;
+use super::fields::{METADATA, MetadataInput, QUANTITY, integer};
+use super::json_body::{FieldSpec, JsonBody, parse_str};
+use super::reservation::{REFERENCE, ReservationBody, ReservationFields};
 use crate::idempotency::IdempotencyKey;
-use crate::identity::named_buyer;
+use crate::identity::parse_buyer_id_field;
 use crate::problem::Problem;
 use crate::schemas;
 
@@ -31,19 +31,19 @@ const NON_BODY_BYTES_MAX: usize = 9_000;
 #[derive(Deserialize, ToSchema)]
 #[schema(as = Batch)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct BatchForm<'a> {
+pub(crate) struct BatchBody<'a> {
     /// The attempts, which succeed or fail independently.
-    #[schema(value_type = Vec<AttemptForm>, max_items = 1_000)]
-    #[serde(borrow, deserialize_with = "bounded_list")]
+    #[schema(value_type = Vec<AttemptBody>, max_items = 1_000)]
+    #[serde(borrow, deserialize_with = "deserialize_attempts")]
     pub(crate) attempts: Vec<&'a RawValue>,
 }
 
-impl Form for BatchForm<'_> {
-    const FIELDS: &'static [Field] = &[("attempts", "a list of at most 1000 attempts")];
+impl JsonBody for BatchBody<'_> {
+    const FIELDS: &'static [FieldSpec] = &[("attempts", "a list of at most 1000 attempts")];
 }
 
 /// Stops at the first item beyond the limit, so that a body of tiny items cannot fill memory.
-fn bounded_list<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<&'de RawValue>, D::Error> {
+fn deserialize_attempts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<&'de RawValue>, D::Error> {
     struct ListVisitor;
 
     impl<'de> Visitor<'de> for ListVisitor {
@@ -72,7 +72,7 @@ fn bounded_list<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<&'de R
 #[derive(Deserialize, ToSchema)]
 #[schema(as = BatchAttempt)]
 #[serde(deny_unknown_fields)]
-struct AttemptForm<'a> {
+struct AttemptBody<'a> {
     #[schema(schema_with = schemas::product_id)]
     #[serde(borrow)]
     product_id: StringOrInteger<'a>,
@@ -90,14 +90,14 @@ struct AttemptForm<'a> {
     #[schema(schema_with = schemas::reference_or_null)]
     reference: Option<String>,
     #[schema(schema_with = schemas::metadata_input)]
-    metadata: Option<MetadataForm>,
+    metadata: Option<MetadataInput>,
     /// The solution to the `challenge` from a `challenge_required` result.
     #[schema(value_type = Option<String>)]
     #[serde(borrow)]
     challenge_solution: Option<StringOrInteger<'a>>,
 }
 
-impl AttemptForm<'_> {
+impl AttemptBody<'_> {
     /// Returns a lower bound on the JSON size of the fields that the non-batch endpoint receives outside its
     /// body. An attempt that a batch accepts therefore also fits that endpoint's body limit.
     fn non_body_bytes_min(&self) -> usize {
@@ -150,9 +150,9 @@ impl<'de: 'a, 'a> Deserialize<'de> for StringOrInteger<'a> {
     }
 }
 
-impl Form for AttemptForm<'_> {
-    const SUBJECT: &'static str = "an attempt";
-    const FIELDS: &'static [Field] = &[
+impl JsonBody for AttemptBody<'_> {
+    const ERROR_SUBJECT: &'static str = "an attempt";
+    const FIELDS: &'static [FieldSpec] = &[
         ("product_id", ProductId::EXPECTED),
         ("buyer_id", BuyerId::EXPECTED),
         ("idempotency_key", IdempotencyKey::EXPECTED),
@@ -170,29 +170,29 @@ pub(crate) struct BatchAttempt<'a> {
     pub(crate) buyer: Result<BuyerId, Problem>,
     pub(crate) key: Result<IdempotencyKey, Problem>,
     pub(crate) fields: Result<ReservationFields, Problem>,
-    pub(crate) solution: Option<Cow<'a, str>>,
+    pub(crate) challenge_solution: Option<Cow<'a, str>>,
 }
 
 impl<'a> BatchAttempt<'a> {
-    /// Parses an item of [`BatchForm::attempts`]. `body_bytes_max` is the non-batch endpoint's body limit.
+    /// Parses an item of [`BatchBody::attempts`]. `body_bytes_max` is the non-batch endpoint's body limit.
     pub(crate) fn parse(item: &'a RawValue, body_bytes_max: usize) -> Result<BatchAttempt<'a>, Problem> {
         let json = item.get();
         let check_size = |non_body_bytes: usize| {
             let fits = json.len() <= body_bytes_max + non_body_bytes;
-            if fits { Ok(()) } else { Err(too_large(AttemptForm::SUBJECT, body_bytes_max)) }
+            if fits { Ok(()) } else { Err(payload_too_large(AttemptBody::ERROR_SUBJECT, body_bytes_max)) }
         };
         // Also checked before parsing, because parsed metadata is many times larger than its JSON.
         check_size(NON_BODY_BYTES_MAX)?;
-        let form: AttemptForm<'a> = parse_text(json)?;
-        check_size(form.non_body_bytes_min())?;
-        let solution = form.challenge_solution.map(|solution| solution.0);
-        let AttemptForm { quantity, reference, metadata, .. } = form;
+        let body: AttemptBody<'a> = parse_str(json)?;
+        check_size(body.non_body_bytes_min())?;
+        let challenge_solution = body.challenge_solution.map(|solution| solution.0);
+        let AttemptBody { quantity, reference, metadata, .. } = body;
         Ok(BatchAttempt {
-            product: AttemptForm::parse_field("product_id", &form.product_id.0)?,
-            buyer: named_buyer(form.buyer_id.as_ref().map(|buyer| &*buyer.0)),
-            key: IdempotencyKey::from_field(form.idempotency_key.as_ref().map(|key| &*key.0)),
-            fields: ReservationForm { quantity, reference, metadata }.validate(),
-            solution,
+            product: AttemptBody::parse_field("product_id", &body.product_id.0)?,
+            buyer: parse_buyer_id_field(body.buyer_id.as_ref().map(|buyer| &*buyer.0)),
+            key: IdempotencyKey::from_batch_field(body.idempotency_key.as_ref().map(|key| &*key.0)),
+            fields: ReservationBody { quantity, reference, metadata }.validate(),
+            challenge_solution,
         })
     }
 }

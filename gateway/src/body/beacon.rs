@@ -4,14 +4,14 @@
 use serde::Deserialize;
 use utoipa::ToSchema;
 
-use super::form::{Field, Form};
+use super::json_body::{FieldSpec, JsonBody};
 use crate::problem::Problem;
 
 /// A beacon round's signature. The answer of a drand relay is a valid body.
 #[derive(Deserialize, ToSchema)]
 #[schema(as = BeaconRequest)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct BeaconForm {
+pub(crate) struct BeaconBody {
     #[schema(pattern = "^[0-9a-fA-F]{96}$")]
     signature: String,
     round: Option<u64>,
@@ -21,8 +21,8 @@ pub(crate) struct BeaconForm {
     _previous_signature: Option<String>,
 }
 
-impl Form for BeaconForm {
-    const FIELDS: &'static [Field] = &[
+impl JsonBody for BeaconBody {
+    const FIELDS: &'static [FieldSpec] = &[
         ("signature", "the beacon's signature of the draw's round, as 96 hexadecimal digits"),
         ("round", "the draw's round, or null"),
         ("randomness", "a string, which is ignored"),
@@ -30,11 +30,11 @@ impl Form for BeaconForm {
     ];
 }
 
-impl BeaconForm {
+impl BeaconBody {
     /// Returns the signature, and the round if the body names one.
     pub(crate) fn validate(self) -> Result<([u8; 48], Option<u64>), Problem> {
         let mut signature = [0; 48];
-        Self::check("signature", hex::decode_to_slice(&self.signature, &mut signature).is_ok())?;
+        Self::check_field("signature", hex::decode_to_slice(&self.signature, &mut signature).is_ok())?;
         Ok((signature, self.round))
     }
 }

@@ -14,7 +14,7 @@ use hyper::body::Body as _;
 use crate::problem::Problem;
 
 /// How error messages refer to the whole request body.
-pub(super) const BODY: &str = "the request body";
+pub(super) const BODY_ERROR_SUBJECT: &str = "the request body";
 
 /// Size limit and deadline for reading a body.
 #[derive(Clone, Copy, Debug)]
@@ -25,27 +25,28 @@ pub(crate) struct BodyLimits {
 
 pub(crate) async fn read(body: Body, limits: BodyLimits) -> Result<Bytes, Problem> {
     if body.size_hint().lower() > limits.bytes_max as u64 {
-        return Err(too_large(BODY, limits.bytes_max));
+        return Err(payload_too_large(BODY_ERROR_SUBJECT, limits.bytes_max));
     }
-    let mut collecting = pin!(collect(body, limits.bytes_max));
+    let mut collecting = pin!(collect_frames(body, limits.bytes_max));
     // The body usually arrives with the headers, so poll once before setting a timer.
     if let Poll::Ready(bytes) = poll_fn(|context| Poll::Ready(collecting.as_mut().poll(context))).await {
         return bytes;
     }
     tokio::time::timeout_at(limits.deadline.into(), collecting).await.map_err(|_| {
-        Problem::invalid("timed out while reading the request body").status(StatusCode::REQUEST_TIMEOUT)
+        Problem::invalid_request("timed out while reading the request body")
+            .with_status(StatusCode::REQUEST_TIMEOUT)
     })?
 }
 
 /// Concatenates the body's frames. The usual single-frame body is not copied.
-async fn collect(mut body: Body, bytes_max: usize) -> Result<Bytes, Problem> {
+async fn collect_frames(mut body: Body, bytes_max: usize) -> Result<Bytes, Problem> {
     let mut bytes = Bytes::new();
     while let Some(frame) = body.frame().await {
-        let frame =
-            frame.map_err(|error| Problem::invalid(format!("failed to read the request body: {error}")))?;
+        let frame = frame
+            .map_err(|error| Problem::invalid_request(format!("failed to read the request body: {error}")))?;
         let Ok(data) = frame.into_data() else { continue };
         if bytes.len() + data.len() > bytes_max {
-            return Err(too_large(BODY, bytes_max));
+            return Err(payload_too_large(BODY_ERROR_SUBJECT, bytes_max));
         }
         bytes = if bytes.is_empty() { data } else { concat(bytes, &data) };
         // Safe to stop early: `is_end_stream` is false while trailers or an error can still follow.
@@ -62,14 +63,14 @@ fn concat(front: Bytes, back: &[u8]) -> Bytes {
     buffer.freeze()
 }
 
-pub(super) fn too_large(subject: &str, bytes_max: usize) -> Problem {
-    Problem::invalid(format!("{subject} must not exceed {bytes_max} bytes"))
-        .status(StatusCode::PAYLOAD_TOO_LARGE)
+pub(super) fn payload_too_large(subject: &str, bytes_max: usize) -> Problem {
+    Problem::invalid_request(format!("{subject} must not exceed {bytes_max} bytes"))
+        .with_status(StatusCode::PAYLOAD_TOO_LARGE)
 }
 
 /// Checks that there is exactly one JSON `Content-Type` and no content encoding. A compressed body would
 /// otherwise be misread as plain JSON.
-pub(crate) fn expect_json(headers: &HeaderMap) -> Result<(), Problem> {
+pub(crate) fn check_json_content_type(headers: &HeaderMap) -> Result<(), Problem> {
     if !is_identity_encoded(headers) {
         return Err(unsupported_media_type(
             "compressed request bodies are not supported; omit `Content-Encoding` or set it to identity",
@@ -92,7 +93,7 @@ fn is_identity_encoded(headers: &HeaderMap) -> bool {
 }
 
 fn unsupported_media_type(detail: &'static str) -> Problem {
-    Problem::invalid(detail).status(StatusCode::UNSUPPORTED_MEDIA_TYPE)
+    Problem::invalid_request(detail).with_status(StatusCode::UNSUPPORTED_MEDIA_TYPE)
 }
 
 fn is_json(content_type: &str) -> bool {

@@ -6,9 +6,9 @@ use serde::Deserialize;
 use utoipa::ToSchema;
 
 use super::fields::{integer, integer_or_null};
-use super::form::{Field, Form, Object};
-use super::replacement::is_address;
-use crate::port::{ClusterChange, ClusterChangeType, NewNode};
+use super::json_body::{FieldSpec, JsonBody, JsonObject};
+use super::replacement::is_host_and_port;
+use crate::backend_api::{ClusterChange, ClusterChangeType, NewNode};
 use crate::problem::Problem;
 use crate::schemas;
 
@@ -16,13 +16,13 @@ use crate::schemas;
 #[derive(Deserialize, ToSchema)]
 #[schema(as = ClusterChange)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct ClusterChangeForm {
+pub(crate) struct ClusterChangeBody {
     /// The kind of change.
     #[serde(rename = "type")]
     kind: ClusterChangeType,
     /// The nodes to add. Required for `add_nodes`.
-    #[schema(value_type = Option<Vec<NewNodeForm>>, min_items = 1)]
-    nodes: Option<Vec<Object<NewNodeForm>>>,
+    #[schema(value_type = Option<Vec<NewNodeInput>>, min_items = 1)]
+    nodes: Option<Vec<JsonObject<NewNodeInput>>>,
     /// The ID of the node to remove. Required for `remove_node`.
     #[schema(minimum = 1, maximum = 4_294_967_295_u64)]
     #[serde(default, deserialize_with = "integer_or_null")]
@@ -39,17 +39,17 @@ pub(crate) struct ClusterChangeForm {
 #[derive(Deserialize, ToSchema)]
 #[schema(as = NewNodeRequest)]
 #[serde(deny_unknown_fields)]
-struct NewNodeForm {
+struct NewNodeInput {
     /// An ID that the cluster has never used.
     #[schema(minimum = 1, maximum = 4_294_967_295_u64)]
     #[serde(deserialize_with = "integer")]
     id: u32,
-    #[schema(schema_with = schemas::address)]
+    #[schema(schema_with = schemas::host_and_port)]
     peer: String,
 }
 
-impl Form for ClusterChangeForm {
-    const FIELDS: &'static [Field] = &[
+impl JsonBody for ClusterChangeBody {
+    const FIELDS: &'static [FieldSpec] = &[
         ("type", "`add_nodes`, `remove_node` or `rebalance`"),
         (
             "nodes",
@@ -63,20 +63,20 @@ impl Form for ClusterChangeForm {
     ];
 }
 
-impl ClusterChangeForm {
+impl ClusterChangeBody {
     /// Validates the fields, and returns the change and whether it is a dry run.
     pub(crate) fn validate(self) -> Result<(ClusterChange, bool), Problem> {
-        let ClusterChangeForm { kind, nodes, node, replicas, dry_run } = self;
+        let ClusterChangeBody { kind, nodes, node, replicas, dry_run } = self;
         let nodes = nodes.unwrap_or_default();
-        Self::check("nodes", nodes.is_empty() != (kind == ClusterChangeType::AddNodes))?;
-        Self::check("replicas", replicas.is_none_or(|count| matches!(count, 1 | 3 | 5 | 7)))?;
+        Self::check_field("nodes", nodes.is_empty() != (kind == ClusterChangeType::AddNodes))?;
+        Self::check_field("replicas", replicas.is_none_or(|count| matches!(count, 1 | 3 | 5 | 7)))?;
         let change = match (kind, node) {
             (ClusterChangeType::AddNodes, None) => {
                 ClusterChange::AddNodes { nodes: Self::validate_nodes(nodes)?, replicas }
             }
             (ClusterChangeType::Rebalance, None) => ClusterChange::Rebalance { replicas },
             (ClusterChangeType::RemoveNode, Some(node @ 1..)) => {
-                Self::check("replicas", replicas.is_none())?;
+                Self::check_field("replicas", replicas.is_none())?;
                 ClusterChange::RemoveNode { node: node.into() }
             }
             _ => return Err(Self::invalid_field("node")),
@@ -84,13 +84,16 @@ impl ClusterChangeForm {
         Ok((change, dry_run.unwrap_or(false)))
     }
 
-    fn validate_nodes(forms: Vec<Object<NewNodeForm>>) -> Result<Vec<NewNode>, Problem> {
+    fn validate_nodes(inputs: Vec<JsonObject<NewNodeInput>>) -> Result<Vec<NewNode>, Problem> {
         let (mut ids, mut peers) = (BTreeSet::new(), BTreeSet::new());
-        let validate = |(index, Object(NewNodeForm { id, peer }))| {
-            Self::check(&format!("nodes[{index}].id"), id > 0 && ids.insert(id))?;
-            Self::check(&format!("nodes[{index}].peer"), is_address(&peer) && peers.insert(peer.clone()))?;
+        let validate = |(index, JsonObject(NewNodeInput { id, peer }))| {
+            Self::check_field(&format!("nodes[{index}].id"), id > 0 && ids.insert(id))?;
+            Self::check_field(
+                &format!("nodes[{index}].peer"),
+                is_host_and_port(&peer) && peers.insert(peer.clone()),
+            )?;
             Ok(NewNode { id: id.into(), peer })
         };
-        forms.into_iter().enumerate().map(validate).collect()
+        inputs.into_iter().enumerate().map(validate).collect()
     }
 }

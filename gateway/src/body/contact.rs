@@ -4,21 +4,21 @@ use engine::{EmailAddress, MetadataPatch};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
-use super::card::is_email_address;
 use super::fields::validate_metadata;
-use super::form::{Field, Form};
+use super::json_body::{FieldSpec, JsonBody};
+use super::payment_details::is_email_address;
 use crate::problem::Problem;
+use crate::sale_page::ContactDetails;
 use crate::schemas;
-use crate::shop::ContactDetails;
 
 const EXPECTED_TEXT: &str = "up to 255 characters of text without control characters, or null";
-const CHARACTERS_MAX: usize = 255;
+const FIELD_CHARACTERS_MAX: usize = 255;
 
 /// A buyer's contact details. A field that is omitted, null or empty is deleted.
 #[derive(Deserialize, ToSchema)]
 #[schema(as = ContactRequest)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct ContactForm {
+pub(crate) struct ContactBody {
     #[schema(schema_with = schemas::contact_text)]
     name: Option<String>,
     #[schema(schema_with = schemas::email_or_null)]
@@ -39,8 +39,8 @@ pub(crate) struct ContactForm {
     country: Option<String>,
 }
 
-impl Form for ContactForm {
-    const FIELDS: &'static [Field] = &[
+impl JsonBody for ContactBody {
+    const FIELDS: &'static [FieldSpec] = &[
         ("name", EXPECTED_TEXT),
         ("email", "an email address of at most 254 characters, or null"),
         ("phone", EXPECTED_TEXT),
@@ -53,20 +53,23 @@ impl Form for ContactForm {
     ];
 }
 
-impl ContactForm {
+impl ContactBody {
     /// Returns a patch of the reservation's metadata that sets only the details that the sale page collects
     /// (`collected`). The other metadata keys belong to the shop.
     pub(crate) fn validate(self, collected: ContactDetails) -> Result<MetadataPatch, Problem> {
-        let ContactForm { name, email, phone, line1, line2, city, postal_code, state, country } = self;
+        let ContactBody { name, email, phone, line1, line2, city, postal_code, state, country } = self;
         let values = [name, email, phone, line1, line2, city, postal_code, state, country];
         let mut changes = Vec::new();
         for (&(key, _), value) in Self::FIELDS.iter().zip(&values) {
             let text = value.as_deref().unwrap_or_default();
-            Self::check(key, text.chars().count() <= CHARACTERS_MAX && !text.contains(char::is_control))?;
+            Self::check_field(
+                key,
+                text.chars().count() <= FIELD_CHARACTERS_MAX && !text.contains(char::is_control),
+            )?;
             let text = text.trim();
             if key == "email" && !text.is_empty() {
                 // The page also sends the address as the payment's `receipt_email`.
-                Self::check(key, text.parse::<EmailAddress>().is_ok() && is_email_address(text))?;
+                Self::check_field(key, text.parse::<EmailAddress>().is_ok() && is_email_address(text))?;
             }
             match (collected, key) {
                 // In the command, an empty value deletes its key.
@@ -75,7 +78,7 @@ impl ContactForm {
                 }
                 _ if text.is_empty() => {}
                 _ => {
-                    return Err(Problem::invalid(format!(
+                    return Err(Problem::invalid_request(format!(
                         "the sale page does not collect `{key}`; omit it, or change `shop.contact` in the \
                          configuration"
                     )));

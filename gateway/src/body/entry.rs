@@ -5,31 +5,31 @@ use serde::Deserialize;
 use utoipa::ToSchema;
 
 use super::fields::integer_or_null;
-use super::form::{Field, Form};
+use super::json_body::{FieldSpec, JsonBody};
 use crate::problem::Problem;
 use crate::schemas;
 
-const QUANTITY: Field = ("quantity", "an integer from 1 to 1000000, or null for the default of 1");
+const QUANTITY: FieldSpec = ("quantity", "an integer from 1 to 1000000, or null for the default of 1");
 
 /// Parameters for joining a waitlist.
 #[derive(Default, Deserialize, ToSchema)]
 #[schema(as = WaitlistRequest)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct WaitlistForm {
+pub(crate) struct WaitlistBody {
     #[schema(minimum = 1, maximum = 1_000_000)]
     #[serde(default, deserialize_with = "integer_or_null")]
     quantity: Option<u32>,
 }
 
-impl Form for WaitlistForm {
-    const FIELDS: &'static [Field] = &[QUANTITY];
+impl JsonBody for WaitlistBody {
+    const FIELDS: &'static [FieldSpec] = &[QUANTITY];
 }
 
-impl WaitlistForm {
+impl WaitlistBody {
     /// Returns the quantity.
     pub(crate) fn validate(self) -> Result<u32, Problem> {
         let quantity = self.quantity.unwrap_or(1);
-        Self::check("quantity", (1..=limits::QUANTITY_MAX).contains(&quantity)).map(|()| quantity)
+        Self::check_field("quantity", (1..=limits::QUANTITY_MAX).contains(&quantity)).map(|()| quantity)
     }
 }
 
@@ -37,7 +37,7 @@ impl WaitlistForm {
 #[derive(Deserialize, ToSchema)]
 #[schema(as = DrawEntryRequest)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct DrawEntryForm {
+pub(crate) struct DrawEntryBody {
     #[schema(schema_with = schemas::product_id)]
     product_id: String,
     #[schema(minimum = 1, maximum = 1_000_000)]
@@ -45,16 +45,16 @@ pub(crate) struct DrawEntryForm {
     quantity: Option<u32>,
 }
 
-impl Form for DrawEntryForm {
-    const FIELDS: &'static [Field] =
+impl JsonBody for DrawEntryBody {
+    const FIELDS: &'static [FieldSpec] =
         &[("product_id", "the id of a product of the group in the path"), QUANTITY];
 }
 
-impl DrawEntryForm {
+impl DrawEntryBody {
     /// Returns the product and the quantity.
     pub(crate) fn validate(self, group: &GroupId) -> Result<(ProductId, u32), Problem> {
         let product: ProductId = Self::parse_field("product_id", &self.product_id)?;
-        Self::check("product_id", product.group() == &**group)?;
-        Ok((product, WaitlistForm { quantity: self.quantity }.validate()?))
+        Self::check_field("product_id", product.group() == &**group)?;
+        Ok((product, WaitlistBody { quantity: self.quantity }.validate()?))
     }
 }

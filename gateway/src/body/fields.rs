@@ -7,32 +7,33 @@ use std::marker::PhantomData;
 use engine::Metadata;
 use serde::de::{Deserialize, Deserializer, Error, Unexpected, Visitor};
 
-use super::form::Field;
+use super::json_body::FieldSpec;
 use crate::problem::Problem;
 
 pub(super) const EXPECTED_CURRENCY: &str = "a three-letter ISO 4217 code, like \"usd\" or \"EUR\"";
 pub(super) const EXPECTED_SINGLE_LINE: &str = "1 to 200 characters of text without control characters";
-pub(super) const QUANTITY: Field = ("quantity", "an integer from 1 to 1000000");
-pub(super) const METADATA: Field =
+pub(super) const QUANTITY: FieldSpec = ("quantity", "an integer from 1 to 1000000");
+pub(super) const METADATA: FieldSpec =
     ("metadata", "an object with up to 50 keys and string values of up to 500 characters (quote numbers)");
 
 /// Metadata as a client sends it. A `null` value omits its key.
-pub(super) type MetadataForm = BTreeMap<String, Option<String>>;
+pub(super) type MetadataInput = BTreeMap<String, Option<String>>;
 
-pub(super) fn validate_metadata(form: Option<MetadataForm>) -> Result<Metadata, Problem> {
-    let Some(form) = form else { return Ok(Metadata::default()) };
-    let to_metadata =
-        |entries| Metadata::new(entries).map_err(|error| Problem::invalid(format!("`metadata`: {error}")));
+pub(super) fn validate_metadata(input: Option<MetadataInput>) -> Result<Metadata, Problem> {
+    let Some(input) = input else { return Ok(Metadata::default()) };
+    let to_metadata = |entries| {
+        Metadata::new(entries).map_err(|error| Problem::invalid_request(format!("`metadata`: {error}")))
+    };
     // Validate the keys of `null` values too, although they are not stored.
-    for (key, _) in form.iter().filter(|(_, value)| value.is_none()) {
+    for (key, _) in input.iter().filter(|(_, value)| value.is_none()) {
         to_metadata(BTreeMap::from([(key.clone(), String::new())]))?;
     }
-    to_metadata(form.into_iter().filter_map(|(key, value)| Some((key, value?))).collect())
+    to_metadata(input.into_iter().filter_map(|(key, value)| Some((key, value?))).collect())
 }
 
 /// For `deserialize_with` together with `default`: distinguishes an omitted field (`None`) from `null`
 /// (`Some(None)`).
-pub(super) fn present<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
+pub(super) fn deserialize_some<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
     deserializer: D,
 ) -> Result<Option<T>, D::Error> {
     T::deserialize(deserializer).map(Some)
@@ -55,8 +56,8 @@ pub(super) fn integer_or_null<'de, D: Deserializer<'de>, T: TryFrom<i128>>(
     Ok(number.map(|Integer(number)| number))
 }
 
-/// Like [`integer_or_null`], but distinguishes null from an omitted field, as [`present`] does.
-pub(super) fn present_integer<'de, D, T>(deserializer: D) -> Result<Option<Option<T>>, D::Error>
+/// Like [`integer_or_null`], but distinguishes null from an omitted field, as [`deserialize_some`] does.
+pub(super) fn deserialize_some_integer<'de, D, T>(deserializer: D) -> Result<Option<Option<T>>, D::Error>
 where
     D: Deserializer<'de>,
     T: TryFrom<i128>,
@@ -110,7 +111,7 @@ mod tests {
     use super::*;
 
     #[derive(Debug, Deserialize)]
-    struct Form {
+    struct TestBody {
         #[serde(deserialize_with = "integer")]
         delta: i64,
         #[serde(default, deserialize_with = "integer_or_null")]
@@ -119,7 +120,8 @@ mod tests {
 
     #[test]
     fn accepts_integers_in_any_notation() {
-        let parse = |text: &str| serde_json::from_str::<Form>(text).map(|form| (form.delta, form.limit)).ok();
+        let parse =
+            |text: &str| serde_json::from_str::<TestBody>(text).map(|body| (body.delta, body.limit)).ok();
         assert_eq!(parse(r#"{"delta": -2.0, "limit": 3e2}"#), Some((-2, Some(300))));
         assert_eq!(parse(r#"{"delta": 9007199254740993}"#), Some((9_007_199_254_740_993, None)));
         assert_eq!(parse(r#"{"delta": 1, "limit": null}"#), Some((1, None)));

@@ -5,7 +5,7 @@ use serde::Deserialize;
 use utoipa::ToSchema;
 
 use super::fields::{EXPECTED_CURRENCY, QUANTITY, integer, integer_or_null};
-use super::form::{Field, Form};
+use super::json_body::{FieldSpec, JsonBody};
 use crate::problem::Problem;
 use crate::schemas;
 
@@ -13,7 +13,7 @@ use crate::schemas;
 #[derive(Deserialize, ToSchema)]
 #[schema(as = Confirmation)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct ConfirmationForm {
+pub(crate) struct ConfirmationBody {
     #[schema(schema_with = schemas::payment_reference)]
     payment_reference: String,
     #[serde(deserialize_with = "integer")]
@@ -22,15 +22,15 @@ pub(crate) struct ConfirmationForm {
     currency: String,
 }
 
-impl Form for ConfirmationForm {
-    const FIELDS: &'static [Field] = &[
+impl JsonBody for ConfirmationBody {
+    const FIELDS: &'static [FieldSpec] = &[
         ("payment_reference", PaymentReference::EXPECTED),
         ("amount", "an integer in the smallest currency unit, equal to the reservation's `amount`"),
         ("currency", EXPECTED_CURRENCY),
     ];
 }
 
-impl ConfirmationForm {
+impl ConfirmationBody {
     /// Validates the fields and returns the payment reference and the amount paid.
     pub(crate) fn validate(self) -> Result<(PaymentReference, Money), Problem> {
         let reference = Self::parse_field("payment_reference", &self.payment_reference)?;
@@ -43,7 +43,7 @@ impl ConfirmationForm {
 #[derive(Deserialize, ToSchema)]
 #[schema(as = RefundRequest)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct RefundForm {
+pub(crate) struct RefundBody {
     #[schema(minimum = 1)]
     #[serde(default, deserialize_with = "integer_or_null")]
     amount: Option<u64>,
@@ -51,8 +51,8 @@ pub(crate) struct RefundForm {
     restock: bool,
 }
 
-impl Form for RefundForm {
-    const FIELDS: &'static [Field] = &[
+impl JsonBody for RefundBody {
+    const FIELDS: &'static [FieldSpec] = &[
         (
             "amount",
             "an integer of at least 1 in the smallest currency unit, or null to refund the remaining amount",
@@ -61,10 +61,10 @@ impl Form for RefundForm {
     ];
 }
 
-impl RefundForm {
+impl RefundBody {
     /// Validates the fields and returns the amount (`None` for the remaining amount) and whether to restock.
     pub(crate) fn validate(self) -> Result<(Option<u64>, bool), Problem> {
-        Self::check("amount", self.amount != Some(0))?;
+        Self::check_field("amount", self.amount != Some(0))?;
         Ok((self.amount, self.restock))
     }
 }
@@ -73,20 +73,20 @@ impl RefundForm {
 #[derive(Deserialize, ToSchema)]
 #[schema(as = ReturnRequest)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct ReturnForm {
+pub(crate) struct ReturnBody {
     #[schema(minimum = 1, maximum = 1_000_000)]
     #[serde(deserialize_with = "integer")]
     quantity: u32,
 }
 
-impl Form for ReturnForm {
-    const FIELDS: &'static [Field] = &[QUANTITY];
+impl JsonBody for ReturnBody {
+    const FIELDS: &'static [FieldSpec] = &[QUANTITY];
 }
 
-impl ReturnForm {
+impl ReturnBody {
     /// Validates and returns the quantity.
     pub(crate) fn validate(self) -> Result<u32, Problem> {
-        Self::check("quantity", (1..=limits::QUANTITY_MAX).contains(&self.quantity))?;
+        Self::check_field("quantity", (1..=limits::QUANTITY_MAX).contains(&self.quantity))?;
         Ok(self.quantity)
     }
 }

@@ -4,40 +4,40 @@ use std::str::FromStr;
 
 use engine::command::GroupChange;
 use engine::{
-    Currency, Details, ImageUrl, LogDuration, LogTime, LongText, Metadata, Money, Name, PaymentMode,
-    SaleTerms, Sku, limits,
+    Currency, ImageUrl, LogDuration, LogTime, LongText, Metadata, Money, PaymentMode, ProductDetails,
+    ProductName, SaleTerms, Sku, limits,
 };
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use utoipa::ToSchema;
 
-use super::card::is_http_url;
 use super::fields::{
-    EXPECTED_CURRENCY, EXPECTED_SINGLE_LINE, METADATA, MetadataForm, integer, integer_or_null, present,
-    present_integer, validate_metadata,
+    EXPECTED_CURRENCY, EXPECTED_SINGLE_LINE, METADATA, MetadataInput, deserialize_some,
+    deserialize_some_integer, integer, integer_or_null, validate_metadata,
 };
-use super::form::{Field, Form, Object};
+use super::json_body::{FieldSpec, JsonBody, JsonObject};
+use super::payment_details::is_http_url;
 use crate::api_enum::ApiEnum;
 use crate::problem::Problem;
 use crate::{schemas, time};
 
 const HOLD_SECONDS_DEFAULT: u64 = 600;
-const OPENS_AT: Field = (
+const OPENS_AT: FieldSpec = (
     "opens_at",
     "an RFC 3339 time with `Z` or an offset, like \"2026-11-27T18:00:00+01:00\", or null to open immediately",
 );
-const CLOSES_AT: Field =
+const CLOSES_AT: FieldSpec =
     ("closes_at", "an RFC 3339 time with `Z` or an offset, after `opens_at`, or null to never close");
 
 /// Parameters for creating or replacing a product.
 #[derive(Deserialize, ToSchema)]
 #[schema(as = ProductDescription)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct ProductForm {
-    #[schema(schema_with = schemas::line)]
+pub(crate) struct ProductBody {
+    #[schema(schema_with = schemas::single_line_text)]
     name: String,
-    #[schema(value_type = PriceForm)]
-    price: Object<PriceForm>,
+    #[schema(value_type = PriceInput)]
+    price: JsonObject<PriceInput>,
     #[schema(maximum = 1_000_000_000)]
     #[serde(deserialize_with = "integer")]
     stock: u64,
@@ -61,26 +61,26 @@ pub(crate) struct ProductForm {
     #[serde(default, deserialize_with = "integer_or_null")]
     lanes: Option<u64>,
     #[schema(schema_with = schemas::sku_or_null)]
-    #[serde(default, deserialize_with = "present")]
+    #[serde(default, deserialize_with = "deserialize_some")]
     sku: Option<Option<String>>,
     #[schema(schema_with = schemas::long_text_or_null)]
-    #[serde(default, deserialize_with = "present")]
+    #[serde(default, deserialize_with = "deserialize_some")]
     description: Option<Option<String>>,
     #[schema(schema_with = schemas::image_url_or_null)]
-    #[serde(default, deserialize_with = "present")]
+    #[serde(default, deserialize_with = "deserialize_some")]
     image_url: Option<Option<String>>,
     #[schema(schema_with = schemas::metadata_input)]
-    #[serde(default, deserialize_with = "present")]
-    metadata: Option<Option<MetadataForm>>,
+    #[serde(default, deserialize_with = "deserialize_some")]
+    metadata: Option<Option<MetadataInput>>,
     paused: Option<bool>,
-    #[serde(default, deserialize_with = "present")]
+    #[serde(default, deserialize_with = "deserialize_some")]
     buyer_can_edit: Option<Option<bool>>,
-    #[serde(default, deserialize_with = "present")]
+    #[serde(default, deserialize_with = "deserialize_some")]
     require_charges: Option<Option<bool>>,
-    #[serde(default, deserialize_with = "present")]
+    #[serde(default, deserialize_with = "deserialize_some")]
     waitlist: Option<Option<bool>>,
     #[schema(minimum = 1, maximum = 1_209_600)]
-    #[serde(default, deserialize_with = "present_integer")]
+    #[serde(default, deserialize_with = "deserialize_some_integer")]
     offer_seconds: Option<Option<u64>>,
     // Read-only fields, accepted so that a client can send back a product that it retrieved.
     #[schema(ignore, value_type = Option<String>)]
@@ -99,7 +99,7 @@ pub(crate) struct ProductForm {
 
 /// A validated `PUT` body. In each optional field, `None` keeps the stored value.
 #[derive(Clone)]
-pub(crate) struct ProductInput {
+pub(crate) struct ValidatedProduct {
     pub(crate) terms: SaleTerms,
     pub(crate) paused: Option<bool>,
     sku: Option<Option<Sku>>,
@@ -109,16 +109,16 @@ pub(crate) struct ProductInput {
     buyer_can_edit: Option<bool>,
     require_charges: Option<bool>,
     waitlist: Option<bool>,
-    offer: Option<Option<LogDuration>>,
+    offer_duration: Option<Option<LogDuration>>,
 }
 
-impl ProductInput {
+impl ValidatedProduct {
     /// Returns whether the request has only [`SaleTerms`] (name, price, limits and so on), so that it need
     /// not be merged with the stored product.
     pub(crate) fn has_only_terms(&self) -> bool {
         matches!(
             self,
-            ProductInput {
+            ValidatedProduct {
                 terms: _,
                 paused: None,
                 sku: None,
@@ -128,22 +128,22 @@ impl ProductInput {
                 buyer_can_edit: None,
                 require_charges: None,
                 waitlist: None,
-                offer: None,
+                offer_duration: None,
             }
         )
     }
 
     /// Returns the `stored` details with this request's fields applied.
-    pub(crate) fn details(&self, stored: Details) -> Details {
-        Details {
+    pub(crate) fn merge_details(&self, stored: ProductDetails) -> ProductDetails {
+        ProductDetails {
             sku: self.sku.clone().unwrap_or(stored.sku),
             description: self.description.clone().unwrap_or(stored.description),
             image_url: self.image_url.clone().unwrap_or(stored.image_url),
             metadata: self.metadata.clone().unwrap_or(stored.metadata),
             buyer_can_edit: self.buyer_can_edit.unwrap_or(stored.buyer_can_edit),
             require_charges: self.require_charges.unwrap_or(stored.require_charges),
-            waitlist: self.waitlist.unwrap_or(stored.waitlist),
-            offer: self.offer.unwrap_or(stored.offer),
+            has_waitlist: self.waitlist.unwrap_or(stored.has_waitlist),
+            offer_duration: self.offer_duration.unwrap_or(stored.offer_duration),
         }
     }
 }
@@ -151,7 +151,7 @@ impl ProductInput {
 #[derive(Deserialize, ToSchema)]
 #[schema(as = PriceDescription)]
 #[serde(deny_unknown_fields)]
-pub(super) struct PriceForm {
+pub(super) struct PriceInput {
     #[schema(maximum = 5_000_000_000_u64)]
     #[serde(deserialize_with = "integer")]
     amount: u64,
@@ -159,8 +159,8 @@ pub(super) struct PriceForm {
     currency: String,
 }
 
-impl Form for ProductForm {
-    const FIELDS: &'static [Field] = &[
+impl JsonBody for ProductBody {
+    const FIELDS: &'static [FieldSpec] = &[
         ("name", EXPECTED_SINGLE_LINE),
         ("price", "an object with `amount` and `currency`"),
         ("price.amount", "an integer from 0 to 5000000000, in the smallest currency unit"),
@@ -194,12 +194,12 @@ impl Form for ProductForm {
     ];
 }
 
-impl ProductForm {
+impl ProductBody {
     /// Rejects a body whose `id` differs from the id in the path. Such a body describes another product, and
     /// would overwrite this product's name, price and SKU.
-    pub(crate) fn check_id(self, id: &str) -> Result<ProductForm, Problem> {
+    pub(crate) fn check_id(self, id: &str) -> Result<ProductBody, Problem> {
         if self.id.as_ref().is_some_and(|body_id| body_id != id) {
-            return Err(Problem::invalid(
+            return Err(Problem::invalid_request(
                 "`id` differs from the id in the path; correct the path, or remove the read-only fields to \
                  copy the product",
             ));
@@ -207,17 +207,17 @@ impl ProductForm {
         Ok(self)
     }
 
-    pub(crate) fn validate(self) -> Result<ProductInput, Problem> {
+    pub(crate) fn validate(self) -> Result<ValidatedProduct, Problem> {
         self.check_read_only()?;
         let image_url = parse_clearable::<ImageUrl>("image_url", &self.image_url)?;
-        Self::check("image_url", image_url.iter().flatten().all(is_image_url))?;
-        let terms = self.terms()?;
-        let offer_range = 1..=terms.payment.hold_max().0 / 1_000;
-        Self::check(
+        Self::check_field("image_url", image_url.iter().flatten().all(is_image_url))?;
+        let terms = self.validate_terms()?;
+        let offer_range = 1..=terms.payment_mode.hold_duration_max().0 / 1_000;
+        Self::check_field(
             "offer_seconds",
             self.offer_seconds.flatten().is_none_or(|secs| offer_range.contains(&secs)),
         )?;
-        Ok(ProductInput {
+        Ok(ValidatedProduct {
             terms,
             paused: self.paused,
             sku: parse_clearable("sku", &self.sku)?,
@@ -227,7 +227,7 @@ impl ProductForm {
             buyer_can_edit: self.buyer_can_edit.map(Option::unwrap_or_default),
             require_charges: self.require_charges.map(Option::unwrap_or_default),
             waitlist: self.waitlist.map(Option::unwrap_or_default),
-            offer: self.offer_seconds.map(|seconds| seconds.map(LogDuration::from_secs)),
+            offer_duration: self.offer_seconds.map(|seconds| seconds.map(LogDuration::from_secs)),
         })
     }
 
@@ -245,32 +245,32 @@ impl ProductForm {
         read_only_field.and_then(|(name, _)| read_only_error(name)).map_or(Ok(()), Err)
     }
 
-    fn terms(&self) -> Result<SaleTerms, Problem> {
+    fn validate_terms(&self) -> Result<SaleTerms, Problem> {
         let max_per_buyer = self.max_per_buyer.unwrap_or(1);
-        let name: Name = Self::parse_field("name", &self.name)?;
+        let name: ProductName = Self::parse_field("name", &self.name)?;
         let price = parse_price(&self.price.0)?;
-        Self::check("stock", self.stock <= limits::STOCK_MAX)?;
-        Self::check("max_per_buyer", max_per_buyer > 0)?;
-        Self::check("max_per_buyer_in_group", self.max_per_buyer_in_group != Some(0))?;
-        let (opens_at, closes_at) = parse_window(self.opens_at.as_deref(), self.closes_at.as_deref())?;
-        let payment = match self.payment.as_deref() {
+        Self::check_field("stock", self.stock <= limits::STOCK_MAX)?;
+        Self::check_field("max_per_buyer", max_per_buyer > 0)?;
+        Self::check_field("max_per_buyer_in_group", self.max_per_buyer_in_group != Some(0))?;
+        let (opens_at, closes_at) = parse_sale_window(self.opens_at.as_deref(), self.closes_at.as_deref())?;
+        let payment_mode = match self.payment.as_deref() {
             None => PaymentMode::Provider,
             Some(mode) => PaymentMode::from_api_name(mode).ok_or_else(|| Self::invalid_field("payment"))?,
         };
-        let hold = parse_hold_duration(self.hold_seconds, payment)?;
-        let lanes = u16::try_from(self.lanes.unwrap_or(1)).unwrap_or(u16::MAX);
-        Self::check("lanes", (1..=limits::LANES_MAX).contains(&lanes))?;
+        let hold_duration = parse_hold_duration(self.hold_seconds, payment_mode)?;
+        let lane_count = u16::try_from(self.lanes.unwrap_or(1)).unwrap_or(u16::MAX);
+        Self::check_field("lanes", (1..=limits::LANES_MAX).contains(&lane_count))?;
         Ok(SaleTerms {
             name,
             price,
             stock: self.stock,
             max_per_buyer,
             max_per_buyer_in_group: self.max_per_buyer_in_group,
-            hold,
+            hold_duration,
             opens_at,
             closes_at,
-            payment,
-            lanes,
+            payment_mode,
+            lane_count,
         })
     }
 }
@@ -284,7 +284,7 @@ pub(super) fn read_only_error(name: &str) -> Option<Problem> {
         "id" | "lanes" | "stream_url" | "created_at" => "remove it",
         _ => return None,
     };
-    Some(Problem::invalid(format!("`{name}` cannot be changed here; {remedy}")))
+    Some(Problem::invalid_request(format!("`{name}` cannot be changed here; {remedy}")))
 }
 
 /// Parses an optional text field. An empty string clears it, like `null`.
@@ -294,7 +294,7 @@ fn parse_clearable<T: FromStr>(
 ) -> Result<Option<Option<T>>, Problem> {
     let Some(value) = field else { return Ok(None) };
     let text = value.as_deref().filter(|text| !text.is_empty());
-    text.map(|text| ProductForm::parse_field(name, text)).transpose().map(Some)
+    text.map(|text| ProductBody::parse_field(name, text)).transpose().map(Some)
 }
 
 /// Like [`is_http_url`], but allows unescaped spaces and non-ASCII characters. Shops export such URLs, and
@@ -303,32 +303,32 @@ fn is_image_url(url: &ImageUrl) -> bool {
     is_http_url(&url.replace(|c: char| !c.is_ascii_graphic(), "_"))
 }
 
-fn parse_price(form: &PriceForm) -> Result<Money, Problem> {
-    ProductForm::check("price.amount", form.amount <= limits::AMOUNT_MAX)?;
-    let currency: Currency = ProductForm::parse_field("price.currency", &form.currency)?;
-    Ok(Money { amount: form.amount, currency })
+fn parse_price(price: &PriceInput) -> Result<Money, Problem> {
+    ProductBody::check_field("price.amount", price.amount <= limits::UNIT_PRICE_MAX)?;
+    let currency: Currency = ProductBody::parse_field("price.currency", &price.currency)?;
+    Ok(Money { amount: price.amount, currency })
 }
 
 fn parse_hold_duration(seconds: Option<u64>, payment: PaymentMode) -> Result<LogDuration, Problem> {
     let seconds = seconds.unwrap_or(HOLD_SECONDS_DEFAULT);
-    ProductForm::check("hold_seconds", (1..=payment.hold_max().0 / 1_000).contains(&seconds))?;
+    ProductBody::check_field("hold_seconds", (1..=payment.hold_duration_max().0 / 1_000).contains(&seconds))?;
     Ok(LogDuration::from_secs(seconds))
 }
 
 /// Parses the sale window. `opens_at` defaults to the epoch rather than the current time, so that the product
 /// opens immediately regardless of clock skew and a repeated `PUT` changes nothing.
-fn parse_window(
+fn parse_sale_window(
     opens_at: Option<&str>,
     closes_at: Option<&str>,
 ) -> Result<(LogTime, Option<LogTime>), Problem> {
     let opens_at = parse_time("opens_at", opens_at)?.unwrap_or_default();
     let closes_at = parse_time("closes_at", closes_at)?;
-    ProductForm::check("closes_at", closes_at.is_none_or(|closes_at| closes_at > opens_at))?;
+    ProductBody::check_field("closes_at", closes_at.is_none_or(|closes_at| closes_at > opens_at))?;
     Ok((opens_at, closes_at))
 }
 
 fn parse_time(name: &str, text: Option<&str>) -> Result<Option<LogTime>, Problem> {
-    let parse = |text| time::parse(text).ok_or_else(|| ProductForm::invalid_field(name));
+    let parse = |text| time::parse(text).ok_or_else(|| ProductBody::invalid_field(name));
     text.map(parse).transpose()
 }
 
@@ -336,23 +336,23 @@ fn parse_time(name: &str, text: Option<&str>) -> Result<Option<LogTime>, Problem
 #[derive(Deserialize, ToSchema)]
 #[schema(as = Schedule)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct ScheduleForm {
+pub(crate) struct ScheduleBody {
     #[schema(schema_with = schemas::opens_at)]
-    #[serde(default, deserialize_with = "present")]
+    #[serde(default, deserialize_with = "deserialize_some")]
     opens_at: Option<Option<String>>,
     #[schema(schema_with = schemas::closes_at)]
-    #[serde(default, deserialize_with = "present")]
+    #[serde(default, deserialize_with = "deserialize_some")]
     closes_at: Option<Option<String>>,
 }
 
-impl Form for ScheduleForm {
-    const FIELDS: &'static [Field] = &[OPENS_AT, CLOSES_AT];
+impl JsonBody for ScheduleBody {
+    const FIELDS: &'static [FieldSpec] = &[OPENS_AT, CLOSES_AT];
 }
 
-impl ScheduleForm {
+impl ScheduleBody {
     pub(crate) fn validate(self) -> Result<GroupChange, Problem> {
         if self.opens_at.is_none() && self.closes_at.is_none() {
-            return Err(Problem::invalid("provide `opens_at`, `closes_at` or both"));
+            return Err(Problem::invalid_request("provide `opens_at`, `closes_at` or both"));
         }
         let opens_at = self.opens_at.map(|text| parse_time("opens_at", text.as_deref())).transpose()?;
         let closes_at = self.closes_at.map(|text| parse_time("closes_at", text.as_deref())).transpose()?;

@@ -6,8 +6,8 @@ use serde_json::{Map, Value};
 use utoipa::openapi::{Object, RefOr, Schema};
 use utoipa::{PartialSchema, ToSchema};
 
-use super::form::{Field, Form, parse};
-use super::product::{PriceForm, ProductForm, ProductInput, read_only_error};
+use super::json_body::{FieldSpec, JsonBody, parse};
+use super::product::{PriceInput, ProductBody, ValidatedProduct, read_only_error};
 use crate::problem::Problem;
 use crate::view::ProductJson;
 
@@ -15,13 +15,13 @@ use crate::view::ProductJson;
 #[serde(transparent)]
 pub(crate) struct ProductPatch(Map<String, Value>);
 
-impl Form for ProductPatch {
-    const FIELDS: &'static [Field] = ProductForm::FIELDS;
+impl JsonBody for ProductPatch {
+    const FIELDS: &'static [FieldSpec] = ProductBody::FIELDS;
 }
 
 impl ProductPatch {
     /// Returns the product that results from applying this patch to `stored`.
-    pub(crate) fn apply(&self, stored: &ProductJson<'_>) -> Result<ProductInput, Problem> {
+    pub(crate) fn apply(&self, stored: &ProductJson<'_>) -> Result<ValidatedProduct, Problem> {
         let mut product = serde_json::to_value(stored).map_err(|_| Problem::internal())?;
         for (name, value) in &self.0 {
             if let Some(problem) = read_only_error(name) {
@@ -36,24 +36,24 @@ impl ProductPatch {
                 (stored, value) => *stored = value,
             }
         }
-        parse::<ProductForm>(product.to_string().as_bytes())?.validate()
+        parse::<ProductBody>(product.to_string().as_bytes())?.validate()
     }
 }
 
 impl PartialSchema for ProductPatch {
     fn schema() -> RefOr<Schema> {
-        let mut patch = all_optional::<ProductForm>();
+        let mut patch = schema_without_required_fields::<ProductBody>();
         patch.description =
             Some("The fields to change. `price` and `metadata` are merged by key.".to_owned());
         patch.properties.retain(|name, _| read_only_error(name).is_none());
-        patch.properties.insert("price".to_owned(), all_optional::<PriceForm>().into());
+        patch.properties.insert("price".to_owned(), schema_without_required_fields::<PriceInput>().into());
         patch.into()
     }
 }
 
 impl ToSchema for ProductPatch {}
 
-fn all_optional<T: PartialSchema>() -> Object {
+fn schema_without_required_fields<T: PartialSchema>() -> Object {
     let RefOr::T(Schema::Object(mut object)) = T::schema() else { unreachable!("form schemas are objects") };
     object.required.clear();
     object

@@ -1,22 +1,22 @@
 //! The bodies of `POST …/reservations` and `POST …/purchases`.
 
-use engine::{Metadata, Reference, limits};
+use engine::{Metadata, ShopReference, limits};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
-use super::card::{self, Card, CardForm};
-use super::fields::{METADATA, MetadataForm, QUANTITY, integer, integer_or_null, validate_metadata};
-use super::form::{Field, Form};
+use super::fields::{METADATA, MetadataInput, QUANTITY, integer, integer_or_null, validate_metadata};
+use super::json_body::{FieldSpec, JsonBody};
+use super::payment_details::{self, PaymentDetails, PaymentDetailsBody};
 use crate::problem::Problem;
 use crate::schemas;
 
-pub(super) const REFERENCE: Field =
+pub(super) const REFERENCE: FieldSpec =
     ("reference", "1 to 255 characters of text without control characters, or null");
 
 /// The validated fields that reservations and purchases share.
 pub(crate) struct ReservationFields {
     pub(crate) quantity: u32,
-    pub(crate) reference: Option<Reference>,
+    pub(crate) reference: Option<ShopReference>,
     pub(crate) metadata: Metadata,
 }
 
@@ -24,24 +24,24 @@ pub(crate) struct ReservationFields {
 #[derive(Deserialize, ToSchema)]
 #[schema(as = Attempt)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct ReservationForm {
+pub(crate) struct ReservationBody {
     #[schema(minimum = 1, maximum = 1_000_000)]
     #[serde(deserialize_with = "integer")]
     pub(super) quantity: u32,
     #[schema(schema_with = schemas::reference_or_null)]
     pub(super) reference: Option<String>,
     #[schema(schema_with = schemas::metadata_input)]
-    pub(super) metadata: Option<MetadataForm>,
+    pub(super) metadata: Option<MetadataInput>,
 }
 
-impl Form for ReservationForm {
-    const FIELDS: &'static [Field] = &[QUANTITY, REFERENCE, METADATA];
+impl JsonBody for ReservationBody {
+    const FIELDS: &'static [FieldSpec] = &[QUANTITY, REFERENCE, METADATA];
 }
 
-impl ReservationForm {
+impl ReservationBody {
     pub(crate) fn validate(self) -> Result<ReservationFields, Problem> {
-        Self::check("quantity", (1..=limits::QUANTITY_MAX).contains(&self.quantity))?;
-        let reference = Self::parse_optional("reference", self.reference.as_deref())?;
+        Self::check_field("quantity", (1..=limits::QUANTITY_MAX).contains(&self.quantity))?;
+        let reference = Self::parse_optional_field("reference", self.reference.as_deref())?;
         Ok(ReservationFields {
             quantity: self.quantity,
             reference,
@@ -54,14 +54,14 @@ impl ReservationForm {
 #[derive(Deserialize, ToSchema)]
 #[schema(as = Purchase)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct PurchaseForm {
+pub(crate) struct PurchaseBody {
     #[schema(minimum = 1, maximum = 1_000_000)]
     #[serde(deserialize_with = "integer")]
     quantity: u32,
     #[schema(schema_with = schemas::reference_or_null)]
     reference: Option<String>,
     #[schema(schema_with = schemas::metadata_input)]
-    metadata: Option<MetadataForm>,
+    metadata: Option<MetadataInput>,
     #[schema(schema_with = schemas::payment_method_or_null)]
     payment_method: Option<String>,
     #[schema(schema_with = schemas::provider_id_or_null)]
@@ -77,28 +77,28 @@ pub(crate) struct PurchaseForm {
     account: Option<String>,
 }
 
-impl Form for PurchaseForm {
-    const FIELDS: &'static [Field] = &[
+impl JsonBody for PurchaseBody {
+    const FIELDS: &'static [FieldSpec] = &[
         QUANTITY,
         REFERENCE,
         METADATA,
-        card::PAYMENT_METHOD,
-        card::CONFIRMATION_TOKEN,
-        card::RETURN_URL,
-        card::RECEIPT_EMAIL,
-        card::EXPECTED_AMOUNT,
-        card::CUSTOMER,
-        card::ACCOUNT,
+        payment_details::PAYMENT_METHOD,
+        payment_details::CONFIRMATION_TOKEN,
+        payment_details::RETURN_URL,
+        payment_details::RECEIPT_EMAIL,
+        payment_details::EXPECTED_AMOUNT,
+        payment_details::CUSTOMER,
+        payment_details::ACCOUNT,
     ];
 }
 
-impl PurchaseForm {
-    pub(crate) fn validate(self) -> Result<(ReservationFields, Option<Card>), Problem> {
-        // `PurchaseForm` repeats the fields of these two forms, because serde's `flatten` does not reject
+impl PurchaseBody {
+    pub(crate) fn validate(self) -> Result<(ReservationFields, Option<PaymentDetails>), Problem> {
+        // `PurchaseBody` repeats the fields of these two forms, because serde's `flatten` does not reject
         // unknown fields.
         let reservation =
-            ReservationForm { quantity: self.quantity, reference: self.reference, metadata: self.metadata };
-        let card = CardForm {
+            ReservationBody { quantity: self.quantity, reference: self.reference, metadata: self.metadata };
+        let card = PaymentDetailsBody {
             payment_method: self.payment_method,
             confirmation_token: self.confirmation_token,
             return_url: self.return_url,

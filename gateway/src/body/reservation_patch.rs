@@ -4,8 +4,10 @@ use engine::{ChargeKind, ChargeLine, EditReservation, MetadataPatch, limits};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
-use super::fields::{METADATA, MetadataForm, QUANTITY, integer, integer_or_null, present, validate_metadata};
-use super::form::{Field, Form, Object};
+use super::fields::{
+    METADATA, MetadataInput, QUANTITY, deserialize_some, integer, integer_or_null, validate_metadata,
+};
+use super::json_body::{FieldSpec, JsonBody, JsonObject};
 use crate::api_enum::ApiEnum;
 use crate::problem::Problem;
 use crate::{schemas, time};
@@ -18,23 +20,23 @@ pub(crate) struct ReservationPatch {
     #[serde(default, deserialize_with = "integer_or_null")]
     quantity: Option<u32>,
     #[schema(schema_with = schemas::metadata_input)]
-    #[serde(default, deserialize_with = "present")]
-    metadata: Option<Option<MetadataForm>>,
+    #[serde(default, deserialize_with = "deserialize_some")]
+    metadata: Option<Option<MetadataInput>>,
     // Rejects `null`, which a client could mean as "never".
     #[schema(schema_with = schemas::time)]
-    #[serde(default, deserialize_with = "present")]
+    #[serde(default, deserialize_with = "deserialize_some")]
     expires_at: Option<String>,
     /// Amounts to add to the price of the units, or null to unset them.
-    #[schema(value_type = Option<Vec<ChargeForm>>, max_items = 20)]
-    #[serde(default, deserialize_with = "present")]
-    charges: Option<Option<Vec<Object<ChargeForm>>>>,
+    #[schema(value_type = Option<Vec<ChargeInput>>, max_items = 20)]
+    #[serde(default, deserialize_with = "deserialize_some")]
+    charges: Option<Option<Vec<JsonObject<ChargeInput>>>>,
 }
 
 /// An amount to add to the price of the units.
 #[derive(Deserialize, ToSchema)]
 #[schema(as = ChargeRequest)]
 #[serde(deny_unknown_fields)]
-struct ChargeForm {
+struct ChargeInput {
     #[schema(schema_with = schemas::enum_of::<ChargeKind>)]
     #[serde(rename = "type")]
     kind: String,
@@ -43,8 +45,8 @@ struct ChargeForm {
     amount: i64,
 }
 
-impl Form for ReservationPatch {
-    const FIELDS: &'static [Field] = &[
+impl JsonBody for ReservationPatch {
+    const FIELDS: &'static [FieldSpec] = &[
         QUANTITY,
         METADATA,
         ("expires_at", "an RFC 3339 time with `Z` or an offset, like \"2026-11-27T18:00:00+01:00\""),
@@ -62,20 +64,20 @@ impl ReservationPatch {
     /// Returns the changes as a command. The caller must fill in the command's reservation and sender.
     pub(crate) fn validate(self) -> Result<EditReservation, Problem> {
         let ReservationPatch { quantity, metadata, expires_at, charges } = self;
-        Self::check(
+        Self::check_field(
             "quantity",
             quantity.is_none_or(|quantity| (1..=limits::QUANTITY_MAX).contains(&quantity)),
         )?;
         let parse_time = |text: String| time::parse(&text).ok_or_else(|| Self::invalid_field("expires_at"));
         let edit = EditReservation {
             quantity,
-            metadata: metadata.map(metadata_patch).transpose()?,
+            metadata: metadata.map(validate_metadata_patch).transpose()?,
             expires_at: expires_at.map(parse_time).transpose()?,
             charges: charges.map(|list| list.as_deref().map(validate_charges).transpose()).transpose()?,
             ..EditReservation::default()
         };
         if edit == EditReservation::default() {
-            return Err(Problem::invalid(
+            return Err(Problem::invalid_request(
                 "provide at least one of `quantity`, `metadata`, `expires_at` and `charges`",
             ));
         }
@@ -83,21 +85,21 @@ impl ReservationPatch {
     }
 }
 
-fn metadata_patch(form: Option<MetadataForm>) -> Result<MetadataPatch, Problem> {
-    let Some(form) = form else { return Ok(MetadataPatch::Clear) };
+fn validate_metadata_patch(input: Option<MetadataInput>) -> Result<MetadataPatch, Problem> {
+    let Some(input) = input else { return Ok(MetadataPatch::Clear) };
     // In the command, an empty value deletes its key.
-    let changes = form.into_iter().map(|(key, value)| (key, Some(value.unwrap_or_default())));
+    let changes = input.into_iter().map(|(key, value)| (key, Some(value.unwrap_or_default())));
     validate_metadata(Some(changes.collect())).map(MetadataPatch::Merge)
 }
 
-fn validate_charges(forms: &[Object<ChargeForm>]) -> Result<Vec<ChargeLine>, Problem> {
-    ReservationPatch::check("charges", forms.len() <= limits::CHARGES_MAX)?;
-    let validate = |(index, Object(form)): (usize, &Object<ChargeForm>)| {
+fn validate_charges(inputs: &[JsonObject<ChargeInput>]) -> Result<Vec<ChargeLine>, Problem> {
+    ReservationPatch::check_field("charges", inputs.len() <= limits::CHARGES_MAX)?;
+    let validate = |(index, JsonObject(charge)): (usize, &JsonObject<ChargeInput>)| {
         let invalid = |field| ReservationPatch::invalid_field(&format!("charges[{index}].{field}"));
-        let kind = ChargeKind::from_api_name(&form.kind).ok_or_else(|| invalid("type"))?;
-        Some(ChargeLine { kind, amount: form.amount })
+        let kind = ChargeKind::from_api_name(&charge.kind).ok_or_else(|| invalid("type"))?;
+        Some(ChargeLine { kind, amount: charge.amount })
             .filter(ChargeLine::is_valid)
             .ok_or_else(|| invalid("amount"))
     };
-    forms.iter().enumerate().map(validate).collect()
+    inputs.iter().enumerate().map(validate).collect()
 }

@@ -3,21 +3,22 @@
 use serde::Deserialize;
 use utoipa::ToSchema;
 
-use super::form::{Field, Form};
+use super::json_body::{FieldSpec, JsonBody};
 
 /// Parameters for signing in.
 #[derive(Deserialize, ToSchema)]
 #[schema(as = SessionInput)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct SessionForm {
+pub(crate) struct SessionBody {
     token: String,
 }
 
-impl Form for SessionForm {
-    const FIELDS: &'static [Field] = &[("token", "a `viewer`, `service` or `admin` token of this cluster")];
+impl JsonBody for SessionBody {
+    const FIELDS: &'static [FieldSpec] =
+        &[("token", "a `viewer`, `service` or `admin` token of this cluster")];
 }
 
-impl SessionForm {
+impl SessionBody {
     /// Returns the token without the whitespace or `Bearer` prefix that is often pasted with it.
     pub(crate) fn token(&self) -> &str {
         let text = self.token.trim();

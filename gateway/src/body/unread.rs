@@ -17,9 +17,9 @@ use super::bytes::{BodyLimits, read};
 use crate::wake_filter;
 
 /// Maximum number of bytes to drain.
-const BYTES_MAX: usize = 16 * 1024;
+const DRAIN_BYTES_MAX: usize = 16 * 1024;
 /// Maximum time to wait for the rest of the body.
-const WAIT_MAX: Duration = Duration::from_millis(100);
+const DRAIN_WAIT_MAX: Duration = Duration::from_millis(100);
 
 /// A request body from hyper or from a test.
 pub(crate) trait RequestBody:
@@ -30,15 +30,15 @@ pub(crate) trait RequestBody:
 impl<B: HttpBody<Data = Bytes, Error: Into<BoxError>> + Send + Unpin + 'static> RequestBody for B {}
 
 /// A handle for draining a request's body after the handler finishes. `None` if the request has no body.
-pub(crate) struct UnreadBody<B>(Option<SharedBody<B>>);
+pub(crate) struct BodyDrainer<B>(Option<SharedBody<B>>);
 
-/// A body shared between the handler and [`UnreadBody`].
+/// A body shared between the handler and [`BodyDrainer`].
 struct SharedBody<B>(Arc<Mutex<B>>);
 
-impl<B: RequestBody> UnreadBody<B> {
+impl<B: RequestBody> BodyDrainer<B> {
     /// Wraps the request's body and returns a second handle to it.
-    pub(crate) fn wrap(request: Request<B>) -> (Request<Body>, UnreadBody<B>) {
-        let mut unread = UnreadBody(None);
+    pub(crate) fn wrap(request: Request<B>) -> (Request<Body>, BodyDrainer<B>) {
+        let mut unread = BodyDrainer(None);
         let request = request.map(|body| {
             if body.is_end_stream() {
                 return Body::empty();
@@ -53,7 +53,7 @@ impl<B: RequestBody> UnreadBody<B> {
     /// Discards the rest of the body, if it is short and arrives soon.
     pub(crate) async fn drain(self) {
         if let Some(body) = self.0.filter(|body| !body.is_end_stream()) {
-            let limits = BodyLimits { bytes_max: BYTES_MAX, deadline: Instant::now() + WAIT_MAX };
+            let limits = BodyLimits { bytes_max: DRAIN_BYTES_MAX, deadline: Instant::now() + DRAIN_WAIT_MAX };
             // Boxed because few requests get here, and an unboxed future would enlarge the future of every
             // request. The response is the same whether or not draining succeeds.
             let _discarded = Box::pin(read(Body::new(body), limits)).await;
@@ -70,9 +70,9 @@ impl<B: RequestBody> HttpBody for SharedBody<B> {
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, B::Error>>> {
         let mut body = lock(&self.0);
-        let (frame, suppressed) = wake_filter::read_frame(|| Pin::new(&mut *body).poll_frame(context));
+        let (frame, suppressed_waker) = wake_filter::read_frame(|| Pin::new(&mut *body).poll_frame(context));
         // The connection needs a wakeup only if it has more to read.
-        if let Some(waker) = suppressed.filter(|_| !body.is_end_stream()) {
+        if let Some(waker) = suppressed_waker.filter(|_| !body.is_end_stream()) {
             waker.wake();
         }
         frame
@@ -113,14 +113,14 @@ mod tests {
     async fn send_in_parts(parts: &[&str]) -> (Vec<u32>, String) {
         let (mut client, server) = duplex(4_096);
         let service = service_fn(async |request: Request<hyper::body::Incoming>| {
-            let (request, _unread) = UnreadBody::wrap(request);
-            let limits = BodyLimits { bytes_max: 100, deadline: Instant::now() + WAIT_MAX };
+            let (request, _unread) = BodyDrainer::wrap(request);
+            let limits = BodyLimits { bytes_max: 100, deadline: Instant::now() + DRAIN_WAIT_MAX };
             let body = read(request.into_body(), limits).await;
             Ok::<_, Infallible>(Response::new(Body::from(body.unwrap_or_default())))
         });
         let mut connection = http1::Builder::new();
         let connection = connection.header_read_timeout(None).serve_connection(TokioIo::new(server), service);
-        let mut future = pin!(wake_filter::wrap(connection));
+        let mut future = pin!(wake_filter::wrap_connection(connection));
         let (wake_counter, mut wakeups) = (Arc::new(WakeCounter::default()), Vec::new());
         let waker = Waker::from(Arc::clone(&wake_counter));
         for part in parts {

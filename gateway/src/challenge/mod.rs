@@ -7,11 +7,11 @@
 //!
 //! An external CAPTCHA service ([`crate::port::CaptchaVerifier`]) can replace the proof of work.
 
-mod challenger;
+mod enforcer;
 mod proof_of_work;
 mod scope;
 mod verified_tokens;
 
-pub use challenger::ChallengeConfig;
-pub(crate) use challenger::Challenger;
+pub use enforcer::ChallengeConfig;
+pub(crate) use enforcer::ChallengeEnforcer;
 pub(crate) use scope::ChallengeScope;

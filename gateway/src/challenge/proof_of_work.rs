@@ -13,13 +13,13 @@ use super::scope::ChallengeScope;
 use crate::time;
 
 /// Challenge lifetime: long enough for a slow phone to solve it and then retry for a while.
-const TTL_SECS: i64 = 600;
-/// The hash algorithm. The solver hashes candidates until a hash starts with `PREFIX`. Solving takes 256
+const CHALLENGE_TTL_SECS: i64 = 600;
+/// The hash algorithm. The solver hashes candidates until a hash starts with `TARGET_HASH_PREFIX`. Solving takes 256
 /// candidates on average; verifying takes one.
 const ALGORITHM: &str = "SHA-256";
-const PREFIX: &str = "00";
+const TARGET_HASH_PREFIX: &str = "00";
 /// Hash iterations per candidate at difficulty 0, which makes 51,200 hashes per solution on average.
-const BASE_COST: u32 = 200;
+const BASE_HASH_ITERATIONS: u32 = 200;
 /// Maximum size of a `Challenge-Solution` header value. A challenge with its solution is about 700 bytes in
 /// base64.
 const SOLUTION_BYTES_MAX: usize = 2_048;
@@ -45,14 +45,14 @@ pub(crate) enum SolutionError {
 
 impl ProofOfWork {
     /// Creates a challenge. Each `difficulty` step doubles the work.
-    pub(crate) fn challenge(&self, scope: ChallengeScope<'_>, difficulty: u32) -> Challenge {
+    pub(crate) fn new_challenge(&self, scope: ChallengeScope<'_>, difficulty: u32) -> Challenge {
         let challenge = create_challenge(CreateChallengeOptions {
             algorithm: ALGORITHM.to_owned(),
-            cost: BASE_COST << difficulty,
+            cost: BASE_HASH_ITERATIONS << difficulty,
             data: Some(signed_data(scope)),
-            expires_at: Some(now_secs() + TTL_SECS),
+            expires_at: Some(now_secs() + CHALLENGE_TTL_SECS),
             hmac_signature_secret: Some(self.0.clone()),
-            key_prefix: PREFIX.to_owned(),
+            key_prefix: TARGET_HASH_PREFIX.to_owned(),
             ..CreateChallengeOptions::default()
         });
         challenge.expect("the algorithm is supported and the prefix is hexadecimal")
@@ -75,7 +75,7 @@ impl ProofOfWork {
             serde_json::from_slice(&json).map_err(|_| SolutionError::Malformed)?;
         let parameters = &challenge.parameters;
         if parameters.data.as_ref() != Some(&signed_data(scope))
-            || parameters.cost < (BASE_COST << difficulty) / 2
+            || parameters.cost < (BASE_HASH_ITERATIONS << difficulty) / 2
         {
             return Err(SolutionError::Mismatch);
         }
@@ -113,7 +113,8 @@ mod tests {
     impl Request {
         fn new(buyer: &str, product: &str, key: &'static str) -> Request {
             let headers = HeaderMap::from_iter([(IDEMPOTENCY_KEY, HeaderValue::from_static(key))]);
-            let key = IdempotencyKey::required(&headers).unwrap_or_else(|_| panic!("invalid key {key}"));
+            let key = IdempotencyKey::from_required_header(&headers)
+                .unwrap_or_else(|_| panic!("invalid key {key}"));
             Request(buyer.parse().expect("valid id"), product.parse().expect("valid id"), key)
         }
 
@@ -132,7 +133,7 @@ mod tests {
     fn solution_is_bound_to_its_scope() {
         let pow = ProofOfWork("secret".to_owned());
         let request = Request::new("b-1", "phone", "k-1");
-        let solution = solve(pow.challenge(request.scope(), 1));
+        let solution = solve(pow.new_challenge(request.scope(), 1));
         let verify = |request: &Request, difficulty| pow.verify(&solution, request.scope(), difficulty);
         assert_eq!(verify(&request, 1), Ok(()));
         assert_eq!(verify(&request, 1), Ok(()), "a solution is reusable");
@@ -159,7 +160,7 @@ mod tests {
             assert_eq!(pow.verify(malformed, scope, 0), Err(SolutionError::Malformed));
         }
         let encode_tampered = |tamper: &dyn Fn(&mut Payload)| {
-            let json = STANDARD.decode(solve(pow.challenge(scope, 0))).expect("base64");
+            let json = STANDARD.decode(solve(pow.new_challenge(scope, 0))).expect("base64");
             let mut payload: Payload = serde_json::from_slice(&json).expect("valid payload");
             tamper(&mut payload);
             STANDARD.encode(serde_json::to_vec(&payload).expect("JSON"))

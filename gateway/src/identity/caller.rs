@@ -6,30 +6,30 @@ use axum::http::{HeaderMap, HeaderName, header};
 use engine::BuyerId;
 
 use super::jwt::{JwtError, JwtVerifier};
-use super::token::{Role, Tokens, bearer_token};
-use crate::header::single;
-use crate::port::SubmitError;
-use crate::problem::{Code, Problem};
-use crate::ticket::Audience;
+use super::token::{ApiTokens, Role, bearer_token};
+use crate::backend_api::SubmitError;
+use crate::header::single_header_value;
+use crate::problem::{ErrorCode, Problem};
+use crate::stream_ticket::ResponseAudience;
 use crate::time;
 
-const BUYER_ID: HeaderName = HeaderName::from_static("buyer-id");
+const BUYER_ID_HEADER: HeaderName = HeaderName::from_static("buyer-id");
 
 #[derive(Clone, Debug)]
 pub(crate) struct Authenticator {
     buyer_auth: BuyerAuth,
-    tokens: Tokens,
+    tokens: ApiTokens,
 }
 
 /// Caller authenticated by an API token of any role.
 #[derive(Clone, Debug)]
-pub(crate) struct Operator {
+pub(crate) struct ApiTokenCaller {
     pub(crate) role: Role,
     /// Buyer on whose behalf the caller acts, if any.
     pub(crate) buyer: Option<BuyerId>,
 }
 
-impl Operator {
+impl ApiTokenCaller {
     /// Returns the principal that scopes this caller's idempotency keys.
     pub(crate) fn principal(&self) -> &str {
         self.buyer.as_deref().unwrap_or(self.role.principal())
@@ -38,11 +38,11 @@ impl Operator {
 
 /// Caller of a read endpoint.
 #[derive(Clone, Debug)]
-pub(crate) struct Reader {
+pub(crate) struct ReadPermission {
     /// Buyer to whose records the read is restricted; `None` allows all records.
     pub(crate) buyer: Option<BuyerId>,
     /// Whether reservations are rendered for their buyer or for a third party.
-    pub(crate) audience: Audience,
+    pub(crate) audience: ResponseAudience,
 }
 
 /// Credentials of a request: a role, a buyer, both or neither.
@@ -52,7 +52,7 @@ struct Caller {
 }
 
 impl Authenticator {
-    pub(crate) fn new(buyer_auth: BuyerAuth, tokens: Tokens) -> Authenticator {
+    pub(crate) fn new(buyer_auth: BuyerAuth, tokens: ApiTokens) -> Authenticator {
         Authenticator { buyer_auth, tokens }
     }
 
@@ -60,17 +60,17 @@ impl Authenticator {
         &self.buyer_auth
     }
 
-    pub(crate) fn tokens(&self) -> &Tokens {
+    pub(crate) fn tokens(&self) -> &ApiTokens {
         &self.tokens
     }
 
     /// Returns the buyer that a request is for: the caller, or the buyer named in `Buyer-Id` by a caller with
     /// a service token.
     pub(crate) fn authorize_buyer(&self, headers: &HeaderMap) -> Result<BuyerId, Problem> {
-        let caller = self.caller(headers)?;
+        let caller = self.authenticate_rejecting_erased(headers)?;
         match (caller.role, caller.buyer) {
-            (None, None) => Err(self.missing_credentials()),
-            (Some(role), _) if !self.can_act_as_buyer(role) => Err(forbidden(Role::Service)),
+            (None, None) => Err(self.missing_credentials_problem()),
+            (Some(role), _) if !self.can_act_as_buyer(role) => Err(role_required_problem(Role::Service)),
             (Some(_), None) => Err(Problem::invalid_field("Buyer-Id", BuyerId::EXPECTED)),
             (_, Some(buyer)) => Ok(buyer),
         }
@@ -80,89 +80,94 @@ impl Authenticator {
     /// any.
     pub(crate) fn authorize_batch(&self, headers: &HeaderMap) -> Result<Option<Role>, Problem> {
         match self.buyer_auth {
-            BuyerAuth::Open => Ok(self.caller(headers)?.role),
+            BuyerAuth::Open => Ok(self.authenticate_rejecting_erased(headers)?.role),
             BuyerAuth::Service | BuyerAuth::Jwt(_) => {
-                Ok(Some(self.authorize_operator(headers, Role::Service)?.role))
+                Ok(Some(self.authorize_role(headers, Role::Service)?.role))
             }
         }
     }
 
     /// Authorizes a read. A buyer sees only their own records; a token without `Buyer-Id` sees all records.
-    pub(crate) fn authorize_reader(&self, headers: &HeaderMap) -> Result<Reader, Problem> {
-        let Caller { role, buyer } = self.credentials(headers)?;
+    pub(crate) fn authorize_reader(&self, headers: &HeaderMap) -> Result<ReadPermission, Problem> {
+        let Caller { role, buyer } = self.authenticate(headers)?;
         if buyer.as_ref().is_some_and(BuyerId::is_erased) {
             // Operators may filter by the placeholder id for erased buyers. A service token may not, because
             // it relays ids from the shop's users, and a user with this id would see every erased buyer's
             // records.
             let is_operator = matches!(role, Some(Role::Viewer | Role::Admin));
             return is_operator
-                .then_some(Reader { buyer, audience: Audience::Observer })
-                .ok_or_else(erased_buyer);
+                .then_some(ReadPermission { buyer, audience: ResponseAudience::Observer })
+                .ok_or_else(erased_buyer_problem);
         }
         let acts_as_buyer = buyer.is_some() && role.is_none_or(|role| self.can_act_as_buyer(role));
         match (role, acts_as_buyer) {
-            (_, true) => Ok(Reader { buyer, audience: Audience::Buyer }),
-            (Some(_), false) => Ok(Reader { buyer, audience: Audience::Observer }),
-            (None, false) => Err(self.missing_credentials()),
+            (_, true) => Ok(ReadPermission { buyer, audience: ResponseAudience::Buyer }),
+            (Some(_), false) => Ok(ReadPermission { buyer, audience: ResponseAudience::Observer }),
+            (None, false) => Err(self.missing_credentials_problem()),
         }
     }
 
     /// Authorizes cancelling a reservation. Returns the buyer that must own it, or `None` if the caller is a
     /// service that may cancel any reservation.
-    pub(crate) fn authorize_cancel(&self, headers: &HeaderMap) -> Result<Option<BuyerId>, Problem> {
-        let Caller { role, buyer } = self.caller(headers)?;
+    pub(crate) fn authorize_buyer_or_service(&self, headers: &HeaderMap) -> Result<Option<BuyerId>, Problem> {
+        let Caller { role, buyer } = self.authenticate_rejecting_erased(headers)?;
         match (role, buyer) {
-            (None, None) => Err(self.missing_credentials()),
-            (Some(Role::Viewer), None) => Err(forbidden(Role::Service)),
-            (Some(role), Some(_)) if !self.can_act_as_buyer(role) => Err(forbidden(Role::Service)),
+            (None, None) => Err(self.missing_credentials_problem()),
+            (Some(Role::Viewer), None) => Err(role_required_problem(Role::Service)),
+            (Some(role), Some(_)) if !self.can_act_as_buyer(role) => {
+                Err(role_required_problem(Role::Service))
+            }
             (_, buyer) => Ok(buyer),
         }
     }
 
     /// Authorizes reading products and stock. Requires credentials, except with [`BuyerAuth::Open`].
     pub(crate) fn authorize_catalog_read(&self, headers: &HeaderMap) -> Result<(), Problem> {
-        match (&self.buyer_auth, self.credentials(headers)?) {
+        match (&self.buyer_auth, self.authenticate(headers)?) {
             (BuyerAuth::Service | BuyerAuth::Jwt(_), Caller { role: None, buyer: None }) => {
-                Err(self.missing_credentials())
+                Err(self.missing_credentials_problem())
             }
             _ => Ok(()),
         }
     }
 
     /// Authorizes a caller whose role is at least `required`.
-    pub(crate) fn authorize_operator(
+    pub(crate) fn authorize_role(
         &self,
         headers: &HeaderMap,
         required: Role,
-    ) -> Result<Operator, Problem> {
+    ) -> Result<ApiTokenCaller, Problem> {
         // A viewer only reads, so its `Buyer-Id` is at most a filter.
-        let Caller { role, buyer } =
-            if required == Role::Viewer { self.credentials(headers) } else { self.caller(headers) }?;
+        let Caller { role, buyer } = if required == Role::Viewer {
+            self.authenticate(headers)
+        } else {
+            self.authenticate_rejecting_erased(headers)
+        }?;
         match (role, &self.buyer_auth) {
-            (Some(role), _) if role >= required => Ok(Operator { role, buyer }),
-            (Some(_), _) => Err(forbidden(required)),
-            (None, BuyerAuth::Jwt(_)) if buyer.is_some() => Err(forbidden(required)),
-            (None, _) => Err(unauthenticated("a token is required")),
+            (Some(role), _) if role >= required => Ok(ApiTokenCaller { role, buyer }),
+            (Some(_), _) => Err(role_required_problem(required)),
+            (None, BuyerAuth::Jwt(_)) if buyer.is_some() => Err(role_required_problem(required)),
+            (None, _) => Err(unauthenticated_problem("a token is required")),
         }
     }
 
     /// Requires any API token of this cluster. Ignores JWTs: this guards endpoints without rate limits, where
     /// even rejecting a JWT would cost a signature check.
-    pub(crate) fn authorize_viewer(&self, headers: &HeaderMap) -> Result<(), Problem> {
+    pub(crate) fn require_api_token(&self, headers: &HeaderMap) -> Result<(), Problem> {
         let role = self.tokens.role_from_headers(headers);
-        role.map(|_| ()).ok_or_else(|| unauthenticated("a token with the viewer role is required"))
+        role.map(|_| ()).ok_or_else(|| unauthenticated_problem("a token with the viewer role is required"))
     }
 
     /// Returns whether authenticating the request could cost a signature check.
     pub(crate) fn needs_signature_check(&self, headers: &HeaderMap) -> bool {
         let BuyerAuth::Jwt(jwt) = &self.buyer_auth else { return false };
-        presented_token(headers).is_some_and(|token| !jwt.is_cached(token))
+        unverified_bearer_token(headers).is_some_and(|token| !jwt.is_cached(token))
     }
 
     /// Returns whether the request has a JWT whose signature is known to be valid. The JWT may have expired.
     pub(crate) fn has_verified_jwt(&self, headers: &HeaderMap) -> bool {
         let BuyerAuth::Jwt(jwt) = &self.buyer_auth else { return false };
-        presented_token(headers).is_some_and(|token| jwt.is_cached(token))
+        unverified_bearer_token(headers).is_some_and(|token| jwt.is_cached(token))
     }
 
     /// Returns whether `role` may act on behalf of a buyer. With [`BuyerAuth::Open`], every role may.
@@ -172,35 +177,41 @@ impl Authenticator {
 
     /// Authenticates the caller. Refuses the placeholder id for erased buyers, because that id owns the
     /// records of all erased buyers.
-    fn caller(&self, headers: &HeaderMap) -> Result<Caller, Problem> {
-        let caller = self.credentials(headers)?;
-        if caller.buyer.as_ref().is_some_and(BuyerId::is_erased) { Err(erased_buyer()) } else { Ok(caller) }
+    fn authenticate_rejecting_erased(&self, headers: &HeaderMap) -> Result<Caller, Problem> {
+        let caller = self.authenticate(headers)?;
+        if caller.buyer.as_ref().is_some_and(BuyerId::is_erased) {
+            Err(erased_buyer_problem())
+        } else {
+            Ok(caller)
+        }
     }
 
-    fn credentials(&self, headers: &HeaderMap) -> Result<Caller, Problem> {
+    fn authenticate(&self, headers: &HeaderMap) -> Result<Caller, Problem> {
         // Parse `Buyer-Id` first: a malformed header takes precedence over bad credentials.
-        let claimed_buyer = buyer_id(headers)?;
-        let Some(value) = single(headers, &header::AUTHORIZATION, "Bearer and one token")? else {
-            if let Some(session) = self.tokens.sessions().verify(headers) {
+        let claimed_buyer = parse_buyer_id_header(headers)?;
+        let Some(value) = single_header_value(headers, &header::AUTHORIZATION, "Bearer and one token")?
+        else {
+            if let Some(session) = self.tokens.session_signer().verify(headers) {
                 return Ok(Caller { role: Some(session.role), buyer: claimed_buyer });
             }
             // Only `BuyerAuth::Open` trusts a `Buyer-Id` without a token.
             let buyer = claimed_buyer.filter(|_| matches!(self.buyer_auth, BuyerAuth::Open));
             return Ok(Caller { role: None, buyer });
         };
-        let token = bearer_token(value.as_bytes())
-            .ok_or_else(|| unauthenticated("the Authorization header must be Bearer followed by a token"))?;
+        let token = bearer_token(value.as_bytes()).ok_or_else(|| {
+            unauthenticated_problem("the Authorization header must be Bearer followed by a token")
+        })?;
         match (self.tokens.role_of(token), &self.buyer_auth) {
             (role @ Some(_), _) => Ok(Caller { role, buyer: claimed_buyer }),
             (None, BuyerAuth::Jwt(jwt)) => authenticate_jwt(jwt, token, claimed_buyer),
-            (None, _) => Err(unauthenticated("unknown token")),
+            (None, _) => Err(unauthenticated_problem("unknown token")),
         }
     }
 
     /// Returns the error response for a request without credentials. It names the credentials that this
     /// cluster accepts.
-    fn missing_credentials(&self) -> Problem {
-        unauthenticated(match self.buyer_auth {
+    fn missing_credentials_problem(&self) -> Problem {
+        unauthenticated_problem(match self.buyer_auth {
             BuyerAuth::Open => "a Buyer-Id header or a token is required",
             BuyerAuth::Service => "a service token is required, with a Buyer-Id header to act for a buyer",
             BuyerAuth::Jwt(_) => {
@@ -218,46 +229,51 @@ fn authenticate_jwt(
 ) -> Result<Caller, Problem> {
     let buyer = jwt.verify(token, time::now()).map_err(|error| match error {
         JwtError::KeysUnavailable => {
-            Problem::from(SubmitError::Unavailable).detail(JwtError::KEYS_UNAVAILABLE)
+            Problem::from(SubmitError::Unavailable).with_detail(JwtError::KEYS_UNAVAILABLE_MESSAGE)
         }
-        error => unauthenticated(error.to_string()),
+        error => unauthenticated_problem(error.to_string()),
     })?;
     if claimed_buyer.is_some_and(|claimed_buyer| claimed_buyer != buyer) {
         let detail =
             "Buyer-Id does not match the JWT's `sub`; acting for another buyer requires a service token";
-        return Err(Problem::new(Code::Forbidden, detail));
+        return Err(Problem::new(ErrorCode::Forbidden, detail));
     }
     Ok(Caller { role: None, buyer: Some(buyer) })
 }
 
 /// Returns the request's bearer token, unverified.
-pub(crate) fn presented_token(headers: &HeaderMap) -> Option<&[u8]> {
+pub(crate) fn unverified_bearer_token(headers: &HeaderMap) -> Option<&[u8]> {
     bearer_token(headers.get(header::AUTHORIZATION)?.as_bytes())
 }
 
-fn buyer_id(headers: &HeaderMap) -> Result<Option<BuyerId>, Problem> {
-    let Some(value) = single(headers, &BUYER_ID, BuyerId::EXPECTED)? else { return Ok(None) };
+fn parse_buyer_id_header(headers: &HeaderMap) -> Result<Option<BuyerId>, Problem> {
+    let Some(value) = single_header_value(headers, &BUYER_ID_HEADER, BuyerId::EXPECTED)? else {
+        return Ok(None);
+    };
     let buyer = value.to_str().ok().and_then(|buyer| BuyerId::new(buyer).ok());
     buyer.map(Some).ok_or_else(|| Problem::invalid_field("Buyer-Id", BuyerId::EXPECTED))
 }
 
 /// Validates the `buyer_id` of one request in a batch. It is trimmed as HTTP trims a header value.
-pub(crate) fn named_buyer(text: Option<&str>) -> Result<BuyerId, Problem> {
+pub(crate) fn parse_buyer_id_field(text: Option<&str>) -> Result<BuyerId, Problem> {
     let buyer = text.and_then(|buyer| BuyerId::new(buyer.trim_matches([' ', '\t'])).ok());
     let buyer = buyer.ok_or_else(|| Problem::invalid_field("buyer_id", BuyerId::EXPECTED))?;
-    if buyer.is_erased() { Err(erased_buyer()) } else { Ok(buyer) }
+    if buyer.is_erased() { Err(erased_buyer_problem()) } else { Ok(buyer) }
 }
 
-fn unauthenticated(detail: impl Into<Cow<'static, str>>) -> Problem {
-    Problem::new(Code::Unauthenticated, detail)
+fn unauthenticated_problem(detail: impl Into<Cow<'static, str>>) -> Problem {
+    Problem::new(ErrorCode::Unauthenticated, detail)
 }
 
-fn erased_buyer() -> Problem {
-    Problem::new(Code::Forbidden, "the buyer id `[erased]` is reserved for erased buyers; use another id")
+fn erased_buyer_problem() -> Problem {
+    Problem::new(
+        ErrorCode::Forbidden,
+        "the buyer id `[erased]` is reserved for erased buyers; use another id",
+    )
 }
 
-fn forbidden(required: Role) -> Problem {
-    Problem::new(Code::Forbidden, format!("a token with the {} role is required", required.as_str()))
+fn role_required_problem(required: Role) -> Problem {
+    Problem::new(ErrorCode::Forbidden, format!("a token with the {} role is required", required.as_str()))
 }
 
 #[derive(Clone, Debug)]

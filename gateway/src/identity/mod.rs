@@ -6,6 +6,8 @@ pub mod jwt;
 mod session;
 mod token;
 
-pub(crate) use caller::{Authenticator, Operator, Reader, named_buyer, presented_token};
+pub(crate) use caller::{
+    ApiTokenCaller, Authenticator, ReadPermission, parse_buyer_id_field, unverified_bearer_token,
+};
 pub(crate) use session::{Session, SetCookie, is_same_origin_script};
-pub use token::{Role, TokenError, Tokens};
+pub use token::{ApiTokens, Role, TokenError};

@@ -15,14 +15,14 @@ use crate::time;
 /// A header that must be `1` on every request that uses a session. Only a same-origin script can send it,
 /// because the CORS policy never allows this header.
 const SESSION_HEADER: HeaderName = HeaderName::from_static("flashsale-session");
-const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
+const FETCH_SITE_HEADER: HeaderName = HeaderName::from_static("sec-fetch-site");
 const COOKIE_PREFIX: &str = "flashsale_session_";
 const LIFETIME_SECS: u64 = 12 * 60 * 60;
 
 /// Issues and verifies the session cookies of a cluster's tokens.
 #[derive(Clone, Default)]
-pub(crate) struct Sessions {
-    cluster: String,
+pub(crate) struct SessionSigner {
+    cluster_name: String,
     keys: Vec<(Role, hmac::Key)>,
 }
 
@@ -47,30 +47,30 @@ impl SetCookie {
     }
 }
 
-impl Sessions {
-    pub(super) fn add(&mut self, role: Role, token: &str) {
-        self.keys.push((role, key_of(token)));
+impl SessionSigner {
+    pub(super) fn add_token(&mut self, role: Role, token: &str) {
+        self.keys.push((role, hmac_key_for_token(token)));
     }
 
-    pub(super) fn set_cluster(&mut self, name: &str) {
-        name.clone_into(&mut self.cluster);
+    pub(super) fn set_cluster_name(&mut self, name: &str) {
+        name.clone_into(&mut self.cluster_name);
     }
 
     /// Starts a session for `token`. The caller must have verified that the token has `role`. The returned
     /// cookies replace any session that the request has.
     pub(super) fn start(&self, role: Role, token: &str, headers: &HeaderMap) -> (Session, Vec<SetCookie>) {
-        let (key, expires_at) = (key_of(token), LogTime(time::now().0 + LIFETIME_SECS * 1_000));
+        let (key, expires_at) = (hmac_key_for_token(token), LogTime(time::now().0 + LIFETIME_SECS * 1_000));
         let (name, value) = (self.cookie_name(&key), self.cookie_value(&key, expires_at));
-        let mut cookies = self.end(headers);
+        let mut cookies = self.deletion_cookies(headers);
         cookies.retain(|cookie| cookie.name != name);
         cookies.push(SetCookie { name, value, max_age_secs: LIFETIME_SECS });
         (Session { role, expires_at }, cookies)
     }
 
     /// Returns the changes that delete the request's cookies for this cluster.
-    pub(crate) fn end(&self, headers: &HeaderMap) -> Vec<SetCookie> {
+    pub(crate) fn deletion_cookies(&self, headers: &HeaderMap) -> Vec<SetCookie> {
         let names = self.keys.iter().map(|(_, key)| self.cookie_name(key));
-        let present = names.filter(|name| cookie(headers, name).is_some());
+        let present = names.filter(|name| find_cookie(headers, name).is_some());
         present.map(|name| SetCookie { name, value: String::new(), max_age_secs: 0 }).collect()
     }
 
@@ -83,7 +83,7 @@ impl Sessions {
             return None;
         }
         self.keys.iter().find_map(|(role, key)| {
-            let value = cookie(headers, &self.cookie_name(key))?;
+            let value = find_cookie(headers, &self.cookie_name(key))?;
             let expires_at = LogTime(value.split_once('.')?.0.parse().ok()?);
             let is_authentic = self.cookie_value(key, expires_at).as_bytes().ct_eq(value.as_bytes());
             (bool::from(is_authentic) && time::now() < expires_at)
@@ -104,7 +104,7 @@ impl Sessions {
     }
 
     fn sign(&self, key: &hmac::Key, subject: &str) -> String {
-        hex::encode(hmac::sign(key, format!("flashsale session {subject} {}", self.cluster).as_bytes()))
+        hex::encode(hmac::sign(key, format!("flashsale session {subject} {}", self.cluster_name).as_bytes()))
     }
 }
 
@@ -112,17 +112,17 @@ impl Sessions {
 /// request. This is the defense against cross-site request forgery.
 pub(crate) fn is_same_origin_script(headers: &HeaderMap) -> bool {
     headers.get(SESSION_HEADER).is_some_and(|value| value == "1")
-        && headers.get(FETCH_SITE).is_none_or(|site| site == "same-origin")
+        && headers.get(FETCH_SITE_HEADER).is_none_or(|site| site == "same-origin")
 }
 
-fn key_of(token: &str) -> hmac::Key {
+fn hmac_key_for_token(token: &str) -> hmac::Key {
     hmac::Key::new(hmac::HMAC_SHA256, token.as_bytes())
 }
 
 /// Returns the value of the cookie `name`. It searches all `Cookie` headers, because HTTP/2 clients send
 /// several. It splits them as bytes, because another application on the host may have set a cookie that is
 /// not ASCII.
-fn cookie<'h>(headers: &'h HeaderMap, name: &str) -> Option<&'h str> {
+fn find_cookie<'h>(headers: &'h HeaderMap, name: &str) -> Option<&'h str> {
     let lines = headers.get_all(header::COOKIE).iter();
     let mut pairs = lines.flat_map(|line| line.as_bytes().split(|&byte| byte == b';'));
     pairs.find_map(|pair| str::from_utf8(pair).ok()?.trim().strip_prefix(name)?.strip_prefix('='))

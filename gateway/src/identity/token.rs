@@ -7,7 +7,7 @@ use axum::http::header::AUTHORIZATION;
 use siphasher::sip128::SipHasher24;
 use subtle::ConstantTimeEq;
 
-use super::session::{Session, Sessions, SetCookie};
+use super::session::{Session, SessionSigner, SetCookie};
 
 const TOKEN_BYTES_MAX: usize = 256;
 
@@ -45,10 +45,10 @@ impl Role {
 
 /// Configured API tokens and their roles. A role can have several tokens, to allow rotation.
 #[derive(Clone)]
-pub struct Tokens {
+pub struct ApiTokens {
     entries: Vec<(Role, [u8; 16])>,
     hash_key: [u8; 16],
-    sessions: Sessions,
+    session_signer: SessionSigner,
 }
 
 /// Reason for rejecting a configured token. Never contains the token.
@@ -61,7 +61,7 @@ pub enum TokenError {
     Duplicate,
 }
 
-impl Tokens {
+impl ApiTokens {
     /// Adds a token.
     ///
     /// # Errors
@@ -75,18 +75,18 @@ impl Tokens {
             return Err(TokenError::Duplicate);
         }
         self.entries.push((role, self.hash(token.as_bytes())));
-        self.sessions.add(role, token);
+        self.session_signer.add_token(role, token);
         Ok(())
     }
 
     /// Limits session cookies to the cluster `name`, in case another cluster has the same tokens.
-    pub(crate) fn for_cluster(mut self, name: &str) -> Tokens {
-        self.sessions.set_cluster(name);
+    pub(crate) fn for_cluster(mut self, name: &str) -> ApiTokens {
+        self.session_signer.set_cluster_name(name);
         self
     }
 
-    pub(crate) fn sessions(&self) -> &Sessions {
-        &self.sessions
+    pub(crate) fn session_signer(&self) -> &SessionSigner {
+        &self.session_signer
     }
 
     /// Starts a session, if `token` is known.
@@ -95,14 +95,14 @@ impl Tokens {
         token: &str,
         headers: &HeaderMap,
     ) -> Option<(Session, Vec<SetCookie>)> {
-        Some(self.sessions.start(self.role_of(token.as_bytes())?, token, headers))
+        Some(self.session_signer.start(self.role_of(token.as_bytes())?, token, headers))
     }
 
     /// Returns the role of the request's bearer token or session, if it has a valid one.
     pub(crate) fn role_from_headers(&self, headers: &HeaderMap) -> Option<Role> {
         match headers.get(AUTHORIZATION) {
             Some(value) => self.role_of(bearer_token(value.as_bytes())?),
-            None => self.sessions.verify(headers).map(|session| session.role),
+            None => self.session_signer.verify(headers).map(|session| session.role),
         }
     }
 
@@ -130,14 +130,14 @@ impl Tokens {
     }
 }
 
-impl Default for Tokens {
-    fn default() -> Tokens {
-        Tokens { entries: Vec::new(), hash_key: rand::random(), sessions: Sessions::default() }
+impl Default for ApiTokens {
+    fn default() -> ApiTokens {
+        ApiTokens { entries: Vec::new(), hash_key: rand::random(), session_signer: SessionSigner::default() }
     }
 }
 
 /// Shows only the roles.
-impl fmt::Debug for Tokens {
+impl fmt::Debug for ApiTokens {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_list().entries(self.entries.iter().map(|(role, _)| role)).finish()
     }
@@ -152,8 +152,8 @@ pub(super) fn bearer_token(authorization: &[u8]) -> Option<&[u8]> {
 mod tests {
     use super::*;
 
-    fn tokens() -> Tokens {
-        let mut tokens = Tokens::default();
+    fn sample_tokens() -> ApiTokens {
+        let mut tokens = ApiTokens::default();
         for (role, token) in [(Role::Viewer, "see"), (Role::Admin, "rule"), (Role::Admin, "rule-2")] {
             assert_eq!(tokens.add(role, token), Ok(()));
         }
@@ -162,7 +162,7 @@ mod tests {
 
     #[test]
     fn token_maps_to_its_role() {
-        let tokens = tokens();
+        let tokens = sample_tokens();
         assert_eq!(tokens.role_of(b"see"), Some(Role::Viewer));
         assert_eq!(tokens.role_of(b"rule"), Some(Role::Admin));
         assert_eq!(tokens.role_of(b"rule-2"), Some(Role::Admin));
@@ -174,7 +174,7 @@ mod tests {
 
     #[test]
     fn malformed_or_duplicate_token_is_rejected() {
-        let mut tokens = tokens();
+        let mut tokens = sample_tokens();
         for malformed in ["", "a b", "ä", &"a".repeat(257)] {
             assert_eq!(tokens.add(Role::Admin, malformed), Err(TokenError::Malformed));
         }
@@ -184,6 +184,6 @@ mod tests {
 
     #[test]
     fn tokens_are_not_in_debug_output() {
-        assert!(!format!("{:?}", tokens()).contains("rule"));
+        assert!(!format!("{:?}", sample_tokens()).contains("rule"));
     }
 }

@@ -18,8 +18,8 @@ pub(crate) struct AdaptiveBackoff {
     /// Target number of served requests per rejection.
     served_per_rejection: usize,
     delay_secs: AtomicUsize,
-    served: AtomicUsize,
-    rejected: AtomicUsize,
+    served_count: AtomicUsize,
+    rejected_count: AtomicUsize,
     timer: PeriodicTimer,
 }
 
@@ -41,14 +41,14 @@ impl AdaptiveBackoff {
         AdaptiveBackoff {
             served_per_rejection,
             delay_secs: AtomicUsize::new(1),
-            served: AtomicUsize::new(0),
-            rejected: AtomicUsize::new(0),
+            served_count: AtomicUsize::new(0),
+            rejected_count: AtomicUsize::new(0),
             timer: PeriodicTimer::new(),
         }
     }
 
     pub(crate) fn record_served(&self) {
-        self.served.fetch_add(1, Relaxed);
+        self.served_count.fetch_add(1, Relaxed);
     }
 
     /// Records a rejection and returns the `Retry-After` delay in seconds.
@@ -57,7 +57,7 @@ impl AdaptiveBackoff {
     }
 
     fn record_rejection_at(&self, now: Duration) -> u64 {
-        let rejection_index = self.rejected.fetch_add(1, Relaxed);
+        let rejection_index = self.rejected_count.fetch_add(1, Relaxed);
         if let Some(overdue) = self.timer.try_fire(now, ADJUST_INTERVAL) {
             self.adjust(overdue > ADJUST_INTERVAL);
         }
@@ -67,7 +67,7 @@ impl AdaptiveBackoff {
     }
 
     fn adjust(&self, was_idle: bool) {
-        let (served, rejected) = (self.served.swap(0, Relaxed), self.rejected.swap(0, Relaxed));
+        let (served, rejected) = (self.served_count.swap(0, Relaxed), self.rejected_count.swap(0, Relaxed));
         let secs = self.delay_secs.load(Relaxed);
         let next_secs = match rejected {
             _ if was_idle => 1,
@@ -120,18 +120,23 @@ mod tests {
     const SERVE_TO_REJECT_COST_RATIO: usize = 3;
 
     #[derive(Debug)]
-    struct Stats {
+    struct SimulationStats {
         served: usize,
         rejected: usize,
     }
 
     /// Simulates `secs` seconds in which `buyers` arrive during the first second and honor `Retry-After`.
     /// With `is_closed_loop`, a served buyer immediately sends another request.
-    fn simulate(backoff: &AdaptiveBackoff, buyers: usize, is_closed_loop: bool, secs: usize) -> Stats {
+    fn simulate(
+        backoff: &AdaptiveBackoff,
+        buyers: usize,
+        is_closed_loop: bool,
+        secs: usize,
+    ) -> SimulationStats {
         let mut arrivals = vec![0; (secs + 3 * DELAY_SECS_MAX) * 1_000];
         (0..buyers).for_each(|buyer| arrivals[buyer * 1_000 / buyers] += 1);
         let (mut stats, mut in_flight, mut rejection_backlog) =
-            (Stats { served: 0, rejected: 0 }, 0, 0_usize);
+            (SimulationStats { served: 0, rejected: 0 }, 0, 0_usize);
         for millis in 0..secs * 1_000 {
             let admitted = arrivals[millis].min(IN_FLIGHT_MAX - in_flight);
             in_flight += admitted;

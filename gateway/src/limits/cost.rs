@@ -11,15 +11,15 @@ use axum::http::{HeaderMap, HeaderValue};
 use prometheus_client::registry::Registry;
 use rustix::time::{ClockId, clock_gettime};
 
-use super::{Limiter, Limits};
-use crate::identity::{Role, Tokens};
+use super::{Limiter, LimiterConfig};
+use crate::identity::{ApiTokens, Role};
 use crate::metrics::Metrics;
 
 const MILLION: u32 = 1_000_000;
 
-fn limiter() -> Limiter {
-    let limits = Limits { per_ip: "10/s burst 20".parse().ok(), ..Limits::default() };
-    let mut tokens = Tokens::default();
+fn new_limiter() -> Limiter {
+    let limits = LimiterConfig { per_ip: "10/s burst 20".parse().ok(), ..LimiterConfig::default() };
+    let mut tokens = ApiTokens::default();
     for (role, token) in
         [(Role::Viewer, "viewer-token-1"), (Role::Service, "service-token-1"), (Role::Admin, "admin-token-1")]
     {
@@ -31,14 +31,14 @@ fn limiter() -> Limiter {
 fn admit(limiter: &Limiter, client: u32, headers: &HeaderMap) {
     let client = IpAddr::V4(Ipv4Addr::from_bits(client));
     // Admitting and rejecting cost about the same.
-    drop(black_box(limiter.admit(Some(client), headers)));
+    drop(black_box(limiter.admit_request(Some(client), headers)));
 }
 
 #[test]
 fn million_clients_fit_in_17_mib() {
     let headers = HeaderMap::new();
     let allocations = measure(|| {
-        let limiter = limiter();
+        let limiter = new_limiter();
         (0..MILLION).for_each(|client| admit(&limiter, client, &headers));
     });
     assert!(allocations.bytes_max < 17 << 20, "{allocations:?}");
@@ -56,7 +56,7 @@ fn print_check_timings() {
         ("1,000,000 clients", MILLION, &no_token),
         ("a shop's token", 1, &with_token),
     ] {
-        let limiter = limiter();
+        let limiter = new_limiter();
         let longest = (0..clients).map(|client| cpu_time_of(|| admit(&limiter, client, headers))).max();
         let single_thread = nanos_per_check(&limiter, clients, headers);
         let two_threads: Vec<f64> = std::thread::scope(|scope| {

@@ -28,14 +28,14 @@ impl ForwardedHeader {
         // Repeated header lines form one list (RFC 9110, section 5.3).
         let lines = headers.get_all(name).iter().rev();
         lines.flat_map(move |line| {
-            rsplit_unquoted(line.as_bytes(), b',').map(move |element| self.address(element))
+            rsplit_unquoted(line.as_bytes(), b',').map(move |element| self.parse_element(element))
         })
     }
 
-    fn address(self, element: &[u8]) -> Option<IpAddr> {
+    fn parse_element(self, element: &[u8]) -> Option<IpAddr> {
         let node = match self {
             ForwardedHeader::XForwardedFor => element,
-            ForwardedHeader::Forwarded => for_parameter(element)?,
+            ForwardedHeader::Forwarded => find_for_parameter(element)?,
         };
         parse_address(str::from_utf8(node).ok()?)
     }
@@ -46,14 +46,14 @@ fn rsplit_unquoted(text: &[u8], separator: u8) -> impl Iterator<Item = &[u8]> {
     let mut rest = Some(text);
     std::iter::from_fn(move || {
         let text = rest?;
-        let index = last_outside_quotes(text, separator);
+        let index = rfind_unquoted(text, separator);
         rest = index.map(|index| &text[..index]);
         Some(text[index.map_or(0, |index| index + 1)..].trim_ascii())
     })
 }
 
 /// Returns the index of the last `separator` outside a quoted string, scanning from the right.
-fn last_outside_quotes(text: &[u8], separator: u8) -> Option<usize> {
+fn rfind_unquoted(text: &[u8], separator: u8) -> Option<usize> {
     let mut is_quoted = false;
     for (index, &byte) in text.iter().enumerate().rev() {
         match byte {
@@ -71,7 +71,7 @@ fn is_escaped(text: &[u8], index: usize) -> bool {
 }
 
 /// Returns the unquoted value of an element's `for` parameter.
-fn for_parameter(element: &[u8]) -> Option<&[u8]> {
+fn find_for_parameter(element: &[u8]) -> Option<&[u8]> {
     let node = rsplit_unquoted(element, b';').find_map(|parameter| {
         let (name, node) = parameter.split_at_checked(4)?;
         name.eq_ignore_ascii_case(b"for=").then_some(node)
@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     /// Returns the forwarded addresses, with an empty string for a hidden or malformed entry.
-    fn read(header: ForwardedHeader, lines: &[&str]) -> Vec<String> {
+    fn forwarded_addresses(header: ForwardedHeader, lines: &[&str]) -> Vec<String> {
         let name = if header == ForwardedHeader::Forwarded { "forwarded" } else { "x-forwarded-for" };
         let mut headers = HeaderMap::new();
         for line in lines {
@@ -104,7 +104,7 @@ mod tests {
 
     #[test]
     fn lists_are_read_from_the_right() {
-        let x_forwarded_for = |lines: &[&str]| read(ForwardedHeader::XForwardedFor, lines);
+        let x_forwarded_for = |lines: &[&str]| forwarded_addresses(ForwardedHeader::XForwardedFor, lines);
         assert_eq!(x_forwarded_for(&["1.1.1.1, 2.2.2.2,3.3.3.3"]), ["3.3.3.3", "2.2.2.2", "1.1.1.1"]);
         assert_eq!(
             x_forwarded_for(&["1.1.1.1", "2001:db8::1, [2001:db8::2]:80"]),
@@ -117,7 +117,7 @@ mod tests {
 
     #[test]
     fn forwarded_elements_are_parsed() {
-        let forwarded = |line| read(ForwardedHeader::Forwarded, &[line]);
+        let forwarded = |line| forwarded_addresses(ForwardedHeader::Forwarded, &[line]);
         assert_eq!(
             forwarded("for=192.0.2.43;proto=https, For=\"[2001:db8:cafe::17]:4711\";by=203.0.113.43"),
             ["2001:db8:cafe::17", "192.0.2.43"]

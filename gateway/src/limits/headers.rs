@@ -9,7 +9,7 @@ const RATELIMIT: HeaderName = HeaderName::from_static("ratelimit");
 
 /// Maximum number of steps between an empty and a full quota. Each step has a precomputed `RateLimit` header.
 /// If the burst exceeds this number, the remaining quota is rounded down to the nearest step.
-const STEPS_MAX: u32 = 256;
+const QUOTA_STEPS_MAX: u32 = 256;
 
 /// A rate limit as advertised to clients.
 #[derive(Debug)]
@@ -25,9 +25,9 @@ pub(crate) struct RateLimitPolicy {
 impl RateLimitPolicy {
     pub(super) fn new(name: &'static str, rate: Rate) -> RateLimitPolicy {
         let burst = rate.burst();
-        let steps = burst.min(STEPS_MAX);
-        let token_refill_secs = ceil_secs(rate.period());
-        let burst_refill_secs = ceil_secs(rate.period() * burst);
+        let steps = burst.min(QUOTA_STEPS_MAX);
+        let token_refill_secs = ceil_secs(rate.token_refill_period());
+        let burst_refill_secs = ceil_secs(rate.token_refill_period() * burst);
         let values = (0..=steps).map(|step| {
             let remaining = u64::from(step) * u64::from(burst) / u64::from(steps);
             header_value(&format!("\"{name}\";a={remaining};w={token_refill_secs}"))
@@ -71,7 +71,7 @@ pub(super) fn ceil_secs(time: std::time::Duration) -> u64 {
 mod tests {
     use super::*;
 
-    fn render(rate: &str, append: impl Fn(&RateLimitPolicy, &mut HeaderMap)) -> [String; 2] {
+    fn render_headers(rate: &str, append: impl Fn(&RateLimitPolicy, &mut HeaderMap)) -> [String; 2] {
         let (policy, mut headers) =
             (RateLimitPolicy::new("ip", rate.parse().expect("a rate")), HeaderMap::new());
         append(&policy, &mut headers);
@@ -80,8 +80,9 @@ mod tests {
 
     #[test]
     fn quota_is_burst_and_window_is_refill_time() {
-        let with_remaining =
-            |rate, remaining| render(rate, |policy, headers| policy.append_remaining(headers, remaining));
+        let with_remaining = |rate, remaining| {
+            render_headers(rate, |policy, headers| policy.append_remaining(headers, remaining))
+        };
         assert_eq!(with_remaining("10/s burst 20", 19), ["\"ip\";q=20;w=2", "\"ip\";a=19;w=1"]);
         assert_eq!(with_remaining("2/m burst 3", 3), ["\"ip\";q=3;w=90", "\"ip\";a=3;w=30"]);
         assert_eq!(with_remaining("10000/s", 9_999), ["\"ip\";q=10000;w=1", "\"ip\";a=9960;w=1"]);
@@ -89,7 +90,8 @@ mod tests {
 
     #[test]
     fn exhausted_quota_reports_wait() {
-        let exhausted = |rate, secs| render(rate, |policy, headers| policy.append_exhausted(headers, secs));
+        let exhausted =
+            |rate, secs| render_headers(rate, |policy, headers| policy.append_exhausted(headers, secs));
         assert_eq!(exhausted("10/s burst 20", 1)[1], "\"ip\";a=0;w=1");
         assert_eq!(exhausted("2/m burst 3", 7)[1], "\"ip\";a=0;w=7");
     }

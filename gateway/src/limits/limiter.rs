@@ -10,31 +10,31 @@ use ipnet::IpNet;
 use prometheus_client::metrics::counter::Counter;
 
 use super::backoff::AdaptiveBackoff;
-use super::buckets::{RemainingQuota, TokenBuckets};
 use super::headers::ceil_secs;
 use super::load_shedder::{LoadShedder, ShardPermit};
-use super::payments::{PaymentPriority, PaymentStep};
-use super::per_client::{ClientPermit, PerClientLimit, network};
+use super::payment_priority::{PaymentPriority, PaymentRequestKind};
+use super::per_client::{ClientPermit, PerClientLimit, client_network};
 use super::polls::PollLimits;
-use super::proxies::{TrustedProxies, any_contains};
+use super::proxies::{TrustedProxies, any_network_contains};
 use super::rate::Rate;
 use super::suspicion::SuspicionTracker;
-use crate::identity::{Role, Tokens};
+use super::token_buckets::{RemainingQuota, TokenBuckets};
+use crate::backend_api::SubmitError;
+use crate::identity::{ApiTokens, Role};
 use crate::metrics::Metrics;
-use crate::port::SubmitError;
-use crate::problem::{Code, Problem, ProblemExtension};
+use crate::problem::{ErrorCode, Problem, ProblemExtension};
 
 /// Name of the per-client connection limit in metrics and error responses.
 const CONNECTION_LIMIT_NAME: &str = "connections";
 
 /// Maximum concurrent payment provider webhooks per client address. The provider sends from about a dozen
 /// addresses, completes each request within milliseconds and retries rejected ones.
-const WEBHOOKS_PER_CLIENT: usize = 64;
+const WEBHOOKS_PER_CLIENT_MAX: usize = 64;
 
 /// Rate and connection limits. `Default` disables them; the node's defaults come from its configuration
 /// schema.
 #[derive(Clone, Debug)]
-pub struct Limits {
+pub struct LimiterConfig {
     /// Request rate per IPv4 address or IPv6 /64.
     pub per_ip: Option<Rate>,
     /// Rate of reservation requests per buyer.
@@ -44,7 +44,7 @@ pub struct Limits {
     /// Maximum open connections per client address.
     pub connections_per_ip: usize,
     /// Networks that are exempt from the per-address limits.
-    pub unlimited: Vec<IpNet>,
+    pub exempt_networks: Vec<IpNet>,
     /// Proxies trusted to report the client address.
     pub proxies: TrustedProxies,
     /// Target for the time that requests wait in a shard's queue. Above it, new reservation requests are
@@ -52,14 +52,14 @@ pub struct Limits {
     pub queue_delay_target: Duration,
 }
 
-impl Default for Limits {
-    fn default() -> Limits {
-        Limits {
+impl Default for LimiterConfig {
+    fn default() -> LimiterConfig {
+        LimiterConfig {
             per_ip: None,
             per_buyer: None,
             global: None,
             connections_per_ip: usize::MAX,
-            unlimited: Vec::new(),
+            exempt_networks: Vec::new(),
             proxies: TrustedProxies::default(),
             queue_delay_target: Duration::from_millis(500),
         }
@@ -68,8 +68,8 @@ impl Default for Limits {
 
 /// Rate limiters, concurrency limits and load shedder of a node.
 pub(crate) struct Limiter {
-    limits: Limits,
-    api_tokens: Tokens,
+    limits: LimiterConfig,
+    api_tokens: ApiTokens,
     per_ip: Option<TokenBuckets>,
     per_buyer: Option<TokenBuckets>,
     global: Option<TokenBuckets>,
@@ -82,9 +82,9 @@ pub(crate) struct Limiter {
     webhooks: PerClientLimit,
     shedder: LoadShedder,
     shed_count: Counter,
-    suspicion: Option<SuspicionTracker>,
-    pub(crate) polls: PollLimits,
-    pub(crate) payments: PaymentPriority,
+    suspicion_tracker: Option<SuspicionTracker>,
+    pub(crate) poll_limits: PollLimits,
+    pub(crate) payment_priority: PaymentPriority,
 }
 
 /// Client address used for limits, passed to handlers as a request extension.
@@ -93,7 +93,7 @@ pub(crate) struct ClientAddr(pub(crate) IpAddr);
 
 /// Result of admitting a request.
 #[derive(Debug, Default)]
-pub(crate) struct Admitted<'l> {
+pub(crate) struct AdmittedRequest<'l> {
     /// Client address, or `None` if the client is exempt from limits.
     pub(crate) client: Option<IpAddr>,
     /// Remaining per-address quota, if that limit applies.
@@ -107,14 +107,14 @@ impl Limiter {
     /// Creates the limiter. Reservation requests above `suspicious_rate` raise the caller's suspicion level,
     /// which triggers anti-bot challenges.
     pub(crate) fn new(
-        limits: Limits,
+        limits: LimiterConfig,
         suspicious_rate: Option<Rate>,
-        api_tokens: Tokens,
+        api_tokens: ApiTokens,
         shard_count: u16,
         metrics: &Metrics,
     ) -> Limiter {
         let buckets = |name, rate: Option<_>, detail| {
-            rate.map(|rate| TokenBuckets::new(name, rate, detail, metrics.refused_by(name)))
+            rate.map(|rate| TokenBuckets::new(name, rate, detail, metrics.refusal_counter(name)))
         };
         Limiter {
             per_ip: buckets("ip", limits.per_ip, "too many requests from this address"),
@@ -123,15 +123,15 @@ impl Limiter {
             global_backoff: AdaptiveBackoff::new(),
             connections: PerClientLimit::new(limits.connections_per_ip),
             unused_connections: limits.per_ip.map(SuspicionTracker::short_lived),
-            connections_refused: metrics.refused_by(CONNECTION_LIMIT_NAME),
+            connections_refused: metrics.refusal_counter(CONNECTION_LIMIT_NAME),
             // A client must not get more streams by multiplexing than by opening separate connections.
             streams: PerClientLimit::new(limits.connections_per_ip),
-            webhooks: PerClientLimit::new(WEBHOOKS_PER_CLIENT),
+            webhooks: PerClientLimit::new(WEBHOOKS_PER_CLIENT_MAX),
             shedder: LoadShedder::new(shard_count, limits.queue_delay_target),
-            shed_count: metrics.refused_by("queue"),
-            suspicion: suspicious_rate.map(SuspicionTracker::new),
-            payments: PaymentPriority::new(limits.global, api_tokens.clone()),
-            polls: PollLimits::new(&limits, shard_count, metrics),
+            shed_count: metrics.refusal_counter("queue"),
+            suspicion_tracker: suspicious_rate.map(SuspicionTracker::new),
+            payment_priority: PaymentPriority::new(limits.global, api_tokens.clone()),
+            poll_limits: PollLimits::new(&limits, shard_count, metrics),
             api_tokens,
             limits,
         }
@@ -144,10 +144,10 @@ impl Limiter {
             return Ok(ClientPermit::default());
         }
         if let Some(wait) =
-            self.unused_connections.as_ref().and_then(|tracker| tracker.wait_time(&network(peer)))
+            self.unused_connections.as_ref().and_then(|tracker| tracker.wait_time(&client_network(peer)))
         {
             let detail = "too many connections from this address sent no request";
-            return Err(self.refuse_connection(detail).retry_after(ceil_secs(wait)));
+            return Err(self.refuse_connection(detail).with_retry_after(ceil_secs(wait)));
         }
         let detail = "too many open connections from this address; the request was not processed";
         self.connections.try_acquire(peer).ok_or_else(|| self.refuse_connection(detail))
@@ -156,28 +156,32 @@ impl Limiter {
     /// Records a connection that closed without a parseable request. Such connections still cost CPU.
     pub(crate) fn record_unused_connection(&self, peer: IpAddr) {
         if let Some(tracker) = self.unused_connections.as_ref().filter(|_| !self.is_exempt_peer(peer)) {
-            tracker.record(&network(peer));
+            tracker.record(&client_network(peer));
         }
     }
 
     fn refuse_connection(&self, detail: &'static str) -> Problem {
         self.connections_refused.inc();
-        Problem::new(Code::RateLimited, detail)
+        Problem::new(ErrorCode::RateLimited, detail)
             .with_extension(ProblemExtension::NamedLimit(CONNECTION_LIMIT_NAME))
-            .retry_after(1)
+            .with_retry_after(1)
     }
 
     /// Returns whether `peer` is a trusted proxy or an unlimited address.
     fn is_exempt_peer(&self, peer: IpAddr) -> bool {
-        self.is_unlimited(peer) || self.limits.proxies.is_trusted(peer)
+        self.is_exempt_address(peer) || self.limits.proxies.is_trusted(peer)
     }
 
     /// Applies the per-address and global rate limits, before the request body is read.
-    pub(crate) fn admit(&self, peer: Option<IpAddr>, headers: &HeaderMap) -> Result<Admitted<'_>, Problem> {
+    pub(crate) fn admit_request(
+        &self,
+        peer: Option<IpAddr>,
+        headers: &HeaderMap,
+    ) -> Result<AdmittedRequest<'_>, Problem> {
         let role = self.api_tokens.role_from_headers(headers);
         let client = self.limited_client(peer, role, headers);
         let quota = self.take_rate_tokens(client, role)?;
-        Ok(Admitted { client, quota, may_request_trace: role.is_some() })
+        Ok(AdmittedRequest { client, quota, may_request_trace: role.is_some() })
     }
 
     /// Counts a request, or an attempt of a batch, against the per-address and global rate limits. Returns the
@@ -193,16 +197,16 @@ impl Limiter {
     }
 
     fn take_address_token(&self, client: Option<IpAddr>) -> Result<Option<RemainingQuota<'_>>, Problem> {
-        self.per_ip.as_ref().zip(client).map(|(buckets, client)| buckets.take(&client)).transpose()
+        self.per_ip.as_ref().zip(client).map(|(buckets, client)| buckets.take_token(&client)).transpose()
     }
 
     fn take_global_token(&self, role: Option<Role>) -> Result<(), Problem> {
         if let Some(global) = self.global.as_ref().filter(|_| role != Some(Role::Admin)) {
             // Use the jittered backoff: with only the bucket's delay, all rejected clients would retry at the
             // same moment.
-            global
-                .take(&())
-                .map_err(|problem| problem.retry_after_at_least(self.global_backoff.record_rejection()))?;
+            global.take_token(&()).map_err(|problem| {
+                problem.with_retry_after_at_least(self.global_backoff.record_rejection())
+            })?;
             self.global_backoff.record_served();
         }
         Ok(())
@@ -212,23 +216,25 @@ impl Limiter {
     /// request gets no [priority](PaymentPriority).
     pub(crate) fn admit_payment(
         &self,
-        step: PaymentStep,
+        kind: PaymentRequestKind,
         peer: Option<IpAddr>,
         headers: &HeaderMap,
-    ) -> Result<Admitted<'_>, Problem> {
+    ) -> Result<AdmittedRequest<'_>, Problem> {
         let admitted = self.admit_poll(peer, headers);
         let quota = self.take_address_token(admitted.client)?;
-        if !(self.payments.applies_to(admitted.client, headers) && self.payments.take_node_token(step)) {
+        if !(self.payment_priority.applies_to(admitted.client, headers)
+            && self.payment_priority.take_node_token(kind))
+        {
             self.take_global_token(self.api_tokens.role_from_headers(headers))?;
         }
-        Ok(Admitted { quota, ..admitted })
+        Ok(AdmittedRequest { quota, ..admitted })
     }
 
     /// Admits a poll: a read that a buyer repeats while waiting in a queue, waitlist or draw (lottery). Its
     /// handler applies [`PollLimits`] instead of the per-address and global rate limits.
-    pub(crate) fn admit_poll(&self, peer: Option<IpAddr>, headers: &HeaderMap) -> Admitted<'_> {
+    pub(crate) fn admit_poll(&self, peer: Option<IpAddr>, headers: &HeaderMap) -> AdmittedRequest<'_> {
         let role = self.api_tokens.role_from_headers(headers);
-        Admitted {
+        AdmittedRequest {
             client: self.limited_client(peer, role, headers),
             quota: None,
             may_request_trace: role.is_some(),
@@ -246,36 +252,39 @@ impl Limiter {
     }
 
     /// Resolves the client address without applying rate limits. Used for the payment provider's webhooks.
-    pub(crate) fn admit_webhook(&self, peer: Option<IpAddr>, headers: &HeaderMap) -> Admitted<'_> {
-        Admitted { client: peer.and_then(|peer| self.client_address(peer, headers)), ..Admitted::default() }
+    pub(crate) fn admit_webhook(&self, peer: Option<IpAddr>, headers: &HeaderMap) -> AdmittedRequest<'_> {
+        AdmittedRequest {
+            client: peer.and_then(|peer| self.client_address(peer, headers)),
+            ..AdmittedRequest::default()
+        }
     }
 
     /// Acquires a stream permit. A client may have as many streams as connections.
-    pub(crate) fn acquire_stream(&self, client: Option<IpAddr>) -> Option<ClientPermit> {
+    pub(crate) fn acquire_stream_permit(&self, client: Option<IpAddr>) -> Option<ClientPermit> {
         client.map_or_else(|| Some(ClientPermit::default()), |client| self.streams.try_acquire(client))
     }
 
     /// Acquires a permit for an inbound webhook. The limit is needed because the signature can only be
     /// checked after the whole body has arrived.
-    pub(crate) fn acquire_webhook(&self, client: Option<IpAddr>) -> Option<ClientPermit> {
+    pub(crate) fn acquire_webhook_permit(&self, client: Option<IpAddr>) -> Option<ClientPermit> {
         client.map_or_else(|| Some(ClientPermit::default()), |client| self.webhooks.try_acquire(client))
     }
 
     /// Returns the client address, or `None` if it is exempt from limits.
     fn client_address(&self, peer: IpAddr, headers: &HeaderMap) -> Option<IpAddr> {
         let client = self.limits.proxies.client_address(peer, headers);
-        (!self.is_unlimited(client)).then(|| network(client))
+        (!self.is_exempt_address(client)).then(|| client_network(client))
     }
 
     /// Applies the per-buyer rate limit. `buyer` must be authenticated.
     pub(crate) fn admit_buyer(&self, buyer: &BuyerId) -> Result<Option<RemainingQuota<'_>>, Problem> {
-        self.per_buyer.as_ref().map(|buckets| buckets.take(buyer)).transpose()
+        self.per_buyer.as_ref().map(|buckets| buckets.take_token(buyer)).transpose()
     }
 
     /// Records a reservation request and returns the higher of the buyer's and the client address's suspicion
     /// levels. A level measures how far the caller exceeds `suspicious_rate`.
     pub(crate) fn track_suspicion(&self, buyer: Option<&BuyerId>, client: Option<IpAddr>) -> u32 {
-        let Some(suspicion) = &self.suspicion else { return 0 };
+        let Some(suspicion) = &self.suspicion_tracker else { return 0 };
         let buyer_level = buyer.map_or(0, |buyer| suspicion.record(buyer));
         buyer_level.max(client.map_or(0, |client| suspicion.record(&client)))
     }
@@ -287,41 +296,41 @@ impl Limiter {
         shard: ShardId,
         queue_delay: impl FnOnce() -> Duration,
     ) -> Result<(), Problem> {
-        self.shedder.check(shard, queue_delay).map_err(|retry_secs| self.shed(retry_secs))
+        self.shedder.check_capacity(shard, queue_delay).map_err(|retry_secs| self.shed_request(retry_secs))
     }
 
     /// Acquires a permit to send a reservation request to `shard`. `queue_delay` returns the shard's recent
     /// queue delay.
-    pub(crate) fn acquire_shard(
+    pub(crate) fn acquire_shard_permit(
         &self,
         shard: ShardId,
         queue_delay: impl FnOnce() -> Duration,
     ) -> Result<ShardPermit<'_>, Problem> {
-        self.shedder.try_acquire(shard, queue_delay).map_err(|retry_secs| self.shed(retry_secs))
+        self.shedder.try_acquire(shard, queue_delay).map_err(|retry_secs| self.shed_request(retry_secs))
     }
 
-    fn shed(&self, retry_secs: u64) -> Problem {
+    fn shed_request(&self, retry_secs: u64) -> Problem {
         self.shed_count.inc();
-        Problem::from(SubmitError::Overloaded).retry_after(retry_secs)
+        Problem::from(SubmitError::Overloaded).with_retry_after(retry_secs)
     }
 
     /// Converts `submit_error` to an error response. If the shard is overloaded, adds an adaptive
     /// `Retry-After`.
-    pub(crate) fn submit_error(&self, shard: ShardId, submit_error: SubmitError) -> Problem {
+    pub(crate) fn submit_error_problem(&self, shard: ShardId, submit_error: SubmitError) -> Problem {
         let problem = Problem::from(submit_error);
         match submit_error {
-            SubmitError::Overloaded => problem.retry_after(self.shedder.record_rejection(shard)),
+            SubmitError::Overloaded => problem.with_retry_after(self.shedder.record_rejection(shard)),
             SubmitError::Unavailable | SubmitError::OutcomeUnknown => problem,
         }
     }
 
     /// Returns whether the request has a viewer or admin token. Service tokens do not count, because they
     /// carry buyer traffic.
-    pub(crate) fn is_operator(&self, headers: &HeaderMap) -> bool {
+    pub(crate) fn has_operator_token(&self, headers: &HeaderMap) -> bool {
         matches!(self.api_tokens.role_from_headers(headers), Some(Role::Viewer | Role::Admin))
     }
 
-    fn is_unlimited(&self, address: IpAddr) -> bool {
-        any_contains(&self.limits.unlimited, address)
+    fn is_exempt_address(&self, address: IpAddr) -> bool {
+        any_network_contains(&self.limits.exempt_networks, address)
     }
 }

@@ -9,7 +9,7 @@ use engine::ShardId;
 use super::backoff::{AdaptiveBackoff, PeriodicTimer};
 
 /// Minimum concurrency limit, which admits enough requests to detect recovery.
-const LIMIT_MIN: usize = 64;
+const CONCURRENCY_LIMIT_MIN: usize = 64;
 const UNLIMITED: usize = usize::MAX;
 
 /// Adaptive concurrency limit per shard.
@@ -28,7 +28,7 @@ struct ShardLimit {
     in_flight: AtomicUsize,
     limit: AtomicUsize,
     /// Requests completed since the last adjustment.
-    served: AtomicUsize,
+    served_count: AtomicUsize,
     timer: PeriodicTimer,
     backoff: AdaptiveBackoff,
 }
@@ -38,7 +38,7 @@ pub(crate) struct ShardPermit<'v>(&'v ShardLimit);
 
 impl Drop for ShardPermit<'_> {
     fn drop(&mut self) {
-        self.0.served.fetch_add(1, Relaxed);
+        self.0.served_count.fetch_add(1, Relaxed);
         self.0.backoff.record_served();
         self.0.in_flight.fetch_sub(1, Relaxed);
     }
@@ -58,15 +58,19 @@ impl LoadShedder {
         shard: ShardId,
         queue_delay: impl FnOnce() -> Duration,
     ) -> Result<ShardPermit<'_>, u64> {
-        let state = self.for_shard(shard);
+        let state = self.shard_limit(shard);
         state
             .try_acquire_at(state.timer.now(), self.delay_target, queue_delay)
             .ok_or_else(|| state.backoff.record_rejection())
     }
 
     /// Checks for capacity like [`LoadShedder::try_acquire`], without acquiring a permit.
-    pub(super) fn check(&self, shard: ShardId, queue_delay: impl FnOnce() -> Duration) -> Result<(), u64> {
-        let state = self.for_shard(shard);
+    pub(super) fn check_capacity(
+        &self,
+        shard: ShardId,
+        queue_delay: impl FnOnce() -> Duration,
+    ) -> Result<(), u64> {
+        let state = self.shard_limit(shard);
         let is_full = state.is_full_at(state.timer.now(), self.delay_target, queue_delay);
         if is_full { Err(state.backoff.record_rejection()) } else { Ok(()) }
     }
@@ -74,10 +78,10 @@ impl LoadShedder {
     /// Records that `shard` rejected an admitted request as overloaded, and returns the retry delay in
     /// seconds.
     pub(super) fn record_rejection(&self, shard: ShardId) -> u64 {
-        self.for_shard(shard).backoff.record_rejection()
+        self.shard_limit(shard).backoff.record_rejection()
     }
 
-    fn for_shard(&self, shard: ShardId) -> &ShardLimit {
+    fn shard_limit(&self, shard: ShardId) -> &ShardLimit {
         &self.shards[usize::from(shard.0) % self.shards.len()]
     }
 }
@@ -87,7 +91,7 @@ impl ShardLimit {
         ShardLimit {
             in_flight: AtomicUsize::new(0),
             limit: AtomicUsize::new(UNLIMITED),
-            served: AtomicUsize::new(0),
+            served_count: AtomicUsize::new(0),
             timer: PeriodicTimer::new(),
             backoff: AdaptiveBackoff::new(),
         }
@@ -125,11 +129,14 @@ impl ShardLimit {
     }
 
     fn adjust(&self, is_over_target: bool) {
-        let served_in_target_time = self.served.swap(0, Relaxed) / 2;
+        let served_in_target_time = self.served_count.swap(0, Relaxed) / 2;
         let limit = self.limit.load(Relaxed);
         let is_busy = limit != UNLIMITED && self.in_flight.load(Relaxed) >= limit / 2;
-        let new_limit =
-            if is_over_target || is_busy { served_in_target_time.max(LIMIT_MIN) } else { UNLIMITED };
+        let new_limit = if is_over_target || is_busy {
+            served_in_target_time.max(CONCURRENCY_LIMIT_MIN)
+        } else {
+            UNLIMITED
+        };
         self.limit.store(new_limit, Relaxed);
     }
 }
@@ -140,25 +147,32 @@ mod tests {
 
     use super::*;
 
-    const TARGET: Duration = Duration::from_millis(500);
+    const DELAY_TARGET: Duration = Duration::from_millis(500);
     const SHARD: ShardId = ShardId(0);
     /// Global in-flight limit of the simulated node.
     const IN_FLIGHT_MAX: usize = 20_000;
 
     #[derive(Debug, Default)]
-    struct Stats {
+    struct SimulationStats {
         served: usize,
         shed: usize,
         longest_wait: Duration,
     }
 
     /// Simulates a shard that serves 20 requests per millisecond, for `secs` seconds from `start_secs`.
-    fn simulate(shedder: &LoadShedder, start_secs: u64, secs: u64, arrivals_per_ms: usize) -> Stats {
-        let (mut stats, mut queue, mut queue_delay) = (Stats::default(), VecDeque::new(), Duration::ZERO);
+    fn simulate(
+        shedder: &LoadShedder,
+        start_secs: u64,
+        secs: u64,
+        arrivals_per_ms: usize,
+    ) -> SimulationStats {
+        let (mut stats, mut queue, mut queue_delay) =
+            (SimulationStats::default(), VecDeque::new(), Duration::ZERO);
         for millis in 0..secs * 1_000 {
             let now = Duration::from_millis(start_secs * 1_000 + millis);
             for _ in 0..arrivals_per_ms {
-                let try_acquire = || shedder.for_shard(SHARD).try_acquire_at(now, TARGET, || queue_delay);
+                let try_acquire =
+                    || shedder.shard_limit(SHARD).try_acquire_at(now, DELAY_TARGET, || queue_delay);
                 match (queue.len() < IN_FLIGHT_MAX).then(try_acquire).flatten() {
                     Some(permit) => queue.push_back((now, permit)),
                     None => stats.shed += 1,
@@ -178,10 +192,10 @@ mod tests {
 
     #[test]
     fn delay_meets_target_under_tenfold_overload() {
-        let shedder = LoadShedder::new(3, TARGET);
+        let shedder = LoadShedder::new(3, DELAY_TARGET);
         let stats = simulate(&shedder, 0, 20, 200);
         assert_eq!(stats.served, 20 * 20_000, "throughput must not drop: {stats:?}");
-        assert!(stats.longest_wait <= TARGET + TARGET / 10, "{stats:?}");
+        assert!(stats.longest_wait <= DELAY_TARGET + DELAY_TARGET / 10, "{stats:?}");
         assert!(shedder.try_acquire(ShardId(1), || Duration::ZERO).is_ok(), "shards are independent");
         simulate(&shedder, 30, 3, 10);
         assert_eq!(simulate(&shedder, 33, 3, 10).shed, 0, "shedding stops after the overload");
@@ -189,18 +203,18 @@ mod tests {
 
     #[test]
     fn no_limit_while_delay_is_within_target() {
-        let shedder = LoadShedder::new(1, TARGET);
-        let permits: Vec<_> = (0..100_000).map(|_| shedder.try_acquire(SHARD, || TARGET)).collect();
+        let shedder = LoadShedder::new(1, DELAY_TARGET);
+        let permits: Vec<_> = (0..100_000).map(|_| shedder.try_acquire(SHARD, || DELAY_TARGET)).collect();
         assert!(permits.iter().all(Result::is_ok));
     }
 
     #[test]
     fn minimum_is_admitted_at_any_delay() {
-        let shedder = LoadShedder::new(1, TARGET);
-        let hour = || Duration::from_secs(3_600);
-        let permits: Vec<_> = (0..1_000).map(|_| shedder.try_acquire(SHARD, hour)).collect();
-        assert_eq!(permits.iter().flatten().count(), LIMIT_MIN);
+        let shedder = LoadShedder::new(1, DELAY_TARGET);
+        let one_hour_delay = || Duration::from_secs(3_600);
+        let permits: Vec<_> = (0..1_000).map(|_| shedder.try_acquire(SHARD, one_hour_delay)).collect();
+        assert_eq!(permits.iter().flatten().count(), CONCURRENCY_LIMIT_MIN);
         drop(permits);
-        assert!(shedder.try_acquire(SHARD, hour).is_ok(), "permits are released on drop");
+        assert!(shedder.try_acquire(SHARD, one_hour_delay).is_ok(), "permits are released on drop");
     }
 }

@@ -3,44 +3,44 @@
 //! The checks run cheapest first, so that a request is rejected after reading as little of it as possible:
 //!
 //! 1. Open connections per client ([`per_client`]).
-//! 2. Request rate per client ([`buckets`]; [`proxies`] resolves the client address).
+//! 2. Request rate per client ([`token_buckets`]; [`proxies`] resolves the client address).
 //! 3. Global request rate.
 //! 4. Rate of reservation requests per buyer.
 //! 5. Queue delay at the target shard ([`load_shedder`]).
 //!
 //! Status polls by waiting buyers skip steps 2 to 4, and have their own limits ([`polls`]). A batch request
-//! is first checked against the node's capacity for batches ([`batches`]), and then each reservation or
+//! is first checked against the node's capacity for batches ([`batch_capacity`]), and then each reservation or
 //! purchase in it goes through steps 2 to 5. Payments for existing reservations skip step 5, and have their
-//! own rate for step 3 ([`payments`]).
+//! own rate for step 3 ([`payment_priority`]).
 
 mod backoff;
-mod batches;
-mod buckets;
+mod batch_capacity;
 #[cfg(test)]
 mod cost;
 mod forwarded;
 mod headers;
 mod limiter;
 mod load_shedder;
-mod payments;
+mod payment_priority;
 mod per_client;
 mod polls;
 mod proxies;
 mod rate;
+mod rate_table;
 mod suspicion;
-mod table;
+mod token_buckets;
 
 pub(crate) use backoff::AdaptiveBackoff;
-pub(crate) use batches::BatchCapacity;
-pub(crate) use buckets::RemainingQuota;
+pub(crate) use batch_capacity::BatchCapacity;
 pub use forwarded::ForwardedHeader;
 pub(crate) use headers::RateLimitPolicy;
-pub use limiter::Limits;
-pub(crate) use limiter::{Admitted, ClientAddr, Limiter};
+pub use limiter::LimiterConfig;
+pub(crate) use limiter::{AdmittedRequest, ClientAddr, Limiter};
 pub(crate) use load_shedder::ShardPermit;
-pub(crate) use payments::payment_step;
+pub(crate) use payment_priority::classify_payment_request;
 pub(crate) use per_client::ClientPermit;
 pub(crate) use polls::PollFailure;
 pub use proxies::TrustedProxies;
 pub use rate::{ParseRateError, Rate};
-pub(crate) use table::{KeyHasher, RateTable};
+pub(crate) use rate_table::{KeyHasher, RateTable};
+pub(crate) use token_buckets::RemainingQuota;

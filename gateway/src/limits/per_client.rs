@@ -9,7 +9,7 @@ const IPV6_PREFIX_MASK: u128 = !(u64::MAX as u128);
 
 /// Returns the address under which a client is limited: its IPv4 address or its IPv6 /64, the smallest
 /// network that an ISP assigns to a customer.
-pub(super) fn network(address: IpAddr) -> IpAddr {
+pub(super) fn client_network(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() & IPV6_PREFIX_MASK).into(),
         v4 => v4,
@@ -19,37 +19,37 @@ pub(super) fn network(address: IpAddr) -> IpAddr {
 /// Counts of the permits that each client holds. Clients without permits have no entry, so the map is bounded
 /// by the number of permits.
 pub(super) struct PerClientLimit {
-    max: usize,
-    counts: Counts,
+    permits_max: usize,
+    counts: PermitCounts,
 }
 
-type Counts = Arc<Mutex<HashMap<IpAddr, usize>>>;
+type PermitCounts = Arc<Mutex<HashMap<IpAddr, usize>>>;
 
 /// Permit that is released on drop. The default permit is for exempt clients and is not counted.
 #[derive(Debug, Default)]
 pub(crate) struct ClientPermit {
-    counted_in: Option<(Counts, IpAddr)>,
+    counted_in: Option<(PermitCounts, IpAddr)>,
     /// Whether the client already held more than half of its limit.
     pub(crate) is_near_limit: bool,
 }
 
 impl PerClientLimit {
-    pub(super) fn new(max: usize) -> PerClientLimit {
-        PerClientLimit { max, counts: Arc::default() }
+    pub(super) fn new(permits_max: usize) -> PerClientLimit {
+        PerClientLimit { permits_max, counts: Arc::default() }
     }
 
     /// Acquires a permit, or returns `None` if the client is at its limit.
     pub(super) fn try_acquire(&self, address: IpAddr) -> Option<ClientPermit> {
-        let client = network(address);
+        let client = client_network(address);
         let mut counts = lock(&self.counts);
         let count = counts.get(&client).copied().unwrap_or(0);
-        if count >= self.max {
+        if count >= self.permits_max {
             return None;
         }
         counts.insert(client, count + 1);
         Some(ClientPermit {
             counted_in: Some((Arc::clone(&self.counts), client)),
-            is_near_limit: count > self.max / 2,
+            is_near_limit: count > self.permits_max / 2,
         })
     }
 }
@@ -76,7 +76,7 @@ mod tests {
 
     #[test]
     fn ipv6_prefix_is_one_client() {
-        let network = |text: &str| network(text.parse().expect("an address")).to_string();
+        let network = |text: &str| client_network(text.parse().expect("an address")).to_string();
         assert_eq!(network("203.0.113.7"), "203.0.113.7");
         assert_eq!(network("::ffff:203.0.113.7"), "203.0.113.7");
         assert_eq!(network("2001:db8:1:2:3:4:5:6"), "2001:db8:1:2::");

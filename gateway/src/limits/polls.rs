@@ -10,18 +10,18 @@ use engine::{BuyerId, ShardId};
 use prometheus_client::metrics::counter::Counter;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-use super::buckets::TokenBuckets;
 use super::headers::ceil_secs;
-use super::limiter::Limits;
+use super::limiter::LimiterConfig;
 use super::suspicion::SuspicionTracker;
+use super::token_buckets::TokenBuckets;
+use crate::backend_api::SubmitError;
 use crate::metrics::Metrics;
-use crate::port::SubmitError;
-use crate::problem::{Code, Problem, ProblemExtension};
+use crate::problem::{ErrorCode, Problem, ProblemExtension};
 
 /// Rate limit on one buyer's polls. Clients that follow `poll_after_seconds` poll a list at most once per
 /// second, and may wait on dozens of lists. Not configurable, because a lower rate would refuse buyers who
 /// follow that instruction.
-const BUYER_RATE: &str = "50/s burst 100";
+const BUYER_POLL_RATE: &str = "50/s burst 100";
 /// The rate of polls with invalid credentials that an address may send, as a multiple of `per_ip`. It is
 /// large because above this rate even valid JWTs from the address are refused, unless they are cached.
 const CREDENTIAL_FAILURES_FACTOR: u32 = 50;
@@ -33,34 +33,34 @@ const FAILED_POLL_LIMIT_NAME: &str = "poll_miss";
 /// Why a poll failed. Each kind of failure has its own rate limit.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum PollFailure {
-    Credentials,
+    InvalidCredentials,
     /// The leader found no such entry or list.
-    Unknown,
+    NotFound,
 }
 
 pub(crate) struct PollLimits {
     per_buyer: Option<TokenBuckets>,
     invalid_credentials: Option<SuspicionTracker>,
-    unknown: Option<SuspicionTracker>,
+    not_found: Option<SuspicionTracker>,
     failures_refused: Counter,
     leader_queries: Box<[Semaphore]>,
 }
 
 impl PollLimits {
-    pub(super) fn new(limits: &Limits, shard_count: u16, metrics: &Metrics) -> PollLimits {
+    pub(super) fn new(limits: &LimiterConfig, shard_count: u16, metrics: &Metrics) -> PollLimits {
         let is_limited = limits.per_ip.or(limits.per_buyer).or(limits.global).is_some();
         let per_buyer = is_limited.then(|| {
-            let rate = BUYER_RATE.parse().expect("the rate is well-formed");
+            let rate = BUYER_POLL_RATE.parse().expect("the rate is well-formed");
             let detail = "too many polls by this buyer; poll each list at most once per second";
-            TokenBuckets::new("poll", rate, detail, metrics.refused_by("poll"))
+            TokenBuckets::new("poll", rate, detail, metrics.refusal_counter("poll"))
         });
         PollLimits {
             per_buyer,
             invalid_credentials: limits
                 .per_ip
-                .map(|rate| SuspicionTracker::new(rate.times(CREDENTIAL_FAILURES_FACTOR))),
-            unknown: limits.per_ip.map(SuspicionTracker::new),
-            failures_refused: metrics.refused_by(FAILED_POLL_LIMIT_NAME),
+                .map(|rate| SuspicionTracker::new(rate.scaled_by(CREDENTIAL_FAILURES_FACTOR))),
+            not_found: limits.per_ip.map(SuspicionTracker::new),
+            failures_refused: metrics.refusal_counter(FAILED_POLL_LIMIT_NAME),
             leader_queries: (0..shard_count.max(1))
                 .map(|_| Semaphore::new(LEADER_QUERIES_PER_SHARD))
                 .collect(),
@@ -69,7 +69,7 @@ impl PollLimits {
 
     /// Applies the limit on one buyer's polls of all lists. `buyer` must be authenticated.
     pub(crate) fn admit(&self, buyer: &BuyerId) -> Result<(), Problem> {
-        self.per_buyer.as_ref().map_or(Ok(()), |buckets| buckets.take(buyer).map(drop))
+        self.per_buyer.as_ref().map_or(Ok(()), |buckets| buckets.take_token(buyer).map(drop))
     }
 
     /// Acquires a permit for a poll that the leader of `shard` must answer.
@@ -80,8 +80,8 @@ impl PollLimits {
 
     fn tracker(&self, failure: PollFailure) -> Option<&SuspicionTracker> {
         match failure {
-            PollFailure::Credentials => self.invalid_credentials.as_ref(),
-            PollFailure::Unknown => self.unknown.as_ref(),
+            PollFailure::InvalidCredentials => self.invalid_credentials.as_ref(),
+            PollFailure::NotFound => self.not_found.as_ref(),
         }
     }
 
@@ -98,12 +98,12 @@ impl PollLimits {
     }
 
     /// Counts and returns the refusal of a client that must wait for [`PollLimits::wait_secs`].
-    pub(crate) fn refuse(&self, wait_secs: u64) -> Problem {
+    pub(crate) fn refusal_problem(&self, wait_secs: u64) -> Problem {
         self.failures_refused.inc();
         let detail = "too many polls from this address had invalid credentials or found nothing; join before \
              polling, and stop after an error";
-        Problem::new(Code::RateLimited, detail)
+        Problem::new(ErrorCode::RateLimited, detail)
             .with_extension(ProblemExtension::NamedLimit(FAILED_POLL_LIMIT_NAME))
-            .retry_after(wait_secs)
+            .with_retry_after(wait_secs)
     }
 }

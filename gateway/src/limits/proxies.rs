@@ -8,20 +8,20 @@ use ipnet::IpNet;
 use super::forwarded::ForwardedHeader;
 
 /// Maximum length of a proxy chain.
-const PROXIES_MAX: usize = 16;
+const PROXY_CHAIN_LENGTH_MAX: usize = 16;
 
 /// Proxies whose forwarding header is trusted.
 #[derive(Clone, Debug, Default)]
 pub struct TrustedProxies {
     /// Networks of the proxies. If empty, the client is always the TCP peer.
-    pub trusted: Vec<IpNet>,
+    pub networks: Vec<IpNet>,
     /// Header in which the proxies report the client address.
     pub header: ForwardedHeader,
 }
 
 impl TrustedProxies {
     pub(super) fn is_trusted(&self, address: IpAddr) -> bool {
-        any_contains(&self.trusted, address)
+        any_network_contains(&self.networks, address)
     }
 
     /// Returns the client address: the rightmost address in the chain that is not a trusted proxy. A trusted
@@ -32,7 +32,7 @@ impl TrustedProxies {
             return peer;
         }
         let mut client = peer;
-        for address in self.header.addresses(headers).take(PROXIES_MAX) {
+        for address in self.header.addresses(headers).take(PROXY_CHAIN_LENGTH_MAX) {
             match address {
                 Some(address) if self.is_trusted(client) => client = address,
                 _ => break,
@@ -43,7 +43,7 @@ impl TrustedProxies {
 }
 
 /// Returns whether any of `networks` contains `address`. IPv4-mapped IPv6 addresses count as IPv4.
-pub(super) fn any_contains(networks: &[IpNet], address: IpAddr) -> bool {
+pub(super) fn any_network_contains(networks: &[IpNet], address: IpAddr) -> bool {
     let address = address.to_canonical();
     networks.iter().any(|network| network.contains(&address))
 }
@@ -54,19 +54,19 @@ mod tests {
 
     use super::*;
 
-    fn client(header: ForwardedHeader, peer: &str, line: &[u8]) -> String {
+    fn resolve_client(header: ForwardedHeader, peer: &str, line: &[u8]) -> String {
         let name = if header == ForwardedHeader::Forwarded { "forwarded" } else { "x-forwarded-for" };
-        let trusted = ["10.0.0.0/8", "2001:db8::/32"].map(|net| net.parse().expect("a network")).to_vec();
+        let networks = ["10.0.0.0/8", "2001:db8::/32"].map(|net| net.parse().expect("a network")).to_vec();
         let value = axum::http::HeaderValue::from_bytes(line).expect("a header value");
         let headers = HeaderMap::from_iter([(name.parse().expect("a name"), value)]);
-        TrustedProxies { trusted, header }
+        TrustedProxies { networks, header }
             .client_address(peer.parse().expect("an address"), &headers)
             .to_string()
     }
 
     #[test]
     fn header_is_used_only_from_trusted_proxies() {
-        let client = |peer, line: &str| client(ForwardedHeader::XForwardedFor, peer, line.as_bytes());
+        let client = |peer, line: &str| resolve_client(ForwardedHeader::XForwardedFor, peer, line.as_bytes());
         for (peer, line, expected) in [
             ("8.8.8.8", "1.1.1.1", "8.8.8.8"),
             ("10.0.0.1", "1.1.1.1", "1.1.1.1"),
@@ -89,9 +89,9 @@ mod tests {
         #[test]
         fn forged_addresses_are_ignored(forged in "[ -~]{0,40}") {
             let x_forwarded_for = format!("{forged}, 1.1.1.1");
-            prop_assert_eq!(client(ForwardedHeader::XForwardedFor, "10.0.0.1", x_forwarded_for.as_bytes()), "1.1.1.1");
+            prop_assert_eq!(resolve_client(ForwardedHeader::XForwardedFor, "10.0.0.1", x_forwarded_for.as_bytes()), "1.1.1.1");
             let forwarded = format!("{forged}, for=1.1.1.1;proto=http;host=\"shop\"");
-            prop_assert_eq!(client(ForwardedHeader::Forwarded, "10.0.0.1", forwarded.as_bytes()), "1.1.1.1");
+            prop_assert_eq!(resolve_client(ForwardedHeader::Forwarded, "10.0.0.1", forwarded.as_bytes()), "1.1.1.1");
         }
     }
 }

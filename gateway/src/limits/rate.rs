@@ -12,12 +12,12 @@ use governor::Quota;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rate {
     count: NonZeroU32,
-    unit: Unit,
+    unit: TimeUnit,
     burst: NonZeroU32,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Unit {
+enum TimeUnit {
     Second,
     Minute,
     Hour,
@@ -38,7 +38,7 @@ impl Rate {
     }
 
     /// Multiplies the rate and the burst size.
-    pub(super) fn times(self, factor: u32) -> Rate {
+    pub(super) fn scaled_by(self, factor: u32) -> Rate {
         let scale = |number: NonZeroU32| {
             NonZeroU32::new(number.get().saturating_mul(factor).min(Rate::COUNT_MAX)).unwrap_or(number)
         };
@@ -46,30 +46,31 @@ impl Rate {
     }
 
     /// Returns the time to refill one token.
-    pub(super) fn period(self) -> Duration {
+    pub(super) fn token_refill_period(self) -> Duration {
         self.unit.duration() / self.count.get()
     }
 
     pub(super) fn quota(self) -> Quota {
-        let quota = Quota::with_period(self.period()).expect("the period is at least one microsecond");
+        let quota =
+            Quota::with_period(self.token_refill_period()).expect("the period is at least one microsecond");
         quota.allow_burst(self.burst)
     }
 }
 
-impl Unit {
+impl TimeUnit {
     fn duration(self) -> Duration {
         Duration::from_secs(match self {
-            Unit::Second => 1,
-            Unit::Minute => 60,
-            Unit::Hour => 3_600,
+            TimeUnit::Second => 1,
+            TimeUnit::Minute => 60,
+            TimeUnit::Hour => 3_600,
         })
     }
 
     fn suffix(self) -> &'static str {
         match self {
-            Unit::Second => "s",
-            Unit::Minute => "m",
-            Unit::Hour => "h",
+            TimeUnit::Second => "s",
+            TimeUnit::Minute => "m",
+            TimeUnit::Hour => "h",
         }
     }
 }
@@ -86,8 +87,9 @@ impl FromStr for Rate {
         };
         let (count, unit) = rate.split_once('/').ok_or(ParseRateError)?;
         let count = number(count).ok_or(ParseRateError)?;
-        let unit =
-            [Unit::Second, Unit::Minute, Unit::Hour].into_iter().find(|candidate| candidate.suffix() == unit);
+        let unit = [TimeUnit::Second, TimeUnit::Minute, TimeUnit::Hour]
+            .into_iter()
+            .find(|candidate| candidate.suffix() == unit);
         Ok(Rate { count, unit: unit.ok_or(ParseRateError)?, burst: burst.unwrap_or(count) })
     }
 }
@@ -111,7 +113,7 @@ mod tests {
         ] {
             let rate: Rate = text.parse().expect("a rate");
             assert_eq!(
-                (rate.to_string().as_str(), rate.period()),
+                (rate.to_string().as_str(), rate.token_refill_period()),
                 (displayed, Duration::from_millis(period_ms))
             );
             assert_eq!(displayed.parse(), Ok(rate));

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use governor::nanos::Nanos;
 
 use super::rate::Rate;
-use super::table::{KeyHasher, RateTable};
+use super::rate_table::{KeyHasher, RateTable};
 
 /// Default cap on a bucket's content, as a multiple of the burst size.
 const BURSTS_MAX: u64 = 16;
@@ -30,7 +30,8 @@ pub(super) struct SuspicionTracker {
 impl SuspicionTracker {
     /// Creates a tracker that tolerates `normal_rate`.
     pub(super) fn new(normal_rate: Rate) -> SuspicionTracker {
-        let request_drain_nanos = u64::try_from(normal_rate.period().as_nanos()).unwrap_or(u64::MAX);
+        let request_drain_nanos =
+            u64::try_from(normal_rate.token_refill_period().as_nanos()).unwrap_or(u64::MAX);
         SuspicionTracker {
             drained_at_by_key: RateTable::default(),
             hasher: KeyHasher::default(),
@@ -84,18 +85,18 @@ impl SuspicionTracker {
 mod tests {
     use super::*;
 
-    const SECOND: u64 = 1_000_000_000;
+    const NANOS_PER_SEC: u64 = 1_000_000_000;
 
     #[test]
     fn exceeding_rate_raises_level() {
         let suspicion = SuspicionTracker::new("100/m".parse().expect("a rate"));
-        assert!((0..100).all(|_| suspicion.record_at(SECOND, &1) == 0));
-        assert_eq!(suspicion.wait_time_at(SECOND, &1), None);
-        assert_eq!(suspicion.record_at(SECOND, &1), 1);
-        assert_eq!(suspicion.wait_time_at(SECOND, &1), Some(Duration::from_millis(600)));
-        assert_eq!(suspicion.wait_time_at(2 * SECOND, &1), None);
-        assert_eq!(suspicion.record_at(SECOND, &2), 0, "keys are independent");
-        assert_eq!(suspicion.record_at(90 * SECOND, &1), 0, "the level decays");
+        assert!((0..100).all(|_| suspicion.record_at(NANOS_PER_SEC, &1) == 0));
+        assert_eq!(suspicion.wait_time_at(NANOS_PER_SEC, &1), None);
+        assert_eq!(suspicion.record_at(NANOS_PER_SEC, &1), 1);
+        assert_eq!(suspicion.wait_time_at(NANOS_PER_SEC, &1), Some(Duration::from_millis(600)));
+        assert_eq!(suspicion.wait_time_at(2 * NANOS_PER_SEC, &1), None);
+        assert_eq!(suspicion.record_at(NANOS_PER_SEC, &2), 0, "keys are independent");
+        assert_eq!(suspicion.record_at(90 * NANOS_PER_SEC, &1), 0, "the level decays");
     }
 
     #[test]
@@ -104,20 +105,21 @@ mod tests {
         let level_after = |start_nanos: u64, secs: u64| {
             // 1,000 requests per minute.
             let requests = secs * 1_000 / 60;
-            (0..requests)
-                .fold(None, |_, n| Some(suspicion.record_at(start_nanos + n * SECOND * 60 / 1_000, &1)))
+            (0..requests).fold(None, |_, n| {
+                Some(suspicion.record_at(start_nanos + n * NANOS_PER_SEC * 60 / 1_000, &1))
+            })
         };
         assert_eq!(level_after(0, 5), Some(0));
-        assert_eq!(level_after(5 * SECOND, 25), Some(4));
-        assert_eq!(level_after(30 * SECOND, 600), Some(15));
-        assert_eq!(suspicion.record_at(630 * SECOND + 16 * 60 * SECOND, &1), 0);
+        assert_eq!(level_after(5 * NANOS_PER_SEC, 25), Some(4));
+        assert_eq!(level_after(30 * NANOS_PER_SEC, 600), Some(15));
+        assert_eq!(suspicion.record_at(630 * NANOS_PER_SEC + 16 * 60 * NANOS_PER_SEC, &1), 0);
     }
 
     #[test]
     fn short_lived_tracker_recovers_within_one_window() {
         let suspicion = SuspicionTracker::short_lived("10/s burst 20".parse().expect("a rate"));
-        assert!((0..1_000).map(|_| suspicion.record_at(SECOND, &1)).all(|level| level < 2));
-        assert_eq!(suspicion.wait_time_at(SECOND, &1), Some(Duration::from_secs(2)));
-        assert_eq!(suspicion.wait_time_at(3 * SECOND, &1), None);
+        assert!((0..1_000).map(|_| suspicion.record_at(NANOS_PER_SEC, &1)).all(|level| level < 2));
+        assert_eq!(suspicion.wait_time_at(NANOS_PER_SEC, &1), Some(Duration::from_secs(2)));
+        assert_eq!(suspicion.wait_time_at(3 * NANOS_PER_SEC, &1), None);
     }
 }

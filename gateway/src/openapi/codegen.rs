@@ -3,30 +3,30 @@
 
 use serde_json::{Map, Value, json};
 
-const SCHEMAS: &str = "#/components/schemas/";
+const SCHEMA_REF_PREFIX: &str = "#/components/schemas/";
 
-pub(super) fn adjust(document: &mut Value) {
+pub(super) fn adjust_for_generators(document: &mut Value) {
     if let Some(schemas) = document["components"]["schemas"].as_object_mut() {
         for name in schemas.keys().cloned().collect::<Vec<_>>() {
-            name_variants(schemas, &name);
+            extract_named_variants(schemas, &name);
         }
     }
     let responses = document["components"]["responses"].as_object_mut().into_iter().flat_map(Map::values_mut);
     for response in responses {
-        share_problem(response);
+        reuse_problem_schema(response);
     }
     adjust_fields(document);
 }
 
 /// Returns the name of the component that `schema` refers to.
 pub(super) fn referenced_name(schema: &Value) -> Option<&str> {
-    schema["$ref"].as_str()?.strip_prefix(SCHEMAS)
+    schema["$ref"].as_str()?.strip_prefix(SCHEMA_REF_PREFIX)
 }
 
 /// Turns a struct with a flattened, tagged enum into a discriminated union of named objects, such as `Event`
 /// into `OrderEvent`, `RefundEvent` and so on. The derived form is `allOf: [enum, struct]`, and generators
 /// reject a union inside `allOf`. Returns `None` if the schema has another form.
-fn name_variants(schemas: &mut Map<String, Value>, name: &str) -> Option<()> {
+fn extract_named_variants(schemas: &mut Map<String, Value>, name: &str) -> Option<()> {
     let derived = schemas.get(name)?;
     let [flattened, common] = derived["allOf"].as_array()?.as_slice() else { return None };
     let enum_name = referenced_name(flattened)?.to_owned();
@@ -42,8 +42,8 @@ fn name_variants(schemas: &mut Map<String, Value>, name: &str) -> Option<()> {
         object["title"] = variant_name.as_str().into();
         object["properties"].as_object_mut()?.extend(common["properties"].as_object()?.clone());
         object["required"].as_array_mut()?.extend(common["required"].as_array()?.clone());
-        references.push(json!({"$ref": format!("{SCHEMAS}{variant_name}")}));
-        mapping.insert(value.to_owned(), format!("{SCHEMAS}{variant_name}").into());
+        references.push(json!({"$ref": format!("{SCHEMA_REF_PREFIX}{variant_name}")}));
+        mapping.insert(value.to_owned(), format!("{SCHEMA_REF_PREFIX}{variant_name}").into());
         objects.insert(variant_name, object);
     }
     let union = json!({
@@ -66,7 +66,7 @@ fn pascal_case(snake_case: &str) -> String {
 /// Moves the list of a response's error codes out of `allOf: [Problem, codes]`. Validators treat both forms
 /// alike, but generators reuse the `Problem` type only if it is alone in `allOf`. Otherwise they create a type
 /// for each status of each route.
-fn share_problem(response: &mut Value) -> Option<()> {
+fn reuse_problem_schema(response: &mut Value) -> Option<()> {
     let schema = response.pointer_mut("/content/application~1problem+json/schema")?;
     let mut codes = schema["allOf"].as_array_mut()?.pop()?;
     schema["properties"] = codes["properties"].take();

@@ -3,8 +3,8 @@
 use utoipa::openapi::security::{ApiKey, ApiKeyValue, HttpAuthScheme, HttpBuilder, SecurityScheme};
 use utoipa::openapi::{ComponentsBuilder, InfoBuilder, LicenseBuilder, OpenApi, OpenApiBuilder, Tag};
 
-use super::access::{SESSION_SCHEME, TOKEN_SCHEME};
-use super::operation::Operation;
+use super::auth_requirement::{SESSION_SCHEME, TOKEN_SCHEME};
+use super::operation::ApiOperation;
 use super::{codegen, examples, responses};
 use crate::identity::BuyerAuth;
 
@@ -17,16 +17,17 @@ const SESSION_DESCRIPTION: &str = "The operator console's session. `POST /v1/ses
      the header `Flashsale-Session: 1` and no `Authorization` header.";
 
 /// Builds the document for `operations`, without their paths and schemas, which the router adds.
-pub(crate) fn base_document(operations: &[&Operation], tags: Vec<Tag>, buyer_auth: &BuyerAuth) -> OpenApi {
+pub(crate) fn base_document(operations: &[&ApiOperation], tags: Vec<Tag>, buyer_auth: &BuyerAuth) -> OpenApi {
     let token = HttpBuilder::new().scheme(HttpAuthScheme::Bearer);
     let token = token.description(Some(token_description(buyer_auth)));
     let session = ApiKey::Header(ApiKeyValue::with_description("Flashsale-Session", SESSION_DESCRIPTION));
     let mut components = ComponentsBuilder::new()
         .security_scheme(TOKEN_SCHEME, SecurityScheme::Http(token.build()))
         .security_scheme(SESSION_SCHEME, SecurityScheme::ApiKey(session))
-        .schema(responses::PROBLEM, responses::problem_schema());
+        .schema(responses::PROBLEM_SCHEMA_NAME, responses::problem_schema());
     for codes in operations.iter().flat_map(|operation| operation.codes_by_status().into_values()) {
-        components = components.response(responses::component_name(&codes), responses::problem(&codes));
+        components =
+            components.response(responses::component_name(&codes), responses::problem_response(&codes));
     }
     let license = LicenseBuilder::new().name("Apache-2.0").build();
     let info = InfoBuilder::new()
@@ -40,8 +41,8 @@ pub(crate) fn base_document(operations: &[&Operation], tags: Vec<Tag>, buyer_aut
 /// Serializes the complete document, adjusted for code generators and with examples.
 pub(crate) fn to_json(document: &OpenApi) -> Vec<u8> {
     let mut document = serde_json::to_value(document).expect("the document has only string keys");
-    codegen::adjust(&mut document);
-    examples::add(&mut document);
+    codegen::adjust_for_generators(&mut document);
+    examples::add_to_document(&mut document);
     document.to_string().into_bytes()
 }
 

@@ -4,17 +4,17 @@
 use serde_json::{Map, Value, json};
 
 use super::codegen::referenced_name;
-use super::responses::JSON;
+use super::responses::JSON_MEDIA_TYPE;
 
-const PRODUCT: &str = "sneaker.42";
-pub(super) const RESERVATION: &str = "01a2b246-ee57-7001-b742-9993a652a0b3";
-pub(super) const ORDER: &str = "01a2b246-ee72-7001-9893-dd1f1ec90792";
-pub(super) const REFUND: &str = "01a2b246-f65e-7001-85ba-8db68b4f09af";
+const PRODUCT_ID: &str = "sneaker.42";
+pub(super) const RESERVATION_ID: &str = "01a2b246-ee57-7001-b742-9993a652a0b3";
+pub(super) const ORDER_ID: &str = "01a2b246-ee72-7001-9893-dd1f1ec90792";
+pub(super) const REFUND_ID: &str = "01a2b246-f65e-7001-85ba-8db68b4f09af";
 const CREATED_AT: &str = "2026-11-27T18:00:02.711Z";
 
 /// Adds examples to the document's schemas and operations. Skips an example whose schema is not in the
 /// document.
-pub(super) fn add(document: &mut Value) {
+pub(super) fn add_to_document(document: &mut Value) {
     let mut examples: Map<String, Value> = request_examples()
         .into_iter()
         .chain(response_examples())
@@ -30,22 +30,22 @@ pub(super) fn add(document: &mut Value) {
             schema["examples"] = json!([example]);
         }
     }
-    for operation in members(&mut document["paths"]).flat_map(members) {
-        let Some(changes) = operation["operationId"].as_str().and_then(response_changes) else { continue };
-        let bodies = members(&mut operation["responses"]);
-        for body in bodies.filter_map(|response| response.get_mut("content")?.get_mut(JSON)) {
+    for operation in object_values_mut(&mut document["paths"]).flat_map(object_values_mut) {
+        let Some(changes) = operation["operationId"].as_str().and_then(response_overrides) else { continue };
+        let bodies = object_values_mut(&mut operation["responses"]);
+        for body in bodies.filter_map(|response| response.get_mut("content")?.get_mut(JSON_MEDIA_TYPE)) {
             if let Some(example) = referenced_name(&body["schema"]).and_then(|name| examples.get(name)) {
-                body["example"] = with_changes(example.clone(), &changes);
+                body["example"] = with_overrides(example.clone(), &changes);
             }
         }
     }
 }
 
-fn members(object: &mut Value) -> impl Iterator<Item = &mut Value> {
+fn object_values_mut(object: &mut Value) -> impl Iterator<Item = &mut Value> {
     object.as_object_mut().into_iter().flat_map(Map::values_mut)
 }
 
-fn with_changes(mut object: Value, changes: &Value) -> Value {
+fn with_overrides(mut object: Value, changes: &Value) -> Value {
     for (name, value) in changes.as_object().into_iter().flatten() {
         object[name] = value.clone();
     }
@@ -57,7 +57,7 @@ fn request_examples() -> Vec<(&'static str, Value)> {
         "name": "Sneaker, size 42", "sku": "SNK-42", "price": {"amount": 12900, "currency": "usd"},
         "stock": 500, "max_per_buyer": 2, "hold_seconds": 600, "waitlist": true,
     });
-    let attempt = |buyer: &str, key: &str| json!({"product_id": PRODUCT, "buyer_id": buyer, "idempotency_key": key, "quantity": 1});
+    let attempt = |buyer: &str, key: &str| json!({"product_id": PRODUCT_ID, "buyer_id": buyer, "idempotency_key": key, "quantity": 1});
     vec![
         ("ProductDescription", product),
         ("ProductPatch", json!({"max_per_buyer": 1})),
@@ -80,34 +80,34 @@ fn request_examples() -> Vec<(&'static str, Value)> {
         ("QueuePatch", json!({"max_active": 400})),
         ("AdmissionRequest", json!({"buyer_ids": ["alice", "bob"]})),
         ("WaitlistRequest", json!({"quantity": 1})),
-        ("DrawEntryRequest", json!({"product_id": PRODUCT, "quantity": 1})),
+        ("DrawEntryRequest", json!({"product_id": PRODUCT_ID, "quantity": 1})),
     ]
 }
 
 fn response_examples() -> Vec<(&'static str, Value)> {
     let stock = json!({"total": 500, "available": 500, "held": 0, "sold": 0, "version": 1});
     let product = json!({
-        "id": PRODUCT, "name": "Sneaker, size 42", "sku": "SNK-42", "description": null, "image_url": null,
+        "id": PRODUCT_ID, "name": "Sneaker, size 42", "sku": "SNK-42", "description": null, "image_url": null,
         "price": {"amount": 12900, "currency": "usd"}, "stock": 500, "current_stock": stock, "status": "open",
         "max_per_buyer": 2, "max_per_buyer_in_group": null, "hold_seconds": 600, "opens_at": null,
         "closes_at": null, "payment": "provider", "lanes": 1, "metadata": {}, "buyer_can_edit": false,
         "require_charges": false, "waitlist": true, "offer_seconds": null, "revision": 1,
-        "stream_url": format!("/v1/products/{PRODUCT}/stock/stream?ticket=AAAAAaKyR9ib4CUloSxKGNaOSnFTYT70Ow"),
+        "stream_url": format!("/v1/products/{PRODUCT_ID}/stock/stream?ticket=AAAAAaKyR9ib4CUloSxKGNaOSnFTYT70Ow"),
         "created_at": "2026-11-20T09:30:00.000Z",
     });
     let adjustment = json!({
-        "id": "01a2b246-f692-7001-8410-6415a216478b", "product_id": PRODUCT, "delta": 100,
+        "id": "01a2b246-f692-7001-8410-6415a216478b", "product_id": PRODUCT_ID, "delta": 100,
         "reason": "Second delivery", "created_at": "2026-11-27T18:20:00.000Z",
         "stock": {"total": 600, "available": 100, "held": 12, "sold": 488, "version": 1043},
     });
     let reservation = json!({
-        "id": RESERVATION, "product_id": PRODUCT, "buyer_id": "alice", "quantity": 1, "amount": 12900,
+        "id": RESERVATION_ID, "product_id": PRODUCT_ID, "buyer_id": "alice", "quantity": 1, "amount": 12900,
         "currency": "usd", "reference": "cart-77", "status": "held", "order_id": null, "payment": null,
         "metadata": {}, "charges": null, "created_at": CREATED_AT, "expires_at": "2026-11-27T18:10:02.711Z",
-        "stream_url": format!("/v1/reservations/{RESERVATION}/stream?ticket=AQAAAaKyR9i3tOudyFmVHHut6zdVDB9kSA"),
+        "stream_url": format!("/v1/reservations/{RESERVATION_ID}/stream?ticket=AQAAAaKyR9i3tOudyFmVHHut6zdVDB9kSA"),
     });
     let order = json!({
-        "id": ORDER, "reservation_id": RESERVATION, "product_id": PRODUCT, "sku": "SNK-42", "buyer_id": "alice",
+        "id": ORDER_ID, "reservation_id": RESERVATION_ID, "product_id": PRODUCT_ID, "sku": "SNK-42", "buyer_id": "alice",
         "quantity": 1, "amount": 12900, "currency": "usd", "reference": "cart-77", "status": "confirmed",
         "payment_id": "pi_3QPk2mFx4cDDolQy0AIoTNE1", "capture": "captured", "captured_amount": 12900,
         "refunded_amount": 0, "returned_quantity": 0, "dispute": null, "metadata": {}, "charges": null,
@@ -118,12 +118,12 @@ fn response_examples() -> Vec<(&'static str, Value)> {
         "created_at": "2026-11-27T18:01:15.630Z",
     });
     let refund = json!({
-        "id": REFUND, "order_id": ORDER, "amount": 2000, "currency": "usd",
+        "id": REFUND_ID, "order_id": ORDER_ID, "amount": 2000, "currency": "usd",
         "restock": false, "status": "pending", "failure_reason": null, "source": "api",
         "created_at": "2026-12-04T10:12:44.766Z",
     });
-    let returned = json!({
-        "id": "01a2b246-f67c-7001-bc50-929cfa9fada1", "order_id": ORDER, "product_id": PRODUCT, "quantity": 1,
+    let unit_return = json!({
+        "id": "01a2b246-f67c-7001-bc50-929cfa9fada1", "order_id": ORDER_ID, "product_id": PRODUCT_ID, "quantity": 1,
         "returned_quantity": 1, "created_at": "2026-12-04T10:15:09.796Z",
     });
     let results = json!([
@@ -139,17 +139,16 @@ fn response_examples() -> Vec<(&'static str, Value)> {
         ("BatchResults", json!({"results": results})),
         ("Order", order),
         ("Refund", refund),
-        ("Return", returned),
+        ("Return", unit_return),
         ("Event", event),
     ];
-    objects.extend(access_examples());
+    objects.extend(waiting_list_examples());
     objects
 }
 
 /// Returns the example responses about queues, waitlists and draws (lotteries).
-fn access_examples() -> [(&'static str, Value); 5] {
-    let access =
-        json!({"group": "sneaker", "mode": "queue", "draw": null, "waitlisted": 0, "queue": queue(200)});
+fn waiting_list_examples() -> [(&'static str, Value); 5] {
+    let access = json!({"group": "sneaker", "mode": "queue", "draw": null, "waitlisted": 0, "queue": queue_example(200)});
     let place = json!({
         "group": "sneaker", "status": "waiting", "state": "admitting", "position": 412, "ahead": 411,
         "estimated_wait_seconds": 180, "poll_after_seconds": 30, "expires_at": null, "opens_at": null,
@@ -160,11 +159,11 @@ fn access_examples() -> [(&'static str, Value); 5] {
         "estimated_wait_seconds": 810, "opens_at": null, "message": null,
     });
     let waitlist_entry = json!({
-        "product_id": PRODUCT, "quantity": 1, "status": "waiting", "position": 3, "ahead": 2,
+        "product_id": PRODUCT_ID, "quantity": 1, "status": "waiting", "position": 3, "ahead": 2,
         "reservation_id": null, "expires_at": null,
     });
     let draw_entry = json!({
-        "group": "sneaker", "product_id": PRODUCT, "quantity": 1, "status": "entered", "reservation_id": null,
+        "group": "sneaker", "product_id": PRODUCT_ID, "quantity": 1, "status": "entered", "reservation_id": null,
         "ticket": "5d006adcc68dd2546194c39053cd60f20260715ce8416ae1fdea1363dd48afe9", "expires_at": null,
     });
     [
@@ -176,7 +175,7 @@ fn access_examples() -> [(&'static str, Value); 5] {
     ]
 }
 
-fn queue(max_active: u32) -> Value {
+fn queue_example(max_active: u32) -> Value {
     json!({
         "state": "admitting", "max_active": max_active, "admit_per_minute": null, "admission_seconds": 120,
         "opens_at": null, "max_waiting": 2_000_000, "paused": false, "message": null, "seed": null,
@@ -185,7 +184,7 @@ fn queue(max_active: u32) -> Value {
 }
 
 /// Returns the fields in which an operation's response differs from the example of its schema.
-fn response_changes(operation_id: &str) -> Option<Value> {
+fn response_overrides(operation_id: &str) -> Option<Value> {
     let payment = |status: &str| {
         json!({
             "status": status, "try": 1, "amount": 12900, "pay_by": "2026-11-27T18:20:02.711Z",
@@ -196,13 +195,13 @@ fn response_changes(operation_id: &str) -> Option<Value> {
         "update_product" => json!({"max_per_buyer": 1, "revision": 2}),
         "pause_product" => json!({"status": "paused", "revision": 2}),
         "archive_product" => json!({"status": "archived", "revision": 2}),
-        "update_queue" => json!({"queue": queue(400)}),
+        "update_queue" => json!({"queue": queue_example(400)}),
         "update_reservation" => json!({"amount": 13400, "charges": [{"type": "shipping", "amount": 500}]}),
         "cancel_reservation" => json!({"status": "cancelled"}),
         "pay_reservation" | "purchase" => json!({"status": "paying", "payment": payment("queued")}),
         "abandon_payment" => json!({"status": "paying", "payment": payment("cancelling")}),
         "checkout_reservation" => json!({"status": "paying", "payment": payment("processing")}),
-        "confirm_reservation" => json!({"status": "paid", "order_id": ORDER}),
+        "confirm_reservation" => json!({"status": "paid", "order_id": ORDER_ID}),
         _ => return None,
     })
 }

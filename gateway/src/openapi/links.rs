@@ -2,10 +2,10 @@
 
 use utoipa::ToSchema;
 
-use crate::port::{AuditReport, ClusterChangeStatus, ClusterStatus, Cut, ReplacementStatus};
+use crate::backend_api::{AuditReport, ClusterChangeStatus, ClusterStatus, ConsistentCut, ReplacementStatus};
 use crate::view::{
-    AccessJson, AdjustmentJson, BatchJson, DrawEntryJson, EventJson, GroupChangeJson, OrderJson, PlaceJson,
-    ProductJson, RefundJson, ReservationJson, ReturnJson, StockJson, WaitlistEntryJson,
+    AccessModeJson, AdjustmentJson, BatchResultsJson, DrawEntryJson, EventJson, GroupChangeJson, OrderJson,
+    ProductJson, QueuePlaceJson, RefundJson, ReservationJson, ReturnJson, StockJson, WaitlistEntryJson,
 };
 
 /// An operation id and its parameters, each paired with the response field that supplies its value.
@@ -70,7 +70,7 @@ impl ResponseObject for ReturnJson<'_> {
     const LINKS: &'static [LinkTarget] = &[("get_order", &[("id", "order_id")])];
 }
 
-impl ResponseObject for AccessJson<'_> {
+impl ResponseObject for AccessModeJson<'_> {
     const LINKS: &'static [LinkTarget] = &[
         ("get_access", GROUP_PARAMS),
         ("update_queue", GROUP_PARAMS),
@@ -80,8 +80,8 @@ impl ResponseObject for AccessJson<'_> {
     ];
 }
 
-impl ResponseObject for BatchJson<'_> {}
-impl ResponseObject for PlaceJson<'_> {}
+impl ResponseObject for BatchResultsJson<'_> {}
+impl ResponseObject for QueuePlaceJson<'_> {}
 impl ResponseObject for WaitlistEntryJson<'_> {}
 impl ResponseObject for DrawEntryJson<'_> {}
 impl ResponseObject for GroupChangeJson<'_> {}
@@ -91,5 +91,5 @@ impl ResponseObject for EventJson<'_> {}
 impl ResponseObject for AuditReport {}
 impl ResponseObject for ClusterChangeStatus {}
 impl ResponseObject for ClusterStatus {}
-impl ResponseObject for Cut {}
+impl ResponseObject for ConsistentCut {}
 impl ResponseObject for ReplacementStatus {}

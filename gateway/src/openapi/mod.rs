@@ -1,9 +1,9 @@
 //! The OpenAPI document of a listener.
 //!
-//! Each route is described by an [`Operation`] next to its handler. Schemas are derived from the request and
-//! response types, and error codes come from [`Code`](crate::Code).
+//! Each route is described by an [`ApiOperation`] next to its handler. Schemas are derived from the request and
+//! response types, and error codes come from [`ErrorCode`](crate::ErrorCode).
 
-mod access;
+mod auth_requirement;
 mod codegen;
 mod document;
 mod examples;
@@ -12,8 +12,10 @@ mod operation;
 pub(crate) mod parameters;
 mod responses;
 
-pub(crate) use access::Access;
+pub(crate) use auth_requirement::AuthRequirement;
 pub(crate) use document::{base_document, to_json};
 pub(crate) use links::ResponseObject;
-pub(crate) use operation::{EVENT_STREAM, Operation, REPLAYED, delete, get, patch, post, put};
+pub(crate) use operation::{
+    ApiOperation, EVENT_STREAM_MEDIA_TYPE, REPLAYED_HEADER_DOC, delete, get, patch, post, put,
+};
 pub(crate) use responses::batch_result_schema;

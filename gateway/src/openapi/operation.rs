@@ -11,24 +11,24 @@ use utoipa::openapi::security::SecurityRequirement;
 use utoipa::openapi::{Content, HttpMethod, Object, Ref, RefOr, Required, Response, ResponseBuilder, Type};
 use utoipa_axum::router::UtoipaMethodRouter;
 
-use super::access::Access;
+use super::auth_requirement::AuthRequirement;
 use super::links::ResponseObject;
 use super::parameters;
-use super::responses::{self, JSON};
-use crate::body::Form;
+use super::responses::{self, JSON_MEDIA_TYPE};
+use crate::body::JsonBody;
 use crate::identity::BuyerAuth;
-use crate::problem::Code;
+use crate::problem::ErrorCode;
 use crate::schemas;
 
-pub(crate) const EVENT_STREAM: &str = "text/event-stream";
+pub(crate) const EVENT_STREAM_MEDIA_TYPE: &str = "text/event-stream";
 /// The `Idempotent-Replayed` response header and its description.
-pub(crate) const REPLAYED: (&str, &str) = (
+pub(crate) const REPLAYED_HEADER_DOC: (&str, &str) = (
     "Idempotent-Replayed",
     "`true` if this response is a replay of an earlier request with the same idempotency key.",
 );
 
 #[must_use]
-pub(crate) struct Operation {
+pub(crate) struct ApiOperation {
     pub(crate) method: HttpMethod,
     pub(crate) path: &'static str,
     /// The `operationId`, which links refer to.
@@ -36,7 +36,7 @@ pub(crate) struct Operation {
     schemas: Vec<(String, RefOr<Schema>)>,
     pub(crate) summary: &'static str,
     description: &'static str,
-    access: Access,
+    auth_requirement: AuthRequirement,
     /// Whether the signed `ticket` query parameter of a stream URL can replace other credentials.
     accepts_ticket: bool,
     parameters: Vec<Parameter>,
@@ -44,44 +44,44 @@ pub(crate) struct Operation {
     /// Whether the route rejects a body other than an empty object.
     requires_empty_body: bool,
     responses: Vec<(u16, Response)>,
-    error_codes: Vec<Code>,
+    error_codes: Vec<ErrorCode>,
 }
 
-pub(crate) fn get(path: &'static str, id: &'static str, summary: &'static str) -> Operation {
-    Operation::new(HttpMethod::Get, path, id, summary)
+pub(crate) fn get(path: &'static str, id: &'static str, summary: &'static str) -> ApiOperation {
+    ApiOperation::new(HttpMethod::Get, path, id, summary)
 }
 
-pub(crate) fn post(path: &'static str, id: &'static str, summary: &'static str) -> Operation {
-    Operation::new(HttpMethod::Post, path, id, summary).errors(&[Code::OutcomeUnknown])
+pub(crate) fn post(path: &'static str, id: &'static str, summary: &'static str) -> ApiOperation {
+    ApiOperation::new(HttpMethod::Post, path, id, summary).error_codes(&[ErrorCode::OutcomeUnknown])
 }
 
-pub(crate) fn put(path: &'static str, id: &'static str, summary: &'static str) -> Operation {
-    Operation::new(HttpMethod::Put, path, id, summary).errors(&[Code::OutcomeUnknown])
+pub(crate) fn put(path: &'static str, id: &'static str, summary: &'static str) -> ApiOperation {
+    ApiOperation::new(HttpMethod::Put, path, id, summary).error_codes(&[ErrorCode::OutcomeUnknown])
 }
 
-pub(crate) fn patch(path: &'static str, id: &'static str, summary: &'static str) -> Operation {
-    Operation::new(HttpMethod::Patch, path, id, summary).errors(&[Code::OutcomeUnknown])
+pub(crate) fn patch(path: &'static str, id: &'static str, summary: &'static str) -> ApiOperation {
+    ApiOperation::new(HttpMethod::Patch, path, id, summary).error_codes(&[ErrorCode::OutcomeUnknown])
 }
 
-pub(crate) fn delete(path: &'static str, id: &'static str, summary: &'static str) -> Operation {
-    Operation::new(HttpMethod::Delete, path, id, summary).errors(&[Code::OutcomeUnknown])
+pub(crate) fn delete(path: &'static str, id: &'static str, summary: &'static str) -> ApiOperation {
+    ApiOperation::new(HttpMethod::Delete, path, id, summary).error_codes(&[ErrorCode::OutcomeUnknown])
 }
 
-impl Operation {
-    fn new(method: HttpMethod, path: &'static str, id: &'static str, summary: &'static str) -> Operation {
-        let path_parameters = parameters::in_path(path);
-        let mut error_codes = vec![Code::RateLimited, Code::Overloaded, Code::InternalError];
+impl ApiOperation {
+    fn new(method: HttpMethod, path: &'static str, id: &'static str, summary: &'static str) -> ApiOperation {
+        let path_parameters = parameters::path_parameters_of(path);
+        let mut error_codes = vec![ErrorCode::RateLimited, ErrorCode::Overloaded, ErrorCode::InternalError];
         if !path_parameters.is_empty() {
-            error_codes.extend([Code::InvalidRequest, Code::NotFound]);
+            error_codes.extend([ErrorCode::InvalidRequest, ErrorCode::NotFound]);
         }
-        Operation {
+        ApiOperation {
             method,
             path,
             id,
             schemas: Vec::new(),
             summary,
             description: "",
-            access: Access::Public,
+            auth_requirement: AuthRequirement::Public,
             accepts_ticket: false,
             parameters: path_parameters,
             body: None,
@@ -93,89 +93,89 @@ impl Operation {
 
     /// Sets the authorization requirement. Also adds the errors that any authenticated route can return:
     /// `invalid_request` for malformed credentials, and `unavailable`.
-    pub(crate) fn access(self, access: Access) -> Operation {
-        Operation { access, ..self }
-            .parameters(access.buyer_header())
-            .errors(access.error_codes())
-            .errors(&[Code::InvalidRequest, Code::Unavailable])
+    pub(crate) fn requires_auth(self, auth_requirement: AuthRequirement) -> ApiOperation {
+        ApiOperation { auth_requirement, ..self }
+            .parameters(auth_requirement.buyer_header())
+            .error_codes(auth_requirement.error_codes())
+            .error_codes(&[ErrorCode::InvalidRequest, ErrorCode::Unavailable])
     }
 
-    pub(crate) fn description(self, description: &'static str) -> Operation {
-        Operation { description, ..self }
+    pub(crate) fn description(self, description: &'static str) -> ApiOperation {
+        ApiOperation { description, ..self }
     }
 
-    pub(crate) fn parameters(mut self, parameters: impl IntoIterator<Item = Parameter>) -> Operation {
+    pub(crate) fn parameters(mut self, parameters: impl IntoIterator<Item = Parameter>) -> ApiOperation {
         self.parameters.extend(parameters);
         self
     }
 
     /// Allows the ticket (a short-lived signed token) in a `stream_url` as a credential.
-    pub(crate) fn accepts_ticket(self) -> Operation {
+    pub(crate) fn accepts_ticket(self) -> ApiOperation {
         let description = "The ticket from a `stream_url`. Use it instead of other credentials.";
-        Operation { accepts_ticket: true, ..self }.parameters([parameters::query(
+        ApiOperation { accepts_ticket: true, ..self }.parameters([parameters::query(
             "ticket",
-            schemas::ticket(),
+            schemas::stream_ticket(),
             description,
         )])
     }
 
-    pub(crate) fn errors(mut self, codes: &[Code]) -> Operation {
+    pub(crate) fn error_codes(mut self, codes: &[ErrorCode]) -> ApiOperation {
         self.error_codes.extend(codes);
         self
     }
 
-    pub(crate) fn requires_idempotency_key(self) -> Operation {
-        let codes = [Code::IdempotencyKeyMissing, Code::IdempotencyKeyReused];
-        self.parameters([parameters::idempotency_key(true)]).errors(&codes)
+    pub(crate) fn requires_idempotency_key(self) -> ApiOperation {
+        let codes = [ErrorCode::IdempotencyKeyMissing, ErrorCode::IdempotencyKeyReused];
+        self.parameters([parameters::idempotency_key(true)]).error_codes(&codes)
     }
 
-    pub(crate) fn accepts_idempotency_key(self) -> Operation {
-        self.parameters([parameters::idempotency_key(false)]).errors(&[Code::IdempotencyKeyReused])
+    pub(crate) fn accepts_idempotency_key(self) -> ApiOperation {
+        self.parameters([parameters::idempotency_key(false)]).error_codes(&[ErrorCode::IdempotencyKeyReused])
     }
 
-    pub(crate) fn request_body<T: Form + ToSchema>(mut self) -> Operation {
-        self.schemas.push((T::name().into(), describe_fields(T::schema(), T::expected)));
+    pub(crate) fn request_body<T: JsonBody + ToSchema>(mut self) -> ApiOperation {
+        self.schemas.push((T::name().into(), describe_fields(T::schema(), T::describe_valid_values)));
         T::schemas(&mut self.schemas);
-        self.body(Ref::from_schema_name(T::name()).into())
+        self.json_body(Ref::from_schema_name(T::name()).into())
     }
 
-    pub(crate) fn optional_request_body<T: Form + ToSchema>(self) -> Operation {
+    pub(crate) fn optional_request_body<T: JsonBody + ToSchema>(self) -> ApiOperation {
         let mut operation = self.request_body::<T>();
         operation.body.iter_mut().for_each(|body| body.required = Some(Required::False));
         operation
     }
 
-    pub(crate) fn body(self, schema: RefOr<Schema>) -> Operation {
+    pub(crate) fn json_body(self, schema: RefOr<Schema>) -> ApiOperation {
         let body = RequestBodyBuilder::new().required(Some(Required::True));
-        let body = body.content(JSON, Content::new(Some(schema)));
-        Operation { body: Some(body.build()), ..self }.errors(&[Code::InvalidRequest])
+        let body = body.content(JSON_MEDIA_TYPE, Content::new(Some(schema)));
+        ApiOperation { body: Some(body.build()), ..self }.error_codes(&[ErrorCode::InvalidRequest])
     }
 
     /// Declares that the body is a file.
-    pub(crate) fn binary_body(self) -> Operation {
+    pub(crate) fn binary_body(self) -> ApiOperation {
         let format = utoipa::openapi::SchemaFormat::KnownFormat(utoipa::openapi::KnownFormat::Binary);
         let file = utoipa::openapi::ObjectBuilder::new().schema_type(Type::String).format(Some(format));
         let body = RequestBodyBuilder::new().required(Some(Required::True));
         let body = body.content("application/octet-stream", Content::new(Some(file.build())));
-        Operation { body: Some(body.build()), ..self }.errors(&[Code::InvalidRequest])
+        ApiOperation { body: Some(body.build()), ..self }.error_codes(&[ErrorCode::InvalidRequest])
     }
 
     /// Declares that the body must be absent or an empty object.
-    pub(crate) fn empty_body(self) -> Operation {
-        Operation { requires_empty_body: true, ..self }.errors(&[Code::InvalidRequest])
+    pub(crate) fn requires_empty_body(self) -> ApiOperation {
+        ApiOperation { requires_empty_body: true, ..self }.error_codes(&[ErrorCode::InvalidRequest])
     }
 
     /// Adds a JSON response whose body is a `T`.
-    pub(crate) fn json_response<T: ResponseObject>(mut self, status: u16, description: &str) -> Operation {
+    pub(crate) fn json_response<T: ResponseObject>(mut self, status: u16, description: &str) -> ApiOperation {
         self.add_schemas::<T>();
-        self.response(status, responses::object(&T::name(), description, T::LINKS))
+        self.response(status, responses::object_response(&T::name(), description, T::LINKS))
     }
 
     /// Adds a 200 response whose body is a page of `T`, and the pagination parameters.
-    pub(crate) fn list_response<T: ResponseObject>(mut self, cursor_schema: Object) -> Operation {
+    pub(crate) fn list_response<T: ResponseObject>(mut self, cursor_schema: Object) -> ApiOperation {
         let name = format!("{}List", T::name());
-        let response = responses::object(&name, "Returns a page of results.", &[]);
-        self.schemas.push((name, responses::list(&T::name()).into()));
+        let response = responses::object_response(&name, "Returns a page of results.", &[]);
+        self.schemas.push((name, responses::list_page_schema(&T::name()).into()));
         self.add_schemas::<T>();
         self.parameters(parameters::pagination(cursor_schema)).response(200, response)
     }
@@ -187,11 +187,11 @@ impl Operation {
     }
 
     /// Adds a 200 response without a named schema.
-    pub(crate) fn raw_response(self, content_type: &str, description: &str) -> Operation {
+    pub(crate) fn raw_response(self, content_type: &str, description: &str) -> ApiOperation {
         let schema = match content_type {
-            JSON => Some(Object::with_type(Type::Object)),
+            JSON_MEDIA_TYPE => Some(Object::with_type(Type::Object)),
             // OpenAPI 3.1 cannot describe the items of an event stream.
-            EVENT_STREAM => None,
+            EVENT_STREAM_MEDIA_TYPE => None,
             "application/octet-stream" => Some(schemas::binary()),
             _ => Some(Object::with_type(Type::String)),
         };
@@ -205,23 +205,23 @@ impl Operation {
         self.response(200, response.build())
     }
 
-    pub(crate) fn response(mut self, status: u16, response: Response) -> Operation {
+    pub(crate) fn response(mut self, status: u16, response: Response) -> ApiOperation {
         self.responses.push((status, response));
         self
     }
 
     /// Adds headers to the most recently added response.
-    pub(crate) fn response_headers(mut self, headers: &[(&str, &str)]) -> Operation {
+    pub(crate) fn response_headers(mut self, headers: &[(&str, &str)]) -> ApiOperation {
         let (status, response) = self.responses.pop().expect("a response is added before its headers");
         let string = || Object::with_type(Type::String);
         let response =
             headers.iter().fold(ResponseBuilder::from(response), |response, (name, description)| {
-                response.header(*name, responses::header(string(), description))
+                response.header(*name, responses::response_header(string(), description))
             });
         self.response(status, response.build())
     }
 
-    pub(super) fn codes_by_status(&self) -> BTreeMap<u16, Vec<Code>> {
+    pub(super) fn codes_by_status(&self) -> BTreeMap<u16, Vec<ErrorCode>> {
         responses::codes_by_status(&self.error_codes, self.body.is_some() || self.requires_empty_body)
     }
 
@@ -234,8 +234,9 @@ impl Operation {
         served_ids: &BTreeSet<&str>,
     ) -> UtoipaMethodRouter<S> {
         let codes_by_status = self.codes_by_status();
-        let description = [self.description, &self.access.description()].join("\n\n").trim().to_owned();
-        let mut securities = self.access.security(self.path, buyer_auth);
+        let description =
+            [self.description, &self.auth_requirement.description()].join("\n\n").trim().to_owned();
+        let mut securities = self.auth_requirement.security_requirements(self.path, buyer_auth);
         if self.accepts_ticket && !matches!(buyer_auth, BuyerAuth::Open) {
             securities.push(SecurityRequirement::default());
         }
@@ -251,7 +252,7 @@ impl Operation {
         if matches!(buyer_auth, BuyerAuth::Jwt(_)) {
             parameters
                 .iter_mut()
-                .filter(|parameter| parameter.name == parameters::BUYER_ID)
+                .filter(|parameter| parameter.name == parameters::BUYER_ID_HEADER)
                 .for_each(|parameter| parameter.required = Required::False);
         }
         if !parameters.is_empty() {

@@ -27,10 +27,11 @@ pub(crate) fn header(name: &str, schema: Object, description: &str) -> Parameter
     parameter(ParameterIn::Header, name, schema, description)
 }
 
-pub(super) const BUYER_ID: &str = "Buyer-Id";
+pub(super) const BUYER_ID_HEADER: &str = "Buyer-Id";
 
 pub(crate) fn buyer_id(is_required: bool) -> Parameter {
-    let header = header(BUYER_ID, schemas::buyer_id(), "The ID of the buyer that the request is made for.");
+    let header =
+        header(BUYER_ID_HEADER, schemas::buyer_id(), "The ID of the buyer that the request is made for.");
     if is_required { required(header) } else { header }
 }
 
@@ -55,7 +56,7 @@ pub(super) fn pagination(cursor_schema: Object) -> [Parameter; 2] {
 }
 
 /// Returns the `status` query parameter of a list. `plural_noun` names its items, such as "orders".
-pub(crate) fn status<T: ApiEnum>(plural_noun: &str) -> Parameter {
+pub(crate) fn status_filter<T: ApiEnum>(plural_noun: &str) -> Parameter {
     query("status", schemas::enum_of::<T>(), &format!("Only return {plural_noun} with this status."))
 }
 
@@ -63,21 +64,21 @@ pub(crate) fn if_match() -> Parameter {
     header("If-Match", schemas::etags(), "Apply the change only if the product's `ETag` matches.")
 }
 
-pub(crate) fn group() -> Parameter {
+pub(crate) fn group_filter() -> Parameter {
     query("group", schemas::group(), "Only return results for products in this group.")
 }
 
-pub(crate) fn reference() -> Parameter {
+pub(crate) fn reference_filter() -> Parameter {
     query("reference", schemas::external_id(), "Only return objects with this exact reference.")
 }
 
-pub(crate) fn consistent() -> Parameter {
+pub(crate) fn consistent_flag() -> Parameter {
     let description = "Include every change acknowledged before this request. Requires the `viewer` role.";
     query("consistent", Object::with_type(Type::Boolean), description)
 }
 
 /// Returns the path parameters of `path`.
-pub(super) fn in_path(path: &str) -> Vec<Parameter> {
+pub(super) fn path_parameters_of(path: &str) -> Vec<Parameter> {
     let pairs = path.split('/').zip(path.split('/').skip(1));
     pairs.filter_map(|(collection, segment)| path_parameter(collection, segment)).collect()
 }
@@ -90,9 +91,9 @@ fn path_parameter(collection: &str, segment: &str) -> Option<Parameter> {
     let (schema, description) = match collection {
         "products" => (schemas::product_id(), "The ID of the product."),
         "groups" => (schemas::group(), "The product group: the part of a product ID before the first dot."),
-        "reservations" => (id(examples::RESERVATION), "The ID of the reservation."),
-        "orders" => (id(examples::ORDER), "The ID of the order."),
-        "refunds" => (id(examples::REFUND), "The ID of the refund."),
+        "reservations" => (id(examples::RESERVATION_ID), "The ID of the reservation."),
+        "orders" => (id(examples::ORDER_ID), "The ID of the order."),
+        "refunds" => (id(examples::REFUND_ID), "The ID of the refund."),
         "buyers" => (schemas::buyer_id_in_path(), "The ID of the buyer, percent-encoded."),
         "sinks" => (schemas::sink_name(), "The name of the webhook or sink."),
         "assets" => (Object::with_type(Type::String), "The name of the file, such as `console.js`."),

@@ -9,34 +9,39 @@ use utoipa::openapi::schema::{AllOfBuilder, ArrayBuilder, ObjectBuilder, SchemaT
 use utoipa::openapi::{Content, Object, Ref, RefOr, Response, ResponseBuilder};
 
 use super::links::LinkTarget;
-use crate::problem::Code;
+use crate::problem::ErrorCode;
 use crate::schemas;
 
-pub(super) const JSON: &str = "application/json";
+pub(super) const JSON_MEDIA_TYPE: &str = "application/json";
 
-pub(super) const PROBLEM: &str = "Problem";
+pub(super) const PROBLEM_SCHEMA_NAME: &str = "Problem";
 
-const RETRY_AFTER_CODES: [Code; 5] =
-    [Code::RateLimited, Code::Overloaded, Code::SaleNotStarted, Code::Unavailable, Code::OutcomeUnknown];
+const RETRY_AFTER_CODES: [ErrorCode; 5] = [
+    ErrorCode::RateLimited,
+    ErrorCode::Overloaded,
+    ErrorCode::SaleNotStarted,
+    ErrorCode::Unavailable,
+    ErrorCode::OutcomeUnknown,
+];
 
 /// Returns the schema of a problem, with all optional extension members.
 pub(super) fn problem_schema() -> Object {
-    let text = |description: &str| {
+    let string_schema = |description: &str| {
         ObjectBuilder::new().schema_type(Type::String).description(Some(description)).build()
     };
     let boolean = || Object::with_type(Type::Boolean);
-    let count = |description: &str| {
+    let count_schema = |description: &str| {
         ObjectBuilder::from(schemas::integer(0, 1 << 53)).description(Some(description)).build()
     };
     let required = [
-        ("type", text("Path of a page that documents the error code.")),
+        ("type", string_schema("Path of a page that documents the error code.")),
         ("title", Object::with_type(Type::String)),
         ("status", schemas::integer(400, 599)),
-        ("detail", text("A human-readable explanation of the error and how to resolve it.")),
+        ("detail", string_schema("A human-readable explanation of the error and how to resolve it.")),
         ("code", schemas::problem_code()),
     ];
     let optional = [
-        ("policy", text("The name of the limit that rejected the request.")),
+        ("policy", string_schema("The name of the limit that rejected the request.")),
         (
             "challenge",
             ObjectBuilder::new()
@@ -49,18 +54,23 @@ pub(super) fn problem_schema() -> Object {
         ("opens_at", schemas::time()),
         (
             "limit",
-            count("The maximum number of units per buyer, or of entries in a queue, waitlist or draw."),
+            count_schema(
+                "The maximum number of units per buyer, or of entries in a queue, waitlist or draw.",
+            ),
         ),
         ("in_group", boolean()),
-        ("available", count("The number of units currently available.")),
+        ("available", count_schema("The number of units currently available.")),
         ("may_return", boolean()),
-        ("current_status", text("The object's current status, which does not allow this operation.")),
-        ("mode", text("The group's access mode, which does not allow this operation.")),
-        ("waiting", count("The number of places and entries that the change would discard.")),
-        ("held", count("The number of units held by reservations.")),
-        ("sold", count("The number of units sold.")),
-        ("revision", count("The product's current revision.")),
-        ("amount", count("The total to pay, which differs from `expected_amount`.")),
+        (
+            "current_status",
+            string_schema("The object's current status, which does not allow this operation."),
+        ),
+        ("mode", string_schema("The group's access mode, which does not allow this operation.")),
+        ("waiting", count_schema("The number of places and entries that the change would discard.")),
+        ("held", count_schema("The number of units held by reservations.")),
+        ("sold", count_schema("The number of units sold.")),
+        ("revision", count_schema("The product's current revision.")),
+        ("amount", count_schema("The total to pay, which differs from `expected_amount`.")),
     ];
     let problem = ObjectBuilder::new().description(Some("An error response in RFC 9457 format."));
     let problem = required
@@ -93,9 +103,9 @@ pub(crate) fn batch_result_schema(reservation_schema: &str) -> Object {
 }
 
 /// Returns a response with an object of the schema `name`, and links to the operations that accept it.
-pub(super) fn object(name: &str, description: &str, links: &[LinkTarget]) -> Response {
+pub(super) fn object_response(name: &str, description: &str, links: &[LinkTarget]) -> Response {
     let content = Content::new(Some(Ref::from_schema_name(name)));
-    let mut response = ResponseBuilder::new().description(description).content(JSON, content);
+    let mut response = ResponseBuilder::new().description(description).content(JSON_MEDIA_TYPE, content);
     for (operation, parameters) in links {
         let mut link = LinkBuilder::new().operation_id(*operation);
         for (name, field) in *parameters {
@@ -107,7 +117,7 @@ pub(super) fn object(name: &str, description: &str, links: &[LinkTarget]) -> Res
 }
 
 /// Returns the schema of a page whose items have the schema `name`.
-pub(super) fn list(name: &str) -> Object {
+pub(super) fn list_page_schema(name: &str) -> Object {
     let boolean = ObjectBuilder::new().schema_type(Type::Boolean);
     let cursor = ObjectBuilder::new().schema_type(SchemaType::from_iter([Type::String, Type::Null]));
     let required = ["data", "has_more", "next_cursor"];
@@ -122,15 +132,15 @@ pub(super) fn list(name: &str) -> Object {
     required.into_iter().fold(list, ObjectBuilder::required).build()
 }
 
-pub(super) fn header(schema: Object, description: &str) -> Header {
+pub(super) fn response_header(schema: Object, description: &str) -> Header {
     HeaderBuilder::new().schema(Some(schema)).description(Some(description)).build()
 }
 
 /// Groups a route's error codes by HTTP status. Routes that read a body also get each code's additional
 /// statuses, such as 413.
-pub(super) fn codes_by_status(codes: &[Code], has_body: bool) -> BTreeMap<u16, Vec<Code>> {
-    let mut codes_by_status: BTreeMap<u16, Vec<Code>> = BTreeMap::new();
-    for code in Code::ALL.into_iter().filter(|code| codes.contains(code)) {
+pub(super) fn codes_by_status(codes: &[ErrorCode], has_body: bool) -> BTreeMap<u16, Vec<ErrorCode>> {
+    let mut codes_by_status: BTreeMap<u16, Vec<ErrorCode>> = BTreeMap::new();
+    for code in ErrorCode::ALL.into_iter().filter(|code| codes.contains(code)) {
         let other_statuses = code.other_statuses().iter().filter(|_| has_body);
         for status in other_statuses.chain([&code.status()]) {
             codes_by_status.entry(status.as_u16()).or_default().push(code);
@@ -139,11 +149,11 @@ pub(super) fn codes_by_status(codes: &[Code], has_body: bool) -> BTreeMap<u16, V
     codes_by_status
 }
 
-pub(super) fn component_name(codes: &[Code]) -> String {
+pub(super) fn component_name(codes: &[ErrorCode]) -> String {
     codes.iter().map(|code| code.as_str()).collect::<Vec<_>>().join("-")
 }
 
-pub(super) fn problem(codes: &[Code]) -> Response {
+pub(super) fn problem_response(codes: &[ErrorCode]) -> Response {
     let descriptions: Vec<String> = codes
         .iter()
         .map(|code| format!("[`{}`]({}): {}.", code.as_str(), code.page_path(), code.title()))
@@ -151,7 +161,7 @@ pub(super) fn problem(codes: &[Code]) -> Response {
     let code = ObjectBuilder::new().schema_type(Type::String);
     let code = code.enum_values(Some(codes.iter().map(|code| code.as_str())));
     let schema = AllOfBuilder::new()
-        .item(Ref::from_schema_name(PROBLEM))
+        .item(Ref::from_schema_name(PROBLEM_SCHEMA_NAME))
         .item(ObjectBuilder::new().property("code", code));
     let mut content = Content::new(Some(RefOr::T(schema.into())));
     content.example = codes.first().copied().map(problem_example);
@@ -160,22 +170,27 @@ pub(super) fn problem(codes: &[Code]) -> Response {
         .content("application/problem+json", content);
     if codes.iter().any(|code| RETRY_AFTER_CODES.contains(code)) {
         let seconds = ObjectBuilder::new().schema_type(Type::Integer).minimum(Some(0)).build();
-        response =
-            response.header("Retry-After", header(seconds, "The number of seconds to wait before retrying."));
+        response = response.header(
+            "Retry-After",
+            response_header(seconds, "The number of seconds to wait before retrying."),
+        );
     }
-    if codes.contains(&Code::RateLimited) {
+    if codes.contains(&ErrorCode::RateLimited) {
         let string = || Object::with_type(Type::String);
         response = response
-            .header("RateLimit-Policy", header(string(), "The rate limit's quota and time window."))
+            .header("RateLimit-Policy", response_header(string(), "The rate limit's quota and time window."))
             .header(
                 "RateLimit",
-                header(string(), "The remaining quota, and the number of seconds until more is available."),
+                response_header(
+                    string(),
+                    "The remaining quota, and the number of seconds until more is available.",
+                ),
             );
     }
     response.build()
 }
 
-fn problem_example(code: Code) -> Value {
+fn problem_example(code: ErrorCode) -> Value {
     let cause = code.explanation().cause;
     json!({
         "type": code.page_path(),

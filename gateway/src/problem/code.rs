@@ -4,7 +4,7 @@ use axum::http::StatusCode;
 
 /// A stable, machine-readable error code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Code {
+pub enum ErrorCode {
     /// A rate limit or the limit on stored idempotency keys was exceeded.
     RateLimited,
     /// The request was shed before any work was done.
@@ -65,38 +65,38 @@ pub enum Code {
     PaymentRequestFailed,
 }
 
-impl Code {
-    pub const ALL: [Code; 30] = [
-        Code::RateLimited,
-        Code::Overloaded,
-        Code::InvalidRequest,
-        Code::IdempotencyKeyMissing,
-        Code::Unauthenticated,
-        Code::Forbidden,
-        Code::NotFound,
-        Code::IdempotencyKeyReused,
-        Code::PreconditionFailed,
-        Code::ChallengeRequired,
-        Code::NotAdmitted,
-        Code::SaleNotStarted,
-        Code::SalePaused,
-        Code::SaleEnded,
-        Code::LimitReached,
-        Code::SoldOut,
-        Code::Conflict,
-        Code::StockCommitted,
-        Code::QueueFull,
-        Code::BuyersWaiting,
-        Code::ReservationExpired,
-        Code::EventsMissed,
-        Code::Unavailable,
-        Code::OutcomeUnknown,
-        Code::InternalError,
-        Code::PaymentDeclined,
-        Code::PaymentTimedOut,
-        Code::PaymentCancelled,
-        Code::CaptureFailed,
-        Code::PaymentRequestFailed,
+impl ErrorCode {
+    pub const ALL: [ErrorCode; 30] = [
+        ErrorCode::RateLimited,
+        ErrorCode::Overloaded,
+        ErrorCode::InvalidRequest,
+        ErrorCode::IdempotencyKeyMissing,
+        ErrorCode::Unauthenticated,
+        ErrorCode::Forbidden,
+        ErrorCode::NotFound,
+        ErrorCode::IdempotencyKeyReused,
+        ErrorCode::PreconditionFailed,
+        ErrorCode::ChallengeRequired,
+        ErrorCode::NotAdmitted,
+        ErrorCode::SaleNotStarted,
+        ErrorCode::SalePaused,
+        ErrorCode::SaleEnded,
+        ErrorCode::LimitReached,
+        ErrorCode::SoldOut,
+        ErrorCode::Conflict,
+        ErrorCode::StockCommitted,
+        ErrorCode::QueueFull,
+        ErrorCode::BuyersWaiting,
+        ErrorCode::ReservationExpired,
+        ErrorCode::EventsMissed,
+        ErrorCode::Unavailable,
+        ErrorCode::OutcomeUnknown,
+        ErrorCode::InternalError,
+        ErrorCode::PaymentDeclined,
+        ErrorCode::PaymentTimedOut,
+        ErrorCode::PaymentCancelled,
+        ErrorCode::CaptureFailed,
+        ErrorCode::PaymentRequestFailed,
     ];
 
     /// Returns whether a request can fail with this code. Payments complete asynchronously, so their codes
@@ -114,43 +114,43 @@ impl Code {
     /// Returns the path of the code's documentation page.
     pub fn page_path(self) -> &'static str {
         match self {
-            Code::RateLimited => "/problems/rate_limited",
-            Code::Overloaded => "/problems/overloaded",
-            Code::InvalidRequest => "/problems/invalid_request",
-            Code::IdempotencyKeyMissing => "/problems/idempotency_key_missing",
-            Code::Unauthenticated => "/problems/unauthenticated",
-            Code::Forbidden => "/problems/forbidden",
-            Code::NotFound => "/problems/not_found",
-            Code::IdempotencyKeyReused => "/problems/idempotency_key_reused",
-            Code::PreconditionFailed => "/problems/precondition_failed",
-            Code::ChallengeRequired => "/problems/challenge_required",
-            Code::NotAdmitted => "/problems/not_admitted",
-            Code::SaleNotStarted => "/problems/sale_not_started",
-            Code::SalePaused => "/problems/sale_paused",
-            Code::SaleEnded => "/problems/sale_ended",
-            Code::LimitReached => "/problems/limit_reached",
-            Code::SoldOut => "/problems/sold_out",
-            Code::Conflict => "/problems/conflict",
-            Code::StockCommitted => "/problems/stock_committed",
-            Code::QueueFull => "/problems/queue_full",
-            Code::BuyersWaiting => "/problems/buyers_waiting",
-            Code::ReservationExpired => "/problems/reservation_expired",
-            Code::EventsMissed => "/problems/events_missed",
-            Code::Unavailable => "/problems/unavailable",
-            Code::OutcomeUnknown => "/problems/outcome_unknown",
-            Code::InternalError => "/problems/internal_error",
-            Code::PaymentDeclined => "/problems/payment_declined",
-            Code::PaymentTimedOut => "/problems/payment_timed_out",
-            Code::PaymentCancelled => "/problems/payment_cancelled",
-            Code::CaptureFailed => "/problems/capture_failed",
-            Code::PaymentRequestFailed => "/problems/payment_request_failed",
+            ErrorCode::RateLimited => "/problems/rate_limited",
+            ErrorCode::Overloaded => "/problems/overloaded",
+            ErrorCode::InvalidRequest => "/problems/invalid_request",
+            ErrorCode::IdempotencyKeyMissing => "/problems/idempotency_key_missing",
+            ErrorCode::Unauthenticated => "/problems/unauthenticated",
+            ErrorCode::Forbidden => "/problems/forbidden",
+            ErrorCode::NotFound => "/problems/not_found",
+            ErrorCode::IdempotencyKeyReused => "/problems/idempotency_key_reused",
+            ErrorCode::PreconditionFailed => "/problems/precondition_failed",
+            ErrorCode::ChallengeRequired => "/problems/challenge_required",
+            ErrorCode::NotAdmitted => "/problems/not_admitted",
+            ErrorCode::SaleNotStarted => "/problems/sale_not_started",
+            ErrorCode::SalePaused => "/problems/sale_paused",
+            ErrorCode::SaleEnded => "/problems/sale_ended",
+            ErrorCode::LimitReached => "/problems/limit_reached",
+            ErrorCode::SoldOut => "/problems/sold_out",
+            ErrorCode::Conflict => "/problems/conflict",
+            ErrorCode::StockCommitted => "/problems/stock_committed",
+            ErrorCode::QueueFull => "/problems/queue_full",
+            ErrorCode::BuyersWaiting => "/problems/buyers_waiting",
+            ErrorCode::ReservationExpired => "/problems/reservation_expired",
+            ErrorCode::EventsMissed => "/problems/events_missed",
+            ErrorCode::Unavailable => "/problems/unavailable",
+            ErrorCode::OutcomeUnknown => "/problems/outcome_unknown",
+            ErrorCode::InternalError => "/problems/internal_error",
+            ErrorCode::PaymentDeclined => "/problems/payment_declined",
+            ErrorCode::PaymentTimedOut => "/problems/payment_timed_out",
+            ErrorCode::PaymentCancelled => "/problems/payment_cancelled",
+            ErrorCode::CaptureFailed => "/problems/capture_failed",
+            ErrorCode::PaymentRequestFailed => "/problems/payment_request_failed",
         }
     }
 
     /// Returns the HTTP statuses that the code can have besides its default.
     pub fn other_statuses(self) -> &'static [StatusCode] {
         match self {
-            Code::InvalidRequest => &[
+            ErrorCode::InvalidRequest => &[
                 StatusCode::METHOD_NOT_ALLOWED,
                 StatusCode::REQUEST_TIMEOUT,
                 StatusCode::PAYLOAD_TOO_LARGE,
@@ -163,42 +163,46 @@ impl Code {
     /// Returns the default HTTP status.
     pub fn status(self) -> StatusCode {
         match self {
-            Code::RateLimited => StatusCode::TOO_MANY_REQUESTS,
-            Code::InvalidRequest | Code::IdempotencyKeyMissing => StatusCode::BAD_REQUEST,
-            Code::Unauthenticated => StatusCode::UNAUTHORIZED,
-            Code::Forbidden
-            | Code::ChallengeRequired
-            | Code::NotAdmitted
-            | Code::SaleNotStarted
-            | Code::SalePaused
-            | Code::LimitReached => StatusCode::FORBIDDEN,
-            Code::NotFound => StatusCode::NOT_FOUND,
-            Code::IdempotencyKeyReused => StatusCode::UNPROCESSABLE_ENTITY,
-            Code::PreconditionFailed => StatusCode::PRECONDITION_FAILED,
-            Code::SaleEnded | Code::ReservationExpired | Code::EventsMissed => StatusCode::GONE,
-            Code::SoldOut | Code::Conflict | Code::StockCommitted | Code::QueueFull | Code::BuyersWaiting => {
-                StatusCode::CONFLICT
+            ErrorCode::RateLimited => StatusCode::TOO_MANY_REQUESTS,
+            ErrorCode::InvalidRequest | ErrorCode::IdempotencyKeyMissing => StatusCode::BAD_REQUEST,
+            ErrorCode::Unauthenticated => StatusCode::UNAUTHORIZED,
+            ErrorCode::Forbidden
+            | ErrorCode::ChallengeRequired
+            | ErrorCode::NotAdmitted
+            | ErrorCode::SaleNotStarted
+            | ErrorCode::SalePaused
+            | ErrorCode::LimitReached => StatusCode::FORBIDDEN,
+            ErrorCode::NotFound => StatusCode::NOT_FOUND,
+            ErrorCode::IdempotencyKeyReused => StatusCode::UNPROCESSABLE_ENTITY,
+            ErrorCode::PreconditionFailed => StatusCode::PRECONDITION_FAILED,
+            ErrorCode::SaleEnded | ErrorCode::ReservationExpired | ErrorCode::EventsMissed => {
+                StatusCode::GONE
             }
-            Code::Overloaded | Code::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
-            Code::OutcomeUnknown => StatusCode::GATEWAY_TIMEOUT,
-            Code::InternalError => StatusCode::INTERNAL_SERVER_ERROR,
-            Code::PaymentDeclined
-            | Code::PaymentTimedOut
-            | Code::PaymentCancelled
-            | Code::CaptureFailed
-            | Code::PaymentRequestFailed => StatusCode::PAYMENT_REQUIRED,
+            ErrorCode::SoldOut
+            | ErrorCode::Conflict
+            | ErrorCode::StockCommitted
+            | ErrorCode::QueueFull
+            | ErrorCode::BuyersWaiting => StatusCode::CONFLICT,
+            ErrorCode::Overloaded | ErrorCode::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
+            ErrorCode::OutcomeUnknown => StatusCode::GATEWAY_TIMEOUT,
+            ErrorCode::InternalError => StatusCode::INTERNAL_SERVER_ERROR,
+            ErrorCode::PaymentDeclined
+            | ErrorCode::PaymentTimedOut
+            | ErrorCode::PaymentCancelled
+            | ErrorCode::CaptureFailed
+            | ErrorCode::PaymentRequestFailed => StatusCode::PAYMENT_REQUIRED,
         }
     }
 }
 
-impl std::str::FromStr for Code {
-    type Err = UnknownCode;
+impl std::str::FromStr for ErrorCode {
+    type Err = UnknownErrorCode;
 
-    fn from_str(text: &str) -> Result<Code, UnknownCode> {
-        Code::ALL.into_iter().find(|code| code.as_str() == text).ok_or(UnknownCode)
+    fn from_str(text: &str) -> Result<ErrorCode, UnknownErrorCode> {
+        ErrorCode::ALL.into_iter().find(|code| code.as_str() == text).ok_or(UnknownErrorCode)
     }
 }
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("unknown error code")]
-pub struct UnknownCode;
+pub struct UnknownErrorCode;

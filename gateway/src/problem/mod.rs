@@ -1,13 +1,13 @@
 //! Error responses in the problem details format (RFC 9457).
 
-mod access;
 mod code;
 mod explanation;
 pub(crate) mod page;
 mod refusal;
 mod response;
+mod waiting_lists;
 
-pub use code::{Code, UnknownCode};
-pub use explanation::Explanation;
-pub(crate) use refusal::revision_mismatch;
+pub use code::{ErrorCode, UnknownErrorCode};
+pub use explanation::ErrorExplanation;
+pub(crate) use refusal::revision_mismatch_problem;
 pub(crate) use response::{ClientChallenge, Problem, ProblemExtension, ProblemStyle};

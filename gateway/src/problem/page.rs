@@ -1,23 +1,23 @@
 //! HTML pages that document the error codes.
 
-use super::code::Code;
-use super::explanation::Explanation;
+use super::code::ErrorCode;
+use super::explanation::ErrorExplanation;
 use crate::assets::Assets;
-use crate::html::{Page, page};
+use crate::html::{HtmlPage, render_static_page};
 
-pub(crate) fn for_code(assets: &Assets, code: Code) -> Page {
-    let Explanation { title, cause, remedy } = code.explanation();
-    let (name, statuses) = (code.as_str(), statuses(code));
+pub(crate) fn render_code_page(assets: &Assets, code: ErrorCode) -> HtmlPage {
+    let ErrorExplanation { title, cause, remedy } = code.explanation();
+    let (name, statuses) = (code.as_str(), format_statuses(code));
     let content = format!(
         "<h1>{title}</h1>\n<p class=\"lead\"><code>{name}</code> · HTTP status {statuses}</p>\n\
          <h2>Cause</h2>\n<p>{cause}</p>\n<h2>What to do</h2>\n<p>{remedy}</p>\n\
          <p><a href=\"/problems\">All error codes</a></p>\n"
     );
-    page(assets, &format!("{name} · flashsale"), &content)
+    render_static_page(assets, &format!("{name} · flashsale"), &content)
 }
 
 /// Formats a code's HTTP statuses, the default first.
-fn statuses(code: Code) -> String {
+fn format_statuses(code: ErrorCode) -> String {
     let others: Vec<String> =
         code.other_statuses().iter().map(|status| status.as_u16().to_string()).collect();
     let default_status = code.status().as_u16();
@@ -28,8 +28,8 @@ fn statuses(code: Code) -> String {
 }
 
 /// Renders the list of all codes, in order of precedence.
-pub(crate) fn index(assets: &Assets) -> Page {
-    let rows: String = Code::ALL
+pub(crate) fn render_index(assets: &Assets) -> HtmlPage {
+    let rows: String = ErrorCode::ALL
         .into_iter()
         .map(|code| {
             format!(
@@ -46,5 +46,5 @@ pub(crate) fn index(assets: &Assets) -> Page {
          the response has the first in this list.</p>\n<table class=\"codes\">\n<thead><tr><th>Status</th>\
          <th>Code</th><th>Meaning</th></tr></thead>\n<tbody>\n{rows}</tbody>\n</table>\n"
     );
-    page(assets, "Error codes · flashsale", &content)
+    render_static_page(assets, "Error codes · flashsale", &content)
 }

@@ -11,15 +11,15 @@ use bytes::Bytes;
 use engine::{LogTime, ReservationId};
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
-use super::code::Code;
-use crate::json::{AsString, Timestamp, to_json_bytes};
+use super::code::ErrorCode;
+use crate::backend_api::CaptchaVerifier;
+use crate::json::{SerializeAsString, Timestamp, to_json_bytes};
 use crate::limits::RateLimitPolicy;
-use crate::port::CaptchaVerifier;
 
 /// An API error in the problem details format (RFC 9457).
 #[derive(Clone, Debug)]
 pub(crate) struct Problem {
-    code: Code,
+    code: ErrorCode,
     status: StatusCode,
     detail: Cow<'static, str>,
     extension: ProblemExtension,
@@ -37,7 +37,7 @@ pub(crate) enum ProblemStyle {
 /// Cache key with all the values that determine the body of a `sold_out` response.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct SoldOutKey {
-    code: Code,
+    code: ErrorCode,
     status: StatusCode,
     detail: &'static str,
     available: u64,
@@ -74,17 +74,17 @@ pub(crate) enum ProblemExtension {
         sold: u64,
     },
     /// The product's current revision.
-    Revision(u64),
+    CurrentRevision(u64),
     /// The actual number of sold units.
-    Sold(u64),
+    SoldUnits(u64),
     /// The actual total of a payment.
-    Amount(u64),
+    PaymentTotal(u64),
     /// How the product's group is sold: `open`, `queue` or `draw` (lottery).
-    Mode(&'static str),
+    SaleMode(&'static str),
     /// The size limit of a queue, waitlist or draw.
-    Limit(u32),
+    EntryLimit(u32),
     /// The number of waiting buyers that a change would remove from a queue, waitlist or draw.
-    Waiting(u64),
+    WaitingBuyers(u64),
     /// The rate limit policy that was exceeded.
     RateLimit(Arc<RateLimitPolicy>),
     /// The name of an exceeded limit that has no `RateLimit` headers, such as the connection limit.
@@ -94,7 +94,7 @@ pub(crate) enum ProblemExtension {
 
 impl Problem {
     /// Creates a problem with the default status of `code`.
-    pub(crate) fn new(code: Code, detail: impl Into<Cow<'static, str>>) -> Problem {
+    pub(crate) fn new(code: ErrorCode, detail: impl Into<Cow<'static, str>>) -> Problem {
         Problem {
             code,
             status: code.status(),
@@ -105,32 +105,32 @@ impl Problem {
     }
 
     /// Creates an `invalid_request` problem.
-    pub(crate) fn invalid(detail: impl Into<Cow<'static, str>>) -> Problem {
-        Problem::new(Code::InvalidRequest, detail)
+    pub(crate) fn invalid_request(detail: impl Into<Cow<'static, str>>) -> Problem {
+        Problem::new(ErrorCode::InvalidRequest, detail)
     }
 
     /// Creates the problem for an invalid field, parameter or header. `expected` is a noun phrase that
     /// describes its valid values.
     pub(crate) fn invalid_field(name: &str, expected: &str) -> Problem {
-        Problem::invalid(format!("`{name}` must be {expected}"))
+        Problem::invalid_request(format!("`{name}` must be {expected}"))
     }
 
     /// Creates the problem for an object that does not exist or belongs to another buyer.
     pub(crate) fn not_found() -> Problem {
-        Problem::new(Code::NotFound, "the object does not exist, or you do not have access to it")
+        Problem::new(ErrorCode::NotFound, "the object does not exist, or you do not have access to it")
     }
 
     /// Creates an `internal_error` problem. The cause belongs in the log and is not sent to the client.
     pub(crate) fn internal() -> Problem {
-        Problem::new(Code::InternalError, "an internal error occurred")
+        Problem::new(ErrorCode::InternalError, "an internal error occurred")
     }
 
-    pub(crate) fn status(mut self, status: StatusCode) -> Problem {
+    pub(crate) fn with_status(mut self, status: StatusCode) -> Problem {
         self.status = status;
         self
     }
 
-    pub(crate) fn detail(mut self, detail: impl Into<Cow<'static, str>>) -> Problem {
+    pub(crate) fn with_detail(mut self, detail: impl Into<Cow<'static, str>>) -> Problem {
         self.detail = detail.into();
         self
     }
@@ -140,12 +140,12 @@ impl Problem {
         self
     }
 
-    pub(crate) fn retry_after(mut self, seconds: u64) -> Problem {
+    pub(crate) fn with_retry_after(mut self, seconds: u64) -> Problem {
         self.retry_after_secs = Some(seconds);
         self
     }
 
-    pub(crate) fn retry_after_at_least(mut self, seconds: u64) -> Problem {
+    pub(crate) fn with_retry_after_at_least(mut self, seconds: u64) -> Problem {
         self.retry_after_secs = self.retry_after_secs.max(Some(seconds));
         self
     }
@@ -154,7 +154,7 @@ impl Problem {
         self.status
     }
 
-    pub(crate) fn code(&self) -> Code {
+    pub(crate) fn code(&self) -> ErrorCode {
         self.code
     }
 
@@ -189,7 +189,7 @@ impl Problem {
     }
 
     /// Serializes the problem as the result of one attempt (a reservation or purchase request) in a batch.
-    pub(crate) fn serialize_as_result<S: Serializer>(
+    pub(crate) fn serialize_as_batch_result<S: Serializer>(
         &self,
         style: ProblemStyle,
         serializer: S,
@@ -204,14 +204,14 @@ impl Problem {
         // For an attempt, the detail of these codes only repeats the code and the extension members.
         let is_detail_redundant = matches!(
             self.code,
-            Code::SoldOut
-                | Code::SaleNotStarted
-                | Code::SalePaused
-                | Code::SaleEnded
-                | Code::LimitReached
-                | Code::NotFound
-                | Code::Overloaded
-                | Code::OutcomeUnknown
+            ErrorCode::SoldOut
+                | ErrorCode::SaleNotStarted
+                | ErrorCode::SalePaused
+                | ErrorCode::SaleEnded
+                | ErrorCode::LimitReached
+                | ErrorCode::NotFound
+                | ErrorCode::Overloaded
+                | ErrorCode::OutcomeUnknown
         );
         if style == ProblemStyle::Full || !is_detail_redundant {
             map.serialize_entry("detail", &self.detail)?;
@@ -256,7 +256,10 @@ impl ProblemExtension {
             ProblemExtension::BuyerLimit { limit, in_group, reservations } => {
                 map.serialize_entry("limit", limit)?;
                 map.serialize_entry("in_group", in_group)?;
-                map.serialize_entry("reservations", &reservations.iter().map(AsString).collect::<Vec<_>>())?;
+                map.serialize_entry(
+                    "reservations",
+                    &reservations.iter().map(SerializeAsString).collect::<Vec<_>>(),
+                )?;
             }
             ProblemExtension::SoldOut { available, may_return } => {
                 map.serialize_entry("available", available)?;
@@ -267,12 +270,12 @@ impl ProblemExtension {
                 map.serialize_entry("held", held)?;
                 map.serialize_entry("sold", sold)?;
             }
-            ProblemExtension::Revision(revision) => map.serialize_entry("revision", revision)?,
-            ProblemExtension::Sold(sold) => map.serialize_entry("sold", sold)?,
-            ProblemExtension::Amount(amount) => map.serialize_entry("amount", amount)?,
-            ProblemExtension::Mode(mode) => map.serialize_entry("mode", mode)?,
-            ProblemExtension::Limit(limit) => map.serialize_entry("limit", limit)?,
-            ProblemExtension::Waiting(waiting) => map.serialize_entry("waiting", waiting)?,
+            ProblemExtension::CurrentRevision(revision) => map.serialize_entry("revision", revision)?,
+            ProblemExtension::SoldUnits(sold) => map.serialize_entry("sold", sold)?,
+            ProblemExtension::PaymentTotal(amount) => map.serialize_entry("amount", amount)?,
+            ProblemExtension::SaleMode(mode) => map.serialize_entry("mode", mode)?,
+            ProblemExtension::EntryLimit(limit) => map.serialize_entry("limit", limit)?,
+            ProblemExtension::WaitingBuyers(waiting) => map.serialize_entry("waiting", waiting)?,
             ProblemExtension::RateLimit(policy) => map.serialize_entry("policy", policy.name())?,
             ProblemExtension::NamedLimit(policy) => map.serialize_entry("policy", policy)?,
             ProblemExtension::Challenge(challenge) => map.serialize_entry("challenge", challenge)?,
@@ -295,7 +298,7 @@ impl IntoResponse for Problem {
         {
             policy.append_exhausted(headers, seconds);
         }
-        if self.code == Code::Unauthenticated {
+        if self.code == ErrorCode::Unauthenticated {
             headers.insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
         }
         response

@@ -6,17 +6,17 @@ use axum::http::{HeaderMap, HeaderName, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use utoipa::openapi::{self, Content, Object, ResponseBuilder, Type};
 
-use super::table::{RouteGroup, RouteTable};
-use crate::backend::Ports;
-use crate::context::Context;
-use crate::html::{self, Csp, Page};
+use super::route_table::{RouteCategory, RouteTable};
+use crate::backend::BackendServices;
+use crate::context::HandlerContext;
+use crate::html::{self, ContentSecurityPolicy, HtmlPage};
 use crate::openapi::{get, parameters};
 use crate::problem::Problem;
 
-pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
     get("/console", "get_console", "Open the console")
         .raw_response("text/html", "Returns an HTML page, which asks for a token.")
-        .serve(table, RouteGroup::Operator, console);
+        .register(table, RouteCategory::Operator, get_console_page);
 
     let string = || Object::with_type(Type::String);
     let file = ["text/javascript", "text/css", "text/plain", "image/svg+xml"]
@@ -31,7 +31,7 @@ pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
         ])
         .response(200, file.build())
         .response(304, openapi::Response::new("The cached copy is current."))
-        .serve(table, RouteGroup::Probe, asset);
+        .register(table, RouteCategory::Probe, get_asset);
 }
 
 /// Returns whether the sale page loads `path`.
@@ -39,18 +39,23 @@ pub(super) fn is_sale_page_asset(path: &str) -> bool {
     matches!(path, "/assets/shop.js" | "/assets/shop.css" | "/assets/icon.svg")
 }
 
-async fn console<P: Ports>(State(context): State<Context<P>>) -> Page {
-    html::shell(&context.assets, "Console · flashsale", "console", &Csp::default().allow_remote_images())
+async fn get_console_page<P: BackendServices>(State(context): State<HandlerContext<P>>) -> HtmlPage {
+    html::render_app_shell(
+        &context.assets,
+        "Console · flashsale",
+        "console",
+        &ContentSecurityPolicy::default().allow_remote_images(),
+    )
 }
 
-async fn asset<P: Ports>(
-    State(context): State<Context<P>>,
+async fn get_asset<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
     name: Result<Path<String>, PathRejection>,
     RawQuery(query): RawQuery,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     let asset = name.ok().and_then(|Path(name)| context.assets.get(&name));
-    let asset = asset.ok_or_else(|| Problem::not_found().detail("no asset has this name"))?;
+    let asset = asset.ok_or_else(|| Problem::not_found().with_detail("no asset has this name"))?;
     // During a rolling upgrade, a page can request a version that this node does not have. Caches must not
     // keep this node's file under that URL.
     let is_current = form_urlencoded::parse(query.unwrap_or_default().as_bytes())
@@ -58,8 +63,8 @@ async fn asset<P: Ports>(
     let cache_control = if is_current { "public, max-age=31536000, immutable" } else { "no-cache" };
     // The ETag is weak, because the gzipped and the uncompressed response share it.
     let etag = format!("W/\"{}\"", asset.version);
-    let is_cached =
-        list_items(&headers, header::IF_NONE_MATCH).any(|tag| tag == "*" || tag == etag || tag == &etag[2..]);
+    let is_cached = comma_separated_values(&headers, header::IF_NONE_MATCH)
+        .any(|tag| tag == "*" || tag == etag || tag == &etag[2..]);
     let cache_headers = [
         (header::CACHE_CONTROL, cache_control),
         (header::ETAG, etag.as_str()),
@@ -70,7 +75,7 @@ async fn asset<P: Ports>(
     }
     let body = match accepts_gzip(&headers) {
         true => ([(header::CONTENT_ENCODING, "gzip")], asset.gzipped).into_response(),
-        false => asset.inflated().ok_or_else(Problem::internal)?.into_response(),
+        false => asset.decompressed().ok_or_else(Problem::internal)?.into_response(),
     };
     let type_headers =
         [(header::CONTENT_TYPE, asset.content_type()), (header::X_CONTENT_TYPE_OPTIONS, "nosniff")];
@@ -78,7 +83,7 @@ async fn asset<P: Ports>(
 }
 
 fn accepts_gzip(headers: &HeaderMap) -> bool {
-    list_items(headers, header::ACCEPT_ENCODING).any(|item| {
+    comma_separated_values(headers, header::ACCEPT_ENCODING).any(|item| {
         let (coding, weight) = item.split_once(';').unwrap_or((item, ""));
         let is_refused = weight.split_once('=').is_some_and(|(_, q)| q.trim().parse() == Ok(0.0_f32));
         coding.trim().eq_ignore_ascii_case("gzip") && !is_refused
@@ -86,7 +91,7 @@ fn accepts_gzip(headers: &HeaderMap) -> bool {
 }
 
 /// Returns the items of a comma-separated header.
-fn list_items(headers: &HeaderMap, name: HeaderName) -> impl Iterator<Item = &str> {
+fn comma_separated_values(headers: &HeaderMap, name: HeaderName) -> impl Iterator<Item = &str> {
     let lines = headers.get_all(name).into_iter().filter_map(|line| line.to_str().ok());
     lines.flat_map(|line| line.split(',')).map(str::trim)
 }

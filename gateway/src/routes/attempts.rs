@@ -15,45 +15,46 @@ use futures_util::future::{Either, ready};
 use telemetry::traces::Span;
 use utoipa::openapi::path::Parameter;
 
-use crate::backend::Ports;
+use crate::backend::BackendServices;
+use crate::backend_api::Inventory;
 use crate::body::ReservationFields;
-use crate::context::{CommandOutput, Context};
+use crate::context::{CommandOutput, HandlerContext};
 use crate::idempotency::IdempotencyKey;
 use crate::limits::{RemainingQuota, ShardPermit};
-use crate::openapi::{Access, Operation, REPLAYED, parameters, post};
-use crate::port::Inventory;
-use crate::problem::{Code, Problem};
-use crate::ticket::Audience;
+use crate::openapi::{ApiOperation, AuthRequirement, REPLAYED_HEADER_DOC, parameters, post};
+use crate::problem::{ErrorCode, Problem};
+use crate::stream_ticket::ResponseAudience;
 use crate::{ids, responses, schemas};
 
-pub(super) const SUCCESS_HEADERS: &[(&str, &str)] = &[("Location", "The path of the reservation."), REPLAYED];
-pub(super) const ATTEMPT_ERRORS: &[Code] = &[
-    Code::ChallengeRequired,
-    Code::NotAdmitted,
-    Code::SaleNotStarted,
-    Code::SalePaused,
-    Code::SaleEnded,
-    Code::LimitReached,
-    Code::SoldOut,
-    Code::Conflict,
+pub(super) const SUCCESS_HEADERS: &[(&str, &str)] =
+    &[("Location", "The path of the reservation."), REPLAYED_HEADER_DOC];
+pub(super) const ATTEMPT_ERRORS: &[ErrorCode] = &[
+    ErrorCode::ChallengeRequired,
+    ErrorCode::NotAdmitted,
+    ErrorCode::SaleNotStarted,
+    ErrorCode::SalePaused,
+    ErrorCode::SaleEnded,
+    ErrorCode::LimitReached,
+    ErrorCode::SoldOut,
+    ErrorCode::Conflict,
 ];
 
 /// Starts the OpenAPI description of a route that accepts attempts.
-pub(super) fn operation(path: &'static str, id: &'static str, summary: &'static str) -> Operation {
+pub(super) fn attempt_operation(path: &'static str, id: &'static str, summary: &'static str) -> ApiOperation {
     post(path, id, summary)
-        .access(Access::Buyer)
+        .requires_auth(AuthRequirement::Buyer)
         .requires_idempotency_key()
-        .parameters([challenge_solution()])
-        .errors(ATTEMPT_ERRORS)
+        .parameters([challenge_solution_header()])
+        .error_codes(ATTEMPT_ERRORS)
 }
 
-pub(super) fn challenge_solution() -> Parameter {
+pub(super) fn challenge_solution_header() -> Parameter {
     let description = "The solution to the `challenge` from a `challenge_required` error.";
     parameters::header("Challenge-Solution", schemas::challenge_solution(), description)
 }
 
 /// An attempt that has passed the rate-limit and load checks, which run before its body is read.
-pub(super) struct Admission<'c> {
+pub(super) struct AdmittedAttempt<'c> {
     pub(super) shard: ShardId,
     /// How far the buyer or client address has recently exceeded the normal request rate; 0 if it has not. A
     /// higher level can trigger an anti-bot challenge.
@@ -61,7 +62,7 @@ pub(super) struct Admission<'c> {
     quota: Option<RemainingQuota<'c>>,
 }
 
-impl<'c> Admission<'c> {
+impl<'c> AdmittedAttempt<'c> {
     /// Runs the admission checks for an attempt on `shard`. `buyer` is `None` if authentication failed.
     ///
     /// An unauthenticated request does not count against the buyer's rate limit. Otherwise any client could
@@ -69,33 +70,33 @@ impl<'c> Admission<'c> {
     ///
     /// The shard's concurrency permit is also taken only after the body is read, so that slow senders cannot
     /// block other buyers.
-    pub(super) fn admit<P: Ports>(
-        context: &'c Context<P>,
+    pub(super) fn admit<P: BackendServices>(
+        context: &'c HandlerContext<P>,
         shard: ShardId,
         buyer: Option<&BuyerId>,
         client: Option<IpAddr>,
-    ) -> Result<Admission<'c>, Problem> {
-        let admission = Admission::admit_without_shedding(context, shard, buyer, client)?;
-        let queue_delay = || context.ports.inventory().queue_delay(shard);
+    ) -> Result<AdmittedAttempt<'c>, Problem> {
+        let admission = AdmittedAttempt::admit_without_shedding(context, shard, buyer, client)?;
+        let queue_delay = || context.backend.inventory().queue_delay(shard);
         context.limiter.check_shard_capacity(shard, queue_delay)?;
         Ok(admission)
     }
 
-    /// Like [`Admission::admit`], but skips the shard's load check. Used for payment requests, which must
+    /// Like [`AdmittedAttempt::admit`], but skips the shard's load check. Used for payment requests, which must
     /// succeed even while new attempts are shed.
-    pub(super) fn admit_without_shedding<P: Ports>(
-        context: &'c Context<P>,
+    pub(super) fn admit_without_shedding<P: BackendServices>(
+        context: &'c HandlerContext<P>,
         shard: ShardId,
         buyer: Option<&BuyerId>,
         client: Option<IpAddr>,
-    ) -> Result<Admission<'c>, Problem> {
+    ) -> Result<AdmittedAttempt<'c>, Problem> {
         let suspicion_level = context.limiter.track_suspicion(buyer, client);
         let quota = buyer.map_or(Ok(None), |buyer| context.limiter.admit_buyer(buyer))?;
-        Ok(Admission { shard, suspicion_level, quota })
+        Ok(AdmittedAttempt { shard, suspicion_level, quota })
     }
 
     /// Converts the result to a response and adds the buyer's `RateLimit` headers.
-    pub(super) fn finish(self, result: Result<Response, Problem>) -> Response {
+    pub(super) fn respond_with_quota_headers(self, result: Result<Response, Problem>) -> Response {
         let mut response = result.into_response();
         if let Some(quota) = self.quota {
             quota.append_headers(response.headers_mut());
@@ -105,7 +106,7 @@ impl<'c> Admission<'c> {
 }
 
 /// A validated request to reserve or purchase units.
-pub(super) struct Attempt {
+pub(super) struct ReservationAttempt {
     pub(super) shard: ShardId,
     pub(super) product: ProductId,
     pub(super) buyer: BuyerId,
@@ -133,9 +134,9 @@ impl AttemptKind {
 }
 
 /// Submits an attempt to its shard and waits for the result until `deadline`.
-pub(super) fn submit_attempt<P: Ports>(
-    context: &Context<P>,
-    attempt: Attempt,
+pub(super) fn submit_attempt<P: BackendServices>(
+    context: &HandlerContext<P>,
+    attempt: ReservationAttempt,
     key: IdempotencyKey,
     deadline: Instant,
 ) -> impl Future<Output = Result<CommandOutput, Problem>> {
@@ -150,16 +151,17 @@ pub(super) fn submit_attempt<P: Ports>(
 
 /// Builds an attempt's command and takes the shard's concurrency permit, which the caller must hold until the
 /// result arrives.
-pub(super) fn prepare_attempt<P: Ports>(
-    context: &Context<P>,
-    attempt: Attempt,
+pub(super) fn prepare_attempt<P: BackendServices>(
+    context: &HandlerContext<P>,
+    attempt: ReservationAttempt,
     key: IdempotencyKey,
 ) -> Result<(Command, IdempotencyScope, ShardPermit<'_>), Problem> {
-    let Attempt { shard, product, buyer, fields, kind } = attempt;
+    let ReservationAttempt { shard, product, buyer, fields, kind } = attempt;
     let ReservationFields { quantity, reference, metadata } = fields;
-    let scope = key.scope(&buyer, ["POST /v1/products/", &product, "/", kind.path_segment()].concat());
-    let permit = context.limiter.acquire_shard(shard, || context.ports.inventory().queue_delay(shard))?;
-    let (reservation, order) = ids::new_reservation_and_order(shard);
+    let scope = key.into_scope(&buyer, ["POST /v1/products/", &product, "/", kind.path_segment()].concat());
+    let permit =
+        context.limiter.acquire_shard_permit(shard, || context.backend.inventory().queue_delay(shard))?;
+    let (reservation, order) = ids::new_reservation_and_order_ids(shard);
     let order_immediately = matches!(kind, AttemptKind::Order);
     let reserve = Reserve {
         reservation,
@@ -178,37 +180,37 @@ pub(super) fn prepare_attempt<P: Ports>(
     Ok((command, scope, permit))
 }
 
-pub(super) fn record_outcome<P>(context: &Context<P>, result: &Result<CommandOutput, Problem>) {
+pub(super) fn record_outcome<P>(context: &HandlerContext<P>, result: &Result<CommandOutput, Problem>) {
     match result {
-        Ok(CommandOutput { replayed, .. }) => context.metrics.record_granted(*replayed),
-        Err(problem) => context.metrics.record_refused(problem.code()),
+        Ok(CommandOutput { replayed, .. }) => context.metrics.record_attempt_granted(*replayed),
+        Err(problem) => context.metrics.record_attempt_refused(problem.code()),
     }
 }
 
 /// Records the attempt's outcome in the metrics and builds the response: 202 if a payment is in progress,
 /// otherwise 201.
 pub(super) fn record_and_respond<P>(
-    context: &Context<P>,
+    context: &HandlerContext<P>,
     result: Result<CommandOutput, Problem>,
 ) -> Result<Response, Problem> {
     record_outcome(context, &result);
     let output = result?;
     let reservation = responses::expect_reservation(output.response)?;
-    annotate_span(&reservation.id);
+    add_reservation_id_to_span(&reservation.id);
     let status = match reservation.status {
         ReservationStatus::Paying => StatusCode::ACCEPTED,
         _ => StatusCode::CREATED,
     };
     // Sign the stream URL as of the reservation's creation time, so that a replay returns an identical
     // response.
-    let signer = context.ticket_keys.signer(reservation.created_at);
-    let response = responses::reservation(status, &reservation, Audience::Buyer, &signer);
+    let signer = context.stream_url_keys.url_signer(reservation.created_at);
+    let response = responses::reservation_response(status, &reservation, ResponseAudience::Buyer, &signer);
     let response = responses::with_location(response, &format!("/v1/reservations/{}", reservation.id));
-    Ok(responses::replayed(response, output.replayed))
+    Ok(responses::with_replayed_header(response, output.replayed))
 }
 
 /// Adds the reservation id to the request's span, to link it to the payment's separate trace.
-pub(super) fn annotate_span(reservation: &ReservationId) {
+pub(super) fn add_reservation_id_to_span(reservation: &ReservationId) {
     if let Some(span) = Span::current() {
         span.set_attribute("reservation_id", reservation.to_string());
     }

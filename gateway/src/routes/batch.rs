@@ -18,21 +18,23 @@ use serde_json::value::RawValue;
 use telemetry::traces::Span;
 use tokio::task::coop::unconstrained;
 
-use super::attempts::{Admission, Attempt, AttemptKind, prepare_attempt, record_outcome, submit_attempt};
+use super::attempts::{
+    AdmittedAttempt, AttemptKind, ReservationAttempt, prepare_attempt, record_outcome, submit_attempt,
+};
 use super::reservations::CREATE_PATH;
-use super::table::{RouteGroup, RouteTable};
-use crate::backend::Ports;
-use crate::body::{self, BatchAttempt, BatchForm};
-use crate::call::Call;
+use super::route_table::{RouteCategory, RouteTable};
+use crate::api_request::ApiRequest;
+use crate::backend::BackendServices;
+use crate::backend_api::SubmitError;
+use crate::body::{self, BatchAttempt, BatchBody};
 use crate::challenge::ChallengeScope;
-use crate::context::{CommandOutput, Context, with_deadline};
+use crate::context::{CommandOutput, HandlerContext, with_deadline};
 use crate::idempotency::IdempotencyKey;
 use crate::identity::Role;
 use crate::limits::ShardPermit;
-use crate::openapi::{Access, parameters, post};
-use crate::port::SubmitError;
+use crate::openapi::{AuthRequirement, parameters, post};
 use crate::problem::{Problem, ProblemStyle};
-use crate::view::{BatchJson, Granted, ResultJson};
+use crate::view::{AttemptResultJson, BatchResultsJson, GrantedReservation};
 use crate::{responses, schemas};
 
 pub(super) const PATH: &str = "/v1/reservations/batch";
@@ -40,11 +42,11 @@ pub(super) const PATH: &str = "/v1/reservations/batch";
 const BODY_BYTES_MAX: usize = 8 << 20;
 /// Number of anti-bot challenges after which a batch yields its thread. Verifying a proof of work takes
 /// hundreds of hashes, so a thousand in a row would delay other requests.
-const CHALLENGES_PER_TURN: usize = 32;
+const CHALLENGES_PER_YIELD: usize = 32;
 
-pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
     post(PATH, "reserve_batch", "Create reservations in a batch")
-        .access(Access::Backend)
+        .requires_auth(AuthRequirement::ShopBackend)
         .description(
             "Runs up to 1,000 attempts, each as if it were a separate request to create a reservation. An \
              attempt has the same limits and idempotency scope, so you can retry it through either route. \
@@ -55,23 +57,26 @@ pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
             schemas::problem_style(),
             "With `full`, each failed result also has `type`, `title` and `detail`.",
         )])
-        .request_body::<BatchForm<'_>>()
-        .json_response::<BatchJson<'_>>(
+        .request_body::<BatchBody<'_>>()
+        .json_response::<BatchResultsJson<'_>>(
             200,
             "Returns the result of each attempt, even if all of them failed.",
         )
-        .serve(table, RouteGroup::Shop, create);
+        .register(table, RouteCategory::Shop, reserve_batch);
 }
 
-async fn create<P: Ports>(State(context): State<Context<P>>, mut call: Call) -> Result<Response, Problem> {
+async fn reserve_batch<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
+    mut call: ApiRequest,
+) -> Result<Response, Problem> {
     // Unlike the non-batch endpoint, authorize before reading the body, because the body is large.
     let role = context.authenticator.authorize_batch(&call.headers)?;
-    let problem_style = match call.query(&["problems"])?.get("problems") {
+    let problem_style = match call.parse_query(&["problems"])?.get("problems") {
         None | Some("compact") => ProblemStyle::Compact,
         Some("full") => ProblemStyle::Full,
         Some(_) => return Err(Problem::invalid_field("problems", "\"compact\" or \"full\"")),
     };
-    body::expect_json(&call.headers)?;
+    body::check_json_content_type(&call.headers)?;
 
     // Keep half of the request timeout for running the attempts. A batch that started later could end with
     // unknown outcomes.
@@ -81,27 +86,27 @@ async fn create<P: Ports>(State(context): State<Context<P>>, mut call: Call) -> 
     let mut body_permit = context.batch_capacity.acquire_body(declared_bytes, start_by).await?;
     let bytes = call.raw_body(BODY_BYTES_MAX).await?;
     drop(body_permit.split(declared_bytes.saturating_sub(bytes.len())));
-    let BatchForm { attempts } = body::parse(&bytes)?;
+    let BatchBody { attempts } = body::parse(&bytes)?;
     if let Some(span) = Span::current() {
         span.set_attribute("attempts", i64::try_from(attempts.len()).unwrap_or(i64::MAX));
     }
     let _attempts_permit = context.batch_capacity.acquire_attempts(attempts.len(), start_by).await?;
 
-    let batch = Batch { context: &context, role, client: call.client, deadline };
+    let batch = BatchRunner { context: &context, role, client: call.client_ip, deadline };
     let mut results: Vec<_> = attempts.iter().map(|_| None).collect();
     // With tokio's cooperative budget, the task could take only 128 replies per poll.
     with_deadline(deadline, unconstrained(batch.run(&attempts, &mut results))).await;
-    let results = results.into_iter().map(|result| ResultJson {
-        result: result.unwrap_or_else(|| batch.finish(Err(SubmitError::OutcomeUnknown.into()))),
+    let results = results.into_iter().map(|result| AttemptResultJson {
+        result: result.unwrap_or_else(|| batch.finish_attempt(Err(SubmitError::OutcomeUnknown.into()))),
         problem_style,
-        ticket_keys: &context.ticket_keys,
+        ticket_keys: &context.stream_url_keys,
     });
-    Ok(responses::json(StatusCode::OK, &BatchJson { results: results.collect() }))
+    Ok(responses::json_response(StatusCode::OK, &BatchResultsJson { results: results.collect() }))
 }
 
 /// What the attempts of one request have in common.
-struct Batch<'c, P> {
-    context: &'c Context<P>,
+struct BatchRunner<'c, P> {
+    context: &'c HandlerContext<P>,
     role: Option<Role>,
     client: Option<IpAddr>,
     deadline: Instant,
@@ -109,7 +114,7 @@ struct Batch<'c, P> {
 
 /// An attempt that passed the rate limits, the load checks and validation.
 struct ValidAttempt<'a> {
-    attempt: Attempt,
+    attempt: ReservationAttempt,
     key: IdempotencyKey,
     solution: Option<Cow<'a, str>>,
     suspicion_level: u32,
@@ -124,16 +129,16 @@ struct ShardAttempts<'c> {
 }
 
 /// The outcomes of some attempts, each with its position in the request.
-type Outputs = Vec<(usize, Result<CommandOutput, Problem>)>;
+type IndexedOutputs = Vec<(usize, Result<CommandOutput, Problem>)>;
 
-impl<P: Ports> Batch<'_, P> {
+impl<P: BackendServices> BatchRunner<'_, P> {
     /// Starts the attempts of each shard in order. Stores the results as they arrive, so that they are known if
     /// this future is dropped at the deadline.
-    async fn run(&self, attempts: &[&RawValue], results: &mut [Option<Result<Granted, Problem>>]) {
+    async fn run(&self, attempts: &[&RawValue], results: &mut [Option<Result<GrantedReservation, Problem>>]) {
         let (mut by_shard, mut challenged) = (BTreeMap::<ShardId, ShardAttempts<'_>>::new(), Vec::new());
         for (index, attempt) in attempts.iter().enumerate() {
             // The HTTP request has already taken the rate limit tokens for the first attempt. The limiter
-            // counts its own refusals, so they do not go through `finish`.
+            // counts its own refusals, so they do not go through `finish_attempt`.
             if index > 0
                 && let Err(problem) = self.context.limiter.take_rate_tokens(self.client, self.role)
             {
@@ -141,7 +146,8 @@ impl<P: Ports> Batch<'_, P> {
                 continue;
             }
             let admitted = self.admit(attempt).and_then(|valid| {
-                if self.context.challenger.is_required(&valid.attempt.product, valid.suspicion_level) {
+                if self.context.challenge_enforcer.is_required(&valid.attempt.product, valid.suspicion_level)
+                {
                     challenged.push((index, valid));
                     return Ok(());
                 }
@@ -153,18 +159,20 @@ impl<P: Ports> Batch<'_, P> {
                 Ok(())
             });
             if let Err(problem) = admitted {
-                results[index] = Some(self.finish(Err(problem)));
+                results[index] = Some(self.finish_attempt(Err(problem)));
             }
         }
 
-        let mut in_flight: FuturesUnordered<BoxFuture<'_, Outputs>> =
+        let mut in_flight: FuturesUnordered<BoxFuture<'_, IndexedOutputs>> =
             by_shard.into_iter().map(|(shard, attempts)| self.submit_all(shard, attempts).boxed()).collect();
-        let mut store = |outputs: Outputs| {
-            outputs.into_iter().for_each(|(index, output)| results[index] = Some(self.finish(output)));
+        let mut store = |outputs: IndexedOutputs| {
+            outputs
+                .into_iter()
+                .for_each(|(index, output)| results[index] = Some(self.finish_attempt(output)));
         };
         for (count, (index, valid)) in (1..).zip(challenged) {
             in_flight.push(self.challenge_and_submit(valid).map(move |output| vec![(index, output)]).boxed());
-            if count % CHALLENGES_PER_TURN == 0 {
+            if count % CHALLENGES_PER_YIELD == 0 {
                 while let Some(Some(outputs)) = in_flight.next().now_or_never() {
                     store(outputs);
                 }
@@ -179,13 +187,18 @@ impl<P: Ports> Batch<'_, P> {
     /// Applies the rate limits and load checks to an attempt, and validates it. Its errors have the same
     /// precedence as on the non-batch endpoint.
     fn admit<'a>(&self, attempt: &'a RawValue) -> Result<ValidAttempt<'a>, Problem> {
-        let BatchAttempt { product, buyer, key, fields, solution } =
+        let BatchAttempt { product, buyer, key, fields, challenge_solution } =
             BatchAttempt::parse(attempt, self.context.body_bytes_max)?;
         let shard = self.context.shard_of_attempt(&product, buyer.as_ref().ok());
-        let admission = Admission::admit(self.context, shard, buyer.as_ref().ok(), self.client)?;
+        let admission = AdmittedAttempt::admit(self.context, shard, buyer.as_ref().ok(), self.client)?;
         let (fields, key, buyer) = (fields?, key?, buyer?);
-        let attempt = Attempt { shard, product, buyer, fields, kind: AttemptKind::Hold };
-        Ok(ValidAttempt { attempt, key, solution, suspicion_level: admission.suspicion_level })
+        let attempt = ReservationAttempt { shard, product, buyer, fields, kind: AttemptKind::Hold };
+        Ok(ValidAttempt {
+            attempt,
+            key,
+            solution: challenge_solution,
+            suspicion_level: admission.suspicion_level,
+        })
     }
 
     async fn challenge_and_submit(&self, valid: ValidAttempt<'_>) -> Result<CommandOutput, Problem> {
@@ -197,20 +210,23 @@ impl<P: Ports> Batch<'_, P> {
             product: &attempt.product,
             key: &key,
         };
-        let inventory = self.context.ports.inventory();
-        self.context.challenger.enforce(inventory, &solution.as_deref(), scope, suspicion_level).await?;
+        let inventory = self.context.backend.inventory();
+        self.context
+            .challenge_enforcer
+            .enforce(inventory, &solution.as_deref(), scope, suspicion_level)
+            .await?;
         submit_attempt(self.context, attempt, key, self.deadline).await
     }
 
-    async fn submit_all(&self, shard: ShardId, attempts: ShardAttempts<'_>) -> Outputs {
+    async fn submit_all(&self, shard: ShardId, attempts: ShardAttempts<'_>) -> IndexedOutputs {
         let outputs = self.context.submit_all(shard, attempts.commands, self.deadline).await;
         attempts.permits.into_iter().map(|(index, _permit)| index).zip(outputs).collect()
     }
 
     /// Counts an attempt's outcome and returns its result.
-    fn finish(&self, output: Result<CommandOutput, Problem>) -> Result<Granted, Problem> {
+    fn finish_attempt(&self, output: Result<CommandOutput, Problem>) -> Result<GrantedReservation, Problem> {
         record_outcome(self.context, &output);
         let CommandOutput { response, replayed } = output?;
-        Ok(Granted { reservation: responses::expect_reservation(response)?, replayed })
+        Ok(GrantedReservation { reservation: responses::expect_reservation(response)?, replayed })
     }
 }

@@ -7,77 +7,82 @@ use engine::BuyerId;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::table::{RouteGroup, RouteTable};
-use crate::backend::Ports;
-use crate::body::ErasureForm;
-use crate::call::Call;
-use crate::context::{Context, with_deadline};
+use super::route_table::{RouteCategory, RouteTable};
+use crate::api_request::ApiRequest;
+use crate::backend::BackendServices;
+use crate::backend_api::{Inventory, SubmitError};
+use crate::body::ErasureBody;
+use crate::context::{HandlerContext, with_deadline};
 use crate::identity::Role;
-use crate::openapi::{Access, ResponseObject, post};
+use crate::openapi::{AuthRequirement, ResponseObject, post};
 use crate::path_id::PathId;
-use crate::port::{Inventory, SubmitError};
-use crate::problem::{Code, Problem};
-use crate::responses::json;
+use crate::problem::{ErrorCode, Problem};
+use crate::responses::json_response;
 
-pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
     post("/v1/buyers/{id}/erase", "erase_buyer", "Erase a buyer")
-        .access(Access::Role(Role::Admin))
+        .requires_auth(AuthRequirement::Role(Role::Admin))
         .description(
             "Permanently replaces the buyer's ID with `[erased]` and removes the metadata of their \
              reservations and orders. Amounts are kept. The request also succeeds for an unknown buyer. \
              After a 503 or 504, the erasure may be incomplete, so repeat the request.",
         )
-        .empty_body()
-        .json_response::<Erasure<'_>>(200, "The buyer is erased.")
-        .errors(&[Code::Conflict])
-        .serve(table, RouteGroup::Operator, erase_by_path);
+        .requires_empty_body()
+        .json_response::<ErasureJson<'_>>(200, "The buyer is erased.")
+        .error_codes(&[ErrorCode::Conflict])
+        .register(table, RouteCategory::Operator, erase_by_path);
     post("/v1/buyers/erase", "erase_buyer_by_body", "Erase a buyer named in the body")
-        .access(Access::Role(Role::Admin))
+        .requires_auth(AuthRequirement::Role(Role::Admin))
         .description(
             "Like `POST /v1/buyers/{id}/erase`, but keeps the ID out of the access logs of proxies. It also \
              works for the IDs `.` and `..`, which HTTP clients remove from a path.",
         )
-        .request_body::<ErasureForm>()
-        .json_response::<Erasure<'_>>(200, "The buyer is erased.")
-        .errors(&[Code::Conflict])
-        .serve(table, RouteGroup::Operator, erase_by_body);
+        .request_body::<ErasureBody>()
+        .json_response::<ErasureJson<'_>>(200, "The buyer is erased.")
+        .error_codes(&[ErrorCode::Conflict])
+        .register(table, RouteCategory::Operator, erase_by_body);
 }
 
 /// A completed erasure.
 #[derive(Serialize, ToSchema)]
-struct Erasure<'a> {
+#[schema(as = Erasure)]
+struct ErasureJson<'a> {
     /// The ID that was erased.
     buyer_id: &'a str,
     /// Always `true`.
     erased: bool,
 }
 
-impl ResponseObject for Erasure<'_> {}
+impl ResponseObject for ErasureJson<'_> {}
 
-async fn erase_by_path<P: Ports>(
-    State(context): State<Context<P>>,
+async fn erase_by_path<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
     PathId(buyer): PathId<BuyerId>,
-    mut call: Call,
+    mut call: ApiRequest,
 ) -> Result<Response, Problem> {
     call.expect_empty_body().await?;
     erase(&context, &buyer, call).await
 }
 
-async fn erase_by_body<P: Ports>(
-    State(context): State<Context<P>>,
-    mut call: Call,
+async fn erase_by_body<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
+    mut call: ApiRequest,
 ) -> Result<Response, Problem> {
-    let buyer = call.parse_body::<ErasureForm>().await?.validate()?;
+    let buyer = call.parse_body::<ErasureBody>().await?.validate()?;
     erase(&context, &buyer, call).await
 }
 
-async fn erase<P: Ports>(context: &Context<P>, buyer: &BuyerId, call: Call) -> Result<Response, Problem> {
-    context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
+async fn erase<P: BackendServices>(
+    context: &HandlerContext<P>,
+    buyer: &BuyerId,
+    call: ApiRequest,
+) -> Result<Response, Problem> {
+    context.authenticator.authorize_role(&call.headers, Role::Admin)?;
     let result =
-        with_deadline(call.deadline, context.ports.inventory().erase_buyer(buyer, call.deadline)).await;
+        with_deadline(call.deadline, context.backend.inventory().erase_buyer(buyer, call.deadline)).await;
     let incomplete = |error| {
-        Problem::from(error).detail("the erasure has not finished on every shard; repeat the request")
+        Problem::from(error).with_detail("the erasure has not finished on every shard; repeat the request")
     };
     result.unwrap_or(Err(SubmitError::OutcomeUnknown)).map_err(incomplete)??;
-    Ok(json(StatusCode::OK, &Erasure { buyer_id: buyer, erased: true }))
+    Ok(json_response(StatusCode::OK, &ErasureJson { buyer_id: buyer, erased: true }))
 }

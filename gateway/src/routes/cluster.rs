@@ -13,20 +13,20 @@ use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
 
 use super::products;
-use super::table::{RouteGroup, RouteSet, RouteTable};
-use crate::backend::Ports;
-use crate::body::{ClusterChangeForm, ReplacementForm};
-use crate::call::Call;
-use crate::context::{Context, with_deadline};
-use crate::identity::Role;
-use crate::openapi::{Access, get, parameters, post, put};
-use crate::path_id::{NodeId, PathId, ShardNumber};
-use crate::port::{
-    AuditReport, ClusterAdmin, ClusterChangeError, ClusterChangeStatus, ClusterStatus, Cut, Replacement,
-    ReplacementError, ReplacementStatus, ShardSnapshot, SnapshotExportError, SubmitError,
+use super::route_table::{RouteCategory, RouteSet, RouteTable};
+use crate::api_request::ApiRequest;
+use crate::backend::BackendServices;
+use crate::backend_api::{
+    AuditReport, ClusterAdmin, ClusterChangeError, ClusterChangeStatus, ClusterStatus, ConsistentCut,
+    NodeReplacement, ReplacementError, ReplacementStatus, ShardSnapshot, SnapshotExportError, SubmitError,
 };
-use crate::problem::{Code, Problem};
-use crate::responses::json;
+use crate::body::{ClusterChangeBody, ReplacementBody};
+use crate::context::{HandlerContext, with_deadline};
+use crate::identity::Role;
+use crate::openapi::{AuthRequirement, get, parameters, post, put};
+use crate::path_id::{NodeId, PathId, ShardNumber};
+use crate::problem::{ErrorCode, Problem};
+use crate::responses::json_response;
 use crate::schemas;
 
 /// Timeout for an audit. It is longer than for other requests, because an audit recounts every reservation
@@ -35,95 +35,101 @@ const AUDIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout for creating the snapshot. The file is written completely before its first byte is sent.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(120);
 /// Timeout for reading about a megabyte of events or archived orders from a busy disk.
-const READ_TIMEOUT: Duration = Duration::from_secs(30);
-const BINARY: &str = "application/octet-stream";
+const EXPORT_READ_TIMEOUT: Duration = Duration::from_secs(30);
+const BINARY_MEDIA_TYPE: &str = "application/octet-stream";
 const POSITION_EXPECTED: &str = "a non-negative integer";
 const FILE_NAME_EXPECTED: &str = "the name of an archive file, as `NUMBER-VERSION-CHECKSUM.orders`";
-const CAPTURE_EXPECTED: &str = "a `capture` from the response to `POST /v1/cluster/cuts`";
-const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+const CUT_SNAPSHOT_NAME_EXPECTED: &str = "a `capture` from the response to `POST /v1/cluster/cuts`";
+const OPENMETRICS_MEDIA_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
-pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
     get("/v1/audit", "audit", "Run a consistency audit")
-        .access(Access::Role(Role::Viewer))
+        .requires_auth(AuthRequirement::Role(Role::Viewer))
         .description(
             "Recounts all reservations, orders, payments and refunds on every replica. This can take up \
              to a minute.",
         )
         .parameters([parameters::query("product_id", schemas::product_id(), "Only audit this product.")])
         .json_response::<AuditReport>(200, "Returns the audit report.")
-        .errors(&[Code::NotFound])
-        .serve(table, RouteGroup::Operator, audit);
+        .error_codes(&[ErrorCode::NotFound])
+        .register(table, RouteCategory::Operator, run_audit);
     get("/v1/cluster", "get_cluster", "Retrieve the cluster status")
-        .access(Access::Role(Role::Viewer))
+        .requires_auth(AuthRequirement::Role(Role::Viewer))
         .json_response::<ClusterStatus>(200, "Returns the nodes, shards and leaders as seen by this node.")
-        .serve(table, RouteGroup::Operator, status);
+        .register(table, RouteCategory::Operator, get_cluster_status);
     put("/v1/cluster/change", "change_cluster", "Add nodes, remove a node or rebalance")
-        .access(Access::Role(Role::Admin))
+        .requires_auth(AuthRequirement::Role(Role::Admin))
         .description(
             "Starts the change, which the cluster then finishes on its own. Repeating the request returns \
              the progress. Only one change can be in progress.",
         )
-        .request_body::<ClusterChangeForm>()
+        .request_body::<ClusterChangeBody>()
         .json_response::<ClusterChangeStatus>(200, "Returns the progress of the change.")
-        .errors(&[Code::Conflict])
-        .serve(table, RouteGroup::Operator, change_cluster);
+        .error_codes(&[ErrorCode::Conflict])
+        .register(table, RouteCategory::Operator, change_cluster);
     put("/v1/cluster/nodes/{id}/replacement", "replace_node", "Replace a node")
-        .access(Access::Role(Role::Admin))
+        .requires_auth(AuthRequirement::Role(Role::Admin))
         .description(
             "Advances the replacement as far as possible without waiting. Repeat the request until \
              `done` is `true`, or use `flashsale cluster replace`, which does this for you.",
         )
-        .request_body::<ReplacementForm>()
+        .request_body::<ReplacementBody>()
         .json_response::<ReplacementStatus>(200, "Returns the progress of the replacement.")
-        .errors(&[Code::Conflict])
-        .serve(table, RouteGroup::Operator, replace_node);
+        .error_codes(&[ErrorCode::Conflict])
+        .register(table, RouteCategory::Operator, replace_node);
     get("/v1/cluster/shards/{id}/snapshot", "get_snapshot", "Download a shard snapshot")
-        .access(Access::Role(Role::Admin))
-        .raw_response(BINARY, "Returns the snapshot file, which includes checksums.")
+        .requires_auth(AuthRequirement::Role(Role::Admin))
+        .raw_response(BINARY_MEDIA_TYPE, "Returns the snapshot file, which includes checksums.")
         .response_headers(&[("Log-Index", "The last log index that the snapshot includes.")])
-        .serve(table, RouteGroup::Operator, snapshot);
+        .register(table, RouteCategory::Operator, download_snapshot);
     post("/v1/cluster/cuts", "create_cut", "Capture the shards that have lanes")
-        .access(Access::Role(Role::Admin))
+        .requires_auth(AuthRequirement::Role(Role::Admin))
         .description(
             "Used by `flashsale backup`. Briefly pauses transfers between lanes, and captures a snapshot of \
              each shard that has a lane.",
         )
-        .json_response::<Cut>(200, "Returns the name of each shard's capture.")
-        .serve(table, RouteGroup::Operator, cut);
+        .json_response::<ConsistentCut>(200, "Returns the name of each shard's capture.")
+        .register(table, RouteCategory::Operator, create_consistent_cut);
     get("/v1/cluster/shards/{id}/capture", "get_capture", "Download a shard's snapshot from a cut")
-        .access(Access::Role(Role::Admin))
+        .requires_auth(AuthRequirement::Role(Role::Admin))
         .parameters([parameters::required(parameters::query(
             "name",
-            schemas::capture_name(),
+            schemas::cut_snapshot_name(),
             "The capture's name.",
         ))])
-        .raw_response(BINARY, "Returns the snapshot file, which includes checksums.")
+        .raw_response(BINARY_MEDIA_TYPE, "Returns the snapshot file, which includes checksums.")
         .response_headers(&[("Log-Index", "The last log index that the snapshot includes.")])
-        .serve(table, RouteGroup::Operator, capture);
-    let position = |name, description| {
+        .register(table, RouteCategory::Operator, download_cut_snapshot);
+    let position_parameter = |name, description| {
         parameters::required(parameters::query(name, schemas::integer(0, u64::MAX >> 1), description))
     };
     get("/v1/cluster/shards/{id}/journal", "get_journal_page", "Download a page of a shard's journal")
-        .access(Access::Role(Role::Admin))
+        .requires_auth(AuthRequirement::Role(Role::Admin))
         .description("Used by `flashsale backup`. Erased buyers are redacted.")
         .parameters([
-            position("after", "The sequence number of the event before the page."),
-            position("through", "The sequence number of the snapshot's last event. Must be above `after`."),
+            position_parameter("after", "The sequence number of the event before the page."),
+            position_parameter(
+                "through",
+                "The sequence number of the snapshot's last event. Must be above `after`.",
+            ),
         ])
-        .raw_response(BINARY, "Returns about 1 MiB of events, or the end of a gap, with a checksum.")
-        .serve(table, RouteGroup::Operator, journal_page);
+        .raw_response(
+            BINARY_MEDIA_TYPE,
+            "Returns about 1 MiB of events, or the end of a gap, with a checksum.",
+        )
+        .register(table, RouteCategory::Operator, download_journal_page);
     get("/v1/cluster/shards/{id}/archive", "get_archive_file", "Download an archive file")
-        .access(Access::Role(Role::Admin))
+        .requires_auth(AuthRequirement::Role(Role::Admin))
         .description("Used by `flashsale backup`. After a conflict, continue with a newer snapshot.")
         .parameters([
             parameters::required(parameters::query("file", schemas::archive_file_name(), "The file's name.")),
-            position("log_index", "The log index of the snapshot that lists the file."),
+            position_parameter("log_index", "The log index of the snapshot that lists the file."),
         ])
-        .raw_response(BINARY, "Returns the file. Its name includes its checksum.")
-        .errors(&[Code::Conflict])
-        .serve(table, RouteGroup::Operator, archive_file);
+        .raw_response(BINARY_MEDIA_TYPE, "Returns the file. Its name includes its checksum.")
+        .error_codes(&[ErrorCode::Conflict])
+        .register(table, RouteCategory::Operator, download_archive_file);
     let operation = get("/metrics", "get_metrics", "Retrieve node metrics")
-        .access(Access::Role(Role::Viewer))
+        .requires_auth(AuthRequirement::Role(Role::Viewer))
         .description(
             "If the node has an admin listener, this endpoint is served there and requires no token.",
         )
@@ -132,101 +138,117 @@ pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
             "Returns the metrics in OpenMetrics format, for Prometheus.",
         );
     match table.route_set {
-        RouteSet::Admin => operation.serve(table, RouteGroup::Operator, metrics_without_token),
-        RouteSet::All | RouteSet::Public => operation.serve(table, RouteGroup::Operator, metrics),
+        RouteSet::Admin => operation.register(table, RouteCategory::Operator, get_metrics_without_token),
+        RouteSet::All | RouteSet::Public => operation.register(table, RouteCategory::Operator, get_metrics),
     }
 }
 
-async fn audit<P: Ports>(State(context): State<Context<P>>, call: Call) -> Result<Response, Problem> {
-    let product = call.query(&["product_id"])?.parse_param::<ProductId>("product_id", ProductId::EXPECTED)?;
-    context.authenticator.authorize_operator(&call.headers, Role::Viewer)?;
+async fn run_audit<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
+    call: ApiRequest,
+) -> Result<Response, Problem> {
+    let product =
+        call.parse_query(&["product_id"])?.parse_param::<ProductId>("product_id", ProductId::EXPECTED)?;
+    context.authenticator.authorize_role(&call.headers, Role::Viewer)?;
     if let Some(product) = &product {
         products::check_exists(&context, product, call.deadline).await?;
     }
     let report =
-        with_deadline(Instant::now() + AUDIT_TIMEOUT, context.ports.cluster_admin().audit(product)).await;
-    Ok(json(StatusCode::OK, &report.ok_or(SubmitError::Unavailable)?))
+        with_deadline(Instant::now() + AUDIT_TIMEOUT, context.backend.cluster_admin().audit(product)).await;
+    Ok(json_response(StatusCode::OK, &report.ok_or(SubmitError::Unavailable)?))
 }
 
-async fn status<P: Ports>(State(context): State<Context<P>>, call: Call) -> Result<Response, Problem> {
-    context.authenticator.authorize_operator(&call.headers, Role::Viewer)?;
-    let status = with_deadline(call.deadline, context.ports.cluster_admin().cluster_status()).await;
-    Ok(json(StatusCode::OK, &status.ok_or(SubmitError::Unavailable)?))
-}
-
-async fn change_cluster<P: Ports>(
-    State(context): State<Context<P>>,
-    mut call: Call,
+async fn get_cluster_status<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
+    call: ApiRequest,
 ) -> Result<Response, Problem> {
-    let (change, is_dry_run) = call.parse_body::<ClusterChangeForm>().await?.validate()?;
-    context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
-    let unavailable = |reason: String| Problem::new(Code::Unavailable, reason).retry_after(1);
-    let admin = context.ports.cluster_admin();
+    context.authenticator.authorize_role(&call.headers, Role::Viewer)?;
+    let status = with_deadline(call.deadline, context.backend.cluster_admin().cluster_status()).await;
+    Ok(json_response(StatusCode::OK, &status.ok_or(SubmitError::Unavailable)?))
+}
+
+async fn change_cluster<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
+    mut call: ApiRequest,
+) -> Result<Response, Problem> {
+    let (change, is_dry_run) = call.parse_body::<ClusterChangeBody>().await?.validate()?;
+    context.authenticator.authorize_role(&call.headers, Role::Admin)?;
+    let unavailable = |reason: String| Problem::new(ErrorCode::Unavailable, reason).with_retry_after(1);
+    let admin = context.backend.cluster_admin();
     // A node that has not joined yet has an incomplete view of the cluster.
     admin.check_ready().map_err(unavailable)?;
     let result = with_deadline(call.deadline, admin.change_cluster(change, is_dry_run)).await;
     let status = result.ok_or(SubmitError::OutcomeUnknown)?.map_err(|error| match error {
-        ClusterChangeError::Refused(reason) => Problem::new(Code::Conflict, reason),
+        ClusterChangeError::Refused(reason) => Problem::new(ErrorCode::Conflict, reason),
         ClusterChangeError::Unavailable(reason) => unavailable(reason),
     })?;
-    Ok(json(StatusCode::OK, &status))
+    Ok(json_response(StatusCode::OK, &status))
 }
 
 /// Advances a node replacement. The client repeats the request until it is done.
-async fn replace_node<P: Ports>(
-    State(context): State<Context<P>>,
+async fn replace_node<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
     PathId(old): PathId<NodeId>,
-    mut call: Call,
+    mut call: ApiRequest,
 ) -> Result<Response, Problem> {
-    let (new, peer) = call.parse_body::<ReplacementForm>().await?.validate()?;
-    context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
-    if context.ports.cluster_admin().check_ready().is_err() {
+    let (new_node, peer_address) = call.parse_body::<ReplacementBody>().await?.validate()?;
+    context.authenticator.authorize_role(&call.headers, Role::Admin)?;
+    if context.backend.cluster_admin().check_ready().is_err() {
         return Err(SubmitError::Unavailable.into());
     }
-    let replacement = Replacement { old: u64::from(old.get()), new, peer };
-    let result = with_deadline(call.deadline, context.ports.cluster_admin().replace_node(replacement)).await;
+    let replacement = NodeReplacement { old_node: u64::from(old.get()), new_node, peer_address };
+    let result =
+        with_deadline(call.deadline, context.backend.cluster_admin().replace_node(replacement)).await;
     let status = result.ok_or(SubmitError::OutcomeUnknown)?;
     let status = status.map_err(|error| match error {
-        ReplacementError::Refused(reason) => Problem::new(Code::Conflict, reason),
+        ReplacementError::Refused(reason) => Problem::new(ErrorCode::Conflict, reason),
         ReplacementError::WrongNode => Problem::new(
-            Code::Unavailable,
+            ErrorCode::Unavailable,
             "this node is being added or removed; send the request to another member",
         )
-        .retry_after(1),
+        .with_retry_after(1),
     })?;
-    Ok(json(StatusCode::OK, &status))
+    Ok(json_response(StatusCode::OK, &status))
 }
 
 /// Streams a snapshot that includes every write acknowledged before the request.
-async fn snapshot<P: Ports>(
-    State(context): State<Context<P>>,
+async fn download_snapshot<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
     PathId(shard): PathId<ShardNumber>,
-    call: Call,
+    call: ApiRequest,
 ) -> Result<Response, Problem> {
-    context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
+    context.authenticator.authorize_role(&call.headers, Role::Admin)?;
     let deadline = Instant::now() + SNAPSHOT_TIMEOUT;
-    stream_snapshot(context.ports.cluster_admin().snapshot(shard, deadline), deadline).await
+    stream_snapshot(context.backend.cluster_admin().export_snapshot(shard, deadline), deadline).await
 }
 
 /// Takes a consistent cut for a backup: snapshots of all shards that share a product's stock, taken while no
 /// units move between them.
-async fn cut<P: Ports>(State(context): State<Context<P>>, call: Call) -> Result<Response, Problem> {
-    context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
-    let cut = with_deadline(Instant::now() + READ_TIMEOUT, context.ports.cluster_admin().cut()).await;
-    Ok(json(StatusCode::OK, &cut.ok_or(SubmitError::Unavailable)?.map_err(export_problem)?))
+async fn create_consistent_cut<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
+    call: ApiRequest,
+) -> Result<Response, Problem> {
+    context.authenticator.authorize_role(&call.headers, Role::Admin)?;
+    let cut = with_deadline(
+        Instant::now() + EXPORT_READ_TIMEOUT,
+        context.backend.cluster_admin().take_consistent_cut(),
+    )
+    .await;
+    Ok(json_response(StatusCode::OK, &cut.ok_or(SubmitError::Unavailable)?.map_err(export_problem)?))
 }
 
 /// Streams a capture: one shard's snapshot from a cut.
-async fn capture<P: Ports>(
-    State(context): State<Context<P>>,
+async fn download_cut_snapshot<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
     PathId(shard): PathId<ShardNumber>,
-    call: Call,
+    call: ApiRequest,
 ) -> Result<Response, Problem> {
-    let query = call.query(&["name"])?;
-    let name = query.get("name").ok_or_else(|| Problem::invalid_field("name", CAPTURE_EXPECTED))?;
-    context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
+    let query = call.parse_query(&["name"])?;
+    let name = query.get("name").ok_or_else(|| Problem::invalid_field("name", CUT_SNAPSHOT_NAME_EXPECTED))?;
+    context.authenticator.authorize_role(&call.headers, Role::Admin)?;
     let deadline = Instant::now() + SNAPSHOT_TIMEOUT;
-    stream_snapshot(context.ports.cluster_admin().capture(shard, name, deadline), deadline).await
+    stream_snapshot(context.backend.cluster_admin().export_cut_snapshot(shard, name, deadline), deadline)
+        .await
 }
 
 async fn stream_snapshot(
@@ -237,61 +259,62 @@ async fn stream_snapshot(
     let snapshot = snapshot.ok_or(SubmitError::Unavailable)?.map_err(export_problem)?;
     let mut response = Response::new(Body::from_stream(snapshot.content));
     let headers = response.headers_mut();
-    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(BINARY));
+    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(BINARY_MEDIA_TYPE));
     headers.insert(header::CONTENT_LENGTH, snapshot.size_bytes.into());
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    headers.insert("log-index", snapshot.index.into());
+    headers.insert("log-index", snapshot.last_log_index.into());
     Ok(response)
 }
 
 /// Returns a page of a shard's events, for a backup.
-async fn journal_page<P: Ports>(
-    State(context): State<Context<P>>,
+async fn download_journal_page<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
     PathId(shard): PathId<ShardNumber>,
-    call: Call,
+    call: ApiRequest,
 ) -> Result<Response, Problem> {
-    let query = call.query(&["after", "through"])?;
+    let query = call.parse_query(&["after", "through"])?;
     let after: Option<u64> = query.parse_param("after", POSITION_EXPECTED)?;
     let after = after.ok_or_else(|| Problem::invalid_field("after", POSITION_EXPECTED))?;
     let through: Option<u64> = query.parse_param("through", POSITION_EXPECTED)?;
     let through = through.ok_or_else(|| Problem::invalid_field("through", POSITION_EXPECTED))?;
-    context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
+    context.authenticator.authorize_role(&call.headers, Role::Admin)?;
     if through <= after {
         return Err(Problem::invalid_field("through", "an integer above `after`"));
     }
-    download(context.ports.cluster_admin().journal_page(shard, after, through)).await
+    binary_response(context.backend.cluster_admin().read_journal_page(shard, after, through)).await
 }
 
-async fn archive_file<P: Ports>(
-    State(context): State<Context<P>>,
+async fn download_archive_file<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
     PathId(shard): PathId<ShardNumber>,
-    call: Call,
+    call: ApiRequest,
 ) -> Result<Response, Problem> {
-    let query = call.query(&["file", "log_index"])?;
+    let query = call.parse_query(&["file", "log_index"])?;
     let name = query.get("file").ok_or_else(|| Problem::invalid_field("file", FILE_NAME_EXPECTED))?;
     let log_index = query.parse_param("log_index", POSITION_EXPECTED)?;
     let log_index = log_index.ok_or_else(|| Problem::invalid_field("log_index", POSITION_EXPECTED))?;
-    context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
-    download(context.ports.cluster_admin().archive_file(shard, name, log_index)).await
+    context.authenticator.authorize_role(&call.headers, Role::Admin)?;
+    binary_response(context.backend.cluster_admin().read_archive_file(shard, name, log_index)).await
 }
 
-async fn download(
+async fn binary_response(
     read: impl Future<Output = Result<Bytes, SnapshotExportError>>,
 ) -> Result<Response, Problem> {
-    let content = with_deadline(Instant::now() + READ_TIMEOUT, read).await;
+    let content = with_deadline(Instant::now() + EXPORT_READ_TIMEOUT, read).await;
     let content = content.ok_or(SubmitError::Unavailable)?.map_err(export_problem)?;
-    Ok(([(header::CONTENT_TYPE, BINARY), (header::CACHE_CONTROL, "no-store")], content).into_response())
+    Ok(([(header::CONTENT_TYPE, BINARY_MEDIA_TYPE), (header::CACHE_CONTROL, "no-store")], content)
+        .into_response())
 }
 
 fn export_problem(error: SnapshotExportError) -> Problem {
     match error {
         SnapshotExportError::ShardNotFound => Problem::not_found(),
-        SnapshotExportError::CaptureNotFound => {
-            Problem::new(Code::NotFound, "the capture is unknown or has expired; take a new cut")
+        SnapshotExportError::CutSnapshotNotFound => {
+            Problem::new(ErrorCode::NotFound, "the capture is unknown or has expired; take a new cut")
         }
         SnapshotExportError::InvalidFileName => Problem::invalid_field("file", FILE_NAME_EXPECTED),
         SnapshotExportError::FileOutdated => Problem::new(
-            Code::Conflict,
+            ErrorCode::Conflict,
             "the archive file was replaced, or must be rewritten first; download a newer snapshot",
         ),
         SnapshotExportError::Unavailable => SubmitError::Unavailable.into(),
@@ -299,12 +322,17 @@ fn export_problem(error: SnapshotExportError) -> Problem {
 }
 
 /// Returns the metrics to a caller with any API token.
-async fn metrics<P: Ports>(State(context): State<Context<P>>, call: Call) -> Result<Response, Problem> {
-    context.authenticator.authorize_viewer(&call.headers)?;
+async fn get_metrics<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
+    call: ApiRequest,
+) -> Result<Response, Problem> {
+    context.authenticator.require_api_token(&call.headers)?;
     render_metrics(&context.registry)
 }
 
-async fn metrics_without_token<P: Ports>(State(context): State<Context<P>>) -> Result<Response, Problem> {
+async fn get_metrics_without_token<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
+) -> Result<Response, Problem> {
     render_metrics(&context.registry)
 }
 
@@ -316,5 +344,5 @@ fn render_metrics(registry: &Mutex<Registry>) -> Result<Response, Problem> {
         tracing::error!(%error, "failed to encode metrics");
         Problem::internal()
     })?;
-    Ok(([(header::CONTENT_TYPE, OPENMETRICS)], text).into_response())
+    Ok(([(header::CONTENT_TYPE, OPENMETRICS_MEDIA_TYPE)], text).into_response())
 }

@@ -7,20 +7,20 @@ use bytes::Bytes;
 use utoipa::openapi::OpenApi;
 
 use crate::assets::Assets;
-use crate::html::{self, Csp, Page, escape};
-use crate::openapi::{self, Operation, get};
+use crate::html::{self, ContentSecurityPolicy, HtmlPage, escape};
+use crate::openapi::{self, ApiOperation, get};
 
 /// The rendered pages. They are the router's state, because they can be rendered only after all routes are
 /// added. `Bytes` lets concurrent responses share one buffer.
 #[derive(Clone)]
-pub(super) struct Docs {
+pub(super) struct DocsPages {
     openapi_json: Bytes,
-    reference: Page,
-    home: Page,
+    api_reference: HtmlPage,
+    home: HtmlPage,
 }
 
 /// A route, as listed on the home page.
-pub(super) struct HomeRow {
+pub(super) struct HomePageRoute {
     pub(super) section: String,
     pub(super) method: &'static str,
     pub(super) path: &'static str,
@@ -28,74 +28,74 @@ pub(super) struct HomeRow {
 }
 
 /// The path, name and description of each page that the home page links to, if the listener serves it.
-const DESTINATIONS: [(&str, &str, &str); 3] = [
+const HOME_PAGE_LINKS: [(&str, &str, &str); 3] = [
     ("/console", "Console", "Watch a sale, and manage products, orders and the cluster."),
     ("/docs", "API reference", "Authentication, parameters and examples for every endpoint."),
     ("/problems", "Error codes", "The cause of each error, and what to do about it."),
 ];
 
-impl Docs {
+impl DocsPages {
     /// Renders the pages. The routes of a section must be adjacent.
-    pub(super) fn render(assets: &Assets, document: &OpenApi, routes: &[HomeRow]) -> Docs {
+    pub(super) fn render(assets: &Assets, document: &OpenApi, routes: &[HomePageRoute]) -> DocsPages {
         // The OpenAPI viewer's markup has `style` attributes.
-        let viewer_csp = Csp::default().allow("style-src-attr", &["'unsafe-inline'"]);
-        Docs {
+        let viewer_csp = ContentSecurityPolicy::default().allow("style-src-attr", &["'unsafe-inline'"]);
+        DocsPages {
             openapi_json: openapi::to_json(document).into(),
-            reference: html::shell(assets, "API reference · flashsale", "docs", &viewer_csp),
-            home: home_page(assets, routes),
+            api_reference: html::render_app_shell(assets, "API reference · flashsale", "docs", &viewer_csp),
+            home: render_home_page(assets, routes),
         }
     }
 }
 
 /// Returns the routes of the pages. Unlike all other routes, they have no latency metrics.
-pub(super) fn routes() -> [(Operation, MethodRouter<Docs>); 3] {
+pub(super) fn routes() -> [(ApiOperation, MethodRouter<DocsPages>); 3] {
     const JSON: &str = "application/json";
     const HTML: &str = "text/html";
     [
         (
             get("/openapi.json", "get_openapi", "Retrieve the OpenAPI document")
                 .raw_response(JSON, "Returns this document."),
-            routing::get(async |State(docs): State<Docs>| {
+            routing::get(async |State(docs): State<DocsPages>| {
                 ([(header::CONTENT_TYPE, JSON)], docs.openapi_json)
             }),
         ),
         (
             get("/docs", "get_docs", "View the API reference")
                 .raw_response(HTML, "Returns this document as an HTML page."),
-            routing::get(async |State(docs): State<Docs>| docs.reference),
+            routing::get(async |State(docs): State<DocsPages>| docs.api_reference),
         ),
         (
             get("/", "get_home", "List this listener's endpoints")
                 .raw_response(HTML, "Returns an HTML page."),
-            routing::get(async |State(docs): State<Docs>| docs.home),
+            routing::get(async |State(docs): State<DocsPages>| docs.home),
         ),
     ]
 }
 
-fn home_page(assets: &Assets, routes: &[HomeRow]) -> Page {
-    let links: String = DESTINATIONS
+fn render_home_page(assets: &Assets, routes: &[HomePageRoute]) -> HtmlPage {
+    let links: String = HOME_PAGE_LINKS
         .iter()
         .filter(|(path, ..)| routes.iter().any(|route| route.path == *path))
         .map(|(path, name, description)| {
             format!("<li><a class=\"card\" href=\"{path}\"><strong>{name}</strong> {description}</a></li>\n")
         })
         .collect();
-    let sections: String = routes.chunk_by(|a, b| a.section == b.section).map(section).collect();
+    let sections: String = routes.chunk_by(|a, b| a.section == b.section).map(render_section).collect();
     let content = format!(
         "<h1>flashsale <span class=\"badge\">{}</span></h1>\n<p class=\"lead\">A server that sells limited \
          stock under high demand.</p>\n<ul class=\"destinations\">\n{links}</ul>\n<h2>Endpoints on this \
          listener</h2>\n{sections}",
         env!("CARGO_PKG_VERSION")
     );
-    html::page(assets, "flashsale", &content)
+    html::render_static_page(assets, "flashsale", &content)
 }
 
-fn section(routes: &[HomeRow]) -> String {
-    let rows: String = routes.iter().map(row).collect();
+fn render_section(routes: &[HomePageRoute]) -> String {
+    let rows: String = routes.iter().map(render_route_row).collect();
     format!("<table class=\"routes\">\n<caption>{}</caption>\n{rows}</table>\n", escape(&routes[0].section))
 }
 
-fn row(&HomeRow { method, path, summary, .. }: &HomeRow) -> String {
+fn render_route_row(&HomePageRoute { method, path, summary, .. }: &HomePageRoute) -> String {
     // Paths with a parameter cannot be linked, and `/v1` paths need credentials.
     let is_linkable = method == "GET" && !path.contains('{') && !path.starts_with("/v1/");
     let cell = match is_linkable {

@@ -7,37 +7,37 @@
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use engine::access::{AccessCommand, DrawPhase, DrawView};
+use engine::waiting_lists::{DrawPhase, DrawView, WaitingListCommand};
 use engine::{Command, GroupId, ProductId};
 use utoipa::openapi::Response as ResponseDescription;
 
-use super::table::{RouteGroup, RouteTable};
+use super::route_table::{RouteCategory, RouteTable};
 use crate::api_enum::ApiEnum;
-use crate::backend::Ports;
-use crate::body::BeaconForm;
-use crate::call::Call;
-use crate::context::{Context, with_deadline};
+use crate::api_request::ApiRequest;
+use crate::backend::BackendServices;
+use crate::backend_api::{BeaconError, SubmitError};
+use crate::body::BeaconBody;
+use crate::context::{HandlerContext, with_deadline};
 use crate::identity::Role;
-use crate::openapi::{Access, ResponseObject, get, post};
+use crate::openapi::{AuthRequirement, ResponseObject, get, post};
 use crate::path_id::PathId;
-use crate::port::{BeaconError, SubmitError};
-use crate::problem::{Code, Problem, ProblemExtension};
-use crate::responses::{CACHE_FOR_A_SECOND, expect_access, json, public_json};
-use crate::view::{AccessJson, DrawJson};
+use crate::problem::{ErrorCode, Problem, ProblemExtension};
+use crate::responses::{CACHE_FOR_A_SECOND, cacheable_json_response, expect_access, json_response};
+use crate::view::{AccessModeJson, DrawJson};
 
 /// `Cache-Control` for a finished draw's proof. The proof never changes, but the group's next draw replaces
 /// it.
 const CACHE_FOR_A_MINUTE: HeaderValue = HeaderValue::from_static("public, max-age=60");
 
-pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
     get("/v1/groups/{group}/draw", "get_draw", "Retrieve a draw")
         .description("The response is the same for every client, and a CDN can cache it for a second.")
         .json_response::<DrawJson<'_>>(
             200,
             "Returns the latest draw, which can be about a second out of date.",
         )
-        .errors(&[Code::Unavailable])
-        .serve(table, RouteGroup::Read, show);
+        .error_codes(&[ErrorCode::Unavailable])
+        .register(table, RouteCategory::SharedRead, get_draw);
     get("/v1/groups/{group}/draw/proof", "get_draw_proof", "Retrieve a draw's proof")
         .description(
             "The proof lists every entry's ticket, and no buyer IDs. It is available from the commitment on, \
@@ -47,55 +47,56 @@ pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
         .raw_response("application/json", "Returns the proof.")
         .response_headers(&[("ETag", "The proof's version. Send it in `If-None-Match` to skip a download.")])
         .response(304, ResponseDescription::new("The proof has the version in `If-None-Match`."))
-        .errors(&[Code::Conflict, Code::Unavailable])
-        .serve(table, RouteGroup::Read, proof);
+        .error_codes(&[ErrorCode::Conflict, ErrorCode::Unavailable])
+        .register(table, RouteCategory::SharedRead, get_draw_proof);
     post("/v1/groups/{group}/draw/beacon", "submit_beacon", "Submit a draw's beacon signature")
-        .access(Access::Role(Role::Admin))
+        .requires_auth(AuthRequirement::Role(Role::Admin))
         .description(
             "Use this if the nodes cannot reach a beacon relay. The node verifies the signature. Repeating \
              the request has no further effect.",
         )
-        .request_body::<BeaconForm>()
-        .json_response::<AccessJson<'_>>(200, "The signature is recorded, and the draw continues.")
-        .errors(&[Code::Conflict])
-        .serve(table, RouteGroup::Operator, submit_beacon);
+        .request_body::<BeaconBody>()
+        .json_response::<AccessModeJson<'_>>(200, "The signature is recorded, and the draw continues.")
+        .error_codes(&[ErrorCode::Conflict])
+        .register(table, RouteCategory::Operator, submit_beacon);
 }
 
 impl ResponseObject for DrawJson<'_> {}
 
-async fn show<P: Ports>(
-    State(context): State<Context<P>>,
+async fn get_draw<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
     PathId(group): PathId<GroupId>,
-    call: Call,
+    call: ApiRequest,
 ) -> Result<Response, Problem> {
-    let mut access = context.public_access(&group, call.deadline).await.map_err(explain_not_found)?;
+    let mut access = context.public_group_status(&group, call.deadline).await.map_err(explain_not_found)?;
     if access.draw.is_none() {
-        access =
-            Box::pin(context.confirm_with_leader(&group, call.deadline)).await.map_err(explain_not_found)?;
+        access = Box::pin(context.group_status_from_leader(&group, call.deadline))
+            .await
+            .map_err(explain_not_found)?;
     }
-    let (_, body) = access.draw.as_ref().ok_or_else(no_draw)?;
-    Ok(public_json(body.clone(), CACHE_FOR_A_SECOND))
+    let (_, body) = access.draw.as_ref().ok_or_else(no_draw_problem)?;
+    Ok(cacheable_json_response(body.clone(), CACHE_FOR_A_SECOND))
 }
 
-async fn proof<P: Ports>(
-    State(context): State<Context<P>>,
+async fn get_draw_proof<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
     PathId(group): PathId<GroupId>,
-    call: Call,
+    call: ApiRequest,
 ) -> Result<Response, Problem> {
-    let mut access = context.public_access(&group, call.deadline).await.map_err(explain_not_found)?;
+    let mut access = context.public_group_status(&group, call.deadline).await.map_err(explain_not_found)?;
     if access.draw.as_ref().is_none_or(|(draw, _)| draw.progress.phase < DrawPhase::Done) {
         // A client that saw `done` on another node expects a proof with the result.
-        match context.confirm_with_leader(&group, call.deadline).await {
+        match context.group_status_from_leader(&group, call.deadline).await {
             // The rate limit on queries to the leader was exceeded, so use the cached state.
-            Err(problem) if problem.code() == Code::NotFound => {}
+            Err(problem) if problem.code() == ErrorCode::NotFound => {}
             confirmed => access = confirmed?,
         }
     }
-    let draw = access.draw.as_ref().ok_or_else(no_draw)?.0.clone();
+    let draw = access.draw.as_ref().ok_or_else(no_draw_problem)?.0.clone();
     let (version, cache_control) = match draw.progress.phase {
         DrawPhase::Purged => {
             let detail = "the proof was deleted 30 days after the draw; ask the shop for a saved copy";
-            return Err(Problem::not_found().detail(detail));
+            return Err(Problem::not_found().with_detail(detail));
         }
         DrawPhase::Done => ("done", CACHE_FOR_A_MINUTE),
         _ => ("committed", CACHE_FOR_A_SECOND),
@@ -104,11 +105,13 @@ async fn proof<P: Ports>(
     let mut response = if matches_etag(&call.headers, &etag) {
         (StatusCode::NOT_MODIFIED, [(header::CACHE_CONTROL, cache_control)]).into_response()
     } else {
-        let document = context.ports.access().draw_proof(context.shard_of(&ProductId::from(&group)), draw);
+        let document =
+            context.backend.waiting_lists().draw_proof(context.shard_of(&ProductId::from(&group)), draw);
         let document = with_deadline(call.deadline, document).await.flatten().ok_or_else(|| {
-            Problem::from(SubmitError::Unavailable).detail("this node is still preparing the proof; retry")
+            Problem::from(SubmitError::Unavailable)
+                .with_detail("this node is still preparing the proof; retry")
         })?;
-        public_json(document, cache_control)
+        cacheable_json_response(document, cache_control)
     };
     response.headers_mut().extend(HeaderValue::try_from(etag).map(|etag| (header::ETAG, etag)).ok());
     Ok(response)
@@ -122,15 +125,16 @@ fn matches_etag(headers: &HeaderMap, etag: &str) -> bool {
     tags.any(|tag| tag == "*" || tag.strip_prefix("W/").unwrap_or(tag) == etag)
 }
 
-async fn submit_beacon<P: Ports>(
-    State(context): State<Context<P>>,
+async fn submit_beacon<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
     PathId(group): PathId<GroupId>,
-    mut call: Call,
+    mut call: ApiRequest,
 ) -> Result<Response, Problem> {
-    let (signature, round) = call.parse_body::<BeaconForm>().await?.validate()?;
-    context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
-    let mut access = context.access_from_leader(&group, call.deadline).await.map_err(explain_not_found)?;
-    let draw = access.draw.as_ref().ok_or_else(no_draw)?;
+    let (signature, round) = call.parse_body::<BeaconBody>().await?.validate()?;
+    context.authenticator.authorize_role(&call.headers, Role::Admin)?;
+    let mut access =
+        context.waiting_lists_from_leader(&group, call.deadline).await.map_err(explain_not_found)?;
+    let draw = access.draw.as_ref().ok_or_else(no_draw_problem)?;
     require_commitment(draw)?;
     let beacon = draw.settings.beacon;
     if round.is_some_and(|round| round != beacon.round) {
@@ -138,32 +142,34 @@ async fn submit_beacon<P: Ports>(
     }
     let is_recorded = |draw: &DrawView| draw.progress.signature == Some(signature);
     if !is_recorded(draw) {
-        let verified = with_deadline(call.deadline, context.ports.access().verify_beacon(beacon, signature));
+        let verified =
+            with_deadline(call.deadline, context.backend.waiting_lists().verify_beacon(beacon, signature));
         verified.await.ok_or(SubmitError::Unavailable)?.map_err(|error| beacon_problem(error, draw))?;
-        let command = Command::Access(Box::new(AccessCommand::RevealDraw { draw: draw.id, signature }));
+        let command =
+            Command::WaitingList(Box::new(WaitingListCommand::RevealDraw { draw: draw.id, signature }));
         let shard = context.shard_of(&ProductId::from(&group));
         access = match context.submit(shard, command, None, call.deadline).await {
             Ok(output) => *expect_access(output.response)?,
             // The leader may have fetched the same signature in the meantime.
-            Err(problem) if problem.code() == Code::Conflict => {
-                let access = context.access_from_leader(&group, call.deadline).await?;
+            Err(problem) if problem.code() == ErrorCode::Conflict => {
+                let access = context.waiting_lists_from_leader(&group, call.deadline).await?;
                 Some(access).filter(|access| access.draw.as_ref().is_some_and(is_recorded)).ok_or(problem)?
             }
             Err(problem) => return Err(problem),
         };
     }
-    Ok(json(StatusCode::OK, &AccessJson::from(&access)))
+    Ok(json_response(StatusCode::OK, &AccessModeJson::from(&access)))
 }
 
 fn beacon_problem(error: BeaconError, draw: &DrawView) -> Problem {
-    let (chain, round) = (hex::encode(draw.settings.beacon.chain), draw.settings.beacon.round);
+    let (chain, round) = (hex::encode(draw.settings.beacon.chain_hash), draw.settings.beacon.round);
     match error {
-        BeaconError::WrongSignature => Problem::invalid(format!(
+        BeaconError::WrongSignature => Problem::invalid_request(format!(
             "`signature` is not the beacon's signature of round {round}; send a drand relay's answer to GET \
              /{chain}/public/{round}"
         )),
-        BeaconError::OtherChain => Problem::new(
-            Code::Conflict,
+        BeaconError::BeaconMismatch => Problem::new(
+            ErrorCode::Conflict,
             format!(
                 "the draw uses the beacon {chain}, which this node is not configured for; set \
                  `draw.chain_file` to that beacon's description and restart the node"
@@ -178,16 +184,16 @@ fn require_commitment(draw: &DrawView) -> Result<[u8; 32], Problem> {
         let detail = "the draw has no commitment yet; retry after `closes_at`, when GET \
                       /v1/groups/{group}/draw shows `committed`";
         let status = ProblemExtension::CurrentStatus(draw.progress.phase.api_name());
-        Problem::new(Code::Conflict, detail).with_extension(status)
+        Problem::new(ErrorCode::Conflict, detail).with_extension(status)
     })
 }
 
-fn no_draw() -> Problem {
-    Problem::not_found().detail(
+fn no_draw_problem() -> Problem {
+    Problem::not_found().with_detail(
         "this group has no draw; check the group's name, or start a draw with PUT /v1/groups/{group}/access",
     )
 }
 
 fn explain_not_found(problem: Problem) -> Problem {
-    if problem.code() == Code::NotFound { no_draw() } else { problem }
+    if problem.code() == ErrorCode::NotFound { no_draw_problem() } else { problem }
 }

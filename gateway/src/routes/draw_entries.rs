@@ -2,74 +2,74 @@
 
 use axum::extract::State;
 use axum::response::Response;
-use engine::access::{JoinRequest, ListName};
+use engine::waiting_lists::{JoinRequest, WaitingListName};
 use engine::{GroupId, ProductId};
 use utoipa::openapi::Response as OpenApiResponse;
 
-use super::entries::{self, Join, join_operation, respond};
 use super::polls;
-use super::table::{RouteGroup, RouteTable};
-use crate::backend::Ports;
-use crate::body::DrawEntryForm;
-use crate::call::Call;
-use crate::context::Context;
+use super::route_table::{RouteCategory, RouteTable};
+use super::waiting_list_entries::{self, AdmittedJoin, entry_response, join_operation};
+use crate::api_request::ApiRequest;
+use crate::backend::BackendServices;
+use crate::body::DrawEntryBody;
+use crate::context::HandlerContext;
 use crate::ids;
-use crate::openapi::{Access, delete, get};
+use crate::openapi::{AuthRequirement, delete, get};
 use crate::path_id::PathId;
-use crate::problem::{Code, Problem};
+use crate::problem::{ErrorCode, Problem};
 use crate::view::DrawEntryJson;
 
 const PATH: &str = "/v1/groups/{group}/draw/entries";
 
-pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
     join_operation(PATH, "enter_draw", "Enter a draw")
         .description("A buyer has one entry per group. Repeating the request returns the same entry.")
-        .request_body::<DrawEntryForm>()
+        .request_body::<DrawEntryBody>()
         .json_response::<DrawEntryJson<'_>>(200, "Returns the buyer's entry and its ticket.")
-        .errors(&[Code::SaleNotStarted, Code::LimitReached])
-        .serve(table, RouteGroup::Shop, enter);
+        .error_codes(&[ErrorCode::SaleNotStarted, ErrorCode::LimitReached])
+        .register(table, RouteCategory::Shop, enter_draw);
     get(PATH, "get_draw_entry", "Retrieve a draw entry")
-        .access(Access::Buyer)
+        .requires_auth(AuthRequirement::Buyer)
         .description("When `status` is `won`, pay for `reservation_id` before `expires_at`.")
         .json_response::<DrawEntryJson<'_>>(200, "Returns the buyer's entry.")
-        .errors(&[Code::Conflict])
-        .serve(table, RouteGroup::Shop, show);
+        .error_codes(&[ErrorCode::Conflict])
+        .register(table, RouteCategory::Shop, get_draw_entry);
     delete(PATH, "withdraw_from_draw", "Withdraw from a draw")
-        .access(Access::Buyer)
+        .requires_auth(AuthRequirement::Buyer)
         .description("A buyer can withdraw until the draw's `closes_at`.")
         .response(204, OpenApiResponse::new("The entry is removed."))
-        .errors(&[Code::Conflict])
-        .serve(table, RouteGroup::Shop, withdraw);
+        .error_codes(&[ErrorCode::Conflict])
+        .register(table, RouteCategory::Shop, withdraw_from_draw);
 }
 
-async fn enter<P: Ports>(
-    State(context): State<Context<P>>,
+async fn enter_draw<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
     PathId(group): PathId<GroupId>,
-    mut call: Call,
+    mut call: ApiRequest,
 ) -> Result<Response, Problem> {
-    let join = Join::admit(&context, context.shard_of(&ProductId::from(&group)), &call)?;
-    let units = call.parse_body::<DrawEntryForm>().await.and_then(|form| form.validate(&group));
+    let join = AdmittedJoin::admit(&context, context.shard_of(&ProductId::from(&group)), &call)?;
+    let units = call.parse_body::<DrawEntryBody>().await.and_then(|form| form.validate(&group));
     let request = units.map(|(product, quantity)| JoinRequest::Draw {
         product,
         quantity,
         ticket: ids::new_draw_ticket(),
     });
-    Ok(join.finish(request, &mut call, |entry| respond(DrawEntryJson::new(entry))).await)
+    Ok(join.submit_and_respond(request, &mut call, |entry| entry_response(DrawEntryJson::new(entry))).await)
 }
 
-async fn show<P: Ports>(
-    State(context): State<Context<P>>,
+async fn get_draw_entry<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
     PathId(group): PathId<GroupId>,
-    call: Call,
+    call: ApiRequest,
 ) -> Result<Response, Problem> {
-    let entry = polls::read_entry(&context, ListName::Draw(group), call).await?;
-    respond(DrawEntryJson::new(&entry))
+    let entry = polls::read_entry(&context, WaitingListName::Draw(group), call).await?;
+    entry_response(DrawEntryJson::new(&entry))
 }
 
-async fn withdraw<P: Ports>(
-    State(context): State<Context<P>>,
+async fn withdraw_from_draw<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
     PathId(group): PathId<GroupId>,
-    call: Call,
+    call: ApiRequest,
 ) -> Result<Response, Problem> {
-    entries::leave(&context, ListName::Draw(group), call).await
+    waiting_list_entries::remove_own_entry(&context, WaitingListName::Draw(group), call).await
 }

@@ -9,17 +9,17 @@ use axum::response::Response;
 use engine::{Event, LogTime, ShardId};
 use futures_util::future::try_join_all;
 
-use super::table::{RouteGroup, RouteTable};
-use crate::backend::Ports;
-use crate::call::Call;
-use crate::context::{Context, with_deadline};
-use crate::events::{EventCursor, HistoryId, StartPosition};
+use super::route_table::{RouteCategory, RouteTable};
+use crate::api_request::ApiRequest;
+use crate::backend::BackendServices;
+use crate::backend_api::{EventPage, EventPosition, Inventory, ReadEventsError, SubmitError};
+use crate::context::{HandlerContext, with_deadline};
+use crate::event_cursor::{EventCursor, HistoryId, StartPosition};
 use crate::identity::Role;
-use crate::list::ListJson;
-use crate::openapi::{Access, get, parameters};
-use crate::port::{EventPage, EventPosition, Inventory, ReadEventsError, SubmitError};
-use crate::problem::{Code, Problem};
-use crate::responses::json;
+use crate::list_query::ListPageJson;
+use crate::openapi::{AuthRequirement, get, parameters};
+use crate::problem::{ErrorCode, Problem};
+use crate::responses::json_response;
 use crate::schemas;
 use crate::view::{EventJson, EventType, UnknownEventType};
 
@@ -27,13 +27,13 @@ use crate::view::{EventJson, EventType, UnknownEventType};
 /// as the previous read, up to this size.
 const EVENTS_PER_READ_MAX: usize = 1_000;
 /// Maximum reads per shard and request, so that a filter that matches nothing has a bounded cost.
-const READS_MAX: usize = 100;
+const READS_PER_SHARD_MAX: usize = 100;
 /// Time after which a request returns the matches that it has found, so that a slow disk causes no timeout.
 const SCAN_TIME_MAX: Duration = Duration::from_millis(500);
 
-pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
     get("/v1/events", "list_events", "List events")
-        .access(Access::Role(Role::Service))
+        .requires_auth(AuthRequirement::Role(Role::Service))
         .description(
             "Returns events oldest first, starting after the `after` cursor or else at the oldest \
              retained event, which is 7 days old by default. `after=now` skips to new events. `next_cursor` \
@@ -48,30 +48,34 @@ pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
              `reservation`, `order` and `refund`; the other types must be requested.",
         )])
         .list_response::<EventJson<'_>>(schemas::event_cursor())
-        .errors(&[Code::EventsMissed])
-        .serve(table, RouteGroup::Shop, list);
+        .error_codes(&[ErrorCode::EventsMissed])
+        .register(table, RouteCategory::Shop, list_events);
 }
 
 /// Returns the events after a cursor, merged across shards by time. Each shard's events stay in sequence
 /// order.
-async fn list<P: Ports>(State(context): State<Context<P>>, call: Call) -> Result<Response, Problem> {
-    let query = call.query(&["limit", "after", "types"])?;
+async fn list_events<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
+    call: ApiRequest,
+) -> Result<Response, Problem> {
+    let query = call.parse_query(&["limit", "after", "types"])?;
     let (limit, after) = (query.limit()?, query.parse_param("after", StartPosition::EXPECTED)?);
     let types = parse_types(query.get("types"))?;
-    context.authenticator.authorize_operator(&call.headers, Role::Service)?;
-    context.load_ticket_key(ShardId(0)).await;
-    let history = context.ticket_keys.history_id(&context.cluster_name).ok_or(SubmitError::Unavailable)?;
-    let positions = start_positions(usize::from(context.ports.inventory().shard_count()), history, after)?;
-    let mut scans: Vec<Scan> = (0..).map(ShardId).zip(positions).map(Scan::new).collect();
-    scan(&context, &mut scans, &types, limit, call.deadline).await?;
-    Ok(merge(scans, history, limit))
+    context.authenticator.authorize_role(&call.headers, Role::Service)?;
+    context.load_stream_url_key(ShardId(0)).await;
+    let history =
+        context.stream_url_keys.history_id(&context.cluster_name).ok_or(SubmitError::Unavailable)?;
+    let positions = start_positions(usize::from(context.backend.inventory().shard_count()), history, after)?;
+    let mut scans: Vec<ShardScan> = (0..).map(ShardId).zip(positions).map(ShardScan::new).collect();
+    scan_shards(&context, &mut scans, &types, limit, call.deadline).await?;
+    Ok(merge_into_response(scans, history, limit))
 }
 
 /// Parses the `types` parameter.
 fn parse_types(text: Option<&str>) -> Result<Vec<EventType>, Problem> {
     let Some(text) = text else { return Ok(EventType::DEFAULT.to_vec()) };
-    let named: Result<Vec<EventType>, _> = text.split(',').map(|name| name.trim().parse()).collect();
-    let named = named.map_err(|UnknownEventType| {
+    let requested: Result<Vec<EventType>, _> = text.split(',').map(|name| name.trim().parse()).collect();
+    let named = requested.map_err(|UnknownEventType| {
         let names = EventType::ALL.map(EventType::as_str).join(", ");
         Problem::invalid_field("types", &format!("a comma-separated list of these types: {names}"))
     })?;
@@ -79,7 +83,7 @@ fn parse_types(text: Option<&str>) -> Result<Vec<EventType>, Problem> {
 }
 
 /// The progress of a search through one shard's events, and the matches found so far.
-struct Scan {
+struct ShardScan {
     shard: ShardId,
     position: EventPosition,
     matches: Vec<Event>,
@@ -89,16 +93,16 @@ struct Scan {
     has_reached_end: bool,
 }
 
-impl Scan {
-    fn new((shard, position): (ShardId, EventPosition)) -> Scan {
+impl ShardScan {
+    fn new((shard, position): (ShardId, EventPosition)) -> ShardScan {
         let (matches, last_time) = (Vec::new(), LogTime(0));
-        Scan { shard, position, matches, last_sequence: 0, last_time, has_reached_end: false }
+        ShardScan { shard, position, matches, last_sequence: 0, last_time, has_reached_end: false }
     }
 
     /// Examines the next `count` events.
-    async fn advance<P: Ports>(
+    async fn advance<P: BackendServices>(
         &mut self,
-        context: &Context<P>,
+        context: &HandlerContext<P>,
         types: &[EventType],
         count: usize,
         deadline: Instant,
@@ -109,8 +113,9 @@ impl Scan {
             events.last().map_or((after, self.last_time), |event| (event.sequence, event.occurred_at));
         self.position = EventPosition::After(self.last_sequence);
         self.has_reached_end = events.len() < count;
-        let is_match =
-            |event: &Event| EventType::of(&event.payload).is_some_and(|found| types.contains(&found));
+        let is_match = |event: &Event| {
+            EventType::from_payload(&event.payload).is_some_and(|found| types.contains(&found))
+        };
         self.matches.extend(events.into_iter().filter(is_match));
         Ok(())
     }
@@ -118,15 +123,15 @@ impl Scan {
 
 /// Returns the key that orders the feed. Timestamps never decrease within a shard, so it preserves each
 /// shard's order.
-fn feed_order(shard: ShardId, event: &Event) -> (LogTime, ShardId, u64) {
+fn feed_sort_key(shard: ShardId, event: &Event) -> (LogTime, ShardId, u64) {
     (event.occurred_at, shard, event.sequence)
 }
 
 /// Advances `scans` until it is known which `limit` matches are the oldest, and whether more matches follow.
-/// Stops earlier after [`READS_MAX`] reads per shard or after [`SCAN_TIME_MAX`].
-async fn scan<P: Ports>(
-    context: &Context<P>,
-    scans: &mut [Scan],
+/// Stops earlier after [`READS_PER_SHARD_MAX`] reads per shard or after [`SCAN_TIME_MAX`].
+async fn scan_shards<P: BackendServices>(
+    context: &HandlerContext<P>,
+    scans: &mut [ShardScan],
     types: &[EventType],
     limit: usize,
     deadline: Instant,
@@ -135,10 +140,10 @@ async fn scan<P: Ports>(
     // The first read is enough unless it includes events of other types.
     let counts = successors(Some(limit + 1), |count| Some((count * 2).min(EVENTS_PER_READ_MAX)));
     let mut first_beyond_page = None;
-    for count in counts.take(READS_MAX) {
+    for count in counts.take(READS_PER_SHARD_MAX) {
         // Skip a shard whose scan has passed the end of this page. Further reads of it would be wasted, and
         // would be repeated for every following page.
-        let is_needed = |scan: &&mut Scan| {
+        let is_needed = |scan: &&mut ShardScan| {
             let examined = (scan.last_time, scan.shard, scan.last_sequence);
             !scan.has_reached_end && first_beyond_page.is_none_or(|first| examined < first)
         };
@@ -150,7 +155,7 @@ async fn scan<P: Ports>(
         }
         let mut keys = Vec::new();
         for scan in &*scans {
-            keys.extend(scan.matches.iter().map(|event| feed_order(scan.shard, event)));
+            keys.extend(scan.matches.iter().map(|event| feed_sort_key(scan.shard, event)));
         }
         first_beyond_page = (keys.len() > limit).then(|| *keys.select_nth_unstable(limit).1);
         // Reads from memory do not yield, and other requests share this thread.
@@ -160,14 +165,14 @@ async fn scan<P: Ports>(
 }
 
 /// Responds with the `limit` oldest matches of `scans` and the cursor that follows them.
-fn merge(scans: Vec<Scan>, history: HistoryId, limit: usize) -> Response {
+fn merge_into_response(scans: Vec<ShardScan>, history: HistoryId, limit: usize) -> Response {
     let mut sequences: Vec<u64> = scans.iter().map(|scan| scan.last_sequence).collect();
     let has_unread = scans.iter().any(|scan| !scan.has_reached_end);
     let mut merged: Vec<(ShardId, Event)> = scans
         .into_iter()
-        .flat_map(|Scan { shard, matches, .. }| matches.into_iter().map(move |event| (shard, event)))
+        .flat_map(|ShardScan { shard, matches, .. }| matches.into_iter().map(move |event| (shard, event)))
         .collect();
-    merged.sort_by_key(|(shard, event)| feed_order(*shard, event));
+    merged.sort_by_key(|(shard, event)| feed_sort_key(*shard, event));
     let (page, rest) = merged.split_at(limit.min(merged.len()));
     // The cursor advances past events that the filter skipped, but stops before each shard's first match that
     // does not fit the page.
@@ -176,7 +181,7 @@ fn merge(scans: Vec<Scan>, history: HistoryId, limit: usize) -> Response {
     }
     let cursor = EventCursor { history, sequences }.to_string();
     let data = page.iter().filter_map(|(shard, event)| EventJson::new(*shard, event)).collect();
-    json(StatusCode::OK, &ListJson::with_cursor(data, has_unread || !rest.is_empty(), cursor))
+    json_response(StatusCode::OK, &ListPageJson::with_cursor(data, has_unread || !rest.is_empty(), cursor))
 }
 
 fn start_positions(
@@ -192,26 +197,26 @@ fn start_positions(
         {
             Ok(cursor.sequences.into_iter().map(EventPosition::After).collect())
         }
-        Some(StartPosition::Cursor(_) | StartPosition::Foreign) => Err(events_missed()),
+        Some(StartPosition::Cursor(_) | StartPosition::UnrecognizedCursor) => Err(events_missed_problem()),
     }
 }
 
-async fn read_events<P: Ports>(
-    context: &Context<P>,
+async fn read_events<P: BackendServices>(
+    context: &HandlerContext<P>,
     shard: ShardId,
     position: EventPosition,
     limit: usize,
     deadline: Instant,
 ) -> Result<EventPage, Problem> {
-    match with_deadline(deadline, context.ports.inventory().events(shard, position, limit)).await {
+    match with_deadline(deadline, context.backend.inventory().read_events(shard, position, limit)).await {
         Some(Ok(page)) => Ok(page),
-        Some(Err(ReadEventsError::Missed)) => Err(events_missed()),
+        Some(Err(ReadEventsError::NoLongerRetained)) => Err(events_missed_problem()),
         Some(Err(ReadEventsError::Unavailable)) | None => Err(SubmitError::Unavailable.into()),
     }
 }
 
-fn events_missed() -> Problem {
+fn events_missed_problem() -> Problem {
     let detail = "events after this cursor are no longer retained, or the cursor belongs to another cluster; get a \
          new cursor with after=now, then list the current objects";
-    Problem::new(Code::EventsMissed, detail)
+    Problem::new(ErrorCode::EventsMissed, detail)
 }

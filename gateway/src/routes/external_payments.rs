@@ -3,132 +3,141 @@
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
-use engine::command::{Checkout, Confirm, Release};
+use engine::command::{AbandonCheckout, Checkout, Confirm};
 use engine::{Command, ReservationId};
 
-use super::table::{RouteGroup, RouteTable};
-use crate::backend::Ports;
-use crate::body::ConfirmationForm;
-use crate::call::Call;
-use crate::context::Context;
+use super::route_table::{RouteCategory, RouteTable};
+use crate::api_request::ApiRequest;
+use crate::backend::BackendServices;
+use crate::body::ConfirmationBody;
+use crate::context::HandlerContext;
 use crate::idempotency::IdempotencyKey;
-use crate::identity::{Operator, Role};
-use crate::openapi::{Access, REPLAYED, parameters, post};
+use crate::identity::{ApiTokenCaller, Role};
+use crate::openapi::{AuthRequirement, REPLAYED_HEADER_DOC, parameters, post};
 use crate::path_id::PathId;
-use crate::problem::{Code, Problem};
-use crate::ticket::Audience;
+use crate::problem::{ErrorCode, Problem};
+use crate::stream_ticket::ResponseAudience;
 use crate::view::ReservationJson;
 use crate::{ids, responses};
 
-pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
     let step_operation = |path, id, summary| {
         post(path, id, summary)
-            .access(Access::Role(Role::Service))
+            .requires_auth(AuthRequirement::Role(Role::Service))
             .parameters([parameters::buyer_id(false)])
             .accepts_idempotency_key()
-            .errors(&[Code::Conflict, Code::ReservationExpired])
+            .error_codes(&[ErrorCode::Conflict, ErrorCode::ReservationExpired])
     };
     step_operation("/v1/reservations/{id}/checkout", "checkout_reservation", "Start an external payment")
-        .empty_body()
+        .requires_empty_body()
         .json_response::<ReservationJson<'_>>(
             200,
             "Returns the reservation with status `paying`. Confirm the payment before `payment.pay_by`.",
         )
-        .response_headers(&[REPLAYED])
-        .serve(table, RouteGroup::Shop, checkout);
+        .response_headers(&[REPLAYED_HEADER_DOC])
+        .register(table, RouteCategory::Shop, start_checkout);
     step_operation("/v1/reservations/{id}/confirm", "confirm_reservation", "Confirm an external payment")
         .description(
             "If the confirmation arrives too late, the request fails with 410 `reservation_expired`. In \
              that case, refund the payment.",
         )
-        .request_body::<ConfirmationForm>()
+        .request_body::<ConfirmationBody>()
         .json_response::<ReservationJson<'_>>(
             200,
             "Returns the reservation with status `paid` and the ID of its order.",
         )
-        .response_headers(&[REPLAYED])
-        .serve(table, RouteGroup::Shop, confirm);
+        .response_headers(&[REPLAYED_HEADER_DOC])
+        .register(table, RouteCategory::Shop, confirm_payment);
     step_operation(
         "/v1/reservations/{id}/release",
         "release_reservation",
         "Report a failed external payment",
     )
-    .empty_body()
+    .requires_empty_body()
     .json_response::<ReservationJson<'_>>(
         200,
         "Returns the reservation with status `held`, or `expired` if the hold has run out.",
     )
-    .response_headers(&[REPLAYED])
-    .serve(table, RouteGroup::Shop, release);
+    .response_headers(&[REPLAYED_HEADER_DOC])
+    .register(table, RouteCategory::Shop, release_payment);
 }
 
 /// Marks an external payment as started.
-async fn checkout<P: Ports>(
-    State(context): State<Context<P>>,
+async fn start_checkout<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
     PathId(reservation): PathId<ReservationId>,
-    mut call: Call,
+    mut call: ApiRequest,
 ) -> Result<Response, Problem> {
     call.expect_empty_body().await?;
-    let step = PaymentStep::new(&context, call, reservation, "checkout")?;
-    let command = Command::Checkout(Checkout { reservation, buyer: step.operator.buyer.clone() });
+    let step = ExternalPaymentRequest::new(&context, call, reservation, "checkout")?;
+    let command = Command::Checkout(Checkout { reservation, buyer: step.caller.buyer.clone() });
     step.submit(&context, command).await
 }
 
 /// Records a successful external payment and creates the order.
-async fn confirm<P: Ports>(
-    State(context): State<Context<P>>,
+async fn confirm_payment<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
     PathId(reservation): PathId<ReservationId>,
-    mut call: Call,
+    mut call: ApiRequest,
 ) -> Result<Response, Problem> {
-    let (payment, paid) = call.parse_body::<ConfirmationForm>().await?.validate()?;
-    let step = PaymentStep::new(&context, call, reservation, "confirm")?;
-    let (buyer, order) = (step.operator.buyer.clone(), ids::new_order(reservation.shard()));
+    let (payment, paid) = call.parse_body::<ConfirmationBody>().await?.validate()?;
+    let step = ExternalPaymentRequest::new(&context, call, reservation, "confirm")?;
+    let (buyer, order) = (step.caller.buyer.clone(), ids::new_order_id(reservation.shard()));
     let command = Command::Confirm(Confirm { reservation, buyer, order, payment, paid });
     step.submit(&context, command).await
 }
 
 /// Records that an external payment failed or was abandoned.
-async fn release<P: Ports>(
-    State(context): State<Context<P>>,
+async fn release_payment<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
     PathId(reservation): PathId<ReservationId>,
-    mut call: Call,
+    mut call: ApiRequest,
 ) -> Result<Response, Problem> {
     call.expect_empty_body().await?;
-    let step = PaymentStep::new(&context, call, reservation, "release")?;
-    let command = Command::Release(Release { reservation, buyer: step.operator.buyer.clone() });
+    let step = ExternalPaymentRequest::new(&context, call, reservation, "release")?;
+    let command = Command::AbandonCheckout(AbandonCheckout { reservation, buyer: step.caller.buyer.clone() });
     step.submit(&context, command).await
 }
 
 /// An authenticated request for one step of an external payment. The idempotency key is optional here, unlike
 /// on buyer and admin routes.
-struct PaymentStep {
-    call: Call,
+struct ExternalPaymentRequest {
+    call: ApiRequest,
     reservation: ReservationId,
     action: &'static str,
-    operator: Operator,
+    caller: ApiTokenCaller,
     key: Option<IdempotencyKey>,
 }
 
-impl PaymentStep {
+impl ExternalPaymentRequest {
     fn new<P>(
-        context: &Context<P>,
-        call: Call,
+        context: &HandlerContext<P>,
+        call: ApiRequest,
         reservation: ReservationId,
         action: &'static str,
-    ) -> Result<PaymentStep, Problem> {
-        let key = IdempotencyKey::optional(&call.headers)?;
-        let operator = context.authenticator.authorize_operator(&call.headers, Role::Service)?;
-        Ok(PaymentStep { call, reservation, action, operator, key })
+    ) -> Result<ExternalPaymentRequest, Problem> {
+        let key = IdempotencyKey::from_optional_header(&call.headers)?;
+        let caller = context.authenticator.authorize_role(&call.headers, Role::Service)?;
+        Ok(ExternalPaymentRequest { call, reservation, action, caller, key })
     }
 
-    async fn submit<P: Ports>(self, context: &Context<P>, command: Command) -> Result<Response, Problem> {
-        let shard = context.check_shard(self.reservation.shard())?;
+    async fn submit<P: BackendServices>(
+        self,
+        context: &HandlerContext<P>,
+        command: Command,
+    ) -> Result<Response, Problem> {
+        let shard = context.check_shard_exists(self.reservation.shard())?;
         let route = format!("POST /v1/reservations/{}/{}", self.reservation, self.action);
-        let scope = self.key.map(|key| key.scope(self.operator.principal(), route));
+        let scope = self.key.map(|key| key.into_scope(self.caller.principal(), route));
         let output = context.submit(shard, command, scope, self.call.deadline).await?;
         let reservation = responses::expect_reservation(output.response)?;
-        let audience = Audience::for_buyer(self.operator.buyer.as_ref());
-        let response = responses::reservation(StatusCode::OK, &reservation, audience, &context.signer());
-        Ok(responses::replayed(response, output.replayed))
+        let audience = ResponseAudience::for_buyer(self.caller.buyer.as_ref());
+        let response = responses::reservation_response(
+            StatusCode::OK,
+            &reservation,
+            audience,
+            &context.stream_url_signer(),
+        );
+        Ok(responses::with_replayed_header(response, output.replayed))
     }
 }

@@ -13,9 +13,9 @@ use engine::{GroupId, ProductId};
 use futures_util::FutureExt;
 
 use super::{queue, reservations};
-use crate::backend::Ports;
-use crate::call::Call;
-use crate::context::Context;
+use crate::api_request::ApiRequest;
+use crate::backend::BackendServices;
+use crate::context::HandlerContext;
 use crate::metrics::RouteMetrics;
 use crate::path_id::PathId;
 
@@ -31,36 +31,39 @@ pub(crate) enum FastRoute {
 
 /// A handler for every [`FastRoute`]. Its arguments are the route, the address that the request is rate
 /// limited by, and the request.
-pub(crate) type FastPath = Arc<dyn Fn(FastRoute, Option<IpAddr>, Request) -> BoxResponseFuture + Send + Sync>;
+pub(crate) type FastPathHandler =
+    Arc<dyn Fn(FastRoute, Option<IpAddr>, Request) -> BoxResponseFuture + Send + Sync>;
 
 /// The parts of each route's path before and after its parameter.
-const RESERVE_PARTS: (&str, &str) = split_at_parameter(reservations::CREATE_PATH);
-const QUEUE_PARTS: (&str, &str) = split_at_parameter(queue::PATH);
+const RESERVE_PATH_PARTS: (&str, &str) = split_at_parameter(reservations::CREATE_PATH);
+const QUEUE_PATH_PARTS: (&str, &str) = split_at_parameter(queue::PATH);
 
 /// Returns a handler that behaves like the router's handlers, and records the same latency metrics.
-pub(crate) fn fast_path<P: Ports>(context: Context<P>) -> FastPath {
-    let reserve_metrics = context.metrics.route("POST", reservations::CREATE_PATH);
+pub(crate) fn build_fast_path_handler<P: BackendServices>(context: HandlerContext<P>) -> FastPathHandler {
+    let reserve_metrics = context.metrics.route_metrics("POST", reservations::CREATE_PATH);
     let [join_metrics, poll_metrics] =
-        ["POST", "GET"].map(|method| context.metrics.route(method, queue::PATH));
+        ["POST", "GET"].map(|method| context.metrics.route_metrics(method, queue::PATH));
     Arc::new(move |route, client, request| {
         let started_at = Instant::now();
-        let (call, state) = (Call::new(&context, client, request, started_at), State(context.clone()));
+        let (call, state) = (ApiRequest::new(&context, client, request, started_at), State(context.clone()));
         match route {
-            FastRoute::Reserve(product) => {
-                timed(&reserve_metrics, started_at, reservations::create(state, PathId(product), call))
-            }
+            FastRoute::Reserve(product) => with_latency_metrics(
+                &reserve_metrics,
+                started_at,
+                reservations::create_reservation(state, PathId(product), call),
+            ),
             FastRoute::JoinQueue(group) => {
-                timed(&join_metrics, started_at, queue::join(state, PathId(group), call))
+                with_latency_metrics(&join_metrics, started_at, queue::join_queue(state, PathId(group), call))
             }
             FastRoute::PollQueue(group) => {
-                timed(&poll_metrics, started_at, queue::show(state, PathId(group), call))
+                with_latency_metrics(&poll_metrics, started_at, queue::get_place(state, PathId(group), call))
             }
         }
     })
 }
 
 #[inline]
-fn timed(
+fn with_latency_metrics(
     route_metrics: &Arc<RouteMetrics>,
     started_at: Instant,
     future: impl Future<Output: IntoResponse> + Send + 'static,
@@ -78,10 +81,10 @@ fn timed(
 pub(crate) fn match_fast_path(request: &Request) -> Option<FastRoute> {
     let parameter =
         |(prefix, suffix): (&str, &str)| request.uri().path().strip_prefix(prefix)?.strip_suffix(suffix);
-    match (request.method(), parameter(RESERVE_PARTS)) {
+    match (request.method(), parameter(RESERVE_PATH_PARTS)) {
         (&Method::POST, Some(product)) => product.parse().ok().map(FastRoute::Reserve),
-        (&Method::POST, None) => parameter(QUEUE_PARTS)?.parse().ok().map(FastRoute::JoinQueue),
-        (&Method::GET, None) => parameter(QUEUE_PARTS)?.parse().ok().map(FastRoute::PollQueue),
+        (&Method::POST, None) => parameter(QUEUE_PATH_PARTS)?.parse().ok().map(FastRoute::JoinQueue),
+        (&Method::GET, None) => parameter(QUEUE_PATH_PARTS)?.parse().ok().map(FastRoute::PollQueue),
         _ => None,
     }
 }
@@ -106,7 +109,7 @@ mod tests {
 
     #[test]
     fn matches_only_reservations_with_valid_product_id() {
-        let product = |method: Method, path: &str| {
+        let matched_product = |method: Method, path: &str| {
             let request = Request::builder().method(method).uri(path).body(Body::empty());
             match match_fast_path(&request.expect("valid request"))? {
                 FastRoute::Reserve(product) => Some(product.to_string()),
@@ -114,15 +117,15 @@ mod tests {
             }
         };
         let path = "/v1/products/phone.red/reservations";
-        assert_eq!(product(Method::POST, path).as_deref(), Some("phone.red"));
-        assert_eq!(product(Method::POST, &format!("{path}?a=b")).as_deref(), Some("phone.red"));
-        assert_eq!(product(Method::GET, path), None);
+        assert_eq!(matched_product(Method::POST, path).as_deref(), Some("phone.red"));
+        assert_eq!(matched_product(Method::POST, &format!("{path}?a=b")).as_deref(), Some("phone.red"));
+        assert_eq!(matched_product(Method::GET, path), None);
         for other_path in
             ["/v1/products/a/purchases", "/v1/products//reservations", "/v1/products/a%20b/reservations"]
         {
-            assert_eq!(product(Method::POST, other_path), None, "{other_path}");
+            assert_eq!(matched_product(Method::POST, other_path), None, "{other_path}");
         }
-        assert_eq!(product(Method::POST, "/v1/products/a/b/reservations"), None);
-        assert_eq!(product(Method::POST, "/v1/products/reservations"), None);
+        assert_eq!(matched_product(Method::POST, "/v1/products/a/b/reservations"), None);
+        assert_eq!(matched_product(Method::POST, "/v1/products/reservations"), None);
     }
 }

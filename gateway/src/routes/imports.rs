@@ -12,13 +12,15 @@ use serde_json::json;
 use utoipa::openapi::path::Parameter;
 use utoipa::openapi::{Object, ObjectBuilder, Type};
 
-use super::table::{RouteGroup, RouteTable};
-use crate::backend::Ports;
-use crate::call::Call;
-use crate::context::{Context, with_deadline};
+use super::route_table::{RouteCategory, RouteTable};
+use crate::api_request::ApiRequest;
+use crate::backend::BackendServices;
+use crate::backend_api::{
+    ImportOptions, ImportPreview, ImportTarget, Inventory, PaymentProvider, SubmitError,
+};
+use crate::context::{HandlerContext, with_deadline};
 use crate::identity::Role;
-use crate::openapi::{Access, ResponseObject, parameters, post};
-use crate::port::{ImportOptions, ImportPreview, ImportTarget, Inventory, Payments, SubmitError};
+use crate::openapi::{AuthRequirement, ResponseObject, parameters, post};
 use crate::problem::Problem;
 use crate::view::ProductJson;
 use crate::{responses, schemas};
@@ -31,9 +33,9 @@ const UPLOAD_TIMEOUT: Duration = Duration::from_secs(120);
 /// pages.
 const PAGE_SIZE: usize = 1_000;
 
-pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
     post("/v1/product-imports/preview", "preview_product_import", "Preview the import of a product file")
-        .access(Access::Role(Role::Admin))
+        .requires_auth(AuthRequirement::Role(Role::Admin))
         .description(
             "Compares a CSV, XLSX or JSON Lines file of up to 16 MiB and 20,000 rows with the existing \
              products, and returns the requests that would import it. Changes nothing.",
@@ -41,7 +43,7 @@ pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
         .parameters(query_parameters())
         .binary_body()
         .json_response::<ImportPreview>(200, "Returns the planned action for each row.")
-        .serve(table, RouteGroup::Operator, preview);
+        .register(table, RouteCategory::Operator, preview_import);
 }
 
 impl ResponseObject for ImportPreview {}
@@ -75,8 +77,8 @@ fn query_parameters() -> [Parameter; 9] {
     .map(|(name, schema, description)| parameters::query(name, schema, description))
 }
 
-fn parse_options(call: &Call) -> Result<ImportOptions, Problem> {
-    let query = call.query(&[
+fn parse_options(call: &ApiRequest) -> Result<ImportOptions, Problem> {
+    let query = call.parse_query(&[
         "currency",
         "payment",
         "stock",
@@ -103,19 +105,22 @@ fn parse_options(call: &Call) -> Result<ImportOptions, Problem> {
     })
 }
 
-async fn preview<P: Ports>(State(context): State<Context<P>>, mut call: Call) -> Result<Response, Problem> {
+async fn preview_import<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
+    mut call: ApiRequest,
+) -> Result<Response, Problem> {
     let options = parse_options(&call)?;
     // Unlike other routes, this one authorizes before reading the body, because the body is large.
-    context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
+    context.authenticator.authorize_role(&call.headers, Role::Admin)?;
     let permit = with_deadline(call.deadline, Arc::clone(&context.import_permit).acquire_owned()).await;
     let permit = permit.and_then(Result::ok).ok_or_else(|| {
         Problem::from(SubmitError::Overloaded)
-            .detail("this node is previewing another file; try again shortly")
+            .with_detail("this node is previewing another file; try again shortly")
     })?;
     call.deadline = Instant::now() + UPLOAD_TIMEOUT;
     let file = call.raw_body(FILE_BYTES_MAX).await.map_err(|problem| match problem.http_status() {
         StatusCode::PAYLOAD_TOO_LARGE => {
-            problem.detail("the file is larger than 16 MiB; split it, or use `flashsale product import`")
+            problem.with_detail("the file is larger than 16 MiB; split it, or use `flashsale product import`")
         }
         _ => problem,
     })?;
@@ -124,7 +129,8 @@ async fn preview<P: Ports>(State(context): State<Context<P>>, mut call: Call) ->
     let planning = tokio::task::spawn_blocking(move || {
         // Planning continues if the client disconnects, so the thread holds the permit.
         let _permit = permit;
-        plan(&context, &file, options).map(|preview| responses::json(StatusCode::OK, &preview))
+        plan_import(&context, &file, options)
+            .map(|preview| responses::json_response(StatusCode::OK, &preview))
     });
     planning.await.map_err(|error| {
         tracing::error!(%error, "failed to plan a product import");
@@ -132,19 +138,20 @@ async fn preview<P: Ports>(State(context): State<Context<P>>, mut call: Call) ->
     })?
 }
 
-fn plan<P: Ports>(
-    context: &Context<P>,
+fn plan_import<P: BackendServices>(
+    context: &HandlerContext<P>,
     file: &[u8],
     options: ImportOptions,
 ) -> Result<ImportPreview, Problem> {
-    let (inventory, signer, all) = (context.ports.inventory(), context.signer(), ProductFilter::default());
-    let pages = std::iter::successors(Some(inventory.products(&all, None, PAGE_SIZE)), |page| {
-        Some(inventory.products(&all, Some(&page.last()?.id), PAGE_SIZE))
+    let (inventory, signer, no_filter) =
+        (context.backend.inventory(), context.stream_url_signer(), ProductFilter::default());
+    let pages = std::iter::successors(Some(inventory.cached_products(&no_filter, None, PAGE_SIZE)), |page| {
+        Some(inventory.cached_products(&no_filter, Some(&page.last()?.id), PAGE_SIZE))
     });
     let target = ImportTarget {
-        products: &mut pages.flatten().map(|product| json!(ProductJson::new(&product, &signer))),
-        shards: NonZeroU16::new(inventory.shard_count()).unwrap_or(NonZeroU16::MIN),
-        has_payment_provider: context.ports.payments().is_configured(),
+        existing_products: &mut pages.flatten().map(|product| json!(ProductJson::new(&product, &signer))),
+        shard_count: NonZeroU16::new(inventory.shard_count()).unwrap_or(NonZeroU16::MIN),
+        has_payment_provider: context.backend.payments().is_configured(),
     };
-    context.ports.imports().plan(file, options, target).map_err(Problem::invalid)
+    context.backend.imports().plan(file, options, target).map_err(Problem::invalid_request)
 }

@@ -12,23 +12,23 @@ use engine::{OrderId, ProductId, ReservationId, ShardId};
 use serde::Serialize;
 
 use super::products;
-use super::table::{RouteGroup, RouteTable};
+use super::route_table::{RouteCategory, RouteTable};
 use crate::api_enum::ApiEnum;
-use crate::backend::Ports;
-use crate::call::Call;
-use crate::context::{Context, with_deadline};
-use crate::identity::{Reader, Role};
-use crate::list::ListJson;
-use crate::openapi::{Access, get, parameters};
+use crate::api_request::ApiRequest;
+use crate::backend::BackendServices;
+use crate::backend_api::{ListFilter, ListPage, ListReader, ListsUnavailable, SubmitError};
+use crate::context::{HandlerContext, with_deadline};
+use crate::identity::{ReadPermission, Role};
+use crate::list_query::ListPageJson;
+use crate::openapi::{AuthRequirement, get, parameters};
 use crate::path_id::PathId;
-use crate::port::{Filter, Lists, ListsUnavailable, Page, SubmitError};
 use crate::problem::Problem;
-use crate::responses::json;
+use crate::responses::json_response;
 use crate::schemas;
-use crate::ticket::{Audience, UrlSigner};
+use crate::stream_ticket::{ResponseAudience, StreamUrlSigner};
 use crate::view::{OrderJson, ReservationJson};
 
-pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
     let buyer_parameter =
         || parameters::query("buyer_id", schemas::buyer_id(), "Only return this buyer's objects.");
     get(
@@ -36,25 +36,25 @@ pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
         "list_reservations_of_product",
         "List a product's reservations, newest first",
     )
-    .access(Access::Role(Role::Viewer))
+    .requires_auth(AuthRequirement::Role(Role::Viewer))
     .parameters([
-        parameters::status::<ReservationStatus>("reservations"),
+        parameters::status_filter::<ReservationStatus>("reservations"),
         buyer_parameter(),
-        parameters::reference(),
-        parameters::consistent(),
+        parameters::reference_filter(),
+        parameters::consistent_flag(),
     ])
     .list_response::<ReservationJson<'_>>(schemas::id())
-    .serve(table, RouteGroup::Operator, for_product::<ReservationView, P>);
+    .register(table, RouteCategory::Operator, list_for_product::<ReservationView, P>);
     get("/v1/products/{id}/orders", "list_orders_of_product", "List a product's orders, newest first")
-        .access(Access::Role(Role::Viewer))
+        .requires_auth(AuthRequirement::Role(Role::Viewer))
         .parameters([
-            parameters::status::<OrderStatus>("orders"),
+            parameters::status_filter::<OrderStatus>("orders"),
             buyer_parameter(),
-            parameters::reference(),
-            parameters::consistent(),
+            parameters::reference_filter(),
+            parameters::consistent_flag(),
         ])
         .list_response::<OrderJson<'_>>(schemas::id())
-        .serve(table, RouteGroup::Operator, for_product::<OrderView, P>);
+        .register(table, RouteCategory::Operator, list_for_product::<OrderView, P>);
 }
 
 /// An object type that has list endpoints.
@@ -67,14 +67,14 @@ pub(super) trait ListItem: Sized + Send + Sync + 'static {
 
     fn shard(&self) -> ShardId;
 
-    fn json(&self, audience: Audience, signer: &UrlSigner<'_>) -> Self::Json<'_>;
+    fn to_json(&self, audience: ResponseAudience, signer: &StreamUrlSigner<'_>) -> Self::Json<'_>;
 
-    fn page<L: Lists>(
+    fn read_page<L: ListReader>(
         lists: &L,
-        filter: Filter<Self::Status>,
+        filter: ListFilter<Self::Status>,
         after: Option<Self::Id>,
         limit: usize,
-    ) -> impl Future<Output = Result<Page<Self>, ListsUnavailable>> + Send;
+    ) -> impl Future<Output = Result<ListPage<Self>, ListsUnavailable>> + Send;
 }
 
 impl ListItem for ReservationView {
@@ -90,17 +90,17 @@ impl ListItem for ReservationView {
         self.id.shard()
     }
 
-    fn json(&self, audience: Audience, signer: &UrlSigner<'_>) -> ReservationJson<'_> {
+    fn to_json(&self, audience: ResponseAudience, signer: &StreamUrlSigner<'_>) -> ReservationJson<'_> {
         ReservationJson::new(self, audience, signer)
     }
 
-    fn page<L: Lists>(
+    fn read_page<L: ListReader>(
         lists: &L,
-        filter: Filter<ReservationStatus>,
+        filter: ListFilter<ReservationStatus>,
         after: Option<ReservationId>,
         limit: usize,
-    ) -> impl Future<Output = Result<Page<Self>, ListsUnavailable>> + Send {
-        lists.reservations(filter, after, limit)
+    ) -> impl Future<Output = Result<ListPage<Self>, ListsUnavailable>> + Send {
+        lists.list_reservations(filter, after, limit)
     }
 }
 
@@ -117,70 +117,71 @@ impl ListItem for OrderView {
         self.id.shard()
     }
 
-    fn json(&self, _: Audience, _: &UrlSigner<'_>) -> OrderJson<'_> {
+    fn to_json(&self, _: ResponseAudience, _: &StreamUrlSigner<'_>) -> OrderJson<'_> {
         OrderJson::from(self)
     }
 
-    fn page<L: Lists>(
+    fn read_page<L: ListReader>(
         lists: &L,
-        filter: Filter<OrderStatus>,
+        filter: ListFilter<OrderStatus>,
         after: Option<OrderId>,
         limit: usize,
-    ) -> impl Future<Output = Result<Page<Self>, ListsUnavailable>> + Send {
-        lists.orders(filter, after, limit)
+    ) -> impl Future<Output = Result<ListPage<Self>, ListsUnavailable>> + Send {
+        lists.list_orders(filter, after, limit)
     }
 }
 
 /// Lists the calling buyer's objects, or those of all buyers for an API token without `Buyer-Id`.
-pub(super) async fn for_buyer<T: ListItem, P: Ports>(
-    State(context): State<Context<P>>,
-    call: Call,
+pub(super) async fn list_for_buyer<T: ListItem, P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
+    call: ApiRequest,
 ) -> Result<Response, Problem> {
-    let query = call.query(&["limit", "after", "status", "reference", "group", "consistent"])?;
-    let (limit, after, status) = (query.limit()?, query.after()?, query.status()?);
-    let (reference, consistent) = (query.reference()?, query.consistent()?);
+    let query = call.parse_query(&["limit", "after", "status", "reference", "group", "consistent"])?;
+    let (limit, after, status) = (query.limit()?, query.after_cursor()?, query.status()?);
+    let (reference, consistent) = (query.reference()?, query.wants_consistent_read()?);
     let group = query.group()?;
-    let Reader { buyer, audience } = context.authenticator.authorize_reader(&call.headers)?;
+    let ReadPermission { buyer, audience } = context.authenticator.authorize_reader(&call.headers)?;
     if consistent {
         context.catch_up(&call.headers, group.as_ref().map(ProductId::from), call.deadline).await?;
     }
-    let filter = Filter { product: None, group, reference, buyer, status };
+    let filter = ListFilter { product: None, group, reference, buyer, status };
     page_response::<T, P>(&context, call.deadline, filter, after, limit, audience).await
 }
 
 /// Lists a product's reservations or orders.
-async fn for_product<T: ListItem, P: Ports>(
-    State(context): State<Context<P>>,
+async fn list_for_product<T: ListItem, P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
     PathId(product): PathId<ProductId>,
-    call: Call,
+    call: ApiRequest,
 ) -> Result<Response, Problem> {
-    let query = call.query(&["limit", "after", "status", "buyer_id", "reference", "consistent"])?;
-    let (limit, after, status, buyer) = (query.limit()?, query.after()?, query.status()?, query.buyer()?);
-    let (reference, consistent) = (query.reference()?, query.consistent()?);
-    context.authenticator.authorize_operator(&call.headers, Role::Viewer)?;
+    let query = call.parse_query(&["limit", "after", "status", "buyer_id", "reference", "consistent"])?;
+    let (limit, after, status, buyer) =
+        (query.limit()?, query.after_cursor()?, query.status()?, query.buyer()?);
+    let (reference, consistent) = (query.reference()?, query.wants_consistent_read()?);
+    context.authenticator.authorize_role(&call.headers, Role::Viewer)?;
     products::check_exists(&context, &product, call.deadline).await?;
     if consistent {
         context.catch_up(&call.headers, Some(product.clone()), call.deadline).await?;
     }
-    let filter = Filter { product: Some(product), group: None, reference, buyer, status };
-    page_response::<T, P>(&context, call.deadline, filter, after, limit, Audience::Observer).await
+    let filter = ListFilter { product: Some(product), group: None, reference, buyer, status };
+    page_response::<T, P>(&context, call.deadline, filter, after, limit, ResponseAudience::Observer).await
 }
 
-async fn page_response<T: ListItem, P: Ports>(
-    context: &Context<P>,
+async fn page_response<T: ListItem, P: BackendServices>(
+    context: &HandlerContext<P>,
     deadline: Instant,
-    filter: Filter<T::Status>,
+    filter: ListFilter<T::Status>,
     after: Option<T::Id>,
     limit: usize,
-    audience: Audience,
+    audience: ResponseAudience,
 ) -> Result<Response, Problem> {
-    let page = with_deadline(deadline, T::page(context.ports.lists(), filter, after, limit)).await;
+    let page = with_deadline(deadline, T::read_page(context.backend.lists(), filter, after, limit)).await;
     let page = page.ok_or(SubmitError::Unavailable)??;
     for item in &page.items {
-        context.load_ticket_key(item.shard()).await;
+        context.load_stream_url_key(item.shard()).await;
     }
-    let signer = context.signer();
-    let to_json = |item| T::json(item, audience, &signer);
-    let list = ListJson::new(&page.items, page.has_more, |last| last.id().to_string(), to_json);
-    Ok(json(StatusCode::OK, &list))
+    let signer = context.stream_url_signer();
+    let to_json = |item| T::to_json(item, audience, &signer);
+    let list = ListPageJson::new(&page.items, page.has_more, |last| last.id().to_string(), to_json);
+    Ok(json_response(StatusCode::OK, &list))
 }

@@ -9,48 +9,48 @@ use engine::{BuyerId, Command, Extension, ReservationId};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::attempts::annotate_span;
-use super::requester::{Requester, shop_role};
-use super::table::{RouteGroup, RouteTable};
-use crate::backend::Ports;
-use crate::body::{Card, CardForm, Form};
-use crate::call::Call;
-use crate::context::Context;
+use super::attempts::add_reservation_id_to_span;
+use super::requester::{BuyerOrShop, shop_role};
+use super::route_table::{RouteCategory, RouteTable};
+use crate::api_request::ApiRequest;
+use crate::backend::BackendServices;
+use crate::backend_api::{PaymentAccount, PaymentProvider};
+use crate::body::{JsonBody, PaymentDetails, PaymentDetailsBody};
+use crate::context::HandlerContext;
 use crate::idempotency::IdempotencyKey;
 use crate::ids;
-use crate::openapi::{Access, REPLAYED, ResponseObject, delete, get, post};
+use crate::openapi::{AuthRequirement, REPLAYED_HEADER_DOC, ResponseObject, delete, get, post};
 use crate::path_id::PathId;
-use crate::port::{PaymentAccount, Payments};
-use crate::problem::{Code, Problem};
-use crate::responses::{self, json};
-use crate::ticket::Audience;
+use crate::problem::{ErrorCode, Problem};
+use crate::responses::{self, json_response};
+use crate::stream_ticket::ResponseAudience;
 use crate::view::ReservationJson;
 
-pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
     get("/v1/payment-config", "get_payment_config", "Retrieve a buyer's payment configuration")
-        .access(Access::Buyer)
-        .json_response::<ConfigJson<'_>>(
+        .requires_auth(AuthRequirement::Buyer)
+        .json_response::<PaymentConfigJson<'_>>(
             200,
             "Returns the provider account and publishable key for tokenizing the buyer's card. A buyer \
              always gets the same account.",
         )
-        .errors(&[Code::NotFound])
-        .serve(table, RouteGroup::Shop, payment_config);
+        .error_codes(&[ErrorCode::NotFound])
+        .register(table, RouteCategory::Shop, get_payment_config);
     post("/v1/reservations/{id}/payment", "pay_reservation", "Pay for a reservation")
-        .access(Access::Buyer)
+        .requires_auth(AuthRequirement::Buyer)
         .requires_idempotency_key()
         .description(
             "Starts a payment through the payment provider. If the card is declined, send a new request \
              with another card and a new idempotency key. A reservation allows up to three payment \
              attempts.",
         )
-        .request_body::<CardForm>()
+        .request_body::<PaymentDetailsBody>()
         .json_response::<ReservationJson<'_>>(202, "Returns the reservation. The payment is in progress.")
-        .response_headers(&[REPLAYED])
-        .errors(&[Code::PreconditionFailed, Code::Conflict, Code::ReservationExpired])
-        .serve(table, RouteGroup::Shop, pay);
+        .response_headers(&[REPLAYED_HEADER_DOC])
+        .error_codes(&[ErrorCode::PreconditionFailed, ErrorCode::Conflict, ErrorCode::ReservationExpired])
+        .register(table, RouteCategory::Shop, pay_reservation);
     delete("/v1/reservations/{id}/payment", "abandon_payment", "Abandon a payment")
-        .access(Access::BuyerOrService)
+        .requires_auth(AuthRequirement::BuyerOrService)
         .accepts_idempotency_key()
         .description(
             "Cancels a payment whose status is `requires_action`, so that the buyer can use another card. \
@@ -61,98 +61,109 @@ pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
             202,
             "Returns the reservation. It is `held` again once the provider has cancelled the payment.",
         )
-        .response_headers(&[REPLAYED])
-        .errors(&[Code::Conflict, Code::ReservationExpired])
-        .serve(table, RouteGroup::Shop, abandon);
+        .response_headers(&[REPLAYED_HEADER_DOC])
+        .error_codes(&[ErrorCode::Conflict, ErrorCode::ReservationExpired])
+        .register(table, RouteCategory::Shop, abandon_payment);
 }
 
 /// The provider account and publishable key that a browser uses to tokenize a buyer's card.
 #[derive(Serialize, ToSchema)]
 #[schema(as = PaymentConfig)]
-struct ConfigJson<'a> {
+struct PaymentConfigJson<'a> {
     account: &'a str,
     publishable_key: &'a str,
 }
 
-impl ResponseObject for ConfigJson<'_> {}
+impl ResponseObject for PaymentConfigJson<'_> {}
 
-async fn payment_config<P: Ports>(
-    State(context): State<Context<P>>,
-    call: Call,
+async fn get_payment_config<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
+    call: ApiRequest,
 ) -> Result<Response, Problem> {
     let buyer = context.authenticator.authorize_buyer(&call.headers)?;
     let account = account_for(&context, &buyer)?;
-    let body = ConfigJson { account: &account.name, publishable_key: &account.publishable_key };
-    Ok(json(StatusCode::OK, &body))
+    let body = PaymentConfigJson { account: &account.name, publishable_key: &account.publishable_key };
+    Ok(json_response(StatusCode::OK, &body))
 }
 
-async fn pay<P: Ports>(
-    State(context): State<Context<P>>,
+async fn pay_reservation<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
     PathId(reservation): PathId<ReservationId>,
-    mut call: Call,
+    mut call: ApiRequest,
 ) -> Result<Response, Problem> {
-    let card = call.parse_body::<CardForm>().await?.validate()?;
-    let key = IdempotencyKey::required(&call.headers)?;
+    let card = call.parse_body::<PaymentDetailsBody>().await?.validate()?;
+    let key = IdempotencyKey::from_required_header(&call.headers)?;
     let buyer = context.authenticator.authorize_buyer(&call.headers)?;
-    let shard = context.check_shard(reservation.shard())?;
+    let shard = context.check_shard_exists(reservation.shard())?;
     let params = payment_params(&context, &call.headers, &buyer, card)?;
-    let scope = key.scope(&buyer, format!("POST /v1/reservations/{reservation}/payment"));
-    let order = ids::new_order(shard);
+    let scope = key.into_scope(&buyer, format!("POST /v1/reservations/{reservation}/payment"));
+    let order = ids::new_order_id(shard);
     let command = Command::Pay(Box::new(Pay { reservation, buyer: Some(buyer), order, params }));
     let output = context.submit(shard, command, Some(scope), call.deadline).await?;
     let reservation = responses::expect_reservation(output.response)?;
-    annotate_span(&reservation.id);
-    let response =
-        responses::reservation(StatusCode::ACCEPTED, &reservation, Audience::Buyer, &context.signer());
-    Ok(responses::replayed(response, output.replayed))
+    add_reservation_id_to_span(&reservation.id);
+    let response = responses::reservation_response(
+        StatusCode::ACCEPTED,
+        &reservation,
+        ResponseAudience::Buyer,
+        &context.stream_url_signer(),
+    );
+    Ok(responses::with_replayed_header(response, output.replayed))
 }
 
 /// Abandons a payment that waits for the buyer, so that another card can be used.
-async fn abandon<P: Ports>(
-    State(context): State<Context<P>>,
+async fn abandon_payment<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
     PathId(reservation): PathId<ReservationId>,
-    call: Call,
+    call: ApiRequest,
 ) -> Result<Response, Problem> {
-    let key = IdempotencyKey::optional(&call.headers)?;
-    let requester = Requester::authorize(&context, &call.headers)?;
-    let shard = context.check_shard(reservation.shard())?;
-    if !context.ports.payments().is_configured() {
-        return Err(not_configured());
+    let key = IdempotencyKey::from_optional_header(&call.headers)?;
+    let requester = BuyerOrShop::authorize(&context, &call.headers)?;
+    let shard = context.check_shard_exists(reservation.shard())?;
+    if !context.backend.payments().is_configured() {
+        return Err(no_provider_problem());
     }
-    let scope = requester.scope(key, format!("DELETE /v1/reservations/{reservation}/payment"));
+    let scope = requester.idempotency_scope(key, format!("DELETE /v1/reservations/{reservation}/payment"));
     let command = Command::AbandonPayment(AbandonPayment { reservation, buyer: requester.buyer.clone() });
     let output = context.submit(shard, command, scope, call.deadline).await?;
     let reservation = responses::expect_reservation(output.response)?;
-    let response =
-        responses::reservation(StatusCode::ACCEPTED, &reservation, requester.audience(), &context.signer());
-    Ok(responses::replayed(response, output.replayed))
+    let response = responses::reservation_response(
+        StatusCode::ACCEPTED,
+        &reservation,
+        requester.audience(),
+        &context.stream_url_signer(),
+    );
+    Ok(responses::with_replayed_header(response, output.replayed))
 }
 
 /// Chooses the provider account for a payment, and checks that the caller may use the card's fields.
-pub(super) fn payment_params<P: Ports>(
-    context: &Context<P>,
+pub(super) fn payment_params<P: BackendServices>(
+    context: &HandlerContext<P>,
     headers: &HeaderMap,
     buyer: &BuyerId,
-    Card { method, return_url, options, account }: Card,
+    PaymentDetails { method, return_url, options, account }: PaymentDetails,
 ) -> Result<PaymentParams, Problem> {
     // Only the shop knows which provider customer belongs to a buyer. Without this check, a buyer could
     // charge another buyer's saved card.
     if (options.customer.is_some() || account.is_some()) && shop_role(context, headers).is_none() {
         let detail = "`customer` and `account` require a service token; send the payment from your backend";
-        return Err(Problem::new(Code::Forbidden, detail));
+        return Err(Problem::new(ErrorCode::Forbidden, detail));
     }
     let account = match account {
         None => account_for(context, buyer)?.name,
-        Some(name) if context.ports.payments().has_account(&name) => name,
-        Some(_) => return Err(CardForm::invalid_field("account")),
+        Some(name) if context.backend.payments().has_account(&name) => name,
+        Some(_) => return Err(PaymentDetailsBody::invalid_field("account")),
     };
     Ok(PaymentParams { account, options: Extension(options), method, return_url })
 }
 
-fn account_for<P: Ports>(context: &Context<P>, buyer: &BuyerId) -> Result<PaymentAccount, Problem> {
-    context.ports.payments().account_for(buyer).ok_or_else(not_configured)
+fn account_for<P: BackendServices>(
+    context: &HandlerContext<P>,
+    buyer: &BuyerId,
+) -> Result<PaymentAccount, Problem> {
+    context.backend.payments().account_for(buyer).ok_or_else(no_provider_problem)
 }
 
-pub(super) fn not_configured() -> Problem {
-    Problem::new(Code::NotFound, "this cluster has no payment provider configured")
+pub(super) fn no_provider_problem() -> Problem {
+    Problem::new(ErrorCode::NotFound, "this cluster has no payment provider configured")
 }

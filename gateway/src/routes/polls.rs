@@ -5,17 +5,17 @@ use std::net::IpAddr;
 use std::time::Instant;
 
 use axum::http::{Method, Request};
-use engine::access::{EntryView, ListName};
+use engine::waiting_lists::{EntryView, WaitingListName};
 use engine::{BuyerId, GroupId, ProductId, Query, Refusal, ShardId, ShardResponse};
 
 use super::assets::is_sale_page_asset;
-use super::entries::{entry_not_found, shard_of_list};
-use crate::backend::Ports;
-use crate::call::Call;
-use crate::context::{Context, with_deadline};
+use super::waiting_list_entries::{explain_entry_not_found, shard_of_list};
+use crate::api_request::ApiRequest;
+use crate::backend::BackendServices;
+use crate::backend_api::Inventory;
+use crate::context::{HandlerContext, with_deadline};
 use crate::limits::PollFailure;
-use crate::port::Inventory;
-use crate::problem::{Code, Problem};
+use crate::problem::{ErrorCode, Problem};
 use crate::responses;
 
 /// Returns whether `request` is a poll.
@@ -48,33 +48,35 @@ pub(crate) fn is_polled_path(path: &str) -> bool {
 }
 
 /// Returns the calling buyer's entry in `list`.
-pub(super) async fn read_entry<P: Ports>(
-    context: &Context<P>,
-    list: ListName,
-    call: Call,
+pub(super) async fn read_entry<P: BackendServices>(
+    context: &HandlerContext<P>,
+    list: WaitingListName,
+    call: ApiRequest,
 ) -> Result<Box<EntryView>, Problem> {
-    let buyer = authorize(context, &call)?;
-    context.limiter.polls.admit(&buyer)?;
+    let buyer = authorize_poll(context, &call)?;
+    context.limiter.poll_limits.admit(&buyer)?;
     let shard = shard_of_list(context, &list);
-    let response = read(context, shard, Query::Entry(list, buyer), call.client, call.deadline).await;
-    responses::expect_entry(response.map_err(entry_not_found)?)
+    let response =
+        query_replica_or_leader(context, shard, Query::Entry(list, buyer), call.client_ip, call.deadline)
+            .await;
+    responses::expect_entry(response.map_err(explain_entry_not_found)?)
 }
 
 /// Authenticates the polling buyer. If an address has sent too many invalid credentials, its requests that
 /// need a JWT signature check are refused. Its requests that need no such check are still served.
-fn authorize<P>(context: &Context<P>, call: &Call) -> Result<BuyerId, Problem> {
-    let polls = &context.limiter.polls;
-    let wait_secs = polls.wait_secs(call.client, PollFailure::Credentials);
+fn authorize_poll<P>(context: &HandlerContext<P>, call: &ApiRequest) -> Result<BuyerId, Problem> {
+    let polls = &context.limiter.poll_limits;
+    let wait_secs = polls.wait_secs(call.client_ip, PollFailure::InvalidCredentials);
     if let Some(secs) = wait_secs.filter(|_| context.authenticator.needs_signature_check(&call.headers)) {
-        return Err(polls.refuse(secs));
+        return Err(polls.refusal_problem(secs));
     }
     context.authenticator.authorize_buyer(&call.headers).map_err(|problem| match wait_secs {
         // Do not count an already verified JWT as a failure. JWTs expire while their buyers wait, and
         // resending such a JWT costs no signature check.
         _ if context.authenticator.has_verified_jwt(&call.headers) => problem,
-        Some(secs) => polls.refuse(secs),
+        Some(secs) => polls.refusal_problem(secs),
         None => {
-            polls.record_failure(call.client, PollFailure::Credentials);
+            polls.record_failure(call.client_ip, PollFailure::InvalidCredentials);
             problem
         }
     })
@@ -82,43 +84,44 @@ fn authorize<P>(context: &Context<P>, call: &Call) -> Result<BuyerId, Problem> {
 
 /// Answers `query` from this node's replica. If the replica refuses the query, asks the leader, because the
 /// replica may not have applied the buyer's join or the operator's change yet.
-async fn read<P: Ports>(
-    context: &Context<P>,
+async fn query_replica_or_leader<P: BackendServices>(
+    context: &HandlerContext<P>,
     shard: ShardId,
     query: Query,
     client: Option<IpAddr>,
     deadline: Instant,
 ) -> Result<ShardResponse, Problem> {
-    let local = with_deadline(deadline, context.ports.access().local_query(shard, query.clone())).await;
+    let local =
+        with_deadline(deadline, context.backend.waiting_lists().local_query(shard, query.clone())).await;
     match local.flatten() {
         Some(Ok(response)) => Ok(response),
         // Boxed, so that this rare case does not enlarge the future of other polls.
         other => {
-            Box::pin(ask_leader(context, shard, query, client, deadline, other.and_then(Result::err))).await
+            Box::pin(query_leader(context, shard, query, client, deadline, other.and_then(Result::err))).await
         }
     }
 }
 
-async fn ask_leader<P: Ports>(
-    context: &Context<P>,
+async fn query_leader<P: BackendServices>(
+    context: &HandlerContext<P>,
     shard: ShardId,
     query: Query,
     client: Option<IpAddr>,
     deadline: Instant,
     local_refusal: Option<Refusal>,
 ) -> Result<ShardResponse, Problem> {
-    let polls = &context.limiter.polls;
-    if let Some(secs) = polls.wait_secs(client, PollFailure::Unknown) {
+    let polls = &context.limiter.poll_limits;
+    if let Some(secs) = polls.wait_secs(client, PollFailure::NotFound) {
         // If the group's mode has changed, return that conflict instead of the rate limit error, so that
         // every buyer behind the address learns of the change.
         let conflict = local_refusal.filter(|refusal| matches!(refusal, Refusal::Conflict(_)));
-        return Err(conflict.map_or_else(|| polls.refuse(secs), Problem::from));
+        return Err(conflict.map_or_else(|| polls.refusal_problem(secs), Problem::from));
     }
-    context.limiter.check_shard_capacity(shard, || context.ports.inventory().queue_delay(shard))?;
+    context.limiter.check_shard_capacity(shard, || context.backend.inventory().queue_delay(shard))?;
     let _permit = polls.acquire_leader_query(shard)?;
     context.query(shard, query, deadline).await.inspect_err(|problem| {
-        if matches!(problem.code(), Code::NotFound | Code::Conflict) {
-            polls.record_failure(client, PollFailure::Unknown);
+        if matches!(problem.code(), ErrorCode::NotFound | ErrorCode::Conflict) {
+            polls.record_failure(client, PollFailure::NotFound);
         }
     })
 }

@@ -10,20 +10,20 @@ use engine::command::{ChangeStatus, PutProduct, SaveProduct, StatusChange};
 use engine::view::ProductView;
 use engine::{Command, ProductId, ProductStatus};
 
-use super::products::ETAG;
-use super::table::{RouteGroup, RouteTable};
-use crate::backend::Ports;
-use crate::body::{ProductForm, ProductInput, ProductPatch};
-use crate::call::Call;
-use crate::context::{CommandOutput, Context};
+use super::products::ETAG_HEADER_DOC;
+use super::route_table::{RouteCategory, RouteTable};
+use crate::api_request::ApiRequest;
+use crate::backend::BackendServices;
+use crate::backend_api::SubmitError;
+use crate::body::{ProductBody, ProductPatch, ValidatedProduct};
+use crate::context::{CommandOutput, HandlerContext};
 use crate::idempotency::IdempotencyKey;
 use crate::identity::{Authenticator, Role};
-use crate::openapi::{Access, REPLAYED, parameters, patch, post, put};
+use crate::openapi::{AuthRequirement, REPLAYED_HEADER_DOC, parameters, patch, post, put};
 use crate::path_id::PathId;
-use crate::port::SubmitError;
 use crate::precondition::Precondition;
-use crate::problem::{Code, Problem};
-use crate::ticket::UrlSigner;
+use crate::problem::{ErrorCode, Problem};
+use crate::stream_ticket::StreamUrlSigner;
 use crate::view::ProductJson;
 use crate::{price_limits, responses, schemas};
 
@@ -31,9 +31,9 @@ use crate::{price_limits, responses, schemas};
 /// if the client escapes every character.
 const PRODUCT_BODY_BYTES_MAX: usize = 512 << 10;
 
-pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
     put("/v1/products/{id}", "put_product", "Create or replace a product")
-        .access(Access::Role(Role::Admin))
+        .requires_auth(AuthRequirement::Role(Role::Admin))
         .description(
             "Omitted sale terms are reset to their defaults. Omitted `sku`, `description`, `image_url`, \
              `metadata`, `paused`, `waitlist` and `offer_seconds` are kept. `stock` is the initial stock.",
@@ -42,39 +42,39 @@ pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
             parameters::if_match(),
             parameters::header(
                 "If-None-Match",
-                schemas::star(),
+                schemas::etag_wildcard(),
                 "Set to `*` to create the product only if it does not exist.",
             ),
         ])
-        .request_body::<ProductForm>()
+        .request_body::<ProductBody>()
         .json_response::<ProductJson<'_>>(201, "Returns the created product.")
-        .response_headers(&[ETAG, ("Location", "The path of the product.")])
+        .response_headers(&[ETAG_HEADER_DOC, ("Location", "The path of the product.")])
         .json_response::<ProductJson<'_>>(200, "Returns the updated product.")
-        .response_headers(&[ETAG])
-        .errors(&[Code::PreconditionFailed, Code::Conflict])
-        .serve(table, RouteGroup::Operator, replace);
+        .response_headers(&[ETAG_HEADER_DOC])
+        .error_codes(&[ErrorCode::PreconditionFailed, ErrorCode::Conflict])
+        .register(table, RouteCategory::Operator, put_product);
     patch("/v1/products/{id}", "update_product", "Update a product")
-        .access(Access::Role(Role::Admin))
+        .requires_auth(AuthRequirement::Role(Role::Admin))
         .parameters([parameters::if_match()])
         .request_body::<ProductPatch>()
         .json_response::<ProductJson<'_>>(
             200,
             "Returns the updated product. Fields that you omit are unchanged.",
         )
-        .response_headers(&[ETAG])
-        .errors(&[Code::PreconditionFailed, Code::Conflict])
-        .serve(table, RouteGroup::Operator, update);
+        .response_headers(&[ETAG_HEADER_DOC])
+        .error_codes(&[ErrorCode::PreconditionFailed, ErrorCode::Conflict])
+        .register(table, RouteCategory::Operator, update_product);
 
     let mut declare_change = |path, id, summary, change| {
         post(path, id, summary)
-            .access(Access::Role(Role::Admin))
+            .requires_auth(AuthRequirement::Role(Role::Admin))
             .requires_idempotency_key()
             .parameters([parameters::if_match()])
-            .empty_body()
+            .requires_empty_body()
             .json_response::<ProductJson<'_>>(200, "Returns the updated product.")
-            .response_headers(&[ETAG, REPLAYED])
-            .errors(&[Code::PreconditionFailed, Code::Conflict])
-            .serve(table, RouteGroup::Operator, move |context, id, call| {
+            .response_headers(&[ETAG_HEADER_DOC, REPLAYED_HEADER_DOC])
+            .error_codes(&[ErrorCode::PreconditionFailed, ErrorCode::Conflict])
+            .register(table, RouteCategory::Operator, move |context, id, call| {
                 change_status::<P>(context, id, call, change)
             });
     };
@@ -95,80 +95,82 @@ pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
 
 /// Creates a product or replaces its sale terms (name, price, limits and so on). An omitted SKU, description,
 /// image, metadata, `paused`, `waitlist` or `offer_seconds` is kept.
-async fn replace<P: Ports>(
-    State(context): State<Context<P>>,
+async fn put_product<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
     PathId(id): PathId<ProductId>,
-    mut call: Call,
+    mut call: ApiRequest,
 ) -> Result<Response, Problem> {
     raise_body_limit_for_admin(&context.authenticator, &mut call);
     check_addressable(&id)?;
-    let form = call.parse_body::<ProductForm>().await?.check_id(&id)?;
+    let form = call.parse_body::<ProductBody>().await?.check_id(&id)?;
     let revision = form.revision;
     let input = form.validate()?;
     let precondition = match (Precondition::from_headers(&call.headers)?, revision) {
         // A body with a `revision` was copied from an earlier response. Require that revision, so that the
         // request cannot undo later edits.
-        (Precondition::None, Some(revision)) => Precondition::OneOf(vec![revision]),
+        (Precondition::None, Some(revision)) => Precondition::RevisionIn(vec![revision]),
         (precondition, _) => precondition,
     };
-    context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
-    context.check_lane_count(input.terms.lanes)?;
-    price_limits::check(context.ports.payments(), &input.terms)?;
-    let (stock, lanes) = (input.terms.stock, input.terms.lanes);
-    let result = if input.has_only_terms() || precondition == Precondition::Absent {
+    context.authenticator.authorize_role(&call.headers, Role::Admin)?;
+    context.check_lane_count(input.terms.lane_count)?;
+    price_limits::check_chargeable(context.backend.payments(), &input.terms)?;
+    let (stock, lanes) = (input.terms.stock, input.terms.lane_count);
+    let result = if input.has_only_terms() || precondition == Precondition::MustNotExist {
         let if_revision = required_revision(&context, &id, call.deadline, &precondition).await?;
-        context.submit_edit(&id, build_command(&id, input, None, if_revision), None, call.deadline).await
+        context
+            .submit_product_edit(&id, build_command(&id, input, None, if_revision), None, call.deadline)
+            .await
     } else {
         compare_and_swap(&context, &id, &precondition, call.deadline, |_| Ok(input.clone())).await
     };
     match result {
-        Err(problem) if problem.code() == Code::Conflict && problem.has_current_status() => {
+        Err(problem) if problem.code() == ErrorCode::Conflict && problem.has_current_status() => {
             let stored = context.read_lane(&id, 0, call.deadline).await?;
             Err(explain_conflict(problem, stored.as_deref(), stock, lanes))
         }
-        result => respond(result?, &context.signer()),
+        result => saved_product_response(result?, &context.stream_url_signer()),
     }
 }
 
 /// Changes only the given fields.
-async fn update<P: Ports>(
-    State(context): State<Context<P>>,
+async fn update_product<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
     PathId(id): PathId<ProductId>,
-    mut call: Call,
+    mut call: ApiRequest,
 ) -> Result<Response, Problem> {
     raise_body_limit_for_admin(&context.authenticator, &mut call);
     let patch = call.parse_body::<ProductPatch>().await?;
     let precondition = Precondition::from_headers(&call.headers)?;
-    context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
+    context.authenticator.authorize_role(&call.headers, Role::Admin)?;
     let edit = |stored: Option<&ProductView>| {
         let stored = stored.ok_or_else(Problem::not_found)?;
-        let input = patch.apply(&ProductJson::new(stored, &context.signer()))?;
+        let input = patch.apply(&ProductJson::new(stored, &context.stream_url_signer()))?;
         if input.terms != stored.terms {
-            price_limits::check(context.ports.payments(), &input.terms)?;
+            price_limits::check_chargeable(context.backend.payments(), &input.terms)?;
         }
         Ok(input)
     };
     let output = compare_and_swap(&context, &id, &precondition, call.deadline, edit).await?;
-    respond(output, &context.signer())
+    saved_product_response(output, &context.stream_url_signer())
 }
 
 /// Pauses, resumes or archives a product.
-async fn change_status<P: Ports>(
-    State(context): State<Context<P>>,
+async fn change_status<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
     PathId(product): PathId<ProductId>,
-    mut call: Call,
+    mut call: ApiRequest,
     change: StatusChange,
 ) -> Result<Response, Problem> {
     call.expect_empty_body().await?;
-    let key = IdempotencyKey::required(&call.headers)?;
+    let key = IdempotencyKey::from_required_header(&call.headers)?;
     let precondition = Precondition::from_headers(&call.headers)?;
-    let operator = context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
+    let operator = context.authenticator.authorize_role(&call.headers, Role::Admin)?;
     let action = match change {
         StatusChange::Pause => "pause",
         StatusChange::Resume => "resume",
         StatusChange::Archive => "archive",
     };
-    let scope = key.scope(operator.role.principal(), format!("POST /v1/products/{product}/{action}"));
+    let scope = key.into_scope(operator.role.principal(), format!("POST /v1/products/{product}/{action}"));
     let id = product.clone();
     let command = match (required_revision(&context, &product, call.deadline, &precondition).await?, change) {
         (Some(if_revision), _) => Command::ChangeStatus(ChangeStatus { product, change, if_revision }),
@@ -176,13 +178,16 @@ async fn change_status<P: Ports>(
         (None, StatusChange::Resume) => Command::ResumeProduct(product),
         (None, StatusChange::Archive) => Command::ArchiveProduct(product),
     };
-    let output = context.submit_edit(&id, command, Some(scope), call.deadline).await?;
+    let output = context.submit_product_edit(&id, command, Some(scope), call.deadline).await?;
     let (product, _) = responses::expect_product(output.response)?;
-    Ok(responses::replayed(responses::product(StatusCode::OK, &product, &context.signer()), output.replayed))
+    Ok(responses::with_replayed_header(
+        responses::product_response(StatusCode::OK, &product, &context.stream_url_signer()),
+        output.replayed,
+    ))
 }
 
-fn raise_body_limit_for_admin(authenticator: &Authenticator, call: &mut Call) {
-    if authenticator.authorize_operator(&call.headers, Role::Admin).is_ok() {
+fn raise_body_limit_for_admin(authenticator: &Authenticator, call: &mut ApiRequest) {
+    if authenticator.authorize_role(&call.headers, Role::Admin).is_ok() {
         call.raise_body_limit(PRODUCT_BODY_BYTES_MAX);
     }
 }
@@ -192,12 +197,12 @@ fn raise_body_limit_for_admin(authenticator: &Authenticator, call: &mut Call) {
 ///
 /// `edit` runs here rather than in the state machine because its result must be checked against the payment
 /// provider's price limits.
-async fn compare_and_swap<P: Ports>(
-    context: &Context<P>,
+async fn compare_and_swap<P: BackendServices>(
+    context: &HandlerContext<P>,
     id: &ProductId,
     precondition: &Precondition,
     deadline: Instant,
-    edit: impl Fn(Option<&ProductView>) -> Result<ProductInput, Problem>,
+    edit: impl Fn(Option<&ProductView>) -> Result<ValidatedProduct, Problem>,
 ) -> Result<CommandOutput, Problem> {
     while Instant::now() < deadline {
         let stored = context.read_lane(id, 0, deadline).await?;
@@ -205,8 +210,8 @@ async fn compare_and_swap<P: Ports>(
         let revision = stored.as_ref().map_or(0, |stored| stored.revision);
         precondition.check(revision)?;
         let command = build_command(id, input, stored.as_deref(), Some(revision));
-        match context.submit_edit(id, command, None, deadline).await {
-            Err(problem) if problem.code() == Code::PreconditionFailed => {}
+        match context.submit_product_edit(id, command, None, deadline).await {
+            Err(problem) if problem.code() == ErrorCode::PreconditionFailed => {}
             result => return result,
         }
     }
@@ -217,12 +222,12 @@ async fn compare_and_swap<P: Ports>(
 /// set `paused`, because nodes that are not upgraded yet support only `PutProduct`.
 fn build_command(
     id: &ProductId,
-    input: ProductInput,
+    input: ValidatedProduct,
     stored: Option<&ProductView>,
     if_revision: Option<u64>,
 ) -> Command {
     let stored = stored.map(|stored| stored.details.0.clone()).unwrap_or_default();
-    let details = input.details(stored.clone());
+    let details = input.merge_details(stored.clone());
     let put = PutProduct { product: id.clone(), terms: input.terms, if_revision };
     if details == stored && input.paused.is_none() {
         Command::PutProduct(Box::new(put))
@@ -231,10 +236,10 @@ fn build_command(
     }
 }
 
-fn respond(output: CommandOutput, signer: &UrlSigner<'_>) -> Result<Response, Problem> {
+fn saved_product_response(output: CommandOutput, signer: &StreamUrlSigner<'_>) -> Result<Response, Problem> {
     let (product, created) = responses::expect_product(output.response)?;
     let status = if created { StatusCode::CREATED } else { StatusCode::OK };
-    let response = responses::product(status, &product, signer);
+    let response = responses::product_response(status, &product, signer);
     Ok(if created {
         responses::with_location(response, &format!("/v1/products/{}", product.id))
     } else {
@@ -244,21 +249,21 @@ fn respond(output: CommandOutput, signer: &UrlSigner<'_>) -> Result<Response, Pr
 
 /// Reduces a precondition to the single revision that a command can require. `Some(0)` means that the product
 /// must not exist, and `None` that any revision is accepted.
-pub(super) async fn required_revision<P: Ports>(
-    context: &Context<P>,
+pub(super) async fn required_revision<P: BackendServices>(
+    context: &HandlerContext<P>,
     id: &ProductId,
     deadline: Instant,
     precondition: &Precondition,
 ) -> Result<Option<u64>, Problem> {
     match precondition {
         Precondition::None => Ok(None),
-        Precondition::Absent => Ok(Some(0)),
-        Precondition::OneOf(revisions) if revisions.len() == 1 => Ok(revisions.first().copied()),
+        Precondition::MustNotExist => Ok(Some(0)),
+        Precondition::RevisionIn(revisions) if revisions.len() == 1 => Ok(revisions.first().copied()),
         _ => {
             let revision = context.read_lane(id, 0, deadline).await?.map_or(0, |product| product.revision);
             precondition.check(revision)?;
             // Products are never deleted, so `If-Match: *` stays true.
-            Ok((*precondition != Precondition::Present).then_some(revision))
+            Ok((*precondition != Precondition::MustExist).then_some(revision))
         }
     }
 }
@@ -282,12 +287,12 @@ fn explain_conflict(problem: Problem, stored: Option<&ProductView>, stock: u64, 
     let is_editable =
         |stored: &&ProductView| !matches!(stored.status, ProductStatus::Archived | ProductStatus::Frozen);
     match stored.filter(is_editable) {
-        Some(ProductView { id, terms, .. }) if terms.lanes != lanes => problem.detail(format!(
+        Some(ProductView { id, terms, .. }) if terms.lane_count != lanes => problem.with_detail(format!(
             "`lanes` cannot be changed, and {id} has {0}; repeat that number in the request, or pass `--lanes {0}` \
              to `flashsale product put`",
-            terms.lanes
+            terms.lane_count
         )),
-        Some(ProductView { id, terms, .. }) if terms.stock != stock => problem.detail(format!(
+        Some(ProductView { id, terms, .. }) if terms.stock != stock => problem.with_detail(format!(
             "`stock` (the initial stock) cannot be changed, and {id} was created with {}; repeat that number in the \
              request, and change the stock with the stock-adjustments endpoint or `flashsale product adjust`",
             terms.stock

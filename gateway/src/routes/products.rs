@@ -7,98 +7,101 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use engine::{ProductFilter, ProductId, Sku, Stock};
 
-use super::table::{RouteGroup, RouteTable};
-use crate::backend::Ports;
-use crate::call::Call;
-use crate::context::Context;
-use crate::list::ListJson;
-use crate::openapi::{Access, get, parameters};
+use super::route_table::{RouteCategory, RouteTable};
+use crate::api_request::ApiRequest;
+use crate::backend::BackendServices;
+use crate::backend_api::Inventory;
+use crate::context::HandlerContext;
+use crate::list_query::ListPageJson;
+use crate::openapi::{AuthRequirement, get, parameters};
 use crate::path_id::PathId;
-use crate::port::Inventory;
 use crate::problem::Problem;
-use crate::responses::{self, json};
+use crate::responses::{self, json_response};
 use crate::schemas;
 use crate::view::ProductJson;
 
 /// The `ETag` response header and its description.
-pub(super) const ETAG: (&str, &str) =
+pub(super) const ETAG_HEADER_DOC: (&str, &str) =
     ("ETag", "The product's revision. Send it in `If-Match` to make an update conditional.");
 
-pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
     get("/v1/products", "list_products", "List products, sorted by ID")
-        .access(Access::Visitor)
+        .requires_auth(AuthRequirement::CatalogReader)
         .parameters([
             parameters::query("sku", schemas::external_id(), "Only return products with this exact SKU."),
-            parameters::group(),
-            parameters::consistent(),
+            parameters::group_filter(),
+            parameters::consistent_flag(),
         ])
         .list_response::<ProductJson<'_>>(schemas::product_id())
-        .serve(table, RouteGroup::Read, list);
+        .register(table, RouteCategory::SharedRead, list_products);
     get("/v1/products/{id}", "get_product", "Retrieve a product")
-        .access(Access::Visitor)
+        .requires_auth(AuthRequirement::CatalogReader)
         .json_response::<ProductJson<'_>>(200, "Returns the product, including its current stock.")
-        .response_headers(&[ETAG])
-        .serve(table, RouteGroup::Read, show);
+        .response_headers(&[ETAG_HEADER_DOC])
+        .register(table, RouteCategory::SharedRead, get_product);
 }
 
 /// Lists products from this node's cache.
-async fn list<P: Ports>(State(context): State<Context<P>>, call: Call) -> Result<Response, Problem> {
-    let query = call.query(&["limit", "after", "sku", "group", "consistent"])?;
-    let (limit, after) = (query.limit()?, query.after::<ProductId>()?);
+async fn list_products<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
+    call: ApiRequest,
+) -> Result<Response, Problem> {
+    let query = call.parse_query(&["limit", "after", "sku", "group", "consistent"])?;
+    let (limit, after) = (query.limit()?, query.after_cursor::<ProductId>()?);
     let filter = ProductFilter { sku: query.parse_param("sku", Sku::EXPECTED)?, group: query.group()? };
-    let consistent = query.consistent()?;
+    let consistent = query.wants_consistent_read()?;
     context.authenticator.authorize_catalog_read(&call.headers)?;
     if consistent {
         context.catch_up(&call.headers, filter.group.as_ref().map(ProductId::from), call.deadline).await?;
     }
     // One extra item shows whether there is another page.
-    let mut products = context.ports.inventory().products(&filter, after.as_ref(), limit + 1);
+    let mut products = context.backend.inventory().cached_products(&filter, after.as_ref(), limit + 1);
     let has_more = products.len() > limit;
     products.truncate(limit);
     for product in &products {
-        context.load_ticket_key(context.shard_of(&product.id)).await;
+        context.load_stream_url_key(context.shard_of(&product.id)).await;
     }
-    let signer = context.signer();
-    let page = ListJson::new(
+    let signer = context.stream_url_signer();
+    let page = ListPageJson::new(
         &products,
         has_more,
         |last| last.id.to_string(),
         |product| ProductJson::new(product, &signer),
     );
-    Ok(json(StatusCode::OK, &page))
+    Ok(json_response(StatusCode::OK, &page))
 }
 
 /// Returns a product, read linearizably.
-async fn show<P: Ports>(
-    State(context): State<Context<P>>,
+async fn get_product<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
     PathId(id): PathId<ProductId>,
-    call: Call,
+    call: ApiRequest,
 ) -> Result<Response, Problem> {
     context.authenticator.authorize_catalog_read(&call.headers)?;
     let product = context.read_product(&id, call.deadline).await?;
-    Ok(responses::product(StatusCode::OK, &product, &context.signer()))
+    Ok(responses::product_response(StatusCode::OK, &product, &context.stream_url_signer()))
 }
 
 /// Checks that a product exists. The cache can be a second out of date, so a miss is confirmed with the
 /// leader of lane 0, the first of the shards that share the product's stock.
-pub(super) async fn check_exists<P: Ports>(
-    context: &Context<P>,
+pub(super) async fn check_exists<P: BackendServices>(
+    context: &HandlerContext<P>,
     id: &ProductId,
     deadline: Instant,
 ) -> Result<(), Problem> {
-    match context.ports.inventory().product(id) {
+    match context.backend.inventory().cached_product(id) {
         Some(_) => Ok(()),
         None => context.read_lane(id, 0, deadline).await?.map(drop).ok_or_else(Problem::not_found),
     }
 }
 
 /// Returns the stock from this node's cache, or from the leader if the product is not cached yet.
-pub(super) async fn read_stock<P: Ports>(
-    context: &Context<P>,
+pub(super) async fn read_stock<P: BackendServices>(
+    context: &HandlerContext<P>,
     id: &ProductId,
     deadline: Instant,
 ) -> Result<Stock, Problem> {
-    match context.ports.inventory().product(id) {
+    match context.backend.inventory().cached_product(id) {
         Some(product) => Ok(product.stock),
         None => Ok(context.read_product(id, deadline).await?.stock),
     }

@@ -6,31 +6,32 @@ use axum::response::{IntoResponse, Response};
 use engine::{BuyerId, PaymentMode, ProductId};
 
 use super::attempts::{
-    self, Admission, Attempt, AttemptKind, SUCCESS_HEADERS, record_and_respond, submit_attempt,
+    self, AdmittedAttempt, AttemptKind, ReservationAttempt, SUCCESS_HEADERS, record_and_respond,
+    submit_attempt,
 };
 use super::payments::payment_params;
-use super::table::{RouteGroup, RouteTable};
-use crate::backend::Ports;
-use crate::body::{Card, PurchaseForm};
-use crate::call::Call;
+use super::route_table::{RouteCategory, RouteTable};
+use crate::api_request::ApiRequest;
+use crate::backend::BackendServices;
+use crate::backend_api::{Inventory, PaymentProvider};
+use crate::body::{PaymentDetails, PurchaseBody};
 use crate::challenge::ChallengeScope;
-use crate::context::{CommandOutput, Context};
+use crate::context::{CommandOutput, HandlerContext};
 use crate::idempotency::IdempotencyKey;
 use crate::path_id::PathId;
-use crate::port::{Inventory, Payments};
-use crate::problem::{Code, Problem};
+use crate::problem::{ErrorCode, Problem};
 use crate::view::ReservationJson;
 
 pub(super) const CREATE_PATH: &str = "/v1/products/{id}/purchases";
 
-pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
-    attempts::operation(CREATE_PATH, "purchase", "Reserve and pay in one request")
+pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
+    attempts::attempt_operation(CREATE_PATH, "purchase", "Reserve and pay in one request")
         .description(
             "If the product's `payment` is `provider`, `payment_method` or `confirmation_token` is \
              required and the payment continues after the response. Poll or stream the reservation \
              until its status is final.",
         )
-        .request_body::<PurchaseForm>()
+        .request_body::<PurchaseBody>()
         .json_response::<ReservationJson<'_>>(
             201,
             "Returns the reservation with the ID of its order. No payment was required.",
@@ -38,62 +39,62 @@ pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
         .response_headers(SUCCESS_HEADERS)
         .json_response::<ReservationJson<'_>>(202, "Returns the reservation. The payment is in progress.")
         .response_headers(SUCCESS_HEADERS)
-        .errors(&[Code::PreconditionFailed])
-        .serve(table, RouteGroup::Shop, create);
+        .error_codes(&[ErrorCode::PreconditionFailed])
+        .register(table, RouteCategory::Shop, create_purchase);
 }
 
 /// Reserves units and pays by card, or creates the order immediately if the product needs no payment.
-async fn create<P: Ports>(
-    State(context): State<Context<P>>,
+async fn create_purchase<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
     PathId(product): PathId<ProductId>,
-    mut call: Call,
+    mut call: ApiRequest,
 ) -> Response {
     let buyer = context.authenticator.authorize_buyer(&call.headers);
     let shard = context.shard_of_attempt(&product, buyer.as_ref().ok());
-    match Admission::admit(&context, shard, buyer.as_ref().ok(), call.client) {
+    match AdmittedAttempt::admit(&context, shard, buyer.as_ref().ok(), call.client_ip) {
         Ok(admission) => {
-            let result = purchase(&context, product, buyer, &mut call, &admission).await;
-            admission.finish(record_and_respond(&context, result))
+            let result = submit_purchase(&context, product, buyer, &mut call, &admission).await;
+            admission.respond_with_quota_headers(record_and_respond(&context, result))
         }
         Err(problem) => record_and_respond(&context, Err(problem)).into_response(),
     }
 }
 
-async fn purchase<P: Ports>(
-    context: &Context<P>,
+async fn submit_purchase<P: BackendServices>(
+    context: &HandlerContext<P>,
     product: ProductId,
     buyer: Result<BuyerId, Problem>,
-    call: &mut Call,
-    admission: &Admission<'_>,
+    call: &mut ApiRequest,
+    admission: &AdmittedAttempt<'_>,
 ) -> Result<CommandOutput, Problem> {
-    let (fields, card) = call.parse_body::<PurchaseForm>().await?.validate()?;
-    let key = IdempotencyKey::required(&call.headers)?;
+    let (fields, card) = call.parse_body::<PurchaseBody>().await?.validate()?;
+    let key = IdempotencyKey::from_required_header(&call.headers)?;
     let buyer = buyer?;
     let kind = attempt_kind(context, &call.headers, &product, &buyer, card)?;
     let scope = ChallengeScope { route: CREATE_PATH, buyer: &buyer, product: &product, key: &key };
     context
-        .challenger
-        .enforce(context.ports.inventory(), &call.headers, scope, admission.suspicion_level)
+        .challenge_enforcer
+        .enforce(context.backend.inventory(), &call.headers, scope, admission.suspicion_level)
         .await?;
-    let attempt = Attempt { shard: admission.shard, product, buyer, fields, kind };
+    let attempt = ReservationAttempt { shard: admission.shard, product, buyer, fields, kind };
     submit_attempt(context, attempt, key, call.deadline).await
 }
 
 /// Decides whether the purchase starts a payment. The card is ignored if the product needs no payment or no
 /// provider is configured. The cached product can be a second out of date, so the engine checks again.
-fn attempt_kind<P: Ports>(
-    context: &Context<P>,
+fn attempt_kind<P: BackendServices>(
+    context: &HandlerContext<P>,
     headers: &HeaderMap,
     product: &ProductId,
     buyer: &BuyerId,
-    card: Option<Card>,
+    card: Option<PaymentDetails>,
 ) -> Result<AttemptKind, Problem> {
     let needs_no_payment = |payment| payment == PaymentMode::None;
-    let product = context.ports.inventory().product(product);
+    let product = context.backend.inventory().cached_product(product);
     match card {
         Some(card)
-            if context.ports.payments().is_configured()
-                && !product.is_some_and(|product| needs_no_payment(product.terms.payment)) =>
+            if context.backend.payments().is_configured()
+                && !product.is_some_and(|product| needs_no_payment(product.terms.payment_mode)) =>
         {
             payment_params(context, headers, buyer, card).map(AttemptKind::Payment)
         }

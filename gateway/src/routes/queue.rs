@@ -2,70 +2,72 @@
 
 use axum::extract::State;
 use axum::response::Response;
-use engine::access::{JoinRequest, ListName};
+use engine::waiting_lists::{JoinRequest, WaitingListName};
 use engine::{GroupId, ProductId};
 use utoipa::openapi::Response as OpenApiResponse;
 
-use super::entries::{self, Join, join_operation, respond};
 use super::polls;
-use super::table::{RouteGroup, RouteTable};
-use crate::backend::Ports;
-use crate::call::Call;
-use crate::context::Context;
-use crate::openapi::{Access, delete, get};
+use super::route_table::{RouteCategory, RouteTable};
+use super::waiting_list_entries::{self, AdmittedJoin, entry_response, join_operation};
+use crate::api_request::ApiRequest;
+use crate::backend::BackendServices;
+use crate::context::HandlerContext;
+use crate::openapi::{AuthRequirement, delete, get};
 use crate::path_id::PathId;
-use crate::problem::{Code, Problem};
-use crate::view::PlaceJson;
+use crate::problem::{ErrorCode, Problem};
+use crate::view::QueuePlaceJson;
 
 pub(super) const PATH: &str = "/v1/groups/{group}/queue";
 
-pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
     join_operation(PATH, "join_queue", "Join a queue")
         .description(
             "A buyer has one place, and joining again returns it. A buyer whose admission expired gets a new \
              place at the back.",
         )
-        .empty_body()
-        .json_response::<PlaceJson<'_>>(200, "Returns the buyer's place.")
-        .serve(table, RouteGroup::Shop, join);
+        .requires_empty_body()
+        .json_response::<QueuePlaceJson<'_>>(200, "Returns the buyer's place.")
+        .register(table, RouteCategory::Shop, join_queue);
     get(PATH, "get_place", "Retrieve a place in a queue")
-        .access(Access::Buyer)
+        .requires_auth(AuthRequirement::Buyer)
         .description("Poll again after `poll_after_seconds`, and reserve when `status` is `admitted`.")
-        .json_response::<PlaceJson<'_>>(200, "Returns the buyer's place.")
-        .errors(&[Code::Conflict])
-        .serve(table, RouteGroup::Shop, show);
+        .json_response::<QueuePlaceJson<'_>>(200, "Returns the buyer's place.")
+        .error_codes(&[ErrorCode::Conflict])
+        .register(table, RouteCategory::Shop, get_place);
     delete(PATH, "leave_queue", "Leave a queue")
-        .access(Access::Buyer)
+        .requires_auth(AuthRequirement::Buyer)
         .response(204, OpenApiResponse::new("The place is removed, and its slot is free."))
-        .errors(&[Code::Conflict])
-        .serve(table, RouteGroup::Shop, leave);
+        .error_codes(&[ErrorCode::Conflict])
+        .register(table, RouteCategory::Shop, leave_queue);
 }
 
 /// `fast_path.rs` also calls this directly, bypassing the router.
-pub(super) async fn join<P: Ports>(
-    State(context): State<Context<P>>,
+pub(super) async fn join_queue<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
     PathId(group): PathId<GroupId>,
-    mut call: Call,
+    mut call: ApiRequest,
 ) -> Result<Response, Problem> {
-    let join = Join::admit(&context, context.shard_of(&ProductId::from(&group)), &call)?;
+    let join = AdmittedJoin::admit(&context, context.shard_of(&ProductId::from(&group)), &call)?;
     let request = call.expect_empty_body().await.map(|()| JoinRequest::Queue(group.clone()));
-    Ok(join.finish(request, &mut call, |entry| respond(PlaceJson::new(&group, entry))).await)
+    Ok(join
+        .submit_and_respond(request, &mut call, |entry| entry_response(QueuePlaceJson::new(&group, entry)))
+        .await)
 }
 
 /// `fast_path.rs` also calls this directly, bypassing the router.
-pub(super) async fn show<P: Ports>(
-    State(context): State<Context<P>>,
+pub(super) async fn get_place<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
     PathId(group): PathId<GroupId>,
-    call: Call,
+    call: ApiRequest,
 ) -> Result<Response, Problem> {
-    let entry = polls::read_entry(&context, ListName::Queue(group.clone()), call).await?;
-    respond(PlaceJson::new(&group, &entry))
+    let entry = polls::read_entry(&context, WaitingListName::Queue(group.clone()), call).await?;
+    entry_response(QueuePlaceJson::new(&group, &entry))
 }
 
-async fn leave<P: Ports>(
-    State(context): State<Context<P>>,
+async fn leave_queue<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
     PathId(group): PathId<GroupId>,
-    call: Call,
+    call: ApiRequest,
 ) -> Result<Response, Problem> {
-    entries::leave(&context, ListName::Queue(group), call).await
+    waiting_list_entries::remove_own_entry(&context, WaitingListName::Queue(group), call).await
 }

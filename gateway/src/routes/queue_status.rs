@@ -4,56 +4,57 @@ use axum::extract::State;
 use axum::response::Response;
 use engine::GroupId;
 
-use super::groups::group_not_found;
-use super::streams::acquire_slot;
-use super::table::{RouteGroup, RouteTable};
-use crate::backend::Ports;
-use crate::call::Call;
-use crate::context::Context;
-use crate::openapi::{EVENT_STREAM, ResponseObject, get};
+use super::groups::explain_group_not_found;
+use super::route_table::{RouteCategory, RouteTable};
+use super::streams::acquire_stream_slot;
+use crate::api_request::ApiRequest;
+use crate::backend::BackendServices;
+use crate::context::HandlerContext;
+use crate::openapi::{EVENT_STREAM_MEDIA_TYPE, ResponseObject, get};
 use crate::path_id::PathId;
-use crate::problem::{Code, Problem};
-use crate::responses::{CACHE_FOR_A_SECOND, public_json};
-use crate::streams::{QueueSource, StreamKind, Subscriber};
+use crate::problem::{ErrorCode, Problem};
+use crate::responses::{CACHE_FOR_A_SECOND, cacheable_json_response};
+use crate::streams::{QueueEventSource, SseSubscriber, StreamKind};
 use crate::view::QueueStatusJson;
 
-pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
     get("/v1/groups/{group}/queue/status", "get_queue_status", "Retrieve a queue's status")
         .description("The response is the same for every client, and a CDN can cache it for a second.")
         .json_response::<QueueStatusJson<'_>>(
             200,
             "Returns the status, which can be about a second out of date.",
         )
-        .errors(&[Code::Unavailable])
-        .serve(table, RouteGroup::Read, show);
+        .error_codes(&[ErrorCode::Unavailable])
+        .register(table, RouteCategory::SharedRead, get_queue_status);
     get("/v1/groups/{group}/queue/status/stream", "watch_queue_status", "Stream a queue's status")
         .description(
             "Streams server-sent events named `queue`, each containing the status object. The first event \
              is sent immediately. After that, at most two are sent per second, always with the latest values.",
         )
-        .raw_response(EVENT_STREAM, "Returns an event stream.")
-        .errors(&[Code::Unavailable])
-        .serve(table, RouteGroup::Read, watch);
+        .raw_response(EVENT_STREAM_MEDIA_TYPE, "Returns an event stream.")
+        .error_codes(&[ErrorCode::Unavailable])
+        .register(table, RouteCategory::SharedRead, stream_queue_status);
 }
 
 impl ResponseObject for QueueStatusJson<'_> {}
 
-async fn show<P: Ports>(
-    State(context): State<Context<P>>,
+async fn get_queue_status<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
     PathId(group): PathId<GroupId>,
-    call: Call,
+    call: ApiRequest,
 ) -> Result<Response, Problem> {
-    let access = context.public_access(&group, call.deadline).await.map_err(group_not_found)?;
-    Ok(public_json(access.queue_status.clone(), CACHE_FOR_A_SECOND))
+    let access = context.public_group_status(&group, call.deadline).await.map_err(explain_group_not_found)?;
+    Ok(cacheable_json_response(access.queue_status.clone(), CACHE_FOR_A_SECOND))
 }
 
-async fn watch<P: Ports>(
-    State(context): State<Context<P>>,
+async fn stream_queue_status<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
     PathId(group): PathId<GroupId>,
-    call: Call,
+    call: ApiRequest,
 ) -> Result<Response, Problem> {
-    let slot = acquire_slot(&context, &call, StreamKind::Queue)?;
-    let mut source = QueueSource::open(&context, group, call.deadline).await.map_err(group_not_found)?;
-    let first_event = source.latest();
-    Ok(Subscriber::new(slot, source, &first_event, None).into_response())
+    let slot = acquire_stream_slot(&context, &call, StreamKind::Queue)?;
+    let mut source =
+        QueueEventSource::open(&context, group, call.deadline).await.map_err(explain_group_not_found)?;
+    let first_event = source.latest_event();
+    Ok(SseSubscriber::new(slot, source, &first_event, None).into_response())
 }

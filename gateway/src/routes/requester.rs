@@ -3,23 +3,26 @@
 use axum::http::HeaderMap;
 use engine::{BuyerId, IdempotencyScope};
 
-use crate::context::Context;
+use crate::context::HandlerContext;
 use crate::idempotency::IdempotencyKey;
 use crate::identity::Role;
 use crate::problem::Problem;
-use crate::ticket::Audience;
+use crate::stream_ticket::ResponseAudience;
 
 /// An authorized buyer, the shop, or the shop acting for a buyer.
-pub(super) struct Requester {
+pub(super) struct BuyerOrShop {
     /// The buyer that must own the reservation, if any.
     pub(super) buyer: Option<BuyerId>,
     shop_role: Option<Role>,
 }
 
-impl Requester {
-    pub(super) fn authorize<P>(context: &Context<P>, headers: &HeaderMap) -> Result<Requester, Problem> {
-        let buyer = context.authenticator.authorize_cancel(headers)?;
-        Ok(Requester { buyer, shop_role: shop_role(context, headers) })
+impl BuyerOrShop {
+    pub(super) fn authorize<P>(
+        context: &HandlerContext<P>,
+        headers: &HeaderMap,
+    ) -> Result<BuyerOrShop, Problem> {
+        let buyer = context.authenticator.authorize_buyer_or_service(headers)?;
+        Ok(BuyerOrShop { buyer, shop_role: shop_role(context, headers) })
     }
 
     /// Returns the buyer if they sent the request themselves, not through the shop's backend.
@@ -27,19 +30,23 @@ impl Requester {
         self.buyer.as_ref().filter(|_| self.shop_role.is_none())
     }
 
-    pub(super) fn audience(&self) -> Audience {
-        Audience::for_buyer(self.buyer.as_ref())
+    pub(super) fn audience(&self) -> ResponseAudience {
+        ResponseAudience::for_buyer(self.buyer.as_ref())
     }
 
     /// Scopes an optional idempotency key to the buyer or, if there is no buyer, to the shop's role.
-    pub(super) fn scope(&self, key: Option<IdempotencyKey>, route: String) -> Option<IdempotencyScope> {
+    pub(super) fn idempotency_scope(
+        &self,
+        key: Option<IdempotencyKey>,
+        route: String,
+    ) -> Option<IdempotencyScope> {
         let principal = self.buyer.as_deref().or(self.shop_role.map(Role::principal))?;
-        Some(key?.scope(principal, route))
+        Some(key?.into_scope(principal, route))
     }
 }
 
 /// Returns the caller's role if the caller is the shop: it has a `service` or `admin` token, with or without
 /// `Buyer-Id`.
-pub(super) fn shop_role<P>(context: &Context<P>, headers: &HeaderMap) -> Option<Role> {
-    context.authenticator.authorize_operator(headers, Role::Service).ok().map(|operator| operator.role)
+pub(super) fn shop_role<P>(context: &HandlerContext<P>, headers: &HeaderMap) -> Option<Role> {
+    context.authenticator.authorize_role(headers, Role::Service).ok().map(|operator| operator.role)
 }

@@ -6,29 +6,29 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use engine::{Command, EditReservation, Query, ReservationId};
 
-use super::attempts::{self, Admission};
-use super::requester::Requester;
-use super::table::{RouteGroup, RouteTable};
-use crate::backend::Ports;
+use super::attempts::{self, AdmittedAttempt};
+use super::requester::BuyerOrShop;
+use super::route_table::{RouteCategory, RouteTable};
+use crate::api_request::ApiRequest;
+use crate::backend::BackendServices;
+use crate::backend_api::PaymentProvider;
 use crate::body::ReservationPatch;
-use crate::call::Call;
 use crate::challenge::ChallengeScope;
-use crate::context::Context;
+use crate::context::HandlerContext;
 use crate::idempotency::IdempotencyKey;
-use crate::openapi::{Access, REPLAYED, patch};
+use crate::openapi::{AuthRequirement, REPLAYED_HEADER_DOC, patch};
 use crate::path_id::PathId;
-use crate::port::Payments;
-use crate::problem::{Code, Problem};
+use crate::problem::{ErrorCode, Problem};
 use crate::responses;
 use crate::view::ReservationJson;
 
 const PATH: &str = "/v1/reservations/{id}";
 
-pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
     patch(PATH, "update_reservation", "Update a reservation")
-        .access(Access::BuyerOrService)
+        .requires_auth(AuthRequirement::BuyerOrService)
         .accepts_idempotency_key()
-        .parameters([attempts::challenge_solution()])
+        .parameters([attempts::challenge_solution_header()])
         .description(
             "Changes a `held` reservation atomically. The unit price stays, and an increase of `quantity` \
              must pass the checks of a new reservation. A buyer can change only `quantity` and `metadata`, \
@@ -36,27 +36,28 @@ pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
         )
         .request_body::<ReservationPatch>()
         .json_response::<ReservationJson<'_>>(200, "Returns the reservation with its new `amount`.")
-        .response_headers(&[REPLAYED])
-        .errors(attempts::ATTEMPT_ERRORS)
-        .errors(&[Code::ReservationExpired])
-        .serve(table, RouteGroup::Shop, update);
+        .response_headers(&[REPLAYED_HEADER_DOC])
+        .error_codes(attempts::ATTEMPT_ERRORS)
+        .error_codes(&[ErrorCode::ReservationExpired])
+        .register(table, RouteCategory::Shop, update_reservation);
 }
 
-async fn update<P: Ports>(
-    State(context): State<Context<P>>,
+async fn update_reservation<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
     PathId(reservation): PathId<ReservationId>,
-    mut call: Call,
+    mut call: ApiRequest,
 ) -> Result<Response, Problem> {
     let changes = call.parse_body::<ReservationPatch>().await?.validate()?;
-    let key = IdempotencyKey::optional(&call.headers)?;
-    let requester = Requester::authorize(&context, &call.headers)?;
-    let shard = context.check_shard(reservation.shard())?;
+    let key = IdempotencyKey::from_optional_header(&call.headers)?;
+    let requester = BuyerOrShop::authorize(&context, &call.headers)?;
+    let shard = context.check_shard_exists(reservation.shard())?;
     // A change of quantity can take units, so it is rate limited like a new reservation, even if the shop
     // sends it for a buyer. A buyer's other changes are rate limited too, because each is written to the log.
     let limited_buyer =
         if changes.quantity.is_some() { requester.buyer.as_ref() } else { requester.direct_buyer() };
-    let admission =
-        limited_buyer.map(|buyer| Admission::admit(&context, shard, Some(buyer), call.client)).transpose()?;
+    let admission = limited_buyer
+        .map(|buyer| AdmittedAttempt::admit(&context, shard, Some(buyer), call.client_ip))
+        .transpose()?;
     let (headers, deadline) = (&call.headers, call.deadline);
     let result = async {
         // A reservation's product and currency never change, so this read cannot become stale.
@@ -66,27 +67,32 @@ async fn update<P: Ports>(
         {
             // A solved anti-bot challenge is valid for one idempotency key. The key is optional here, so add
             // the reservation and quantity to it. Otherwise one solution could be reused for other changes.
-            let key = &IdempotencyKey::derived(&format!("{reservation} {quantity}"), key.as_ref());
+            let key = &IdempotencyKey::derive_for_request(&format!("{reservation} {quantity}"), key.as_ref());
             let scope = ChallengeScope { route: PATH, buyer, product: &hold.product, key };
-            let inventory = context.ports.inventory();
-            context.challenger.enforce(inventory, headers, scope, admission.suspicion_level).await?;
+            let inventory = context.backend.inventory();
+            context.challenge_enforcer.enforce(inventory, headers, scope, admission.suspicion_level).await?;
         }
         let command = Command::EditReservation(Box::new(EditReservation {
             reservation,
             buyer: requester.buyer.clone(),
             is_from_buyer: requester.direct_buyer().is_some(),
-            provider_limits: context.ports.payments().amount_limits(hold.price.currency),
+            provider_limits: context.backend.payments().amount_limits(hold.price.currency),
             ..changes
         }));
-        let scope = requester.scope(key, format!("PATCH /v1/reservations/{reservation}"));
+        let scope = requester.idempotency_scope(key, format!("PATCH /v1/reservations/{reservation}"));
         let output = context.submit(shard, command, scope, deadline).await?;
         let hold = responses::expect_reservation(output.response)?;
-        let response = responses::reservation(StatusCode::OK, &hold, requester.audience(), &context.signer());
-        Ok(responses::replayed(response, output.replayed))
+        let response = responses::reservation_response(
+            StatusCode::OK,
+            &hold,
+            requester.audience(),
+            &context.stream_url_signer(),
+        );
+        Ok(responses::with_replayed_header(response, output.replayed))
     }
     .await;
     match admission {
-        Some(admission) => Ok(admission.finish(result)),
+        Some(admission) => Ok(admission.respond_with_quota_headers(result)),
         None => result,
     }
 }

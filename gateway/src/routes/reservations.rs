@@ -9,137 +9,144 @@ use engine::{BuyerId, Command, ProductId, Query, ReservationId};
 use utoipa::openapi::Response as OpenApiResponse;
 
 use super::attempts::{
-    self, Admission, Attempt, AttemptKind, SUCCESS_HEADERS, record_and_respond, submit_attempt,
+    self, AdmittedAttempt, AttemptKind, ReservationAttempt, SUCCESS_HEADERS, record_and_respond,
+    submit_attempt,
 };
-use super::table::{RouteGroup, RouteTable};
+use super::route_table::{RouteCategory, RouteTable};
 use super::{lists, streams};
-use crate::backend::Ports;
-use crate::body::ReservationForm;
-use crate::call::Call;
+use crate::api_request::ApiRequest;
+use crate::backend::BackendServices;
+use crate::body::ReservationBody;
 use crate::challenge::ChallengeScope;
-use crate::context::{CommandOutput, Context};
+use crate::context::{CommandOutput, HandlerContext};
 use crate::idempotency::IdempotencyKey;
-use crate::openapi::{Access, EVENT_STREAM, delete, get, parameters};
+use crate::openapi::{AuthRequirement, EVENT_STREAM_MEDIA_TYPE, delete, get, parameters};
 use crate::path_id::PathId;
-use crate::problem::{Code, Problem};
-use crate::ticket::Audience;
+use crate::problem::{ErrorCode, Problem};
+use crate::stream_ticket::ResponseAudience;
 use crate::view::ReservationJson;
 use crate::{responses, schemas};
 
 pub(super) const CREATE_PATH: &str = "/v1/products/{id}/reservations";
 
-pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
-    attempts::operation(CREATE_PATH, "reserve", "Create a reservation")
+pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
+    attempts::attempt_operation(CREATE_PATH, "reserve", "Create a reservation")
         .description(
             "Holds units for the buyer for the product's `hold_seconds`. If the buyer does not pay in time, \
              the units return to stock.",
         )
-        .request_body::<ReservationForm>()
+        .request_body::<ReservationBody>()
         .json_response::<ReservationJson<'_>>(
             201,
             "Returns the reservation. The units are held until `expires_at`.",
         )
         .response_headers(SUCCESS_HEADERS)
-        .serve(table, RouteGroup::Shop, create);
+        .register(table, RouteCategory::Shop, create_reservation);
     get("/v1/reservations", "list_reservations", "List reservations, newest first")
-        .access(Access::Reader)
+        .requires_auth(AuthRequirement::BuyerOrApiToken)
         .parameters([
-            parameters::status::<ReservationStatus>("reservations"),
-            parameters::reference(),
-            parameters::group(),
-            parameters::consistent(),
+            parameters::status_filter::<ReservationStatus>("reservations"),
+            parameters::reference_filter(),
+            parameters::group_filter(),
+            parameters::consistent_flag(),
         ])
         .list_response::<ReservationJson<'_>>(schemas::id())
-        .serve(table, RouteGroup::Read, lists::for_buyer::<ReservationView, P>);
+        .register(table, RouteCategory::SharedRead, lists::list_for_buyer::<ReservationView, P>);
     get("/v1/reservations/{id}", "get_reservation", "Retrieve a reservation")
-        .access(Access::Reader)
+        .requires_auth(AuthRequirement::BuyerOrApiToken)
         .json_response::<ReservationJson<'_>>(200, "Returns the reservation.")
-        .serve(table, RouteGroup::Read, show);
+        .register(table, RouteCategory::SharedRead, get_reservation);
     get("/v1/reservations/{id}/stream", "watch_reservation", "Stream a reservation")
-        .access(Access::Reader)
+        .requires_auth(AuthRequirement::BuyerOrApiToken)
         .description(
             "Streams server-sent events named `reservation`, each containing the reservation object. \
              The first event is sent immediately, followed by one for each change. The stream ends when \
              the status is final. In a browser, open the reservation's `stream_url`.",
         )
         .accepts_ticket()
-        .raw_response(EVENT_STREAM, "Returns an event stream.")
+        .raw_response(EVENT_STREAM_MEDIA_TYPE, "Returns an event stream.")
         .response(
             204,
             OpenApiResponse::new("The client has already received the final event and should not reconnect."),
         )
-        .serve(table, RouteGroup::Read, streams::reservation);
+        .register(table, RouteCategory::SharedRead, streams::stream_reservation);
     delete("/v1/reservations/{id}", "cancel_reservation", "Cancel a reservation")
-        .access(Access::BuyerOrService)
+        .requires_auth(AuthRequirement::BuyerOrService)
         .description("Releases the held units immediately. Repeating the request returns the same response.")
         .json_response::<ReservationJson<'_>>(200, "Returns the cancelled reservation.")
-        .errors(&[Code::Conflict, Code::ReservationExpired])
-        .serve(table, RouteGroup::Shop, cancel);
+        .error_codes(&[ErrorCode::Conflict, ErrorCode::ReservationExpired])
+        .register(table, RouteCategory::Shop, cancel_reservation);
 }
 
 /// Holds units for a buyer. `fast_path.rs` also calls this directly, bypassing the router.
 #[expect(clippy::manual_async_fn, reason = "an `async fn` would store the call twice")]
-pub(super) fn create<P: Ports>(
-    State(context): State<Context<P>>,
+pub(super) fn create_reservation<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
     PathId(product): PathId<ProductId>,
-    mut call: Call,
+    mut call: ApiRequest,
 ) -> impl Future<Output = Response> {
     async move {
         let buyer = context.authenticator.authorize_buyer(&call.headers);
         let shard = context.shard_of_attempt(&product, buyer.as_ref().ok());
-        match Admission::admit(&context, shard, buyer.as_ref().ok(), call.client) {
+        match AdmittedAttempt::admit(&context, shard, buyer.as_ref().ok(), call.client_ip) {
             Ok(admission) => {
-                let result = reserve(&context, product, buyer, &mut call, &admission).await;
-                admission.finish(record_and_respond(&context, result))
+                let result = submit_reservation(&context, product, buyer, &mut call, &admission).await;
+                admission.respond_with_quota_headers(record_and_respond(&context, result))
             }
             Err(problem) => record_and_respond(&context, Err(problem)).into_response(),
         }
     }
 }
 
-async fn reserve<P: Ports>(
-    context: &Context<P>,
+async fn submit_reservation<P: BackendServices>(
+    context: &HandlerContext<P>,
     product: ProductId,
     buyer: Result<BuyerId, Problem>,
-    call: &mut Call,
-    admission: &Admission<'_>,
+    call: &mut ApiRequest,
+    admission: &AdmittedAttempt<'_>,
 ) -> Result<CommandOutput, Problem> {
-    let fields = call.parse_body::<ReservationForm>().await?.validate()?;
-    let key = IdempotencyKey::required(&call.headers)?;
+    let fields = call.parse_body::<ReservationBody>().await?.validate()?;
+    let key = IdempotencyKey::from_required_header(&call.headers)?;
     let buyer = buyer?;
     let scope = ChallengeScope { route: CREATE_PATH, buyer: &buyer, product: &product, key: &key };
     context
-        .challenger
-        .enforce(context.ports.inventory(), &call.headers, scope, admission.suspicion_level)
+        .challenge_enforcer
+        .enforce(context.backend.inventory(), &call.headers, scope, admission.suspicion_level)
         .await?;
-    let attempt = Attempt { shard: admission.shard, product, buyer, fields, kind: AttemptKind::Hold };
+    let attempt =
+        ReservationAttempt { shard: admission.shard, product, buyer, fields, kind: AttemptKind::Hold };
     submit_attempt(context, attempt, key, call.deadline).await
 }
 
 /// Returns a reservation, read linearizably.
-async fn show<P: Ports>(
-    State(context): State<Context<P>>,
+async fn get_reservation<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
     PathId(id): PathId<ReservationId>,
-    call: Call,
+    call: ApiRequest,
 ) -> Result<Response, Problem> {
     let reader = context.authenticator.authorize_reader(&call.headers)?;
-    let shard = context.check_shard(id.shard())?;
+    let shard = context.check_shard_exists(id.shard())?;
     let response = context.query(shard, Query::Reservation(id, reader.buyer), call.deadline).await?;
     let reservation = responses::expect_reservation(response)?;
-    Ok(responses::reservation(StatusCode::OK, &reservation, reader.audience, &context.signer()))
+    Ok(responses::reservation_response(
+        StatusCode::OK,
+        &reservation,
+        reader.audience,
+        &context.stream_url_signer(),
+    ))
 }
 
 /// Cancels a reservation. The operation is idempotent, so it needs no idempotency key.
-async fn cancel<P: Ports>(
-    State(context): State<Context<P>>,
+async fn cancel_reservation<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
     PathId(id): PathId<ReservationId>,
-    call: Call,
+    call: ApiRequest,
 ) -> Result<Response, Problem> {
-    let buyer = context.authenticator.authorize_cancel(&call.headers)?;
-    let shard = context.check_shard(id.shard())?;
-    let audience = Audience::for_buyer(buyer.as_ref());
+    let buyer = context.authenticator.authorize_buyer_or_service(&call.headers)?;
+    let shard = context.check_shard_exists(id.shard())?;
+    let audience = ResponseAudience::for_buyer(buyer.as_ref());
     let command = Command::Cancel(Cancel { reservation: id, buyer });
     let output = context.submit(shard, command, None, call.deadline).await?;
     let reservation = responses::expect_reservation(output.response)?;
-    Ok(responses::reservation(StatusCode::OK, &reservation, audience, &context.signer()))
+    Ok(responses::reservation_response(StatusCode::OK, &reservation, audience, &context.stream_url_signer()))
 }

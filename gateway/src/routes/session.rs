@@ -7,25 +7,25 @@ use serde::Serialize;
 use utoipa::ToSchema;
 use utoipa::openapi::{self, Object, ObjectBuilder, Type};
 
-use super::table::{RouteGroup, RouteTable};
-use crate::backend::Ports;
-use crate::body::SessionForm;
-use crate::call::Call;
-use crate::context::Context;
+use super::route_table::{RouteCategory, RouteTable};
+use crate::api_request::ApiRequest;
+use crate::backend::BackendServices;
+use crate::body::SessionBody;
+use crate::context::HandlerContext;
 use crate::identity::{Role, Session, SetCookie, is_same_origin_script};
 use crate::json::Timestamp;
 use crate::openapi::{ResponseObject, delete, get, parameters, post};
-use crate::problem::{Code, Problem};
-use crate::responses::{json, no_content};
+use crate::problem::{ErrorCode, Problem};
+use crate::responses::{json_response, no_content};
 use crate::schemas;
 
 const PATH: &str = "/v1/session";
 
-pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
     let session_header = || {
-        let one = ObjectBuilder::new().schema_type(Type::String).enum_values(Some(["1"])).build();
+        let header_schema = ObjectBuilder::new().schema_type(Type::String).enum_values(Some(["1"])).build();
         let description = "Prevents cross-site request forgery. Without it, a session cookie is ignored.";
-        [parameters::required(parameters::header("Flashsale-Session", one, description))]
+        [parameters::required(parameters::header("Flashsale-Session", header_schema, description))]
     };
     post(PATH, "create_session", "Sign in")
         .description(
@@ -33,16 +33,16 @@ pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
              cookie, the `Flashsale-Session` header and no `Authorization` header has the token's role.",
         )
         .parameters(session_header())
-        .request_body::<SessionForm>()
+        .request_body::<SessionBody>()
         .json_response::<SessionJson<'_>>(200, "Returns the session.")
         .response_headers(&[("Set-Cookie", "The session cookie. Scripts cannot read it.")])
-        .errors(&[Code::Unauthenticated, Code::Forbidden])
-        .serve(table, RouteGroup::Operator, sign_in);
+        .error_codes(&[ErrorCode::Unauthenticated, ErrorCode::Forbidden])
+        .register(table, RouteCategory::Operator, sign_in);
     get(PATH, "get_session", "Retrieve the current session")
         .parameters(session_header())
         .json_response::<SessionJson<'_>>(200, "Returns the session of the request's cookie.")
-        .errors(&[Code::Unauthenticated])
-        .serve(table, RouteGroup::Operator, show);
+        .error_codes(&[ErrorCode::Unauthenticated])
+        .register(table, RouteCategory::Operator, get_session);
     delete(PATH, "delete_session", "Sign out")
         .description(
             "Deletes the cookie from the browser. To revoke a copy of the cookie, remove its token from the \
@@ -50,8 +50,8 @@ pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
         )
         .parameters(session_header())
         .response(204, openapi::Response::new("The browser has no session."))
-        .errors(&[Code::Forbidden])
-        .serve(table, RouteGroup::Operator, sign_out);
+        .error_codes(&[ErrorCode::Forbidden])
+        .register(table, RouteCategory::Operator, sign_out);
 }
 
 /// A browser's session.
@@ -76,48 +76,61 @@ fn role_schema() -> Object {
         .build()
 }
 
-async fn sign_in<P: Ports>(State(context): State<Context<P>>, mut call: Call) -> Result<Response, Problem> {
+async fn sign_in<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
+    mut call: ApiRequest,
+) -> Result<Response, Problem> {
     check_origin(&call.headers)?;
-    let form = call.parse_body::<SessionForm>().await?;
+    let form = call.parse_body::<SessionBody>().await?;
     let Some((session, cookies)) = context.authenticator.tokens().start_session(form.token(), &call.headers)
     else {
         let detail = "unknown token; use a viewer, service or admin token from the cluster's configuration";
-        return Err(Problem::new(Code::Unauthenticated, detail));
+        return Err(Problem::new(ErrorCode::Unauthenticated, detail));
     };
-    Ok(with_cookies(render(&context, session), &cookies, context.is_tls, &call.headers))
+    Ok(with_cookies(session_response(&context, session), &cookies, context.is_tls, &call.headers))
 }
 
-async fn show<P: Ports>(State(context): State<Context<P>>, call: Call) -> Result<Response, Problem> {
-    let session = context.authenticator.tokens().sessions().verify(&call.headers);
-    session.map(|session| render(&context, session)).ok_or_else(|| {
+async fn get_session<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
+    call: ApiRequest,
+) -> Result<Response, Problem> {
+    let session = context.authenticator.tokens().session_signer().verify(&call.headers);
+    session.map(|session| session_response(&context, session)).ok_or_else(|| {
         let detail = "the request has no valid session; sign in, then send the cookie with \
                       `Flashsale-Session: 1` and without an `Authorization` header";
-        Problem::new(Code::Unauthenticated, detail)
+        Problem::new(ErrorCode::Unauthenticated, detail)
     })
 }
 
-async fn sign_out<P: Ports>(State(context): State<Context<P>>, call: Call) -> Result<Response, Problem> {
+async fn sign_out<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
+    call: ApiRequest,
+) -> Result<Response, Problem> {
     check_origin(&call.headers)?;
-    let cookies = context.authenticator.tokens().sessions().end(&call.headers);
+    let cookies = context.authenticator.tokens().session_signer().deletion_cookies(&call.headers);
     Ok(with_cookies(no_content(), &cookies, context.is_tls, &call.headers))
 }
 
 fn check_origin(headers: &HeaderMap) -> Result<(), Problem> {
     let detail = "sessions are only for this listener's own pages; send `Flashsale-Session: 1` from the same \
                   origin, or use a token in the `Authorization` header";
-    if is_same_origin_script(headers) { Ok(()) } else { Err(Problem::new(Code::Forbidden, detail)) }
+    if is_same_origin_script(headers) { Ok(()) } else { Err(Problem::new(ErrorCode::Forbidden, detail)) }
 }
 
-fn render<P>(context: &Context<P>, Session { role, expires_at }: Session) -> Response {
+fn session_response<P>(context: &HandlerContext<P>, Session { role, expires_at }: Session) -> Response {
     let cluster = &context.cluster_name;
-    json(StatusCode::OK, &SessionJson { role: role.as_str(), cluster, expires_at: Timestamp(expires_at) })
+    json_response(
+        StatusCode::OK,
+        &SessionJson { role: role.as_str(), cluster, expires_at: Timestamp(expires_at) },
+    )
 }
 
 fn with_cookies(response: Response, cookies: &[SetCookie], is_tls: bool, headers: &HeaderMap) -> Response {
     // A browser's `Origin` reveals a TLS proxy even if the proxy adds no header. Neither header needs to be
     // trusted: a false value only restricts the sender's own cookie.
-    let says_https = |name| headers.get(name).is_some_and(|value| value.as_bytes().starts_with(b"https"));
-    let is_https = is_tls || says_https("origin") || says_https("x-forwarded-proto");
+    let indicates_https =
+        |name| headers.get(name).is_some_and(|value| value.as_bytes().starts_with(b"https"));
+    let is_https = is_tls || indicates_https("origin") || indicates_https("x-forwarded-proto");
     let cookies = cookies.iter().map(|cookie| (header::SET_COOKIE, cookie.header_value(is_https)));
     (AppendHeaders(cookies), response).into_response()
 }

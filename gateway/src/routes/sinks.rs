@@ -8,33 +8,33 @@ use engine::ConsumerName;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::table::{RouteGroup, RouteTable};
-use crate::backend::Ports;
-use crate::body::ReplayForm;
-use crate::call::Call;
-use crate::context::{Context, with_deadline};
+use super::route_table::{RouteCategory, RouteTable};
+use crate::api_request::ApiRequest;
+use crate::backend::BackendServices;
+use crate::backend_api::{ReplayError, SinkStatus, SubmitError};
+use crate::body::ReplayBody;
+use crate::context::{HandlerContext, with_deadline};
 use crate::identity::Role;
-use crate::openapi::{Access, ResponseObject, get, post};
+use crate::openapi::{AuthRequirement, ResponseObject, get, post};
 use crate::path_id::PathId;
-use crate::port::{ReplayError, SinkStatus, SubmitError};
 use crate::problem::Problem;
-use crate::responses::json;
+use crate::responses::json_response;
 use crate::time;
 
-pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
     get("/v1/sinks", "list_sinks", "Retrieve the status of webhooks and sinks")
-        .access(Access::Role(Role::Viewer))
+        .requires_auth(AuthRequirement::Role(Role::Viewer))
         .json_response::<SinkList>(200, "Returns the lag and errors of every webhook and sink.")
-        .serve(table, RouteGroup::Operator, list);
+        .register(table, RouteCategory::Operator, list_sinks);
     post("/v1/sinks/{name}/replay", "replay_sink", "Replay events to a webhook or sink")
-        .access(Access::Role(Role::Admin))
+        .requires_auth(AuthRequirement::Role(Role::Admin))
         .description(
             "Moves the delivery position on every shard. Only `now` skips undelivered events. After a 503 or \
              504, some shards may have moved, so repeat the request.",
         )
-        .request_body::<ReplayForm>()
-        .json_response::<Replay>(202, "Returns the number of events that will be delivered.")
-        .serve(table, RouteGroup::Operator, replay);
+        .request_body::<ReplayBody>()
+        .json_response::<ReplayJson>(202, "Returns the number of events that will be delivered.")
+        .register(table, RouteCategory::Operator, replay_events);
 }
 
 /// The configured webhooks and sinks.
@@ -46,7 +46,8 @@ struct SinkList {
 
 /// A replay that has started.
 #[derive(Serialize, ToSchema)]
-struct Replay<'a> {
+#[schema(as = Replay)]
+struct ReplayJson<'a> {
     /// The name of the webhook or sink.
     name: &'a str,
     /// The number of events after the new position, including those of types that are not delivered.
@@ -54,30 +55,36 @@ struct Replay<'a> {
 }
 
 impl ResponseObject for SinkList {}
-impl ResponseObject for Replay<'_> {}
+impl ResponseObject for ReplayJson<'_> {}
 
-async fn list<P: Ports>(State(context): State<Context<P>>, call: Call) -> Result<Response, Problem> {
-    context.authenticator.authorize_operator(&call.headers, Role::Viewer)?;
-    let sinks = with_deadline(call.deadline, context.ports.sinks().status()).await;
-    Ok(json(StatusCode::OK, &SinkList { sinks: sinks.ok_or(SubmitError::Unavailable)? }))
+async fn list_sinks<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
+    call: ApiRequest,
+) -> Result<Response, Problem> {
+    context.authenticator.authorize_role(&call.headers, Role::Viewer)?;
+    let sinks = with_deadline(call.deadline, context.backend.sinks().status()).await;
+    Ok(json_response(StatusCode::OK, &SinkList { sinks: sinks.ok_or(SubmitError::Unavailable)? }))
 }
 
-async fn replay<P: Ports>(
-    State(context): State<Context<P>>,
+async fn replay_events<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
     PathId(name): PathId<ConsumerName>,
-    mut call: Call,
+    mut call: ApiRequest,
 ) -> Result<Response, Problem> {
-    let from = call.parse_body::<ReplayForm>().await?.validate(time::now())?;
-    context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
-    let result = with_deadline(call.deadline, context.ports.sinks().replay(&name, from, call.deadline)).await;
+    let from = call.parse_body::<ReplayBody>().await?.validate(time::now())?;
+    context.authenticator.authorize_role(&call.headers, Role::Admin)?;
+    let result =
+        with_deadline(call.deadline, context.backend.sinks().replay(&name, from, call.deadline)).await;
     match result.unwrap_or(Err(ReplayError::Submit(SubmitError::OutcomeUnknown))) {
-        Ok(events) => Ok(json(StatusCode::ACCEPTED, &Replay { name: &name, events })),
+        Ok(events) => Ok(json_response(StatusCode::ACCEPTED, &ReplayJson { name: &name, events })),
         Err(ReplayError::NotFound) => {
-            Err(Problem::not_found().detail("no webhook or sink has this name in the node's configuration"))
+            Err(Problem::not_found()
+                .with_detail("no webhook or sink has this name in the node's configuration"))
         }
         Err(ReplayError::Refused(refusal)) => Err(refusal.into()),
         Err(ReplayError::Submit(error)) => {
-            Err(Problem::from(error).detail("the replay has not started on every shard; repeat the request"))
+            Err(Problem::from(error)
+                .with_detail("the replay has not started on every shard; repeat the request"))
         }
     }
 }

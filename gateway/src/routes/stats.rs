@@ -4,37 +4,41 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 
-use super::groups::group_not_found;
-use super::table::{RouteGroup, RouteTable};
-use crate::backend::Ports;
-use crate::call::Call;
-use crate::context::{Context, with_deadline};
+use super::groups::explain_group_not_found;
+use super::route_table::{RouteCategory, RouteTable};
+use crate::api_request::ApiRequest;
+use crate::backend::BackendServices;
+use crate::backend_api::SubmitError;
+use crate::context::{HandlerContext, with_deadline};
 use crate::identity::Role;
-use crate::openapi::{Access, get, parameters};
-use crate::port::SubmitError;
-use crate::problem::{Code, Problem};
-use crate::responses::json;
+use crate::openapi::{AuthRequirement, get, parameters};
+use crate::problem::{ErrorCode, Problem};
+use crate::responses::json_response;
 use crate::schemas;
 use crate::view::StatsJson;
 
-pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
     get("/v1/stats", "get_stats", "Retrieve live statistics")
-        .access(Access::Role(Role::Viewer))
+        .requires_auth(AuthRequirement::Role(Role::Viewer))
         .description("Works without a quorum, and is cheap enough to poll every second.")
         .parameters([parameters::query("group", schemas::group(), "Limit `sale` to this group's products.")])
         .json_response::<StatsJson<'_>>(
             200,
             "Returns the counters of every reachable node and the sale figures.",
         )
-        .errors(&[Code::NotFound])
-        .serve(table, RouteGroup::Operator, show);
+        .error_codes(&[ErrorCode::NotFound])
+        .register(table, RouteCategory::Operator, get_stats);
 }
 
-async fn show<P: Ports>(State(context): State<Context<P>>, call: Call) -> Result<Response, Problem> {
-    let group = call.query(&["group"])?.group()?;
-    context.authenticator.authorize_operator(&call.headers, Role::Viewer)?;
-    let stats = with_deadline(call.deadline, context.ports.statistics().read(group.as_ref())).await;
-    let stats =
-        stats.ok_or(SubmitError::Unavailable)?.ok_or_else(|| group_not_found(Problem::not_found()))?;
-    Ok(json(StatusCode::OK, &StatsJson::from(&stats)))
+async fn get_stats<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
+    call: ApiRequest,
+) -> Result<Response, Problem> {
+    let group = call.parse_query(&["group"])?.group()?;
+    context.authenticator.authorize_role(&call.headers, Role::Viewer)?;
+    let stats = with_deadline(call.deadline, context.backend.statistics().read(group.as_ref())).await;
+    let stats = stats
+        .ok_or(SubmitError::Unavailable)?
+        .ok_or_else(|| explain_group_not_found(Problem::not_found()))?;
+    Ok(json_response(StatusCode::OK, &StatsJson::from(&stats)))
 }

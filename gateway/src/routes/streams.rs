@@ -7,102 +7,102 @@ use axum::response::{IntoResponse, Response};
 use engine::{ProductId, ReservationId, ShardId};
 
 use super::products;
-use crate::backend::Ports;
-use crate::call::Call;
-use crate::context::Context;
-use crate::identity::Reader;
+use crate::api_request::ApiRequest;
+use crate::backend::BackendServices;
+use crate::backend_api::{Inventory, SubmitError};
+use crate::context::HandlerContext;
+use crate::identity::ReadPermission;
 use crate::path_id::PathId;
-use crate::port::{Inventory, SubmitError};
-use crate::problem::{Code, Problem};
-use crate::streams::{FINAL_EVENT_ID, ReservationSource, StreamKind, StreamSlot, Subscriber};
-use crate::ticket::{Audience, TicketSubject};
+use crate::problem::{ErrorCode, Problem};
+use crate::stream_ticket::{ResponseAudience, StreamTicketSubject};
+use crate::streams::{FINAL_EVENT_ID, ReservationEventSource, SseSubscriber, StreamKind, StreamSlot};
 
-pub(super) async fn stock<P: Ports>(
-    State(context): State<Context<P>>,
+pub(super) async fn stream_stock<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
     PathId(id): PathId<ProductId>,
-    call: Call,
+    call: ApiRequest,
 ) -> Result<Response, Problem> {
-    let slot = acquire_slot(&context, &call, StreamKind::Stock)?;
-    let subject = TicketSubject::Stock(&id);
+    let slot = acquire_stream_slot(&context, &call, StreamKind::Stock)?;
+    let subject = StreamTicketSubject::Stock(&id);
     let ticket_audience =
         verify_tickets(&context, presented_tickets(&call)?, context.shard_of(&id), subject).await?;
     if ticket_audience.is_none() {
         context.authenticator.authorize_catalog_read(&call.headers)?;
     }
     let stock = products::read_stock(&context, &id, call.deadline).await?;
-    let inventory = context.ports.inventory();
+    let inventory = context.backend.inventory();
     // Read the cache again while subscribing, so that no change is lost before the first broadcast.
-    let mut source = context
-        .streams
-        .subscribe_stock(id.clone(), || inventory.product(&id).map_or(stock, |product| product.stock))?;
+    let mut source = context.streams.subscribe_stock(id.clone(), || {
+        inventory.cached_product(&id).map_or(stock, |product| product.stock)
+    })?;
     let resume_ticket =
-        ticket_audience.and_then(|audience| context.ticket_keys.resume_ticket(subject, audience));
-    let first_event = source.latest();
-    Ok(Subscriber::new(slot, source, &first_event, resume_ticket.as_deref()).into_response())
+        ticket_audience.and_then(|audience| context.stream_url_keys.issue_resume_ticket(subject, audience));
+    let first_event = source.latest_event();
+    Ok(SseSubscriber::new(slot, source, &first_event, resume_ticket.as_deref()).into_response())
 }
 
 /// Streams a reservation until its status is final.
-pub(super) async fn reservation<P: Ports>(
-    State(context): State<Context<P>>,
+pub(super) async fn stream_reservation<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
     PathId(id): PathId<ReservationId>,
-    call: Call,
+    call: ApiRequest,
 ) -> Result<Response, Problem> {
     if last_event_id(&call.headers) == Some(FINAL_EVENT_ID) {
         // A 204 tells `EventSource` not to reconnect.
         return Ok(StatusCode::NO_CONTENT.into_response());
     }
-    let slot = acquire_slot(&context, &call, StreamKind::Reservation)?;
-    let subject = TicketSubject::Reservation(id);
+    let slot = acquire_stream_slot(&context, &call, StreamKind::Reservation)?;
+    let subject = StreamTicketSubject::Reservation(id);
     let ticket_audience = verify_tickets(&context, presented_tickets(&call)?, id.shard(), subject).await?;
     let reader = match ticket_audience {
-        Some(audience) => Reader { buyer: None, audience },
+        Some(audience) => ReadPermission { buyer: None, audience },
         None => context.authenticator.authorize_reader(&call.headers)?,
     };
-    context.check_shard(id.shard())?;
-    let source = ReservationSource::open(&context, id, reader, call.deadline).await?;
+    context.check_shard_exists(id.shard())?;
+    let source = ReservationEventSource::open(&context, id, reader, call.deadline).await?;
     let resume_ticket =
-        ticket_audience.and_then(|audience| context.ticket_keys.resume_ticket(subject, audience));
-    let first_event = source.latest();
-    Ok(Subscriber::new(slot, source, &first_event, resume_ticket.as_deref()).into_response())
+        ticket_audience.and_then(|audience| context.stream_url_keys.issue_resume_ticket(subject, audience));
+    let first_event = source.latest_event();
+    Ok(SseSubscriber::new(slot, source, &first_event, resume_ticket.as_deref()).into_response())
 }
 
 /// Counts a new stream against the per-client and per-node limits, until the returned slot is dropped.
-pub(super) fn acquire_slot<P: Ports>(
-    context: &Context<P>,
-    call: &Call,
+pub(super) fn acquire_stream_slot<P: BackendServices>(
+    context: &HandlerContext<P>,
+    call: &ApiRequest,
     kind: StreamKind,
 ) -> Result<StreamSlot, Problem> {
     let detail = "too many streams are open from this IP address; close one and retry";
-    let client_permit = context.limiter.acquire_stream(call.client);
+    let client_permit = context.limiter.acquire_stream_permit(call.client_ip);
     let client_permit =
-        client_permit.ok_or_else(|| Problem::new(Code::RateLimited, detail).retry_after(1))?;
+        client_permit.ok_or_else(|| Problem::new(ErrorCode::RateLimited, detail).with_retry_after(1))?;
     context.streams.acquire_slot(kind, client_permit)
 }
 
 /// Returns the tickets in the URL and in `Last-Event-ID`. A reconnecting browser requests the same URL, but
 /// the ticket in it may have expired. The stream therefore sends a longer-lived ticket as its event id, which
 /// the browser returns in `Last-Event-ID`.
-fn presented_tickets(call: &Call) -> Result<Option<[String; 2]>, Problem> {
-    let query = call.query(&["ticket"])?;
+fn presented_tickets(call: &ApiRequest) -> Result<Option<[String; 2]>, Problem> {
+    let query = call.parse_query(&["ticket"])?;
     let resume_ticket = || last_event_id(&call.headers).unwrap_or_default().to_owned();
     Ok(query.get("ticket").map(|ticket| [ticket.to_owned(), resume_ticket()]))
 }
 
 /// Verifies the tickets, if there are any, and returns the kind of caller that the first valid ticket was
 /// issued to.
-async fn verify_tickets<P: Ports>(
-    context: &Context<P>,
+async fn verify_tickets<P: BackendServices>(
+    context: &HandlerContext<P>,
     tickets: Option<[String; 2]>,
     shard: ShardId,
-    subject: TicketSubject<'_>,
-) -> Result<Option<Audience>, Problem> {
+    subject: StreamTicketSubject<'_>,
+) -> Result<Option<ResponseAudience>, Problem> {
     let Some(tickets) = tickets else { return Ok(None) };
-    if !context.load_ticket_key(context.check_shard(shard)?).await {
+    if !context.load_stream_url_key(context.check_shard_exists(shard)?).await {
         return Err(SubmitError::Unavailable.into());
     }
-    let audience = tickets.iter().find_map(|ticket| context.ticket_keys.verify(subject, ticket));
+    let audience = tickets.iter().find_map(|ticket| context.stream_url_keys.verify(subject, ticket));
     let detail = "the ticket is invalid or expired; retrieve the object again to get a new `stream_url`";
-    audience.map(Some).ok_or_else(|| Problem::new(Code::Unauthenticated, detail))
+    audience.map(Some).ok_or_else(|| Problem::new(ErrorCode::Unauthenticated, detail))
 }
 
 fn last_event_id(headers: &HeaderMap) -> Option<&str> {

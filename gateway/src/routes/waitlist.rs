@@ -2,89 +2,91 @@
 
 use axum::extract::State;
 use axum::response::Response;
-use engine::access::{AccessCommand, JoinRequest, ListName};
+use engine::waiting_lists::{JoinRequest, WaitingListCommand, WaitingListName};
 use engine::{Command, ProductId};
 use utoipa::openapi::Response as OpenApiResponse;
 
-use super::entries::{self, Join, join_operation, respond};
 use super::polls;
-use super::table::{RouteGroup, RouteTable};
-use crate::backend::Ports;
-use crate::body::WaitlistForm;
-use crate::call::Call;
-use crate::context::Context;
+use super::route_table::{RouteCategory, RouteTable};
+use super::waiting_list_entries::{self, AdmittedJoin, entry_response, join_operation};
+use crate::api_request::ApiRequest;
+use crate::backend::BackendServices;
+use crate::body::WaitlistBody;
+use crate::context::HandlerContext;
 use crate::identity::Role;
-use crate::openapi::{Access, delete, get};
+use crate::openapi::{AuthRequirement, delete, get};
 use crate::path_id::PathId;
-use crate::problem::{Code, Problem};
+use crate::problem::{ErrorCode, Problem};
 use crate::responses;
 use crate::view::WaitlistEntryJson;
 
 const PATH: &str = "/v1/products/{id}/waitlist";
 
-pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
     join_operation(PATH, "join_waitlist", "Join a waitlist")
         .description(
             "Registers the buyer before the sale opens or while too few units are available. Free units become \
              a hold for the earliest entry that fits. Repeating the request returns the same entry.",
         )
-        .optional_request_body::<WaitlistForm>()
+        .optional_request_body::<WaitlistBody>()
         .json_response::<WaitlistEntryJson<'_>>(200, "Returns the buyer's entry.")
-        .errors(&[Code::NotAdmitted, Code::LimitReached])
-        .serve(table, RouteGroup::Shop, join);
+        .error_codes(&[ErrorCode::NotAdmitted, ErrorCode::LimitReached])
+        .register(table, RouteCategory::Shop, join_waitlist);
     get(PATH, "get_waitlist_entry", "Retrieve a waitlist entry")
-        .access(Access::Buyer)
+        .requires_auth(AuthRequirement::Buyer)
         .description("When `status` is `offered`, pay for `reservation_id` before `expires_at`.")
         .json_response::<WaitlistEntryJson<'_>>(200, "Returns the buyer's entry.")
-        .serve(table, RouteGroup::Shop, show);
+        .register(table, RouteCategory::Shop, get_waitlist_entry);
     delete(PATH, "leave_waitlist", "Leave a waitlist")
-        .access(Access::Buyer)
+        .requires_auth(AuthRequirement::Buyer)
         .response(204, OpenApiResponse::new("The entry is removed, and an offered hold is cancelled."))
-        .errors(&[Code::Conflict])
-        .serve(table, RouteGroup::Shop, leave);
+        .error_codes(&[ErrorCode::Conflict])
+        .register(table, RouteCategory::Shop, leave_waitlist);
     delete("/v1/products/{id}/waitlist/entries", "clear_waitlist", "Clear a waitlist")
-        .access(Access::Role(Role::Admin))
+        .requires_auth(AuthRequirement::Role(Role::Admin))
         .response(204, OpenApiResponse::new("All entries are removed. Holds that were offered stay."))
-        .errors(&[Code::Conflict])
-        .serve(table, RouteGroup::Operator, clear);
+        .error_codes(&[ErrorCode::Conflict])
+        .register(table, RouteCategory::Operator, clear_waitlist);
 }
 
-async fn join<P: Ports>(
-    State(context): State<Context<P>>,
+async fn join_waitlist<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
     PathId(product): PathId<ProductId>,
-    mut call: Call,
+    mut call: ApiRequest,
 ) -> Result<Response, Problem> {
-    let join = Join::admit(&context, context.shard_of(&product), &call)?;
-    let quantity = call.parse_optional_body().await.and_then(WaitlistForm::validate);
+    let join = AdmittedJoin::admit(&context, context.shard_of(&product), &call)?;
+    let quantity = call.parse_optional_body().await.and_then(WaitlistBody::validate);
     let request = quantity.map(|quantity| JoinRequest::Waitlist { product, quantity });
-    Ok(join.finish(request, &mut call, |entry| respond(WaitlistEntryJson::new(entry))).await)
+    Ok(join
+        .submit_and_respond(request, &mut call, |entry| entry_response(WaitlistEntryJson::new(entry)))
+        .await)
 }
 
-async fn show<P: Ports>(
-    State(context): State<Context<P>>,
+async fn get_waitlist_entry<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
     PathId(product): PathId<ProductId>,
-    call: Call,
+    call: ApiRequest,
 ) -> Result<Response, Problem> {
-    let entry = polls::read_entry(&context, ListName::Waitlist(product), call).await?;
-    respond(WaitlistEntryJson::new(&entry))
+    let entry = polls::read_entry(&context, WaitingListName::Waitlist(product), call).await?;
+    entry_response(WaitlistEntryJson::new(&entry))
 }
 
-async fn leave<P: Ports>(
-    State(context): State<Context<P>>,
+async fn leave_waitlist<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
     PathId(product): PathId<ProductId>,
-    call: Call,
+    call: ApiRequest,
 ) -> Result<Response, Problem> {
-    entries::leave(&context, ListName::Waitlist(product), call).await
+    waiting_list_entries::remove_own_entry(&context, WaitingListName::Waitlist(product), call).await
 }
 
-async fn clear<P: Ports>(
-    State(context): State<Context<P>>,
+async fn clear_waitlist<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
     PathId(product): PathId<ProductId>,
-    call: Call,
+    call: ApiRequest,
 ) -> Result<Response, Problem> {
-    context.authenticator.authorize_operator(&call.headers, Role::Admin)?;
+    context.authenticator.authorize_role(&call.headers, Role::Admin)?;
     let shard = context.shard_of(&product);
-    let command = Command::Access(Box::new(AccessCommand::ClearWaitlist(product)));
+    let command = Command::WaitingList(Box::new(WaitingListCommand::ClearWaitlist(product)));
     context.submit(shard, command, None, call.deadline).await?;
     Ok(responses::no_content())
 }

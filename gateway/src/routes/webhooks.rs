@@ -7,14 +7,14 @@ use axum::http::{HeaderName, StatusCode};
 use utoipa::openapi::{Object, Response, Type};
 
 use super::payments;
-use super::table::{RouteGroup, RouteTable};
-use crate::backend::Ports;
-use crate::call::Call;
-use crate::context::{Context, with_deadline};
-use crate::header::single;
+use super::route_table::{RouteCategory, RouteTable};
+use crate::api_request::ApiRequest;
+use crate::backend::BackendServices;
+use crate::backend_api::{PaymentProvider, ProviderWebhookError, ProviderWebhookOutcome, SubmitError};
+use crate::context::{HandlerContext, with_deadline};
+use crate::header::single_header_value;
 use crate::openapi::{parameters, post};
-use crate::port::{Payments, ProviderWebhookError, ProviderWebhookOutcome, SubmitError};
-use crate::problem::{Code, Problem};
+use crate::problem::{ErrorCode, Problem};
 use crate::schemas;
 
 pub(crate) const PROVIDER_WEBHOOK_PATH: &str = "/v1/webhooks/stripe";
@@ -26,10 +26,10 @@ pub(crate) const CONCURRENT_WEBHOOKS_MAX: usize = 1_024;
 /// Timeout for reading the body. The sender is unauthenticated until the whole body has arrived, and holds a
 /// permit meanwhile.
 const BODY_TIMEOUT: Duration = Duration::from_secs(1);
-const SIGNATURE: HeaderName = HeaderName::from_static("stripe-signature");
+const SIGNATURE_HEADER: HeaderName = HeaderName::from_static("stripe-signature");
 const SIGNATURE_EXPECTED: &str = "the provider's signature of the body, in the form t=…,v1=…";
 
-pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
+pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
     post(PROVIDER_WEBHOOK_PATH, "receive_stripe_event", "Receive a Stripe webhook event")
         .description(
             "Called by the payment provider. The event must be signed and no larger than 256 KiB. After \
@@ -40,48 +40,55 @@ pub(super) fn declare<P: Ports>(table: &mut RouteTable<P>) {
             schemas::stripe_signature(),
             "The payment provider's signature of the request body.",
         ))])
-        .body(Object::with_type(Type::Object).into())
+        .json_body(Object::with_type(Type::Object).into())
         .response(200, Response::new("The event was accepted and does not need to be resent."))
-        .errors(&[Code::NotFound, Code::Unavailable])
-        .serve(table, RouteGroup::Shop, handle_event);
+        .error_codes(&[ErrorCode::NotFound, ErrorCode::Unavailable])
+        .register(table, RouteCategory::Shop, handle_event);
 }
 
 /// Handles a webhook and counts its outcome. A 2xx response means that the event was recorded durably or
 /// needs no action. Any follow-up work is driven by the replicated state.
-async fn handle_event<P: Ports>(
-    State(context): State<Context<P>>,
-    call: Call,
+async fn handle_event<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
+    call: ApiRequest,
 ) -> Result<StatusCode, Problem> {
-    let outcome = receive(&context, call).await;
+    let outcome = receive_event(&context, call).await;
     context.metrics.record_webhook(match &outcome {
         Ok(ProviderWebhookOutcome::Recorded) => "taken",
         Ok(ProviderWebhookOutcome::UnknownPayment) => "unknown",
         Ok(ProviderWebhookOutcome::Ignored) => "ignored",
-        Err(problem) if matches!(problem.code(), Code::Unavailable | Code::Overloaded) => "unavailable",
+        Err(problem) if matches!(problem.code(), ErrorCode::Unavailable | ErrorCode::Overloaded) => {
+            "unavailable"
+        }
         Err(_) => "refused",
     });
     outcome.map(|_| StatusCode::OK)
 }
 
-async fn receive<P: Ports>(context: &Context<P>, mut call: Call) -> Result<ProviderWebhookOutcome, Problem> {
-    let signature = signature(&call)?;
+async fn receive_event<P: BackendServices>(
+    context: &HandlerContext<P>,
+    mut call: ApiRequest,
+) -> Result<ProviderWebhookOutcome, Problem> {
+    let signature = read_signature_header(&call)?;
     // Fail instead of queueing. Otherwise a client that holds many permits could make the provider wait.
-    let permits =
-        context.limiter.acquire_webhook(call.client).zip(context.webhook_permits.try_acquire().ok());
+    let permits = context
+        .limiter
+        .acquire_webhook_permit(call.client_ip)
+        .zip(context.webhook_permits.try_acquire().ok());
     let Some(_permits) = permits else { return Err(SubmitError::Overloaded.into()) };
     let read_result = tokio::time::timeout(BODY_TIMEOUT, call.raw_body(EVENT_BYTES_MAX)).await;
     let body = read_result.map_err(|_| SubmitError::Overloaded)??;
-    let future = context.ports.payments().receive_webhook(&signature, body, call.deadline);
+    let future = context.backend.payments().receive_webhook(&signature, body, call.deadline);
     match with_deadline(call.deadline, future).await {
         Some(Ok(outcome)) => Ok(outcome),
-        Some(Err(ProviderWebhookError::NotConfigured)) => Err(payments::not_configured()),
-        Some(Err(ProviderWebhookError::Invalid { reason })) => Err(Problem::invalid(reason)),
+        Some(Err(ProviderWebhookError::NotConfigured)) => Err(payments::no_provider_problem()),
+        Some(Err(ProviderWebhookError::Invalid { reason })) => Err(Problem::invalid_request(reason)),
         Some(Err(ProviderWebhookError::Unavailable)) | None => Err(SubmitError::Unavailable.into()),
     }
 }
 
-fn signature(call: &Call) -> Result<String, Problem> {
-    let value = single(&call.headers, &SIGNATURE, SIGNATURE_EXPECTED)?;
+fn read_signature_header(call: &ApiRequest) -> Result<String, Problem> {
+    let value = single_header_value(&call.headers, &SIGNATURE_HEADER, SIGNATURE_EXPECTED)?;
     let text = value.and_then(|value| value.to_str().ok());
     text.map(str::to_owned).ok_or_else(|| Problem::invalid_field("Stripe-Signature", SIGNATURE_EXPECTED))
 }

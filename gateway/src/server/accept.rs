@@ -13,12 +13,12 @@ use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
-use super::eviction::Activity;
-use super::slots::{ADVANCE_INTERVAL, Client, Slots};
+use super::connection_slots::{ADVANCE_INTERVAL, AcceptedClient, ConnectionSlots};
+use super::eviction::ConnectionActivity;
 use super::{connection, socket};
 use crate::app::App;
+use crate::backend_api::SubmitError;
 use crate::limits::AdaptiveBackoff;
-use crate::port::SubmitError;
 use crate::problem::Problem;
 
 /// Delay after a failed `accept`. The usual cause is file descriptor exhaustion, which clears as connections
@@ -26,13 +26,13 @@ use crate::problem::Problem;
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
 /// Delay before restarting the task that publishes server-sent events, after it panics.
-const RESTART_DELAY: Duration = Duration::from_secs(1);
+const PUBLISHER_RESTART_DELAY: Duration = Duration::from_secs(1);
 
 /// Result of a graceful shutdown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DrainReport {
     /// Number of connections that were still busy at the deadline and were aborted.
-    pub aborted: usize,
+    pub aborted_connections: usize,
 }
 
 /// Serves `app` on `listener` until `shutdown` completes, then stops accepting and lets in-flight requests
@@ -51,15 +51,23 @@ fn serve_boxed(
     app: App,
     shutdown: BoxFuture<'static, ()>,
 ) -> BoxFuture<'static, DrainReport> {
-    Box::pin(run(listener, app, shutdown))
+    Box::pin(serve_until_drained(listener, app, shutdown))
 }
 
-async fn run(listener: TcpListener, app: App, shutdown: BoxFuture<'static, ()>) -> DrainReport {
+async fn serve_until_drained(
+    listener: TcpListener,
+    app: App,
+    shutdown: BoxFuture<'static, ()>,
+) -> DrainReport {
     let stop = CancellationToken::new();
     let (mut connections, mut publisher_task) = (JoinSet::new(), JoinSet::new());
-    spawn(&mut publisher_task, app.connection_config().workers.first(), supervise_publisher(app.clone()));
+    spawn_on_worker(
+        &mut publisher_task,
+        app.connection_config().worker_runtimes.first(),
+        supervise_publisher(app.clone()),
+    );
     tokio::select! {
-        () = accept(&listener, &app, &stop, &mut connections) => {}
+        () = accept_loop(&listener, &app, &stop, &mut connections) => {}
         () = wait_for_shutdown(&app, shutdown) => {}
     }
     drop(listener);
@@ -80,42 +88,47 @@ async fn wait_for_shutdown(app: &App, shutdown: BoxFuture<'static, ()>) {
 async fn supervise_publisher(app: App) {
     while let Err(panic) = AssertUnwindSafe(app.stream_publisher().run()).catch_unwind().await {
         app.report_panic(&*panic);
-        tokio::time::sleep(RESTART_DELAY).await;
+        tokio::time::sleep(PUBLISHER_RESTART_DELAY).await;
     }
 }
 
-async fn accept(listener: &TcpListener, app: &App, stop: &CancellationToken, connections: &mut JoinSet<()>) {
+async fn accept_loop(
+    listener: &TcpListener,
+    app: &App,
+    stop: &CancellationToken,
+    connections: &mut JoinSet<()>,
+) {
     let config = app.connection_config();
-    let mut listener = socket::Listener::new(listener, config.response_read_timeout);
-    let mut workers = config.workers.iter().cycle();
-    let (mut slots, backoff) = (Slots::new(config.connections_max), AdaptiveBackoff::new());
+    let mut listener = socket::ConfiguredListener::new(listener, config.response_read_timeout);
+    let mut workers = config.worker_runtimes.iter().cycle();
+    let (mut slots, backoff) = (ConnectionSlots::new(config.connections_max), AdaptiveBackoff::new());
     // Each open connection takes one slot of the connection limit. This timer periodically processes the
     // clients that wait for a slot.
-    let mut advance = tokio::time::interval(ADVANCE_INTERVAL);
-    advance.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut advance_timer = tokio::time::interval(ADVANCE_INTERVAL);
+    advance_timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tokio::select! {
             biased;
             // Remove finished connection tasks first, so that closed connections do not count toward the
             // limit.
             Some(_) = connections.join_next() => {}
-            _ = advance.tick(), if slots.has_waiting() => {
-                for client in slots.advance() {
+            _ = advance_timer.tick(), if slots.has_waiting_clients() => {
+                for client in slots.advance_stages() {
                     app.metrics().connections_refused.inc();
                     let detail = "too many open connections; the request was not processed";
-                    let problem = Problem::from(SubmitError::Overloaded).detail(detail);
-                    refuse(app, &client.stream, &problem.retry_after(backoff.record_rejection()));
+                    let problem = Problem::from(SubmitError::Overloaded).with_detail(detail);
+                    refuse_connection(app, &client.stream, &problem.with_retry_after(backoff.record_rejection()));
                 }
             }
-            accepted = listener.accept(), if slots.has_room() => match accepted {
+            accepted = listener.accept(), if slots.has_queue_capacity() => match accepted {
                 Ok((stream, peer)) => match app.admit_connection(peer) {
-                    Ok(permit) => slots.push(Client { stream, peer, permit }, connections.len()),
-                    Err(problem) => refuse(app, &stream, &problem),
+                    Ok(permit) => slots.push(AcceptedClient { stream, peer, permit }, connections.len()),
+                    Err(problem) => refuse_connection(app, &stream, &problem),
                 },
                 Err(error) => handle_accept_error(error).await,
             },
         }
-        while let Some((client, activity)) = slots.next(connections.len()) {
+        while let Some((client, activity)) = slots.admit_next(connections.len()) {
             backoff.record_served();
             spawn_connection(connections, workers.next(), client, activity, app.clone(), stop.clone());
         }
@@ -126,8 +139,8 @@ async fn accept(listener: &TcpListener, app: &App, stop: &CancellationToken, con
 fn spawn_connection(
     connections: &mut JoinSet<()>,
     worker: Option<&Handle>,
-    mut client: Client,
-    activity: Arc<Activity>,
+    mut client: AcceptedClient,
+    activity: Arc<ConnectionActivity>,
     app: App,
     stop: CancellationToken,
 ) {
@@ -139,11 +152,15 @@ fn spawn_connection(
             Err(error) => return tracing::warn!(%error, "failed to move a connection to a worker thread"),
         };
     }
-    spawn(connections, worker, connection::run(client, activity, app, stop));
+    spawn_on_worker(connections, worker, connection::run(client, activity, app, stop));
 }
 
 /// Spawns a task on `worker`, or on the current runtime if there is none.
-fn spawn(tasks: &mut JoinSet<()>, worker: Option<&Handle>, task: impl Future<Output = ()> + Send + 'static) {
+fn spawn_on_worker(
+    tasks: &mut JoinSet<()>,
+    worker: Option<&Handle>,
+    task: impl Future<Output = ()> + Send + 'static,
+) {
     match worker {
         Some(worker) => tasks.spawn_on(task, worker),
         None => tasks.spawn(task),
@@ -152,7 +169,7 @@ fn spawn(tasks: &mut JoinSet<()>, worker: Option<&Handle>, task: impl Future<Out
 
 /// Writes `problem` to a refused connection without waiting, so the write may fail. Does nothing with TLS,
 /// because the client could not read a plaintext response.
-fn refuse(app: &App, stream: &TcpStream, problem: &Problem) {
+fn refuse_connection(app: &App, stream: &TcpStream, problem: &Problem) {
     if app.connection_config().tls.is_some() {
         return;
     }
@@ -174,10 +191,10 @@ async fn handle_accept_error(error: io::Error) {
 async fn drain(app: &App, mut connections: JoinSet<()>) -> DrainReport {
     let all_closed = async { while connections.join_next().await.is_some() {} };
     let is_drained = tokio::time::timeout(app.connection_config().drain_deadline, all_closed).await.is_ok();
-    let aborted = if is_drained { 0 } else { connections.len() };
-    if aborted > 0 {
-        tracing::warn!(cut = aborted, "connections were still busy at the drain deadline");
+    let aborted_connections = if is_drained { 0 } else { connections.len() };
+    if aborted_connections > 0 {
+        tracing::warn!(cut = aborted_connections, "connections were still busy at the drain deadline");
         connections.shutdown().await;
     }
-    DrainReport { aborted }
+    DrainReport { aborted_connections }
 }

@@ -12,7 +12,7 @@ pub struct ConnectionConfig {
     /// TLS settings, or `None` for plain HTTP.
     pub tls: Option<HttpsAcceptor>,
     /// Runtimes to distribute connections across. If empty, connections run on the accepting runtime.
-    pub workers: Vec<Handle>,
+    pub worker_runtimes: Vec<Handle>,
     /// Maximum number of open connections. At the limit, the server closes an existing connection to admit a
     /// new client. If no connection can be closed, the new client gets a 503.
     pub connections_max: usize,
@@ -32,14 +32,14 @@ pub struct ConnectionConfig {
     pub drain_deadline: Duration,
     /// The buyers' JWT verifier, if it downloads its signing keys. Handlers authenticate synchronously, so
     /// the connection holds back a request until its token's key has been fetched.
-    pub fetching_verifier: Option<JwtVerifier>,
+    pub key_fetching_verifier: Option<JwtVerifier>,
 }
 
 impl Default for ConnectionConfig {
     fn default() -> ConnectionConfig {
         ConnectionConfig {
             tls: None,
-            workers: Vec::new(),
+            worker_runtimes: Vec::new(),
             connections_max: 20_000,
             header_bytes_max: 16 * 1024,
             header_read_timeout: Duration::from_secs(30),
@@ -47,7 +47,7 @@ impl Default for ConnectionConfig {
             response_read_timeout: Duration::from_secs(30),
             drain_notice: Duration::ZERO,
             drain_deadline: Duration::from_secs(10),
-            fetching_verifier: None,
+            key_fetching_verifier: None,
         }
     }
 }

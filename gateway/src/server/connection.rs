@@ -27,33 +27,38 @@ use tokio::net::TcpStream;
 use tokio_rustls::server::TlsStream;
 use tokio_util::sync::CancellationToken;
 
+use super::connection_slots::AcceptedClient;
 use super::disconnect::{DisconnectDetector, StreamingFlag};
-use super::eviction::Activity;
-use super::head_timer::HeadTimer;
+use super::eviction::ConnectionActivity;
+use super::head_timer::RequestHeadTimer;
 use super::http1;
-use super::http2::{self, RequestExecutor, SharedState};
-use super::slots::Client;
+use super::http2::{self, Http2ConnectionState, RequestExecutor};
 use super::split_body::SplitBody;
 use super::tls::{HttpsAcceptor, is_http2};
 use crate::app::App;
-use crate::identity::presented_token;
+use crate::identity::unverified_bearer_token;
 use crate::limits::ClientPermit;
 use crate::routes::is_polled_path;
-use crate::streams::is_stream;
+use crate::streams::is_sse_response;
 use crate::wake_filter;
 
 /// At shutdown, the time that an unused connection gets to send its first request. Clients open connections
 /// in advance, and such connections would otherwise delay shutdown until the drain deadline.
 const FIRST_REQUEST_GRACE: Duration = Duration::from_millis(500);
 
-const CLOSE: HeaderValue = HeaderValue::from_static("close");
+const CONNECTION_CLOSE: HeaderValue = HeaderValue::from_static("close");
 
 /// Serves a connection until it closes or, after `stop`, until in-flight requests complete. Holds the
 /// client's permit until then.
-pub(super) async fn run(client: Client, activity: Arc<Activity>, app: App, stop: CancellationToken) {
+pub(super) async fn run(
+    client: AcceptedClient,
+    activity: Arc<ConnectionActivity>,
+    app: App,
+    stop: CancellationToken,
+) {
     let _open = OpenConnectionGuard::new(&app.metrics().connections);
     activity.register_task().await;
-    let Client { stream, peer, permit } = client;
+    let AcceptedClient { stream, peer, permit } = client;
     let connection = Connection { peer, permit, activity, app, stop, has_request: AtomicBool::new(false) };
     match &connection.app.connection_config().tls {
         None => {
@@ -75,7 +80,7 @@ pub(super) async fn run(client: Client, activity: Arc<Activity>, app: App, stop:
 struct Connection {
     peer: IpAddr,
     permit: ClientPermit,
-    activity: Arc<Activity>,
+    activity: Arc<ConnectionActivity>,
     app: App,
     stop: CancellationToken,
     has_request: AtomicBool,
@@ -85,7 +90,7 @@ impl Connection {
     async fn serve_tls(&self, stream: TcpStream, tls: &HttpsAcceptor) {
         let handshake = tokio::select! {
             handshake = tls.accept(stream, self.app.connection_config().header_read_timeout) => handshake,
-            () = wait_for_stop_and_grace(&self.stop) => return,
+            () = wait_for_stop_and_grace_period(&self.stop) => return,
         };
         match handshake {
             Ok(stream) if is_http2(&stream) => self.serve_http2(stream).await,
@@ -125,19 +130,19 @@ impl Connection {
             // Boxed, because hyper reserves space for this future for the lifetime of the connection, and
             // most connections are idle or streaming.
             Box::pin(response_future.map(move |mut response| {
-                streaming.set(is_stream(&response));
+                streaming.set(is_sse_response(&response));
                 self.activity.record_response(&response);
-                if is_last_request || self.activity.claim_close(&response) {
-                    response.headers_mut().insert(CONNECTION, CLOSE);
+                if is_last_request || self.activity.try_claim_close_request(&response) {
+                    response.headers_mut().insert(CONNECTION, CONNECTION_CLOSE);
                 }
                 Ok::<_, Infallible>(response.map(SplitBody::new))
             }))
         });
         let config = self.app.connection_config();
-        let timer = HeadTimer::start(config, Arc::clone(&self.activity));
-        let io = TokioIo::new(timer.observe(io, socket));
+        let timer = RequestHeadTimer::start(config, Arc::clone(&self.activity));
+        let io = TokioIo::new(timer.wrap_stream(io, socket));
         let connection = http1::builder(config, timer).serve_connection(io, service);
-        wake_filter::wrap(self.drive(connection, pending())).await;
+        wake_filter::wrap_connection(self.drive(connection, pending())).await;
     }
 
     /// Serves HTTP/2.
@@ -147,7 +152,7 @@ impl Connection {
     /// client. It closes immediately if the client stops reading responses.
     async fn serve_http2(&self, stream: TlsStream<TcpStream>) {
         let has_recent_request = AtomicBool::new(false);
-        let shared = SharedState::new(Arc::clone(&self.activity));
+        let shared = Http2ConnectionState::new(Arc::clone(&self.activity));
         let service = service_fn(|request: Request<Incoming>| {
             self.has_request.store(true, Ordering::Relaxed);
             has_recent_request.store(true, Ordering::Relaxed);
@@ -181,7 +186,7 @@ impl Connection {
         };
         tokio::select! {
             () = self.drive(connection, should_close) => {}
-            () = shared.unread.wait_for_stall(config.response_read_timeout) => {
+            () = shared.unread_responses.wait_for_stall(config.response_read_timeout) => {
                 self.app.metrics().record_slow_client("answer");
                 tracing::debug!("client did not read its responses in time");
             }
@@ -239,7 +244,10 @@ impl Connection {
 
 /// Returns a future to wait for if the request has a JWT whose key is being fetched.
 fn fetch_missing_key(app: &App, headers: &HeaderMap) -> Option<impl Future<Output = ()> + Send + use<>> {
-    app.connection_config().fetching_verifier.as_ref()?.fetch_missing_key(presented_token(headers)?)
+    app.connection_config()
+        .key_fetching_verifier
+        .as_ref()?
+        .fetch_missing_key(unverified_bearer_token(headers)?)
 }
 
 enum TimeoutPhase {
@@ -249,7 +257,7 @@ enum TimeoutPhase {
 
 /// Returns the phase in which the client timed out, if `error` is a timeout.
 fn timeout_phase(error: &hyper::Error) -> Option<TimeoutPhase> {
-    // The timeout of `HeadTimer` is the only one without a source error.
+    // The timeout of `RequestHeadTimer` is the only one without a source error.
     let Some(source) = error.source() else { return error.is_timeout().then_some(TimeoutPhase::Request) };
     // An HTTP/2 ping went unanswered, or `TCP_USER_TIMEOUT` expired (see `socket`).
     let is_send_timeout =
@@ -257,7 +265,7 @@ fn timeout_phase(error: &hyper::Error) -> Option<TimeoutPhase> {
     (error.is_timeout() || is_send_timeout).then_some(TimeoutPhase::Response)
 }
 
-async fn wait_for_stop_and_grace(stop: &CancellationToken) {
+async fn wait_for_stop_and_grace_period(stop: &CancellationToken) {
     stop.cancelled().await;
     tokio::time::sleep(FIRST_REQUEST_GRACE).await;
 }

@@ -13,13 +13,13 @@ use axum::http::header::LOCATION;
 use axum::response::Response;
 use tokio::time::Instant;
 
-use crate::streams::is_stream;
+use crate::streams::is_sse_response;
 
 /// Number of connections that are compared to find the one that has been idle longest. Sampling approximates
 /// an LRU list without the lock that every request would have to take to update such a list.
 const SAMPLE_SIZE: usize = 32;
 
-/// Values of [`Activity::state`] that are not times.
+/// Values of [`ConnectionActivity::state`] that are not times.
 const BUSY: u64 = u64::MAX;
 const EVICTED: u64 = u64::MAX - 1;
 
@@ -33,7 +33,7 @@ struct CloseRequests {
 }
 
 /// The state that one connection shares with its listener's [`Evictor`].
-pub(super) struct Activity {
+pub(super) struct ConnectionActivity {
     opened_at: Instant,
     /// [`BUSY`], [`EVICTED`], or the milliseconds from `opened_at` until the connection became idle.
     state: AtomicU64,
@@ -41,15 +41,15 @@ pub(super) struct Activity {
     has_claimed_close: AtomicBool,
     /// Whether the client got a reservation on this connection.
     has_reservation: AtomicBool,
-    task: OnceLock<Waker>,
+    task_waker: OnceLock<Waker>,
     close_requests: Arc<CloseRequests>,
 }
 
-impl Activity {
+impl ConnectionActivity {
     /// Makes an eviction wake the current task.
     pub(super) async fn register_task(&self) {
         poll_fn(|context| {
-            self.task.get_or_init(|| context.waker().clone());
+            self.task_waker.get_or_init(|| context.waker().clone());
             Poll::Ready(())
         })
         .await;
@@ -66,14 +66,14 @@ impl Activity {
     }
 
     /// Returns whether the connection was chosen for eviction while it was idle, and should close now.
-    pub(super) fn is_evicted(&self) -> bool {
+    pub(super) fn is_marked_for_eviction(&self) -> bool {
         self.state.load(Relaxed) == EVICTED
     }
 
     /// Returns whether the connection was closed to free its slot for a waiting client. Call it after the
     /// connection has closed.
     pub(super) fn was_evicted(&self) -> bool {
-        self.is_evicted() || self.has_claimed_close.load(Relaxed)
+        self.is_marked_for_eviction() || self.has_claimed_close.load(Relaxed)
     }
 
     /// Records whether `response` shows that the client got a reservation. Joining a queue, waitlist or
@@ -96,12 +96,12 @@ impl Activity {
     /// Returns whether the connection must close after `response`, to free its slot for a waiting client.
     /// Connections that get an error response close first, so that a buyer who got a reservation usually
     /// keeps the connection for the payment.
-    pub(super) fn claim_close(&self, response: &Response) -> bool {
+    pub(super) fn try_claim_close_request(&self, response: &Response) -> bool {
         let CloseRequests { pending_closes, is_urgent } = &*self.close_requests;
         let is_claimed = pending_closes.load(Relaxed) > 0
             // An HTTP/2 connection sends further responses while it closes.
             && !self.has_claimed_close.load(Relaxed)
-            && (response.status().as_u16() >= 400 || (is_urgent.load(Relaxed) && !is_stream(response)))
+            && (response.status().as_u16() >= 400 || (is_urgent.load(Relaxed) && !is_sse_response(response)))
             && pending_closes.fetch_update(Relaxed, Relaxed, |count| count.checked_sub(1)).is_ok();
         if is_claimed {
             self.has_claimed_close.store(true, Relaxed);
@@ -120,22 +120,22 @@ impl Activity {
 #[derive(Default)]
 pub(super) struct Evictor {
     /// Includes closed connections until they are sampled or pruned.
-    connections: VecDeque<Weak<Activity>>,
+    connections: VecDeque<Weak<ConnectionActivity>>,
     close_requests: Arc<CloseRequests>,
 }
 
 impl Evictor {
     /// Tracks a new connection. `open_count` is the number of other open connections.
-    pub(super) fn track(&mut self, open_count: usize) -> Arc<Activity> {
+    pub(super) fn track(&mut self, open_count: usize) -> Arc<ConnectionActivity> {
         if self.connections.len() > 2 * open_count + SAMPLE_SIZE {
             self.connections.retain(|connection| connection.strong_count() > 0);
         }
-        let activity = Arc::new(Activity {
+        let activity = Arc::new(ConnectionActivity {
             opened_at: Instant::now(),
             state: AtomicU64::new(BUSY),
             has_claimed_close: AtomicBool::new(false),
             has_reservation: AtomicBool::new(false),
-            task: OnceLock::new(),
+            task_waker: OnceLock::new(),
             close_requests: Arc::clone(&self.close_requests),
         });
         self.connections.push_back(Arc::downgrade(&activity));
@@ -144,33 +144,33 @@ impl Evictor {
 
     /// Samples the next connections, and evicts the one that has been idle longest, if it has been idle for
     /// at least `idle_min`. A connection whose client got a reservation is chosen last, and must have been
-    /// idle for `holder_idle_min`.
-    pub(super) fn evict_idle(&mut self, idle_min: Duration, holder_idle_min: Duration) {
+    /// idle for `reservation_holder_idle_min`.
+    pub(super) fn evict_idle(&mut self, idle_min: Duration, reservation_holder_idle_min: Duration) {
         let now = Instant::now();
         let sample = (0..self.connections.len().min(SAMPLE_SIZE)).filter_map(|_| {
             let activity = self.connections.pop_front()?.upgrade()?;
             self.connections.push_back(Arc::downgrade(&activity));
             let ((idle_since, state), has_reservation) =
                 (activity.idle_since()?, activity.has_reservation.load(Relaxed));
-            let idle_min = if has_reservation { holder_idle_min } else { idle_min };
+            let idle_min = if has_reservation { reservation_holder_idle_min } else { idle_min };
             (idle_since + idle_min <= now).then_some(((has_reservation, idle_since), state, activity))
         });
         if let Some((_, state, activity)) = sample.min_by_key(|(rank, ..)| *rank)
             && activity.state.compare_exchange(state, EVICTED, Relaxed, Relaxed).is_ok()
-            && let Some(task) = activity.task.get()
+            && let Some(task) = activity.task_waker.get()
         {
             task.wake_by_ref();
         }
     }
 
     /// Asks for one more busy connection to close after its next response.
-    pub(super) fn evict_busy(&self) {
+    pub(super) fn request_busy_close(&self) {
         self.close_requests.pending_closes.fetch_add(1, Relaxed);
     }
 
-    /// Lowers the number of pending [`Evictor::evict_busy`] requests to at most `closes_max`. `is_urgent`
+    /// Lowers the number of pending [`Evictor::request_busy_close`] requests to at most `closes_max`. `is_urgent`
     /// sets whether the remaining requests may also close a connection after a successful response.
-    pub(super) fn limit_demand(&self, closes_max: usize, is_urgent: bool) {
+    pub(super) fn cap_close_requests(&self, closes_max: usize, is_urgent: bool) {
         self.close_requests.pending_closes.fetch_min(closes_max, Relaxed);
         self.close_requests.is_urgent.store(is_urgent, Relaxed);
     }

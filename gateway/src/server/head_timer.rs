@@ -1,7 +1,7 @@
 //! Separate HTTP/1.1 timeouts for an idle connection and for a request head that is being received.
 //!
 //! hyper has one timeout for both, which starts when the previous response ends. It is set to the idle
-//! timeout, and [`HeadTimer`] replaces its deadline when the first byte of a request arrives. The timer also
+//! timeout, and [`RequestHeadTimer`] replaces its deadline when the first byte of a request arrives. The timer also
 //! reports when the connection becomes idle, because an idle connection may be evicted (closed to make room
 //! for a new client).
 
@@ -16,52 +16,62 @@ use std::time::{Duration, Instant};
 use hyper::rt::{Sleep, Timer};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::eviction::Activity;
+use super::eviction::ConnectionActivity;
 use super::socket;
 use crate::server::ConnectionConfig;
 
 /// The timer of one connection. Clones share one tokio timer, because moving its deadline is cheaper than
 /// registering a new timer for each request.
 #[derive(Clone)]
-pub(super) struct HeadTimer(Arc<Shared>);
+pub(super) struct RequestHeadTimer(Arc<TimerState>);
 
-struct Shared {
+struct TimerState {
     header_read_timeout: Duration,
     idle_timeout: Duration,
-    activity: Arc<Activity>,
+    activity: Arc<ConnectionActivity>,
     /// Whether bytes have arrived since the connection became idle.
-    has_read: AtomicBool,
+    has_received_bytes: AtomicBool,
     deadline: Mutex<Deadline>,
 }
 
 struct Deadline {
-    phase: Phase,
+    phase: ConnectionPhase,
     sleep: Pin<Box<tokio::time::Sleep>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Phase {
+enum ConnectionPhase {
     /// hyper has not started to wait for the first request.
     New,
     Idle,
     ReadingHead,
 }
 
-impl HeadTimer {
+impl RequestHeadTimer {
     /// Starts the timeout for the first request. The idle timeout applies only after the connection has
     /// completed a request.
-    pub(super) fn start(config: &ConnectionConfig, activity: Arc<Activity>) -> HeadTimer {
+    pub(super) fn start(config: &ConnectionConfig, activity: Arc<ConnectionActivity>) -> RequestHeadTimer {
         let ConnectionConfig { header_read_timeout, idle_timeout, .. } = *config;
         let sleep = Box::pin(tokio::time::sleep(header_read_timeout));
-        let deadline = Mutex::new(Deadline { phase: Phase::New, sleep });
-        let has_read = AtomicBool::new(false);
-        HeadTimer(Arc::new(Shared { header_read_timeout, idle_timeout, activity, has_read, deadline }))
+        let deadline = Mutex::new(Deadline { phase: ConnectionPhase::New, sleep });
+        let has_received_bytes = AtomicBool::new(false);
+        RequestHeadTimer(Arc::new(TimerState {
+            header_read_timeout,
+            idle_timeout,
+            activity,
+            has_received_bytes,
+            deadline,
+        }))
     }
 
     /// Wraps the connection's stream, so that the timer notices when a request begins. `socket` returns the
     /// stream's socket.
-    pub(super) fn observe<S>(&self, stream: S, socket: fn(&S) -> BorrowedFd<'_>) -> ObservedStream<S> {
-        ObservedStream { stream, socket, timer: self.clone() }
+    pub(super) fn wrap_stream<S>(
+        &self,
+        stream: S,
+        get_socket: fn(&S) -> BorrowedFd<'_>,
+    ) -> ObservedStream<S> {
+        ObservedStream { stream, get_socket, timer: self.clone() }
     }
 
     /// Runs each time that hyper starts to wait for a request.
@@ -70,12 +80,12 @@ impl HeadTimer {
         // hyper has just read the clock to compute the deadline.
         self.0.activity.set_idle(idle_deadline - self.0.idle_timeout);
         let mut deadline = self.deadline();
-        if deadline.phase == Phase::New {
-            deadline.phase = Phase::ReadingHead;
+        if deadline.phase == ConnectionPhase::New {
+            deadline.phase = ConnectionPhase::ReadingHead;
         } else {
-            deadline.phase = Phase::Idle;
+            deadline.phase = ConnectionPhase::Idle;
             deadline.sleep.as_mut().reset(idle_deadline);
-            self.0.has_read.store(false, Ordering::Relaxed);
+            self.0.has_received_bytes.store(false, Ordering::Relaxed);
         }
     }
 
@@ -85,7 +95,7 @@ impl HeadTimer {
     }
 }
 
-impl Timer for HeadTimer {
+impl Timer for RequestHeadTimer {
     fn sleep(&self, duration: Duration) -> Pin<Box<dyn Sleep>> {
         self.sleep_until(self.now() + duration)
     }
@@ -105,27 +115,27 @@ impl Timer for HeadTimer {
     }
 }
 
-impl Sleep for HeadTimer {}
+impl Sleep for RequestHeadTimer {}
 
-impl Future for HeadTimer {
+impl Future for RequestHeadTimer {
     type Output = ();
 
     /// hyper polls this only while the head is incomplete, so a head that arrives in one read skips it.
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
         let mut deadline = self.deadline();
-        if deadline.phase == Phase::Idle && self.0.has_read.load(Ordering::Relaxed) {
-            deadline.phase = Phase::ReadingHead;
+        if deadline.phase == ConnectionPhase::Idle && self.0.has_received_bytes.load(Ordering::Relaxed) {
+            deadline.phase = ConnectionPhase::ReadingHead;
             deadline.sleep.as_mut().reset(tokio::time::Instant::now() + self.0.header_read_timeout);
         }
         deadline.sleep.as_mut().poll(context)
     }
 }
 
-/// A stream that reports its reads to a [`HeadTimer`], and that ends when the connection is evicted.
+/// A stream that reports its reads to a [`RequestHeadTimer`], and that ends when the connection is evicted.
 pub(super) struct ObservedStream<S> {
     stream: S,
-    socket: fn(&S) -> BorrowedFd<'_>,
-    timer: HeadTimer,
+    get_socket: fn(&S) -> BorrowedFd<'_>,
+    timer: RequestHeadTimer,
 }
 
 impl<S: AsyncRead + Unpin> AsyncRead for ObservedStream<S> {
@@ -136,10 +146,11 @@ impl<S: AsyncRead + Unpin> AsyncRead for ObservedStream<S> {
     ) -> Poll<io::Result<()>> {
         let result = Pin::new(&mut self.stream).poll_read(cx, buffer);
         // A read that completes without bytes (EOF or an error) ends the connection, so it does no harm to
-        // set `has_read` for it too.
+        // set `has_received_bytes` for it too.
         if result.is_ready() {
-            self.timer.0.has_read.store(true, Ordering::Relaxed);
-        } else if self.timer.0.activity.is_evicted() && !socket::has_unread_data(&(self.socket)(&self.stream))
+            self.timer.0.has_received_bytes.store(true, Ordering::Relaxed);
+        } else if self.timer.0.activity.is_marked_for_eviction()
+            && !socket::has_unread_data(&(self.get_socket)(&self.stream))
         {
             return Poll::Ready(Ok(()));
         }

@@ -3,11 +3,11 @@
 use axum::http::{HeaderMap, HeaderValue, Request, StatusCode, Version, header};
 use hyper::server::conn::http1::Builder;
 
-use super::head_timer::HeadTimer;
+use super::head_timer::RequestHeadTimer;
 use crate::problem::Problem;
 use crate::server::ConnectionConfig;
 
-pub(super) fn builder(config: &ConnectionConfig, timer: HeadTimer) -> Builder {
+pub(super) fn builder(config: &ConnectionConfig, timer: RequestHeadTimer) -> Builder {
     let mut builder = Builder::new();
     // A client may half-close after its request and still read the response.
     builder.timer(timer).half_close(true);
@@ -25,11 +25,12 @@ pub(super) fn builder(config: &ConnectionConfig, timer: HeadTimer) -> Builder {
 pub(super) fn check_head<B>(request: &Request<B>) -> Result<(), Problem> {
     let headers = request.headers();
     if request.version() == Version::HTTP_11 && headers.get_all(header::HOST).iter().count() != 1 {
-        return Err(Problem::invalid("an HTTP/1.1 request requires exactly one `Host` header"));
+        return Err(Problem::invalid_request("an HTTP/1.1 request requires exactly one `Host` header"));
     }
     if !is_supported_encoding(headers) {
         let status = StatusCode::NOT_IMPLEMENTED;
-        return Err(Problem::invalid("the `Transfer-Encoding` header supports only chunked").status(status));
+        return Err(Problem::invalid_request("the `Transfer-Encoding` header supports only chunked")
+            .with_status(status));
     }
     Ok(())
 }

@@ -14,13 +14,13 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use super::eviction::Activity;
-use super::unread::UnreadResponses;
+use super::eviction::ConnectionActivity;
+use super::unread_responses::UnreadResponses;
 use crate::server::ConnectionConfig;
-use crate::streams::is_stream;
+use crate::streams::is_sse_response;
 
 /// Maximum concurrent requests per connection. Browsers use at most 100.
-const STREAMS_MAX: u32 = 128;
+const CONCURRENT_STREAMS_MAX: u32 = 128;
 /// Flow-control windows for request bodies, per stream and per connection.
 const STREAM_WINDOW_BYTES: u32 = 64 * 1024;
 const CONNECTION_WINDOW_BYTES: u32 = 256 * 1024;
@@ -35,7 +35,7 @@ pub(super) fn builder(
     let mut builder = http2::Builder::new(executor);
     builder
         .timer(TokioTimer::new())
-        .max_concurrent_streams(STREAMS_MAX)
+        .max_concurrent_streams(CONCURRENT_STREAMS_MAX)
         .max_header_list_size(u32::try_from(config.header_bytes_max).unwrap_or(u32::MAX))
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
@@ -47,27 +47,27 @@ pub(super) fn builder(
 
 /// The state that a connection shares with its requests. Each request and each server-sent event stream holds a
 /// reference while it is in progress.
-pub(super) struct SharedState {
+pub(super) struct Http2ConnectionState {
     /// The connection's eviction state. The connection counts as idle from the start of its last request.
-    activity: Arc<Activity>,
-    close: Notify,
+    activity: Arc<ConnectionActivity>,
+    close_signal: Notify,
     /// Each open server-sent event stream holds a reference.
-    streams: Arc<()>,
-    pub(super) unread: Arc<UnreadResponses>,
+    sse_stream_refs: Arc<()>,
+    pub(super) unread_responses: Arc<UnreadResponses>,
 }
 
-impl SharedState {
-    pub(super) fn new(activity: Arc<Activity>) -> Arc<SharedState> {
+impl Http2ConnectionState {
+    pub(super) fn new(activity: Arc<ConnectionActivity>) -> Arc<Http2ConnectionState> {
         activity.set_idle(Instant::now());
-        Arc::new(SharedState {
+        Arc::new(Http2ConnectionState {
             activity,
-            close: Notify::new(),
-            streams: Arc::default(),
-            unread: Arc::default(),
+            close_signal: Notify::new(),
+            sse_stream_refs: Arc::default(),
+            unread_responses: Arc::default(),
         })
     }
 
-    pub(super) fn start_request(self: &Arc<Self>) -> Arc<SharedState> {
+    pub(super) fn start_request(self: &Arc<Self>) -> Arc<Http2ConnectionState> {
         self.activity.set_idle(Instant::now());
         Arc::clone(self)
     }
@@ -76,13 +76,13 @@ impl SharedState {
         self.activity.record_response(&response);
         // An open event stream would keep the connection open after `GOAWAY`, so closing the connection would
         // not make room for a waiting client.
-        if Arc::strong_count(&self.streams) == 1 && self.activity.claim_close(&response) {
+        if Arc::strong_count(&self.sse_stream_refs) == 1 && self.activity.try_claim_close_request(&response) {
             self.close();
         }
-        if !is_stream(&response) {
-            return self.unread.track(response);
+        if !is_sse_response(&response) {
+            return self.unread_responses.track(response);
         }
-        let stream = Arc::clone(&self.streams);
+        let stream = Arc::clone(&self.sse_stream_refs);
         response.map(|body| {
             Body::new(body.map_frame(move |frame| {
                 let _in_progress = (&self, &stream);
@@ -93,14 +93,14 @@ impl SharedState {
 
     /// Starts a graceful shutdown of the connection.
     pub(super) fn close(&self) {
-        self.close.notify_one();
+        self.close_signal.notify_one();
     }
 
-    /// Waits for [`SharedState::close`], or for an eviction while nothing is in progress.
+    /// Waits for [`Http2ConnectionState::close`], or for an eviction while nothing is in progress.
     pub(super) async fn wait_for_close(self: &Arc<Self>) {
         // The evictor wakes the task.
         let evicted = poll_fn(|_| {
-            if self.activity.is_evicted() {
+            if self.activity.is_marked_for_eviction() {
                 if Arc::strong_count(self) == 1 {
                     return Poll::Ready(());
                 }
@@ -110,7 +110,7 @@ impl SharedState {
         });
         tokio::select! {
             () = evicted => {}
-            () = self.close.notified() => {}
+            () = self.close_signal.notified() => {}
         }
     }
 }

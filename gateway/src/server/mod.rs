@@ -3,16 +3,16 @@
 mod accept;
 mod config;
 mod connection;
+mod connection_slots;
 mod disconnect;
 mod eviction;
 mod head_timer;
 mod http1;
 mod http2;
-mod slots;
 mod socket;
 mod split_body;
 mod tls;
-mod unread;
+mod unread_responses;
 
 pub use accept::{DrainReport, serve};
 pub use config::ConnectionConfig;

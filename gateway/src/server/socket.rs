@@ -12,11 +12,11 @@ use tokio::net::{TcpListener, TcpStream};
 /// Number of connections that the kernel queues until they are accepted, if `net.core.somaxconn` allows it.
 /// With tokio's default of 128, a burst of clients would wait a second or more to retransmit, and lose their
 /// order of arrival.
-const BACKLOG: u16 = 4_096;
+const LISTEN_BACKLOG: u16 = 4_096;
 
-/// A listener whose connections have the socket options that [`configure`] sets. Connections inherit the
+/// A listener whose connections have the socket options that [`set_socket_options`] sets. Connections inherit the
 /// options from the listening socket, which saves three system calls per connection.
-pub(super) struct Listener<'l> {
+pub(super) struct ConfiguredListener<'l> {
     listener: &'l TcpListener,
     send_timeout: Duration,
     /// Number of connections still to be configured one by one, because the kernel may have queued them
@@ -24,18 +24,18 @@ pub(super) struct Listener<'l> {
     unconfigured_count: u64,
 }
 
-impl Listener<'_> {
-    pub(super) fn new(listener: &TcpListener, send_timeout: Duration) -> Listener<'_> {
-        let configured =
-            configure(listener, send_timeout).and_then(|()| SockRef::from(listener).listen(BACKLOG.into()));
+impl ConfiguredListener<'_> {
+    pub(super) fn new(listener: &TcpListener, send_timeout: Duration) -> ConfiguredListener<'_> {
+        let configured = set_socket_options(listener, send_timeout)
+            .and_then(|()| SockRef::from(listener).listen(LISTEN_BACKLOG.into()));
         let unconfigured_count = match configured {
-            Ok(()) => BACKLOG.into(),
+            Ok(()) => LISTEN_BACKLOG.into(),
             Err(error) => {
                 tracing::warn!(%error, "failed to configure a listening socket");
                 u64::MAX
             }
         };
-        Listener { listener, send_timeout, unconfigured_count }
+        ConfiguredListener { listener, send_timeout, unconfigured_count }
     }
 
     /// Accepts a connection. Cancel safe.
@@ -44,7 +44,7 @@ impl Listener<'_> {
             let (stream, peer) = self.listener.accept().await?;
             if self.unconfigured_count > 0 {
                 self.unconfigured_count -= 1;
-                if let Err(error) = configure(&stream, self.send_timeout) {
+                if let Err(error) = set_socket_options(&stream, self.send_timeout) {
                     tracing::debug!(%error, "failed to configure an accepted socket");
                     continue;
                 }
@@ -56,7 +56,7 @@ impl Listener<'_> {
 
 /// Disables Nagle's algorithm and bounds unsent data. On Linux, the kernel closes the connection if the client
 /// accepts no data for `send_timeout`, so no task or timer is needed for that.
-fn configure(socket: &impl AsFd, send_timeout: Duration) -> io::Result<()> {
+fn set_socket_options(socket: &impl AsFd, send_timeout: Duration) -> io::Result<()> {
     platform::current().limit_unsent_data(socket.as_fd(), send_timeout)?;
     SockRef::from(socket).set_tcp_nodelay(true)
 }
@@ -75,8 +75,10 @@ mod tests {
     async fn unsent_data_is_bounded_when_client_does_not_read() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         // The connection must inherit its options.
-        let mut configured =
-            Listener { unconfigured_count: 0, ..Listener::new(&listener, Duration::from_secs(30)) };
+        let mut configured = ConfiguredListener {
+            unconfigured_count: 0,
+            ..ConfiguredListener::new(&listener, Duration::from_secs(30))
+        };
         let client = TcpStream::connect(listener.local_addr().expect("an address")).await.expect("connected");
         SockRef::from(&client).set_recv_buffer_size(1).expect("minimum receive buffer");
         let (stream, _) = configured.accept().await.expect("accepted");

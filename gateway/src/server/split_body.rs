@@ -17,12 +17,12 @@ const FRAME_BYTES_MAX: usize = 8 << 10;
 pub(super) struct SplitBody {
     body: Body,
     /// Unsent remainder of the last frame from `body`.
-    rest: Bytes,
+    remainder: Bytes,
 }
 
 impl SplitBody {
     pub(super) fn new(body: Body) -> SplitBody {
-        SplitBody { body, rest: Bytes::new() }
+        SplitBody { body, remainder: Bytes::new() }
     }
 }
 
@@ -34,23 +34,23 @@ impl HttpBody for SplitBody {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
-        if self.rest.is_empty() {
+        if self.remainder.is_empty() {
             match ready!(Pin::new(&mut self.body).poll_frame(context)?).map(Frame::into_data) {
-                Some(Ok(data)) => self.rest = data,
+                Some(Ok(data)) => self.remainder = data,
                 Some(Err(trailers)) => return Poll::Ready(Some(Ok(trailers))),
                 None => return Poll::Ready(None),
             }
         }
-        let length = self.rest.len().min(FRAME_BYTES_MAX);
-        Poll::Ready(Some(Ok(Frame::data(self.rest.split_to(length)))))
+        let length = self.remainder.len().min(FRAME_BYTES_MAX);
+        Poll::Ready(Some(Ok(Frame::data(self.remainder.split_to(length)))))
     }
 
     fn is_end_stream(&self) -> bool {
-        self.rest.is_empty() && self.body.is_end_stream()
+        self.remainder.is_empty() && self.body.is_end_stream()
     }
 
     fn size_hint(&self) -> SizeHint {
-        let (mut hint, rest) = (self.body.size_hint(), self.rest.len() as u64);
+        let (mut hint, rest) = (self.body.size_hint(), self.remainder.len() as u64);
         if let Some(upper) = hint.upper() {
             hint.set_upper(upper.saturating_add(rest));
         }

@@ -18,8 +18,8 @@ use tokio_rustls::server::TlsStream;
 /// Upper bound on the handshake timeout.
 const HANDSHAKE_TIMEOUT_MAX: Duration = Duration::from_secs(5);
 /// ALPN protocol ids, in order of preference.
-const HTTP2: &[u8] = b"h2";
-const HTTP1: &[u8] = b"http/1.1";
+const ALPN_HTTP2: &[u8] = b"h2";
+const ALPN_HTTP1: &[u8] = b"http/1.1";
 
 /// Response to a client that sends plain HTTP to a TLS port.
 const PLAIN_HTTP_RESPONSE: &[u8] = b"HTTP/1.1 400 Bad Request\r\n\
@@ -41,8 +41,8 @@ impl HttpsAcceptor {
             .with_safe_default_protocol_versions()
             .expect("ring supports the default protocol versions")
             .with_no_client_auth()
-            .with_cert_resolver(Arc::new(LatestCertificate(certificates)));
-        config.alpn_protocols = vec![HTTP2.to_vec(), HTTP1.to_vec()];
+            .with_cert_resolver(Arc::new(LatestCertificateResolver(certificates)));
+        config.alpn_protocols = vec![ALPN_HTTP2.to_vec(), ALPN_HTTP1.to_vec()];
         config.ticketer = Ticketer::new().expect("the system RNG is available");
         config.send_tls13_tickets = 1;
         HttpsAcceptor(TlsAcceptor::from(Arc::new(config)))
@@ -76,7 +76,7 @@ impl fmt::Debug for HttpsAcceptor {
 }
 
 pub(super) fn is_http2(stream: &TlsStream<TcpStream>) -> bool {
-    stream.get_ref().1.alpn_protocol() == Some(HTTP2)
+    stream.get_ref().1.alpn_protocol() == Some(ALPN_HTTP2)
 }
 
 /// Sends the error response, then reads until EOF. Closing with unread data would reset the connection before
@@ -91,9 +91,9 @@ async fn reject_plain_http(mut stream: TcpStream) -> io::Result<()> {
 
 /// Resolver that returns the most recently loaded certificate.
 #[derive(Debug)]
-struct LatestCertificate(watch::Receiver<Arc<CertifiedKey>>);
+struct LatestCertificateResolver(watch::Receiver<Arc<CertifiedKey>>);
 
-impl ResolvesServerCert for LatestCertificate {
+impl ResolvesServerCert for LatestCertificateResolver {
     fn resolve(&self, _hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         Some(Arc::clone(&self.0.borrow()))
     }

@@ -14,7 +14,7 @@ type Senders<K, V> = HashMap<K, watch::Sender<V>>;
 
 /// Error returned after the channels have been closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Closed;
+pub(crate) struct ChannelsClosed;
 
 impl<K, V> Default for WatchMap<K, V> {
     fn default() -> WatchMap<K, V> {
@@ -40,9 +40,9 @@ impl<K: Clone + Eq + Hash, V> WatchMap<K, V> {
         &self,
         key: K,
         initial: impl FnOnce() -> V,
-    ) -> Result<Subscription<K, V>, Closed> {
+    ) -> Result<Subscription<K, V>, ChannelsClosed> {
         let mut guard = self.lock();
-        let channels = guard.as_mut().ok_or(Closed)?;
+        let channels = guard.as_mut().ok_or(ChannelsClosed)?;
         let sender = channels.entry(key.clone()).or_insert_with(|| watch::Sender::new(initial()));
         let receiver = sender.subscribe();
         Ok(Subscription { channels: WatchMap(Arc::clone(&self.0)), key, receiver })
@@ -114,8 +114,8 @@ impl<K: Clone + Eq + Hash, V: Clone> Subscription<K, V> {
     }
 
     /// Waits for an unseen value. Cancel safe.
-    pub(super) async fn changed(&mut self) -> Result<(), Closed> {
-        self.receiver.changed().await.map_err(|_| Closed)
+    pub(super) async fn changed(&mut self) -> Result<(), ChannelsClosed> {
+        self.receiver.changed().await.map_err(|_| ChannelsClosed)
     }
 }
 
@@ -165,7 +165,7 @@ mod tests {
         channels.publish_to(&[1, 2], || 9);
         assert_eq!((subscription.changed().now_or_never(), subscription.latest()), (Some(Ok(())), 9));
         channels.close();
-        assert_eq!(subscription.changed().now_or_never(), Some(Err(Closed)));
+        assert_eq!(subscription.changed().now_or_never(), Some(Err(ChannelsClosed)));
         assert!(channels.subscribe(1, || 0).is_err());
     }
 }

@@ -5,18 +5,18 @@ use bytes::Bytes;
 use engine::{GroupId, ProductId, ReservationId, Stock};
 use tokio::sync::{Mutex, Notify};
 
-use super::channels::{Closed, WatchMap};
+use super::channels::{ChannelsClosed, WatchMap};
 use super::metrics::{StreamKind, StreamMetrics};
 use super::slot::{StreamSlot, StreamSlots};
-use super::stock::{EncodedStock, StockSource};
+use super::stock::{EncodedStockEvent, StockEventSource};
+use crate::backend_api::SubmitError;
 use crate::limits::{AdaptiveBackoff, ClientPermit};
-use crate::port::SubmitError;
-use crate::problem::{Code, Problem};
+use crate::problem::{ErrorCode, Problem};
 
 pub(crate) struct StreamHub {
-    pub(super) stocks: WatchMap<ProductId, EncodedStock>,
-    pub(super) reservations: WatchMap<ReservationId, ()>,
-    pub(super) queues: WatchMap<GroupId, Bytes>,
+    pub(super) stock_channels: WatchMap<ProductId, EncodedStockEvent>,
+    pub(super) reservation_channels: WatchMap<ReservationId, ()>,
+    pub(super) queue_channels: WatchMap<GroupId, Bytes>,
     /// Wakes the task that polls the status of queues (waiting rooms) when a client subscribes to a queue.
     pub(super) on_queue_subscriber: Notify,
     pub(super) slots: StreamSlots,
@@ -29,9 +29,9 @@ impl StreamHub {
     /// Creates a hub for at most `capacity` concurrent streams.
     pub(crate) fn new(capacity: usize, metrics: StreamMetrics) -> StreamHub {
         StreamHub {
-            stocks: WatchMap::default(),
-            reservations: WatchMap::default(),
-            queues: WatchMap::default(),
+            stock_channels: WatchMap::default(),
+            reservation_channels: WatchMap::default(),
+            queue_channels: WatchMap::default(),
             on_queue_subscriber: Notify::new(),
             slots: StreamSlots::new(capacity, metrics),
             backoff: AdaptiveBackoff::new(),
@@ -48,7 +48,9 @@ impl StreamHub {
         let detail = "too many open streams; retry later, or read the resource without a stream";
         let Some(slot) = self.slots.try_acquire(kind, client_permit) else {
             let retry_secs = self.backoff.record_rejection();
-            return Err(Problem::from(SubmitError::Overloaded).detail(detail).retry_after(retry_secs));
+            return Err(Problem::from(SubmitError::Overloaded)
+                .with_detail(detail)
+                .with_retry_after(retry_secs));
         };
         self.backoff.record_served();
         Ok(slot)
@@ -59,14 +61,16 @@ impl StreamHub {
         &self,
         product: ProductId,
         current_stock: impl FnOnce() -> Stock,
-    ) -> Result<StockSource, Problem> {
-        Ok(StockSource(self.stocks.subscribe(product, || EncodedStock::new(current_stock()))?))
+    ) -> Result<StockEventSource, Problem> {
+        Ok(StockEventSource(
+            self.stock_channels.subscribe(product, || EncodedStockEvent::new(current_stock()))?,
+        ))
     }
 }
 
-impl From<Closed> for Problem {
-    fn from(Closed: Closed) -> Problem {
-        Problem::new(Code::Unavailable, "this node is shutting down; reopen the stream on another node")
-            .retry_after(1)
+impl From<ChannelsClosed> for Problem {
+    fn from(ChannelsClosed: ChannelsClosed) -> Problem {
+        Problem::new(ErrorCode::Unavailable, "this node is shutting down; reopen the stream on another node")
+            .with_retry_after(1)
     }
 }

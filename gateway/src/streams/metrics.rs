@@ -64,12 +64,12 @@ impl StreamMetrics {
     }
 
     /// Returns the gauge of open streams.
-    pub(super) fn open(&self, kind: StreamKind) -> Gauge {
+    pub(super) fn open_streams_gauge(&self, kind: StreamKind) -> Gauge {
         self.open.get_or_create_owned(&kind.label())
     }
 
     /// Returns the counter of sent events.
-    pub(super) fn events(&self, kind: StreamKind) -> Counter {
+    pub(super) fn sent_events_counter(&self, kind: StreamKind) -> Counter {
         self.events.get_or_create_owned(&kind.label())
     }
 

@@ -8,9 +8,9 @@ use tokio::time::Instant;
 
 use super::hub::StreamHub;
 use super::queue;
-use crate::backend::Ports;
-use crate::context::Context;
-use crate::port::{Inventory, StateChanges};
+use crate::backend::BackendServices;
+use crate::backend_api::{Inventory, StateChanges};
+use crate::context::HandlerContext;
 
 /// Minimum time between publishes, which limits a stream to ten updates per second.
 const PUBLISH_INTERVAL: Duration = Duration::from_millis(100);
@@ -24,48 +24,48 @@ pub(crate) trait StreamPublisher: Send + Sync {
     fn close(&self);
 }
 
-impl<P: Ports> StreamPublisher for Context<P> {
+impl<P: BackendServices> StreamPublisher for HandlerContext<P> {
     fn run(&self) -> BoxFuture<'static, ()> {
         let context = self.clone();
         async move {
             let _guard = context.streams.publisher_lock.lock().await;
-            tokio::join!(publish_changes(&context), queue::publish_changes(&context));
+            tokio::join!(publish_changes(&context), queue::publish_queue_statuses(&context));
         }
         .boxed()
     }
 
     fn close(&self) {
-        self.streams.stocks.close();
-        self.streams.reservations.close();
-        self.streams.queues.close();
+        self.streams.stock_channels.close();
+        self.streams.reservation_channels.close();
+        self.streams.queue_channels.close();
     }
 }
 
 /// Publishes changes of stock and reservations, until the future is dropped.
-async fn publish_changes<P: Ports>(context: &Context<P>) {
+async fn publish_changes<P: BackendServices>(context: &HandlerContext<P>) {
     loop {
         context.streams.slots.wait_until_in_use().await;
-        let changes = context.ports.inventory().next_changes().await;
+        let changes = context.backend.inventory().next_changes().await;
         let next_publish_at = Instant::now() + PUBLISH_INTERVAL;
         publish(context, &changes);
         tokio::time::sleep_until(next_publish_at).await;
     }
 }
 
-fn publish<P: Ports>(context: &Context<P>, changes: &StateChanges) {
-    let StreamHub { stocks, reservations, .. } = &context.streams;
+fn publish<P: BackendServices>(context: &HandlerContext<P>, changes: &StateChanges) {
+    let StreamHub { stock_channels, reservation_channels, .. } = &context.streams;
     let products_changed = match changes {
         StateChanges::Unknown => {
-            reservations.publish(|_, ()| Some(()));
+            reservation_channels.publish(|_, ()| Some(()));
             true
         }
         StateChanges::Known { products_changed, reservations: ids } => {
-            reservations.publish_to(ids, || ());
+            reservation_channels.publish_to(ids, || ());
             *products_changed
         }
     };
     if products_changed {
-        let inventory = context.ports.inventory();
-        stocks.publish(|id, previous| previous.encode_if_newer(inventory.product(id)?.stock));
+        let inventory = context.backend.inventory();
+        stock_channels.publish(|id, previous| previous.encode_if_newer(inventory.cached_product(id)?.stock));
     }
 }

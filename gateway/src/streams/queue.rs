@@ -8,9 +8,9 @@ use futures_util::{StreamExt, stream};
 
 use super::channels::Subscription;
 use super::metrics::StreamKind;
-use super::subscriber::{StreamSource, event_from_json};
-use crate::backend::Ports;
-use crate::context::Context;
+use super::subscriber::{SseSource, encode_event_from_json};
+use crate::backend::BackendServices;
+use crate::context::HandlerContext;
 use crate::problem::Problem;
 
 /// Interval between reads of a queue's status. The status is polled, because joins and the passing of time
@@ -18,56 +18,59 @@ use crate::problem::Problem;
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const CONCURRENT_READS_MAX: usize = 64;
 
-pub(crate) struct QueueSource(Subscription<GroupId, Bytes>);
+pub(crate) struct QueueEventSource(Subscription<GroupId, Bytes>);
 
-impl QueueSource {
+impl QueueEventSource {
     /// Opens the source, if the group exists.
-    pub(crate) async fn open<P: Ports>(
-        context: &Context<P>,
+    pub(crate) async fn open<P: BackendServices>(
+        context: &HandlerContext<P>,
         group: GroupId,
         deadline: Instant,
-    ) -> Result<QueueSource, Problem> {
-        let access = context.public_access(&group, deadline).await?;
-        let subscription = context.streams.queues.subscribe(group, || encode(&access.queue_status))?;
+    ) -> Result<QueueEventSource, Problem> {
+        let access = context.public_group_status(&group, deadline).await?;
+        let subscription =
+            context.streams.queue_channels.subscribe(group, || encode_status_event(&access.queue_status))?;
         context.streams.on_queue_subscriber.notify_one();
-        Ok(QueueSource(subscription))
+        Ok(QueueEventSource(subscription))
     }
 
-    pub(crate) fn latest(&mut self) -> Bytes {
+    pub(crate) fn latest_event(&mut self) -> Bytes {
         self.0.latest()
     }
 }
 
-impl StreamSource for QueueSource {
+impl SseSource for QueueEventSource {
     async fn next(&mut self) -> Option<Bytes> {
         self.0.changed().await.ok()?;
-        Some(self.latest())
+        Some(self.latest_event())
     }
 }
 
 /// Publishes the status of each group that has subscribers, until the future is dropped.
-pub(super) async fn publish_changes<P: Ports>(context: &Context<P>) {
+pub(super) async fn publish_queue_statuses<P: BackendServices>(context: &HandlerContext<P>) {
     loop {
-        let groups = context.streams.queues.keys();
+        let groups = context.streams.queue_channels.keys();
         if groups.is_empty() {
             context.streams.on_queue_subscriber.notified().await;
             continue;
         }
         let next_poll_at = tokio::time::Instant::now() + POLL_INTERVAL;
-        stream::iter(groups).for_each_concurrent(CONCURRENT_READS_MAX, |group| publish(context, group)).await;
+        stream::iter(groups)
+            .for_each_concurrent(CONCURRENT_READS_MAX, |group| publish_group_status(context, group))
+            .await;
         tokio::time::sleep_until(next_poll_at).await;
     }
 }
 
 /// Publishes a group's status if it has changed. A failed or slow read is left to the next poll, so that one
 /// shard does not delay the groups on other shards.
-async fn publish<P: Ports>(context: &Context<P>, group: GroupId) {
-    let reading = context.public_access(&group, Instant::now() + context.request_timeout);
+async fn publish_group_status<P: BackendServices>(context: &HandlerContext<P>, group: GroupId) {
+    let reading = context.public_group_status(&group, Instant::now() + context.request_timeout);
     if let Ok(Ok(access)) = tokio::time::timeout(POLL_INTERVAL, reading).await {
-        context.streams.queues.publish_if_changed(&group, encode(&access.queue_status));
+        context.streams.queue_channels.publish_if_changed(&group, encode_status_event(&access.queue_status));
     }
 }
 
-fn encode(status: &[u8]) -> Bytes {
-    event_from_json(StreamKind::Queue.as_str(), status)
+fn encode_status_event(status: &[u8]) -> Bytes {
+    encode_event_from_json(StreamKind::Queue.as_str(), status)
 }

@@ -8,11 +8,11 @@ use engine::{Query, ReservationId};
 
 use super::channels::Subscription;
 use super::metrics::StreamKind;
-use super::subscriber::{StreamSource, event, final_event};
-use crate::backend::Ports;
-use crate::context::Context;
-use crate::identity::Reader;
-use crate::problem::{Code, Problem};
+use super::subscriber::{SseSource, encode_event, mark_as_final_event};
+use crate::backend::BackendServices;
+use crate::context::HandlerContext;
+use crate::identity::ReadPermission;
+use crate::problem::{ErrorCode, Problem};
 use crate::responses::expect_reservation;
 use crate::view::ReservationJson;
 
@@ -22,53 +22,74 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Source of reservation updates. This node's change notifications are only hints: the state is always read
 /// from the shard leader. An older state therefore never follows a newer one, even if this node's replica
 /// lags.
-pub(crate) struct ReservationSource<P> {
-    context: Context<P>,
-    hints: Subscription<ReservationId, ()>,
-    reader: Reader,
-    last_read: Box<ReservationView>,
+pub(crate) struct ReservationEventSource<P> {
+    context: HandlerContext<P>,
+    change_notifications: Subscription<ReservationId, ()>,
+    permission: ReadPermission,
+    latest_view: Box<ReservationView>,
     is_stale: bool,
 }
 
-impl<P: Ports> ReservationSource<P> {
+impl<P: BackendServices> ReservationEventSource<P> {
     /// Opens the source, if `reader` may see the reservation.
     pub(crate) async fn open(
-        context: &Context<P>,
+        context: &HandlerContext<P>,
         id: ReservationId,
-        reader: Reader,
+        permission: ReadPermission,
         deadline: Instant,
-    ) -> Result<ReservationSource<P>, Problem> {
+    ) -> Result<ReservationEventSource<P>, Problem> {
         // Subscribe before reading, so that a change during the read is not missed.
-        let hints = context.streams.reservations.subscribe(id, || ())?;
-        let last_read = read(context, id, &reader, deadline).await?;
-        Ok(ReservationSource { context: context.clone(), hints, reader, last_read, is_stale: false })
+        let change_notifications = context.streams.reservation_channels.subscribe(id, || ())?;
+        let latest_view = read_reservation(context, id, &permission, deadline).await?;
+        Ok(ReservationEventSource {
+            context: context.clone(),
+            change_notifications,
+            permission,
+            latest_view,
+            is_stale: false,
+        })
     }
 
     /// Encodes the most recently read state as an event.
-    pub(crate) fn latest(&self) -> Bytes {
-        let json = ReservationJson::new(&self.last_read, self.reader.audience, &self.context.signer());
-        let event = event(StreamKind::Reservation.as_str(), &json);
-        if self.last_read.status.is_live() { event } else { final_event(&event) }
+    pub(crate) fn latest_event(&self) -> Bytes {
+        let json = ReservationJson::new(
+            &self.latest_view,
+            self.permission.audience,
+            &self.context.stream_url_signer(),
+        );
+        let event = encode_event(StreamKind::Reservation.as_str(), &json);
+        if self.latest_view.status.is_live() { event } else { mark_as_final_event(&event) }
     }
 }
 
-impl<P: Ports> StreamSource for ReservationSource<P> {
+impl<P: BackendServices> SseSource for ReservationEventSource<P> {
     async fn next(&mut self) -> Option<Bytes> {
-        while self.last_read.status.is_live() {
+        while self.latest_view.status.is_live() {
             if !self.is_stale {
-                self.hints.changed().await.ok()?;
+                self.change_notifications.changed().await.ok()?;
                 self.is_stale = true;
             }
             let deadline = Instant::now() + self.context.request_timeout;
-            match read(&self.context, *self.hints.key(), &self.reader, deadline).await {
+            match read_reservation(
+                &self.context,
+                *self.change_notifications.key(),
+                &self.permission,
+                deadline,
+            )
+            .await
+            {
                 Ok(view) => {
                     self.is_stale = false;
-                    if view != self.last_read {
-                        self.last_read = view;
-                        return Some(self.latest());
+                    if view != self.latest_view {
+                        self.latest_view = view;
+                        return Some(self.latest_event());
                     }
                 }
-                Err(problem) if problem.code() == Code::NotFound || self.hints.is_closed() => return None,
+                Err(problem)
+                    if problem.code() == ErrorCode::NotFound || self.change_notifications.is_closed() =>
+                {
+                    return None;
+                }
                 Err(_) => tokio::time::sleep(RETRY_DELAY).await,
             }
         }
@@ -76,10 +97,10 @@ impl<P: Ports> StreamSource for ReservationSource<P> {
     }
 }
 
-async fn read<P: Ports>(
-    context: &Context<P>,
+async fn read_reservation<P: BackendServices>(
+    context: &HandlerContext<P>,
     id: ReservationId,
-    reader: &Reader,
+    reader: &ReadPermission,
     deadline: Instant,
 ) -> Result<Box<ReservationView>, Problem> {
     let response = context.query(id.shard(), Query::Reservation(id, reader.buyer.clone()), deadline).await?;

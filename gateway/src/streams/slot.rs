@@ -10,7 +10,7 @@ use super::metrics::{StreamKind, StreamMetrics};
 use crate::limits::ClientPermit;
 
 pub(super) struct StreamSlots {
-    free: Arc<Semaphore>,
+    free_permits: Arc<Semaphore>,
     capacity: usize,
     on_acquire: Notify,
     metrics: StreamMetrics,
@@ -18,23 +18,29 @@ pub(super) struct StreamSlots {
 
 impl StreamSlots {
     pub(super) fn new(capacity: usize, metrics: StreamMetrics) -> StreamSlots {
-        StreamSlots { free: Arc::new(Semaphore::new(capacity)), capacity, on_acquire: Notify::new(), metrics }
+        StreamSlots {
+            free_permits: Arc::new(Semaphore::new(capacity)),
+            capacity,
+            on_acquire: Notify::new(),
+            metrics,
+        }
     }
 
     /// Acquires a slot, or returns `None` if all are in use.
     pub(super) fn try_acquire(&self, kind: StreamKind, client_permit: ClientPermit) -> Option<StreamSlot> {
-        let Ok(permit) = Arc::clone(&self.free).try_acquire_owned() else {
+        let Ok(permit) = Arc::clone(&self.free_permits).try_acquire_owned() else {
             self.metrics.record_refused(kind);
             return None;
         };
         self.on_acquire.notify_one();
-        let (open, events) = (self.metrics.open(kind), self.metrics.events(kind));
-        open.inc();
-        Some(StreamSlot { open, events, _permit: permit, _client_permit: client_permit })
+        let (open_streams, sent_events) =
+            (self.metrics.open_streams_gauge(kind), self.metrics.sent_events_counter(kind));
+        open_streams.inc();
+        Some(StreamSlot { open_streams, sent_events, _permit: permit, _client_permit: client_permit })
     }
 
     pub(super) async fn wait_until_in_use(&self) {
-        while self.free.available_permits() == self.capacity {
+        while self.free_permits.available_permits() == self.capacity {
             self.on_acquire.notified().await;
         }
     }
@@ -42,20 +48,20 @@ impl StreamSlots {
 
 /// Slot of one open stream, released on drop.
 pub(crate) struct StreamSlot {
-    open: Gauge,
-    events: Counter,
+    open_streams: Gauge,
+    sent_events: Counter,
     _permit: OwnedSemaphorePermit,
     _client_permit: ClientPermit,
 }
 
 impl StreamSlot {
     pub(super) fn record_event(&self) {
-        self.events.inc();
+        self.sent_events.inc();
     }
 }
 
 impl Drop for StreamSlot {
     fn drop(&mut self) {
-        self.open.dec();
+        self.open_streams.dec();
     }
 }

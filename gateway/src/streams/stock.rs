@@ -5,41 +5,41 @@ use engine::{ProductId, Stock};
 
 use super::channels::Subscription;
 use super::metrics::StreamKind;
-use super::subscriber::{StreamSource, event};
+use super::subscriber::{SseSource, encode_event};
 use crate::view::StockJson;
 
 /// An encoded stock event and its version.
 #[derive(Clone)]
-pub(crate) struct EncodedStock {
+pub(crate) struct EncodedStockEvent {
     version: u64,
     pub(super) event: Bytes,
 }
 
-impl EncodedStock {
-    pub(super) fn new(stock: Stock) -> EncodedStock {
-        EncodedStock {
+impl EncodedStockEvent {
+    pub(super) fn new(stock: Stock) -> EncodedStockEvent {
+        EncodedStockEvent {
             version: stock.version,
-            event: event(StreamKind::Stock.as_str(), &StockJson::from(stock)),
+            event: encode_event(StreamKind::Stock.as_str(), &StockJson::from(stock)),
         }
     }
 
     /// Encodes `stock` if it is newer than this event.
-    pub(super) fn encode_if_newer(&self, stock: Stock) -> Option<EncodedStock> {
-        (stock.version > self.version).then(|| EncodedStock::new(stock))
+    pub(super) fn encode_if_newer(&self, stock: Stock) -> Option<EncodedStockEvent> {
+        (stock.version > self.version).then(|| EncodedStockEvent::new(stock))
     }
 }
 
-pub(crate) struct StockSource(pub(super) Subscription<ProductId, EncodedStock>);
+pub(crate) struct StockEventSource(pub(super) Subscription<ProductId, EncodedStockEvent>);
 
-impl StockSource {
-    pub(crate) fn latest(&mut self) -> Bytes {
+impl StockEventSource {
+    pub(crate) fn latest_event(&mut self) -> Bytes {
         self.0.latest().event
     }
 }
 
-impl StreamSource for StockSource {
+impl SseSource for StockEventSource {
     async fn next(&mut self) -> Option<Bytes> {
         self.0.changed().await.ok()?;
-        Some(self.latest())
+        Some(self.latest_event())
     }
 }

@@ -30,25 +30,25 @@ const NO_BUFFERING_HEADER: (HeaderName, HeaderValue) =
 #[derive(Clone, Copy)]
 struct StreamMarker;
 
-pub(crate) fn is_stream(response: &Response) -> bool {
+pub(crate) fn is_sse_response(response: &Response) -> bool {
     response.extensions().get::<StreamMarker>().is_some()
 }
 
 /// Producer of encoded events for a stream.
-pub(crate) trait StreamSource: Send + 'static {
+pub(crate) trait SseSource: Send + 'static {
     /// Waits for the next event, or returns `None` at the end of the stream. Cancel safe.
     fn next(&mut self) -> impl Future<Output = Option<Bytes>> + Send;
 }
 
 /// One client's stream of events from a source.
-pub(crate) struct Subscriber<S> {
+pub(crate) struct SseSubscriber<S> {
     source: S,
-    opening: Option<Bytes>,
+    first_chunk: Option<Bytes>,
     heartbeat: Interval,
     slot: StreamSlot,
 }
 
-impl<S: StreamSource> Subscriber<S> {
+impl<S: SseSource> SseSubscriber<S> {
     /// Creates a stream that starts with `first_event`. `ticket` is a signed token that authorizes reopening
     /// the stream. It is sent as the event id, so that the browser presents it when it reconnects.
     pub(crate) fn new(
@@ -56,16 +56,21 @@ impl<S: StreamSource> Subscriber<S> {
         source: S,
         first_event: &Bytes,
         ticket: Option<&str>,
-    ) -> Subscriber<S> {
+    ) -> SseSubscriber<S> {
         let retry_ms = rand::random_range(RECONNECT_DELAY_MS);
         let mut heartbeat = tokio::time::interval_at(Instant::now() + HEARTBEAT_INTERVAL, HEARTBEAT_INTERVAL);
         heartbeat.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        Subscriber { source, opening: Some(opening(retry_ms, ticket, first_event)), heartbeat, slot }
+        SseSubscriber {
+            source,
+            first_chunk: Some(encode_first_chunk(retry_ms, ticket, first_event)),
+            heartbeat,
+            slot,
+        }
     }
 
     /// Converts the stream to a `text/event-stream` response.
     pub(crate) fn into_response(self) -> Response {
-        let events = stream::unfold(self, Subscriber::next).map(Ok::<_, Infallible>);
+        let events = stream::unfold(self, SseSubscriber::next).map(Ok::<_, Infallible>);
         let mut response = Response::new(Body::from_stream(events));
         let headers = response.headers_mut();
         headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("text/event-stream"));
@@ -75,8 +80,8 @@ impl<S: StreamSource> Subscriber<S> {
         response
     }
 
-    async fn next(mut self) -> Option<(Bytes, Subscriber<S>)> {
-        let event = match self.opening.take() {
+    async fn next(mut self) -> Option<(Bytes, SseSubscriber<S>)> {
+        let event = match self.first_chunk.take() {
             Some(opening) => opening,
             None => tokio::select! {
                 biased;
@@ -90,7 +95,7 @@ impl<S: StreamSource> Subscriber<S> {
 }
 
 /// Encodes an event with a JSON payload. Compact JSON has no line breaks, so one `data` line is enough.
-pub(super) fn event(name: &str, object: &impl Serialize) -> Bytes {
+pub(super) fn encode_event(name: &str, object: &impl Serialize) -> Bytes {
     let mut event = Vec::with_capacity(512);
     event.extend_from_slice(b"event: ");
     event.extend_from_slice(name.as_bytes());
@@ -102,16 +107,16 @@ pub(super) fn event(name: &str, object: &impl Serialize) -> Bytes {
 }
 
 /// Like [`event`], for a payload that is already compact JSON.
-pub(super) fn event_from_json(name: &str, json: &[u8]) -> Bytes {
+pub(super) fn encode_event_from_json(name: &str, json: &[u8]) -> Bytes {
     [b"event: ", name.as_bytes(), b"\ndata: ", json, b"\n\n"].concat().into()
 }
 
-pub(super) fn final_event(event: &Bytes) -> Bytes {
+pub(super) fn mark_as_final_event(event: &Bytes) -> Bytes {
     [b"id: ", FINAL_EVENT_ID.as_bytes(), b"\n", event].concat().into()
 }
 
 /// Encodes the start of a stream: the reconnect delay, the resume ticket and the first event.
-fn opening(retry_ms: u64, ticket: Option<&str>, first_event: &Bytes) -> Bytes {
+fn encode_first_chunk(retry_ms: u64, ticket: Option<&str>, first_event: &Bytes) -> Bytes {
     let ticket = ticket.map(|ticket| format!("id: {ticket}\n")).unwrap_or_default();
     let head = format!("retry: {retry_ms}\n{ticket}");
     [head.as_bytes(), first_event].concat().into()

@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use engine::access::{AccessEvent, EntryStatus, ListName};
+use engine::waiting_lists::{EntryStatus, WaitingListEvent, WaitingListName};
 use engine::{Event, EventPayload, LogTime, ShardId};
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -12,7 +12,7 @@ use super::product::{AdjustmentJson, ProductJson};
 use super::reservation::ReservationJson;
 use crate::json::Timestamp;
 use crate::schemas;
-use crate::ticket::{Audience, UrlSigner};
+use crate::stream_ticket::{ResponseAudience, StreamUrlSigner};
 
 /// A change to a product, its stock, a reservation, an order, a refund or a dispute, a return of units, or a
 /// buyer's result in a queue, a waitlist or a draw.
@@ -25,14 +25,14 @@ pub(crate) struct EventJson<'a> {
     #[schema(schema_with = schemas::time)]
     created_at: Timestamp,
     #[serde(flatten)]
-    payload: PayloadJson<'a>,
+    payload: EventPayloadJson<'a>,
 }
 
 /// The affected object, as it was immediately after the event.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Fact)]
 #[serde(tag = "type", content = "data", rename_all = "snake_case")]
-enum PayloadJson<'a> {
+enum EventPayloadJson<'a> {
     Product(ProductJson<'a>),
     Adjustment(AdjustmentJson<'a>),
     Reservation(ReservationJson<'a>),
@@ -40,16 +40,16 @@ enum PayloadJson<'a> {
     Refund(RefundJson<'a>),
     Dispute(DisputeJson<'a>),
     Return(ReturnJson<'a>),
-    Admission(AccessEventJson<'a>),
-    Offer(AccessEventJson<'a>),
-    DrawWin(AccessEventJson<'a>),
-    DrawLoss(AccessEventJson<'a>),
+    Admission(WaitingListEventJson<'a>),
+    Offer(WaitingListEventJson<'a>),
+    DrawWin(WaitingListEventJson<'a>),
+    DrawLoss(WaitingListEventJson<'a>),
 }
 
 /// A buyer's admission, waitlist offer, or win or loss in a draw. Fields that do not apply are null.
 #[derive(Serialize, ToSchema)]
 #[schema(as = AccessResult)]
-struct AccessEventJson<'a> {
+struct WaitingListEventJson<'a> {
     /// The event's id. The data of every event type has an `id` and a `created_at`.
     #[schema(schema_with = schemas::id)]
     id: String,
@@ -74,22 +74,22 @@ struct AccessEventJson<'a> {
     expires_at: Option<Timestamp>,
 }
 
-impl<'a> AccessEventJson<'a> {
+impl<'a> WaitingListEventJson<'a> {
     fn new(
         shard: ShardId,
         event: &Event,
-        AccessEvent { list, buyer, entry }: &'a AccessEvent,
-    ) -> AccessEventJson<'a> {
-        AccessEventJson {
+        WaitingListEvent { list, buyer, entry }: &'a WaitingListEvent,
+    ) -> WaitingListEventJson<'a> {
+        WaitingListEventJson {
             id: event.id(shard).to_string(),
             created_at: Timestamp(event.occurred_at),
             buyer_id: buyer,
             group: match list {
-                ListName::Queue(group) | ListName::Draw(group) => group,
-                ListName::Waitlist(product) => product.group(),
+                WaitingListName::Queue(group) | WaitingListName::Draw(group) => group,
+                WaitingListName::Waitlist(product) => product.group(),
             },
-            product_id: entry.units.as_ref().map(|(product, _)| &**product),
-            quantity: entry.units.as_ref().map(|&(_, quantity)| quantity),
+            product_id: entry.product_and_quantity.as_ref().map(|(product, _)| &**product),
+            quantity: entry.product_and_quantity.as_ref().map(|&(_, quantity)| quantity),
             reservation_id: entry.reservation.map(|id| id.to_string()),
             ticket: entry.ticket.map(hex::encode),
             expires_at: entry.expires_at.map(Timestamp),
@@ -101,24 +101,28 @@ impl<'a> EventJson<'a> {
     /// Renders an event with only the fields that operators may see. Stream URLs are omitted because they
     /// expire, and every delivery of an event must be identical. Returns `None` for an internal event.
     pub(crate) fn new(shard: ShardId, event: &'a Event) -> Option<EventJson<'a>> {
-        let signer = &UrlSigner::NONE;
+        let signer = &StreamUrlSigner::NONE;
         let payload = match &event.payload {
-            EventPayload::Product(product) => PayloadJson::Product(ProductJson::new(product, signer)),
-            EventPayload::Adjustment(adjustment) => PayloadJson::Adjustment((&**adjustment).into()),
-            EventPayload::Reservation(reservation) => {
-                PayloadJson::Reservation(ReservationJson::new(reservation, Audience::Observer, signer))
+            EventPayload::Product(product) => EventPayloadJson::Product(ProductJson::new(product, signer)),
+            EventPayload::Adjustment(adjustment) => EventPayloadJson::Adjustment((&**adjustment).into()),
+            EventPayload::Reservation(reservation) => EventPayloadJson::Reservation(ReservationJson::new(
+                reservation,
+                ResponseAudience::Observer,
+                signer,
+            )),
+            EventPayload::Order(order) => EventPayloadJson::Order((&**order).into()),
+            EventPayload::Refund(refund) => EventPayloadJson::Refund((&**refund).into()),
+            EventPayload::Dispute(view) => {
+                EventPayloadJson::Dispute(DisputeJson::new(&view.dispute, &view.order))
             }
-            EventPayload::Order(order) => PayloadJson::Order((&**order).into()),
-            EventPayload::Refund(refund) => PayloadJson::Refund((&**refund).into()),
-            EventPayload::Dispute(view) => PayloadJson::Dispute(DisputeJson::new(&view.dispute, &view.order)),
-            EventPayload::Return(returned) => PayloadJson::Return((&**returned).into()),
-            EventPayload::Access(access) => {
-                let data = AccessEventJson::new(shard, event, access);
-                match EventType::of_access(access) {
-                    EventType::Admission => PayloadJson::Admission(data),
-                    EventType::Offer => PayloadJson::Offer(data),
-                    EventType::DrawWin => PayloadJson::DrawWin(data),
-                    _ => PayloadJson::DrawLoss(data),
+            EventPayload::Return(returned) => EventPayloadJson::Return((&**returned).into()),
+            EventPayload::WaitingList(access) => {
+                let data = WaitingListEventJson::new(shard, event, access);
+                match EventType::from_waiting_list_event(access) {
+                    EventType::Admission => EventPayloadJson::Admission(data),
+                    EventType::Offer => EventPayloadJson::Offer(data),
+                    EventType::DrawWin => EventPayloadJson::DrawWin(data),
+                    _ => EventPayloadJson::DrawLoss(data),
                 }
             }
             EventPayload::Erasure(_) => return None,
@@ -134,7 +138,7 @@ pub fn event_body(shard: ShardId, event: &Event) -> Option<Vec<u8>> {
 
 /// A batch of events in the Standard Webhooks envelope.
 #[derive(Serialize)]
-struct DeliveryJson<'a> {
+struct WebhookDeliveryJson<'a> {
     #[serde(rename = "type")]
     kind: &'static str,
     /// Time of the latest change that this delivery covers.
@@ -148,7 +152,7 @@ struct DeliveryJson<'a> {
 /// that the receiver will never get.
 pub fn webhook_body(shard: ShardId, events: &[&Event], missed: u64, timestamp: LogTime) -> Vec<u8> {
     let data = events.iter().filter_map(|event| EventJson::new(shard, event)).collect();
-    let delivery = DeliveryJson { kind: "events", timestamp: Timestamp(timestamp), missed, data };
+    let delivery = WebhookDeliveryJson { kind: "events", timestamp: Timestamp(timestamp), missed, data };
     serde_json::to_vec(&delivery).expect("events always serialize to JSON")
 }
 
@@ -224,7 +228,7 @@ impl EventType {
 
 impl EventType {
     /// Returns the type of an event, or `None` for an internal event, which is never published.
-    pub fn of(payload: &EventPayload) -> Option<EventType> {
+    pub fn from_payload(payload: &EventPayload) -> Option<EventType> {
         Some(match payload {
             EventPayload::Product(_) => EventType::Product,
             EventPayload::Adjustment(_) => EventType::Adjustment,
@@ -233,17 +237,17 @@ impl EventType {
             EventPayload::Refund(_) => EventType::Refund,
             EventPayload::Dispute(_) => EventType::Dispute,
             EventPayload::Return(_) => EventType::Return,
-            EventPayload::Access(access) => EventType::of_access(access),
+            EventPayload::WaitingList(access) => EventType::from_waiting_list_event(access),
             EventPayload::Erasure(_) => return None,
         })
     }
 
-    fn of_access(event: &AccessEvent) -> EventType {
+    fn from_waiting_list_event(event: &WaitingListEvent) -> EventType {
         match (&event.list, event.entry.status) {
-            (ListName::Queue(_), _) => EventType::Admission,
-            (ListName::Waitlist(_), _) => EventType::Offer,
-            (ListName::Draw(_), EntryStatus::Lost) => EventType::DrawLoss,
-            (ListName::Draw(_), _) => EventType::DrawWin,
+            (WaitingListName::Queue(_), _) => EventType::Admission,
+            (WaitingListName::Waitlist(_), _) => EventType::Offer,
+            (WaitingListName::Draw(_), EntryStatus::Lost) => EventType::DrawLoss,
+            (WaitingListName::Draw(_), _) => EventType::DrawWin,
         }
     }
 }

@@ -7,7 +7,7 @@ use utoipa::ToSchema;
 
 use super::reservation::ChargeJson;
 use crate::api_enum::ApiEnum;
-use crate::json::{AsString, MetadataJson, Timestamp};
+use crate::json::{MetadataJson, SerializeAsString, Timestamp};
 use crate::schemas;
 
 /// A completed purchase.
@@ -15,16 +15,16 @@ use crate::schemas;
 #[schema(as = Order)]
 pub(crate) struct OrderJson<'a> {
     #[schema(schema_with = schemas::id)]
-    id: AsString<'a, OrderId>,
+    id: SerializeAsString<'a, OrderId>,
     #[schema(schema_with = schemas::id)]
-    reservation_id: AsString<'a, ReservationId>,
+    reservation_id: SerializeAsString<'a, ReservationId>,
     product_id: &'a str,
     buyer_id: &'a str,
     quantity: u32,
     /// The total including `charges`, in the smallest currency unit.
     amount: u64,
     #[schema(schema_with = schemas::currency)]
-    currency: AsString<'a, Currency>,
+    currency: SerializeAsString<'a, Currency>,
     reference: Option<&'a str>,
     /// The ID of the payment at the payment provider, or your reference for an external payment.
     payment_id: Option<&'a str>,
@@ -53,25 +53,25 @@ pub(crate) struct OrderJson<'a> {
 impl<'a> From<&'a OrderView> for OrderJson<'a> {
     fn from(order: &'a OrderView) -> OrderJson<'a> {
         OrderJson {
-            id: AsString(&order.id),
-            reservation_id: AsString(&order.reservation),
+            id: SerializeAsString(&order.id),
+            reservation_id: SerializeAsString(&order.reservation),
             product_id: &order.product,
             buyer_id: &order.buyer,
             quantity: order.quantity,
             amount: order.price.amount,
-            currency: AsString(&order.price.currency),
+            currency: SerializeAsString(&order.price.currency),
             reference: order.reference.as_deref(),
             payment_id: order.payment.as_deref(),
             status: order.status.api_name(),
             capture: order.capture.api_name(),
-            refunded_amount: order.refunded,
+            refunded_amount: order.refunded_amount,
             created_at: Timestamp(order.created_at),
             sku: order.sku.as_deref(),
             metadata: MetadataJson(&order.metadata),
-            charges: order.charges.as_deref().map(ChargeJson::list),
-            returned_quantity: *order.returned,
+            charges: order.charges.as_deref().map(ChargeJson::from_lines),
+            returned_quantity: *order.returned_units,
             captured_amount: (order.capture == CaptureStatus::Captured)
-                .then(|| order.price.amount.saturating_sub(*order.uncaptured)),
+                .then(|| order.price.amount.saturating_sub(*order.uncaptured_amount)),
             dispute: order.dispute.as_deref().map(|dispute| DisputeJson::new(dispute, order)),
         }
     }
@@ -82,12 +82,12 @@ impl<'a> From<&'a OrderView> for OrderJson<'a> {
 #[schema(as = Refund)]
 pub(crate) struct RefundJson<'a> {
     #[schema(schema_with = schemas::id)]
-    id: AsString<'a, RefundId>,
+    id: SerializeAsString<'a, RefundId>,
     #[schema(schema_with = schemas::id)]
-    order_id: AsString<'a, OrderId>,
+    order_id: SerializeAsString<'a, OrderId>,
     amount: u64,
     #[schema(schema_with = schemas::currency)]
-    currency: AsString<'a, Currency>,
+    currency: SerializeAsString<'a, Currency>,
     /// Whether the refund returns the order's units to stock.
     restock: bool,
     #[schema(schema_with = schemas::enum_of::<RefundStatus>)]
@@ -102,15 +102,15 @@ pub(crate) struct RefundJson<'a> {
 impl<'a> From<&'a RefundView> for RefundJson<'a> {
     fn from(refund: &'a RefundView) -> RefundJson<'a> {
         RefundJson {
-            id: AsString(&refund.id),
-            order_id: AsString(&refund.order),
+            id: SerializeAsString(&refund.id),
+            order_id: SerializeAsString(&refund.order),
             amount: refund.price.amount,
-            currency: AsString(&refund.price.currency),
+            currency: SerializeAsString(&refund.price.currency),
             restock: refund.restock,
             status: refund.status.api_name(),
             failure_reason: refund.error.as_deref(),
             created_at: Timestamp(refund.created_at),
-            source: if *refund.is_outside { "provider" } else { "api" },
+            source: if *refund.is_made_at_provider { "provider" } else { "api" },
         }
     }
 }
@@ -120,9 +120,9 @@ impl<'a> From<&'a RefundView> for RefundJson<'a> {
 #[schema(as = Return)]
 pub(crate) struct ReturnJson<'a> {
     #[schema(schema_with = schemas::id)]
-    id: AsString<'a, ReturnId>,
+    id: SerializeAsString<'a, ReturnId>,
     #[schema(schema_with = schemas::id)]
-    order_id: AsString<'a, OrderId>,
+    order_id: SerializeAsString<'a, OrderId>,
     product_id: &'a str,
     /// The units in this return.
     quantity: u32,
@@ -135,11 +135,11 @@ pub(crate) struct ReturnJson<'a> {
 impl<'a> From<&'a ReturnView> for ReturnJson<'a> {
     fn from(returned: &'a ReturnView) -> ReturnJson<'a> {
         ReturnJson {
-            id: AsString(&returned.id),
-            order_id: AsString(&returned.order.id),
+            id: SerializeAsString(&returned.id),
+            order_id: SerializeAsString(&returned.order.id),
             product_id: &returned.order.product,
             quantity: returned.quantity,
-            returned_quantity: *returned.order.returned,
+            returned_quantity: *returned.order.returned_units,
             created_at: Timestamp(returned.created_at),
         }
     }
@@ -152,7 +152,7 @@ pub(super) struct DisputeJson<'a> {
     /// The payment provider's ID for the dispute.
     id: &'a str,
     #[schema(schema_with = schemas::id)]
-    order_id: AsString<'a, OrderId>,
+    order_id: SerializeAsString<'a, OrderId>,
     /// The provider's status, such as `needs_response`, `won` or `lost`.
     status: &'a str,
     /// Whether the outcome is still undecided.
@@ -162,7 +162,7 @@ pub(super) struct DisputeJson<'a> {
     /// The disputed amount, in the smallest currency unit.
     amount: u64,
     #[schema(schema_with = schemas::currency)]
-    currency: AsString<'a, Currency>,
+    currency: SerializeAsString<'a, Currency>,
     #[schema(schema_with = schemas::time_or_null)]
     evidence_due_by: Option<Timestamp>,
     #[schema(schema_with = schemas::time)]
@@ -173,12 +173,12 @@ impl<'a> DisputeJson<'a> {
     pub(super) fn new(dispute: &'a Dispute, order: &'a OrderView) -> DisputeJson<'a> {
         DisputeJson {
             id: &dispute.id,
-            order_id: AsString(&order.id),
+            order_id: SerializeAsString(&order.id),
             status: &dispute.status,
             open: dispute.is_open(),
             reason: &dispute.reason,
             amount: dispute.amount,
-            currency: AsString(&order.price.currency),
+            currency: SerializeAsString(&order.price.currency),
             evidence_due_by: dispute.evidence_due_by.map(Timestamp),
             created_at: Timestamp(dispute.created_at),
         }

@@ -6,9 +6,9 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::api_enum::ApiEnum;
-use crate::json::{AsString, MetadataJson, Timestamp};
+use crate::json::{MetadataJson, SerializeAsString, Timestamp};
 use crate::schemas;
-use crate::ticket::UrlSigner;
+use crate::stream_ticket::StreamUrlSigner;
 
 /// An item for sale.
 #[derive(Serialize, ToSchema)]
@@ -77,25 +77,28 @@ pub(super) struct PriceJson<'a> {
     /// The amount in the smallest currency unit, such as cents.
     pub(super) amount: u64,
     #[schema(schema_with = schemas::currency)]
-    pub(super) currency: AsString<'a, Currency>,
+    pub(super) currency: SerializeAsString<'a, Currency>,
 }
 
 impl<'a> ProductJson<'a> {
     /// Renders a product with a signed URL for its stock stream.
-    pub(crate) fn new(product: &'a ProductView, signer: &UrlSigner<'_>) -> ProductJson<'a> {
+    pub(crate) fn new(product: &'a ProductView, signer: &StreamUrlSigner<'_>) -> ProductJson<'a> {
         let terms = &product.terms;
         ProductJson {
             id: &product.id,
             name: &terms.name,
-            price: PriceJson { amount: terms.price.amount, currency: AsString(&terms.price.currency) },
+            price: PriceJson {
+                amount: terms.price.amount,
+                currency: SerializeAsString(&terms.price.currency),
+            },
             stock: terms.stock,
             max_per_buyer: terms.max_per_buyer,
             max_per_buyer_in_group: terms.max_per_buyer_in_group,
-            hold_seconds: terms.hold.0 / 1_000,
-            opens_at: opens_at(terms.opens_at),
+            hold_seconds: terms.hold_duration.0 / 1_000,
+            opens_at: optional_opens_at(terms.opens_at),
             closes_at: terms.closes_at.map(Timestamp),
-            payment: terms.payment.api_name(),
-            lanes: terms.lanes,
+            payment: terms.payment_mode.api_name(),
+            lanes: terms.lane_count,
             status: product.status.api_name(),
             current_stock: product.stock.into(),
             stream_url: signer.stock_url(product),
@@ -107,15 +110,15 @@ impl<'a> ProductJson<'a> {
             metadata: MetadataJson(&product.details.metadata),
             buyer_can_edit: product.details.buyer_can_edit,
             require_charges: product.details.require_charges,
-            waitlist: product.details.waitlist,
-            offer_seconds: product.details.offer.map(|offer| offer.0 / 1_000),
+            waitlist: product.details.has_waitlist,
+            offer_seconds: product.details.offer_duration.map(|offer| offer.0 / 1_000),
         }
     }
 }
 
 /// Maps the epoch, which stands for an omitted `opens_at`, back to null. A client can then `PUT` the response
 /// without changing the product.
-pub(super) fn opens_at(time: LogTime) -> Option<Timestamp> {
+pub(super) fn optional_opens_at(time: LogTime) -> Option<Timestamp> {
     (time != LogTime::default()).then_some(Timestamp(time))
 }
 
@@ -143,7 +146,7 @@ impl From<Stock> for StockJson {
 #[schema(as = Adjustment)]
 pub(crate) struct AdjustmentJson<'a> {
     #[schema(schema_with = schemas::id)]
-    id: AsString<'a, AdjustmentId>,
+    id: SerializeAsString<'a, AdjustmentId>,
     product_id: &'a str,
     delta: i64,
     reason: &'a str,
@@ -155,7 +158,7 @@ pub(crate) struct AdjustmentJson<'a> {
 impl<'a> From<&'a Adjustment> for AdjustmentJson<'a> {
     fn from(adjustment: &'a Adjustment) -> AdjustmentJson<'a> {
         AdjustmentJson {
-            id: AsString(&adjustment.id),
+            id: SerializeAsString(&adjustment.id),
             product_id: &adjustment.product,
             delta: adjustment.delta,
             reason: &adjustment.reason,

@@ -7,24 +7,24 @@ use serde_json::{Value, json};
 use utoipa::ToSchema;
 
 use crate::api_enum::ApiEnum;
-use crate::json::{AsString, MetadataJson, Timestamp};
-use crate::problem::Code;
+use crate::json::{MetadataJson, SerializeAsString, Timestamp};
+use crate::problem::ErrorCode;
 use crate::schemas;
-use crate::ticket::{Audience, UrlSigner};
+use crate::stream_ticket::{ResponseAudience, StreamUrlSigner};
 
 /// A temporary hold on units of a product for one buyer.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Reservation)]
 pub(crate) struct ReservationJson<'a> {
     #[schema(schema_with = schemas::id)]
-    id: AsString<'a, ReservationId>,
+    id: SerializeAsString<'a, ReservationId>,
     product_id: &'a str,
     buyer_id: &'a str,
     quantity: u32,
     /// The total to pay: the price of all units plus `charges`, in the smallest currency unit.
     amount: u64,
     #[schema(schema_with = schemas::currency)]
-    currency: AsString<'a, Currency>,
+    currency: SerializeAsString<'a, Currency>,
     /// Your own identifier for the reservation, such as a cart ID.
     reference: Option<&'a str>,
     /// `paid`, `expired` and `cancelled` are final.
@@ -35,7 +35,7 @@ pub(crate) struct ReservationJson<'a> {
     #[schema(schema_with = schemas::time)]
     expires_at: Timestamp,
     #[schema(schema_with = schemas::id_or_null)]
-    order_id: Option<AsString<'a, OrderId>>,
+    order_id: Option<SerializeAsString<'a, OrderId>>,
     #[schema(schema_with = schemas::stream_url)]
     stream_url: Option<String>,
     payment: Option<PaymentJson<'a>>,
@@ -57,7 +57,7 @@ pub(super) struct ChargeJson {
 }
 
 impl ChargeJson {
-    pub(super) fn list(charges: &[ChargeLine]) -> Vec<ChargeJson> {
+    pub(super) fn from_lines(charges: &[ChargeLine]) -> Vec<ChargeJson> {
         charges
             .iter()
             .map(|charge| ChargeJson { kind: charge.kind.api_name(), amount: charge.amount })
@@ -69,25 +69,25 @@ impl<'a> ReservationJson<'a> {
     /// Renders a reservation with the fields that `audience` may see.
     pub(crate) fn new(
         reservation: &'a ReservationView,
-        audience: Audience,
-        signer: &UrlSigner<'_>,
+        audience: ResponseAudience,
+        signer: &StreamUrlSigner<'_>,
     ) -> ReservationJson<'a> {
         ReservationJson {
-            id: AsString(&reservation.id),
+            id: SerializeAsString(&reservation.id),
             product_id: &reservation.product,
             buyer_id: &reservation.buyer,
             quantity: reservation.quantity,
             amount: reservation.price.amount,
-            currency: AsString(&reservation.price.currency),
+            currency: SerializeAsString(&reservation.price.currency),
             reference: reservation.reference.as_deref(),
             status: reservation.status.api_name(),
             created_at: Timestamp(reservation.created_at),
             expires_at: Timestamp(reservation.expires_at),
-            order_id: reservation.order.as_ref().map(AsString),
+            order_id: reservation.order.as_ref().map(SerializeAsString),
             stream_url: signer.reservation_url(reservation, audience),
             payment: PaymentJson::from_reservation(reservation, audience),
             metadata: MetadataJson(&reservation.metadata),
-            charges: reservation.charges.as_deref().map(ChargeJson::list),
+            charges: reservation.charges.as_deref().map(ChargeJson::from_lines),
         }
     }
 }
@@ -105,7 +105,7 @@ struct PaymentJson<'a> {
     pay_by: Timestamp,
     #[schema(schema_with = schemas::next_action_or_null)]
     next_action: Option<Value>,
-    error: Option<ErrorJson<'a>>,
+    error: Option<PaymentErrorJson<'a>>,
     /// The total of this attempt. It differs from the reservation's `amount` if that was changed afterwards.
     amount: u64,
 }
@@ -113,14 +113,17 @@ struct PaymentJson<'a> {
 /// The reason that a payment failed.
 #[derive(Serialize, ToSchema)]
 #[schema(as = PaymentProblem)]
-struct ErrorJson<'a> {
+struct PaymentErrorJson<'a> {
     code: &'static str,
     decline_code: Option<&'a str>,
 }
 
 impl<'a> PaymentJson<'a> {
     /// Returns the reservation's most recent payment attempt, if any.
-    fn from_reservation(reservation: &'a ReservationView, audience: Audience) -> Option<PaymentJson<'a>> {
+    fn from_reservation(
+        reservation: &'a ReservationView,
+        audience: ResponseAudience,
+    ) -> Option<PaymentJson<'a>> {
         match &reservation.payment {
             Some(payment) => Some(provider_payment(payment, reservation.price.amount, audience)),
             None => (reservation.status == ReservationStatus::Paying).then(|| external_payment(reservation)),
@@ -128,37 +131,37 @@ impl<'a> PaymentJson<'a> {
     }
 }
 
-fn provider_payment(payment: &PaymentView, total: u64, audience: Audience) -> PaymentJson<'_> {
+fn provider_payment(payment: &PaymentView, total: u64, audience: ResponseAudience) -> PaymentJson<'_> {
     PaymentJson {
         status: payment.status.api_name(),
         attempt: payment.attempt,
         pay_by: Timestamp(payment.pay_by),
-        next_action: payment.next_action.as_deref().and_then(|action| next_action(action, audience)),
-        error: payment.error.as_ref().map(error),
+        next_action: payment.next_action.as_deref().and_then(|action| visible_next_action(action, audience)),
+        error: payment.error.as_ref().map(payment_error_json),
         amount: payment.amount.unwrap_or(total),
     }
 }
 
 /// Returns the provider's `next_action` JSON. Anyone who has it can continue the payment, so only the buyer
 /// gets all of it; observers get its `type`.
-fn next_action(action: &str, audience: Audience) -> Option<Value> {
+fn visible_next_action(action: &str, audience: ResponseAudience) -> Option<Value> {
     let action: Value = serde_json::from_str(action).ok()?;
     Some(match audience {
-        Audience::Buyer => action,
-        Audience::Observer => json!({ "type": action.get("type") }),
+        ResponseAudience::Buyer => action,
+        ResponseAudience::Observer => json!({ "type": action.get("type") }),
     })
 }
 
-fn error(error: &PaymentError) -> ErrorJson<'_> {
+fn payment_error_json(error: &PaymentError) -> PaymentErrorJson<'_> {
     let (code, decline_code) = match error {
-        PaymentError::Declined(decline) => (Code::PaymentDeclined, Some(&**decline)),
+        PaymentError::Declined(decline) => (ErrorCode::PaymentDeclined, Some(&**decline)),
         // The provider's code describes the shop's account or this server's request, so it is only logged.
-        PaymentError::RequestFailed(_) => (Code::PaymentRequestFailed, None),
-        PaymentError::TimedOut => (Code::PaymentTimedOut, None),
-        PaymentError::Cancelled => (Code::PaymentCancelled, None),
-        PaymentError::CaptureFailed(decline) => (Code::CaptureFailed, Some(&**decline)),
+        PaymentError::RequestFailed(_) => (ErrorCode::PaymentRequestFailed, None),
+        PaymentError::TimedOut => (ErrorCode::PaymentTimedOut, None),
+        PaymentError::Cancelled => (ErrorCode::PaymentCancelled, None),
+        PaymentError::CaptureFailed(decline) => (ErrorCode::CaptureFailed, Some(&**decline)),
     };
-    ErrorJson { code: code.as_str(), decline_code }
+    PaymentErrorJson { code: code.as_str(), decline_code }
 }
 
 /// Returns a placeholder for an external payment, whose details only the shop knows.

@@ -2,16 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use engine::access::ModeKind;
 use engine::view::{OrderStatus, ReservationStatus};
+use engine::waiting_lists::SaleModeKind;
 use engine::{Currency, ProductStatus, Revenue, Stock};
 use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::api_enum::ApiEnum;
-use crate::json::{AsString, Timestamp};
+use crate::backend_api::{
+    AlarmCounts, AttemptCounts, DrawTotals, GroupTotals, LiveStats, QueueTotals, SaleTotals,
+};
+use crate::json::{SerializeAsString, Timestamp};
 use crate::openapi::ResponseObject;
-use crate::port::{Alarms, AttemptCounts, DrawTotals, GroupTotals, QueueTotals, SaleTotals, Stats};
 use crate::{attempt_counters, schemas};
 
 /// The cluster's request counters and the figures of a sale. Compute rates from the difference between two
@@ -27,14 +29,14 @@ pub(crate) struct StatsJson<'a> {
     /// The IDs of the members that are missing from `nodes`, because they are down, slow or of an older release.
     not_reached: Vec<u64>,
     /// The counters of each node, for all products.
-    nodes: Vec<NodeJson<'a>>,
+    nodes: Vec<NodeStatsJson<'a>>,
     /// The inclusive upper bound of each latency bucket except the last, in milliseconds.
     latency_bounds_ms: &'a [f64],
-    sale: SaleJson<'a>,
+    sale: SaleStatsJson<'a>,
     /// Up to 100 groups, whatever the `group` parameter: first those on sale, then the scheduled ones, each by
     /// their number of stock changes.
-    groups: Vec<GroupJson<'a>>,
-    alarms: Alarms,
+    groups: Vec<GroupStatsJson<'a>>,
+    alarms: AlarmCounts,
 }
 
 impl ResponseObject for StatsJson<'_> {}
@@ -42,7 +44,7 @@ impl ResponseObject for StatsJson<'_> {}
 /// The reservation and purchase requests that a node has answered since it started.
 #[derive(Serialize, ToSchema)]
 #[schema(as = NodeStats)]
-struct NodeJson<'a> {
+struct NodeStatsJson<'a> {
     /// The node's ID.
     id: u64,
     /// The time at which the counters were zero. It changes when the node restarts.
@@ -59,15 +61,15 @@ struct NodeJson<'a> {
 /// The sum over the products of a group, or over all products, as the answering node has applied them.
 #[derive(Serialize, ToSchema)]
 #[schema(as = SaleStats)]
-struct SaleJson<'a> {
+struct SaleStatsJson<'a> {
     /// The time at which these figures were read. The more products they cover, the less often they are read.
     #[schema(schema_with = schemas::time)]
     read_at: Timestamp,
     /// The number of products, including archived ones.
     products: u64,
-    stock: StockJson,
-    reservations: ReservationsJson,
-    orders: OrdersJson,
+    stock: StockTotalsJson,
+    reservations: ReservationCountsJson,
+    orders: OrderCountsJson,
     /// The revenue in each currency that has orders.
     revenue: Vec<RevenueJson<'a>>,
     /// Null unless a group has a queue.
@@ -83,7 +85,7 @@ struct SaleJson<'a> {
 /// The units of several products. `available + held + sold` equals `total`.
 #[derive(Serialize, ToSchema)]
 #[schema(as = StockTotals)]
-struct StockJson {
+struct StockTotalsJson {
     total: u64,
     available: u64,
     held: u64,
@@ -93,7 +95,7 @@ struct StockJson {
 /// The number of reservations in each status. Finished ones are counted for one day.
 #[derive(Serialize, ToSchema)]
 #[schema(as = ReservationCounts)]
-struct ReservationsJson {
+struct ReservationCountsJson {
     held: u64,
     paying: u64,
     paid: u64,
@@ -104,7 +106,7 @@ struct ReservationsJson {
 /// The number of orders in each status, including archived ones.
 #[derive(Serialize, ToSchema)]
 #[schema(as = OrderCounts)]
-struct OrdersJson {
+struct OrderCountsJson {
     confirmed: u64,
     partially_refunded: u64,
     refunded: u64,
@@ -116,7 +118,7 @@ struct OrdersJson {
 #[schema(as = Revenue)]
 struct RevenueJson<'a> {
     #[schema(schema_with = schemas::currency)]
-    currency: AsString<'a, Currency>,
+    currency: SerializeAsString<'a, Currency>,
     /// The total of all orders that were not cancelled.
     amount: u64,
     /// The refunded part of `amount`.
@@ -126,12 +128,12 @@ struct RevenueJson<'a> {
 /// The sum over a group's products.
 #[derive(Serialize, ToSchema)]
 #[schema(as = GroupStats)]
-struct GroupJson<'a> {
+struct GroupStatsJson<'a> {
     #[schema(schema_with = schemas::group)]
     group: &'a str,
     /// The name of the group's first product.
     name: &'a str,
-    #[schema(schema_with = schemas::enum_of::<ModeKind>)]
+    #[schema(schema_with = schemas::enum_of::<SaleModeKind>)]
     mode: &'static str,
     /// The first of `open`, `paused`, `frozen`, `sold_out`, `scheduled`, `closed` and `archived` that a product
     /// of the group has.
@@ -139,16 +141,16 @@ struct GroupJson<'a> {
     status: &'static str,
     /// The number of products.
     products: u64,
-    stock: StockJson,
+    stock: StockTotalsJson,
 }
 
-impl<'a> From<&'a Stats> for StatsJson<'a> {
-    fn from(stats: &'a Stats) -> StatsJson<'a> {
+impl<'a> From<&'a LiveStats> for StatsJson<'a> {
+    fn from(stats: &'a LiveStats) -> StatsJson<'a> {
         let (mut nodes, mut not_reached) = (Vec::new(), Vec::new());
         for (&id, counts) in &stats.attempts.nodes {
             match counts {
                 Some(AttemptCounts { started_at, outcomes, latency_buckets }) => {
-                    nodes.push(NodeJson {
+                    nodes.push(NodeStatsJson {
                         id,
                         started_at: Timestamp(*started_at),
                         attempts: outcomes,
@@ -160,36 +162,36 @@ impl<'a> From<&'a Stats> for StatsJson<'a> {
         }
         StatsJson {
             now: Timestamp(stats.attempts.read_at),
-            answered_by: stats.answered_by,
+            answered_by: stats.responding_node,
             not_reached,
             nodes,
             latency_bounds_ms: attempt_counters::latency_bounds_ms(),
-            sale: SaleJson::from(&stats.sale),
-            groups: stats.groups.iter().map(GroupJson::from).collect(),
+            sale: SaleStatsJson::from(&stats.sale),
+            groups: stats.groups.iter().map(GroupStatsJson::from).collect(),
             alarms: stats.alarms.into(),
         }
     }
 }
 
-impl<'a> From<&'a SaleTotals> for SaleJson<'a> {
-    fn from(totals: &'a SaleTotals) -> SaleJson<'a> {
+impl<'a> From<&'a SaleTotals> for SaleStatsJson<'a> {
+    fn from(totals: &'a SaleTotals) -> SaleStatsJson<'a> {
         let sales = &totals.sales;
-        SaleJson {
+        SaleStatsJson {
             read_at: Timestamp(totals.read_at),
-            products: totals.products,
+            products: totals.product_count,
             stock: totals.stock.into(),
-            reservations: ReservationsJson {
-                held: sales.reservations(ReservationStatus::Held),
-                paying: sales.reservations(ReservationStatus::Paying),
-                paid: sales.reservations(ReservationStatus::Paid),
-                expired: sales.reservations(ReservationStatus::Expired),
-                cancelled: sales.reservations(ReservationStatus::Cancelled),
+            reservations: ReservationCountsJson {
+                held: sales.reservation_count(ReservationStatus::Held),
+                paying: sales.reservation_count(ReservationStatus::Paying),
+                paid: sales.reservation_count(ReservationStatus::Paid),
+                expired: sales.reservation_count(ReservationStatus::Expired),
+                cancelled: sales.reservation_count(ReservationStatus::Cancelled),
             },
-            orders: OrdersJson {
-                confirmed: sales.orders(OrderStatus::Confirmed),
-                partially_refunded: sales.orders(OrderStatus::PartiallyRefunded),
-                refunded: sales.orders(OrderStatus::Refunded),
-                cancelled: sales.orders(OrderStatus::Cancelled),
+            orders: OrderCountsJson {
+                confirmed: sales.order_count(OrderStatus::Confirmed),
+                partially_refunded: sales.order_count(OrderStatus::PartiallyRefunded),
+                refunded: sales.order_count(OrderStatus::Refunded),
+                cancelled: sales.order_count(OrderStatus::Cancelled),
             },
             revenue: sales.revenues().iter().map(RevenueJson::from).collect(),
             queue: totals.queue,
@@ -199,30 +201,30 @@ impl<'a> From<&'a SaleTotals> for SaleJson<'a> {
     }
 }
 
-impl From<Stock> for StockJson {
-    fn from(Stock { total, available, held, sold, .. }: Stock) -> StockJson {
-        StockJson { total, available, held, sold }
+impl From<Stock> for StockTotalsJson {
+    fn from(Stock { total, available, held, sold, .. }: Stock) -> StockTotalsJson {
+        StockTotalsJson { total, available, held, sold }
     }
 }
 
 impl<'a> From<&'a Revenue> for RevenueJson<'a> {
     fn from(revenue: &'a Revenue) -> RevenueJson<'a> {
         RevenueJson {
-            currency: AsString(&revenue.currency),
-            amount: revenue.ordered,
-            refunded: revenue.refunded,
+            currency: SerializeAsString(&revenue.currency),
+            amount: revenue.ordered_amount,
+            refunded: revenue.refunded_amount,
         }
     }
 }
 
-impl<'a> From<&'a GroupTotals> for GroupJson<'a> {
-    fn from(totals: &'a GroupTotals) -> GroupJson<'a> {
-        GroupJson {
+impl<'a> From<&'a GroupTotals> for GroupStatsJson<'a> {
+    fn from(totals: &'a GroupTotals) -> GroupStatsJson<'a> {
+        GroupStatsJson {
             group: &totals.group,
             name: &totals.name,
             mode: totals.mode.api_name(),
             status: totals.status.api_name(),
-            products: totals.products,
+            products: totals.product_count,
             stock: totals.stock.into(),
         }
     }

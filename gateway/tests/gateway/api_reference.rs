@@ -2,29 +2,29 @@
 
 use std::collections::BTreeSet;
 
-use gateway::Code;
+use gateway::ErrorCode;
 
-use crate::fixture::open_mode;
+use crate::fixture::open_auth_gateway;
 
 const API_REFERENCE: &str = include_str!("../../../docs/api.md");
 
 /// Returns the routes listed on the home page.
-pub(crate) async fn routes() -> BTreeSet<String> {
-    let page = open_mode().get("/").await;
+pub(crate) async fn home_page_routes() -> BTreeSet<String> {
+    let page = open_auth_gateway().get("/").await;
     let rows = page.text().split("<tr>").skip(1).map(|row| {
-        let method = between(row, "<td>", "</td>");
-        format!("{method} {}", between(row, "<code>", "</code>"))
+        let method = text_between(row, "<td>", "</td>");
+        format!("{method} {}", text_between(row, "<code>", "</code>"))
     });
     rows.collect()
 }
 
-fn between<'t>(text: &'t str, before: &str, after: &str) -> &'t str {
+fn text_between<'t>(text: &'t str, before: &str, after: &str) -> &'t str {
     let (_, rest) = text.split_once(before).expect("expected markup is present");
     rest.split_once(after).expect("expected markup is present").0
 }
 
 /// Returns each route in the reference with the text of its section.
-pub(crate) fn sections() -> Vec<(String, &'static str)> {
+pub(crate) fn api_reference_sections() -> Vec<(String, &'static str)> {
     let sections = API_REFERENCE.split("\n### `").skip(1);
     let section = |text: &'static str| {
         let (route, rest) = text.split_once("`\n").expect("heading ends with a backtick");
@@ -35,9 +35,9 @@ pub(crate) fn sections() -> Vec<(String, &'static str)> {
 
 #[tokio::test]
 async fn reference_matches_router() {
-    let routes = routes().await;
+    let routes = home_page_routes().await;
     assert!(routes.len() > 30, "{routes:?}");
-    let documented: Vec<String> = sections().into_iter().map(|(route, _)| route).collect();
+    let documented: Vec<String> = api_reference_sections().into_iter().map(|(route, _)| route).collect();
     assert_eq!(
         documented.len(),
         documented.iter().collect::<BTreeSet<_>>().len(),
@@ -48,7 +48,7 @@ async fn reference_matches_router() {
 
 #[test]
 fn every_route_has_an_example() {
-    for (route, section) in sections() {
+    for (route, section) in api_reference_sections() {
         let (method, path) = route.split_once(' ').expect("route has a method and a path");
         let example = section.split_once("```sh\n").expect("section has an example").1;
         let example = example.split_once("```").expect("code block is closed").0;
@@ -62,15 +62,15 @@ fn every_route_has_an_example() {
 
 #[test]
 fn every_code_is_documented() {
-    for code in Code::ALL {
+    for code in ErrorCode::ALL {
         assert!(API_REFERENCE.contains(&format!("`{}`", code.as_str())), "{code:?}");
     }
 }
 
 #[tokio::test]
 async fn every_code_has_a_page() {
-    let shop = open_mode();
-    for code in Code::ALL {
+    let shop = open_auth_gateway();
+    for code in ErrorCode::ALL {
         assert_eq!(code.page_path(), format!("/problems/{}", code.as_str()));
         assert_eq!(code.as_str().parse(), Ok(code));
         let page = shop.get(code.page_path()).await;
@@ -88,23 +88,23 @@ async fn every_code_has_a_page() {
 
 #[tokio::test]
 async fn explanations_are_unique() {
-    let mut causes: Vec<_> = Code::ALL.iter().map(|code| code.explanation().cause).collect();
+    let mut causes: Vec<_> = ErrorCode::ALL.iter().map(|code| code.explanation().cause).collect();
     causes.sort_unstable();
     causes.dedup();
-    assert_eq!(causes.len(), Code::ALL.len());
+    assert_eq!(causes.len(), ErrorCode::ALL.len());
 }
 
 #[tokio::test]
 async fn index_links_codes_in_precedence_order() {
-    let shop = open_mode();
+    let shop = open_auth_gateway();
     let index = shop.get("/problems").await;
-    let positions: Vec<_> = Code::ALL.iter().map(|code| index.text().find(code.page_path())).collect();
+    let positions: Vec<_> = ErrorCode::ALL.iter().map(|code| index.text().find(code.page_path())).collect();
     assert!(positions.iter().all(Option::is_some) && positions.is_sorted(), "{positions:?}");
 }
 
 #[tokio::test]
 async fn unknown_code_returns_404() {
-    let shop = open_mode();
+    let shop = open_auth_gateway();
     for path in ["/problems/nothing", "/problems/%FF", "/problems/<script>"] {
         if let Ok(uri) = path.parse::<axum::http::Uri>() {
             shop.get(&uri.to_string()).await.assert_problem(404, "not_found");

@@ -4,21 +4,21 @@ use std::io::Write;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use gateway::{Assets, BuyerAuth, Config, Limits};
+use gateway::{Assets, BuyerAuth, Config, LimiterConfig};
 
-use crate::fixture::{Fixture, config};
+use crate::fixture::{GatewayFixture, test_config};
 
 /// Returns a gateway whose assets all have `content`. Its rate limit allows one request per IP address.
-fn with_assets(content: &str) -> Fixture {
+fn gateway_with_assets(content: &str) -> GatewayFixture {
     let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
     encoder.write_all(content.as_bytes()).expect("written");
     let gzipped: &[u8] = encoder.finish().expect("compressed").leak();
     let names = ["console.js", "console.css", "docs.js", "docs.css", "page.css", "icon.svg", "shop.js"];
-    let limits = Limits { per_ip: "1/h burst 1".parse().ok(), ..Limits::default() };
-    Fixture::new(Config {
+    let limits = LimiterConfig { per_ip: "1/h burst 1".parse().ok(), ..LimiterConfig::default() };
+    GatewayFixture::new(Config {
         assets: Assets::new(names.map(|name| (name, gzipped))),
         limits,
-        ..config(BuyerAuth::Service)
+        ..test_config(BuyerAuth::Service)
     })
 }
 
@@ -28,7 +28,7 @@ fn asset_urls(html: &str) -> Vec<&str> {
 
 #[tokio::test]
 async fn pages_have_a_strict_policy_and_versioned_assets() {
-    let (node, upgraded) = (with_assets("old"), with_assets("new"));
+    let (node, upgraded) = (gateway_with_assets("old"), gateway_with_assets("new"));
     for (path, file) in [
         ("/console", "console.js"),
         ("/docs", "docs.js"),
@@ -58,7 +58,7 @@ async fn pages_have_a_strict_policy_and_versioned_assets() {
 
 #[tokio::test]
 async fn assets_are_negotiated_and_revalidated() {
-    let node = with_assets("run()");
+    let node = gateway_with_assets("run()");
     let get = || node.get("/assets/console.js");
     for (accepted, encoding) in
         [("br, GZIP;q=0.5", Some("gzip")), ("gzip; q=0.0, br", None), ("identity", None)]
@@ -82,7 +82,7 @@ async fn assets_are_negotiated_and_revalidated() {
 
 #[tokio::test]
 async fn only_the_sale_pages_assets_are_exempt_from_rate_limits() {
-    let node = with_assets("run()");
+    let node = gateway_with_assets("run()");
     for (name, status) in [("docs.js", 200), ("docs.js", 429), ("shop.js", 200), ("icon.svg", 200)] {
         assert_eq!(
             node.get(&format!("/assets/{name}")).client_ip("203.0.113.1").await.status,

@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use engine::{Refusal, ShardResponse};
 use gateway::BuyerAuth;
-use gateway::port::SubmitError;
+use gateway::backend_api::SubmitError;
 
 use crate::backend::Fault;
-use crate::fixture::{Fixture, VIEWER, config, open_mode};
+use crate::fixture::{GatewayFixture, VIEWER_TOKEN, open_auth_gateway, test_config};
 
 #[tokio::test]
 async fn submit_errors_map_to_retryable_problems() {
-    let shop = open_mode().with_phone().await;
+    let shop = open_auth_gateway().with_phone_product().await;
     for (fault, status, code) in [
         (Fault::Error(SubmitError::Overloaded), 503, "overloaded"),
         (Fault::Error(SubmitError::Unavailable), 503, "unavailable"),
@@ -19,67 +19,68 @@ async fn submit_errors_map_to_retryable_problems() {
         (Fault::Refused(Refusal::NotReady), 503, "unavailable"),
         (Fault::Refused(Refusal::TooLate), 503, "unavailable"),
     ] {
-        shop.backend.inject(fault);
-        let response = shop.attempt("phone", "b-1", "k", 1).await;
+        shop.backend.inject_fault(fault);
+        let response = shop.reservation_request("phone", "b-1", "k", 1).await;
         response.assert_problem(status, code);
         assert_eq!(response.header("retry-after"), Some("1"), "{code}");
     }
-    shop.attempt("phone", "b-1", "k", 1).await.assert_status(201);
+    shop.reservation_request("phone", "b-1", "k", 1).await.assert_status(201);
 }
 
 #[tokio::test]
 async fn too_many_keys_returns_429() {
-    let shop = open_mode().with_phone().await;
-    shop.backend.inject(Fault::Refused(Refusal::TooManyKeys));
-    let response = shop.attempt("phone", "b-1", "k", 1).await;
+    let shop = open_auth_gateway().with_phone_product().await;
+    shop.backend.inject_fault(Fault::Refused(Refusal::TooManyKeys));
+    let response = shop.reservation_request("phone", "b-1", "k", 1).await;
     response.assert_problem(429, "rate_limited");
     assert_eq!(response.header("retry-after"), Some("60"));
 }
 
 #[tokio::test]
 async fn reads_never_return_outcome_unknown() {
-    let shop = open_mode().with_phone().await;
+    let shop = open_auth_gateway().with_phone_product().await;
     for error in [SubmitError::Unavailable, SubmitError::OutcomeUnknown] {
-        shop.backend.inject(Fault::Error(error));
+        shop.backend.inject_fault(Fault::Error(error));
         shop.get("/v1/products/phone").await.assert_problem(503, "unavailable");
     }
-    shop.backend.inject(Fault::Error(SubmitError::Overloaded));
+    shop.backend.inject_fault(Fault::Error(SubmitError::Overloaded));
     shop.get("/v1/products/phone").await.assert_problem(503, "overloaded");
-    shop.backend.inject(Fault::Refused(Refusal::NotReady));
+    shop.backend.inject_fault(Fault::Refused(Refusal::NotReady));
     shop.get("/v1/products/phone").await.assert_problem(503, "unavailable");
 }
 
 #[tokio::test]
 async fn hanging_backend_times_out() {
-    let config = gateway::Config { request_timeout: Duration::from_millis(20), ..config(BuyerAuth::Open) };
-    let shop = Fixture::new(config).with_phone().await;
-    shop.backend.inject(Fault::Hang);
-    shop.attempt("phone", "b-1", "k", 1).await.assert_problem(504, "outcome_unknown");
-    shop.backend.inject(Fault::Hang);
+    let config =
+        gateway::Config { request_timeout: Duration::from_millis(20), ..test_config(BuyerAuth::Open) };
+    let shop = GatewayFixture::new(config).with_phone_product().await;
+    shop.backend.inject_fault(Fault::Hang);
+    shop.reservation_request("phone", "b-1", "k", 1).await.assert_problem(504, "outcome_unknown");
+    shop.backend.inject_fault(Fault::Hang);
     shop.get("/v1/products/phone").await.assert_problem(503, "unavailable");
-    shop.backend.inject(Fault::Hang);
-    shop.get("/v1/cluster").token(VIEWER).await.assert_problem(503, "unavailable");
+    shop.backend.inject_fault(Fault::Hang);
+    shop.get("/v1/cluster").token(VIEWER_TOKEN).await.assert_problem(503, "unavailable");
 }
 
 #[tokio::test]
 async fn panic_returns_500_and_is_counted() {
-    let shop = open_mode().with_phone().await;
-    shop.backend.inject(Fault::Panic);
-    let response = shop.attempt("phone", "b-1", "k", 1).await;
+    let shop = open_auth_gateway().with_phone_product().await;
+    shop.backend.inject_fault(Fault::Panic);
+    let response = shop.reservation_request("phone", "b-1", "k", 1).await;
     response.assert_problem(500, "internal_error");
     assert!(!response.text().contains("injected panic"));
-    shop.backend.inject(Fault::Panic);
+    shop.backend.inject_fault(Fault::Panic);
     shop.get("/v1/products/phone").await.assert_problem(500, "internal_error");
     shop.assert_metric("flashsale_http_request_panics_total 2").await;
-    shop.attempt("phone", "b-1", "k", 1).await.assert_status(201);
+    shop.reservation_request("phone", "b-1", "k", 1).await.assert_status(201);
 }
 
 #[tokio::test]
 async fn mismatched_backend_response_is_an_error() {
-    let shop = open_mode().with_phone().await;
+    let shop = open_auth_gateway().with_phone_product().await;
     let product = shop.backend.product_view("phone");
-    shop.backend.inject(Fault::Response(ShardResponse::Product(Box::new(product), false)));
-    shop.attempt("phone", "b-1", "k", 1).await.assert_problem(500, "internal_error");
-    shop.backend.inject(Fault::Response(ShardResponse::Empty));
-    shop.attempt("phone", "b-1", "k", 1).await.assert_problem(404, "not_found");
+    shop.backend.inject_fault(Fault::Response(ShardResponse::Product(Box::new(product), false)));
+    shop.reservation_request("phone", "b-1", "k", 1).await.assert_problem(500, "internal_error");
+    shop.backend.inject_fault(Fault::Response(ShardResponse::Empty));
+    shop.reservation_request("phone", "b-1", "k", 1).await.assert_problem(404, "not_found");
 }

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use gateway::{BuyerAuth, ChallengeConfig, Config, Limits};
+use gateway::{BuyerAuth, ChallengeConfig, Config, LimiterConfig};
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
 use proptest::test_runner::TestRunner;
@@ -12,39 +12,41 @@ use serde_json::{Map, Value, json};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::timeout;
 
-use crate::backend::{Fault, Gate};
-use crate::challenges::solve;
+use crate::backend::{Fault, RequestGate};
+use crate::challenges::solve_proof_of_work;
 use crate::client::{TestRequest, TestResponse};
-use crate::fixture::{ADMIN, Fixture, SERVICE, VIEWER, config, service_mode};
+use crate::fixture::{
+    ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, service_auth_gateway, test_config,
+};
 use crate::jwt;
 
 const PATH: &str = "/v1/reservations/batch";
 
-fn attempt(product: &str, buyer: &str) -> Value {
+fn attempt_json(product: &str, buyer: &str) -> Value {
     json!({ "product_id": product, "buyer_id": buyer, "idempotency_key": "k", "quantity": 1 })
 }
 
-fn with(mut attempt: Value, field: &str, value: impl Into<Value>) -> Value {
+fn with_field(mut attempt: Value, field: &str, value: impl Into<Value>) -> Value {
     attempt[field] = value.into();
     attempt
 }
 
 /// Returns attempts on `phone` by `count` different buyers.
-fn attempts(prefix: &str, count: usize) -> Vec<Value> {
-    (0..count).map(|number| attempt("phone", &format!("{prefix}-{number}"))).collect()
+fn attempts_by_distinct_buyers(prefix: &str, count: usize) -> Vec<Value> {
+    (0..count).map(|number| attempt_json("phone", &format!("{prefix}-{number}"))).collect()
 }
 
 /// Builds a batch without credentials.
-fn batch(shop: &Fixture, attempts: &[Value]) -> TestRequest {
+fn batch_request(shop: &GatewayFixture, attempts: &[Value]) -> TestRequest {
     shop.post(PATH).json(&json!({ "attempts": attempts }))
 }
 
-fn results(response: &TestResponse) -> Vec<Value> {
+fn batch_results(response: &TestResponse) -> Vec<Value> {
     response.assert_status(200)["results"].as_array().expect("a list of results").clone()
 }
 
-async fn run(shop: &Fixture, attempts: &[Value]) -> Vec<Value> {
-    results(&batch(shop, attempts).token(SERVICE).await)
+async fn run_batch(shop: &GatewayFixture, attempts: &[Value]) -> Vec<Value> {
+    batch_results(&batch_request(shop, attempts).token(SERVICE_TOKEN).await)
 }
 
 fn statuses(results: &[Value]) -> Vec<u64> {
@@ -53,38 +55,38 @@ fn statuses(results: &[Value]) -> Vec<u64> {
 
 #[tokio::test]
 async fn integer_ids_are_the_same_as_their_digits() {
-    let shop = service_mode();
+    let shop = service_auth_gateway();
     shop.create_product("100", json!({ "stock": 2 })).await;
-    let single = shop.attempt("100", "42", "7", 1).token(SERVICE).await.assert_status(201);
+    let single = shop.reservation_request("100", "42", "7", 1).token(SERVICE_TOKEN).await.assert_status(201);
     let numeric = json!({ "product_id": 100, "buyer_id": 42, "idempotency_key": 7, "quantity": 1 });
     assert_eq!(
-        run(&shop, &[numeric]).await,
+        run_batch(&shop, &[numeric]).await,
         [json!({ "status": 201, "reservation": single, "replayed": true })]
     );
 }
 
 #[tokio::test]
 async fn results_are_in_order_and_replay_through_either_route() {
-    let shop = service_mode();
+    let shop = service_auth_gateway();
     shop.create_product("phone", json!({ "stock": 2 })).await;
-    let ann = shop.attempt("phone", "ann", "k", 1).token(SERVICE).await.assert_status(201);
-    let bob = attempt("phone", "bob");
+    let ann = shop.reservation_request("phone", "ann", "k", 1).token(SERVICE_TOKEN).await.assert_status(201);
+    let bob = attempt_json("phone", "bob");
     let list = [
-        attempt("phone", "ann"),
+        attempt_json("phone", "ann"),
         bob.clone(),
         bob.clone(),
-        with(bob.clone(), "reference", "other"),
-        with(bob, "idempotency_key", "second"),
-        attempt("phone", "eve"),
+        with_field(bob.clone(), "reference", "other"),
+        with_field(bob, "idempotency_key", "second"),
+        attempt_json("phone", "eve"),
     ];
-    let response = batch(&shop, &list).token(SERVICE).await;
-    let results = results(&response);
+    let response = batch_request(&shop, &list).token(SERVICE_TOKEN).await;
+    let results = batch_results(&response);
     assert_eq!(statuses(&results), [201, 201, 201, 422, 403, 409]);
     assert_eq!(results[0], json!({ "status": 201, "reservation": ann, "replayed": true }));
-    let replay = shop.attempt("phone", "bob", "k", 1).token(SERVICE).await;
+    let replay = shop.reservation_request("phone", "bob", "k", 1).token(SERVICE_TOKEN).await;
     assert_eq!(replay.header("idempotent-replayed"), Some("true"));
     assert_eq!(results[1], json!({ "status": 201, "reservation": replay.json() }));
-    assert_eq!(results[2], with(results[1].clone(), "replayed", true));
+    assert_eq!(results[2], with_field(results[1].clone(), "replayed", true));
     let text = response.text();
     assert!(text.starts_with(r#"{"results":[{"status":201,"reservation":{"#), "{text}");
     assert!(
@@ -97,23 +99,23 @@ async fn results_are_in_order_and_replay_through_either_route() {
 }
 
 #[tokio::test]
-async fn bad_attempt_fails_alone() {
-    let shop = service_mode().with_phone().await;
+async fn invalid_attempt_does_not_fail_the_batch() {
+    let shop = service_auth_gateway().with_phone_product().await;
     let metadata =
         |keys| (0..keys).map(|key| (format!("k{key}"), json!("v".repeat(500)))).collect::<Map<_, _>>();
-    let ann = attempt("phone", "ann");
+    let ann = attempt_json("phone", "ann");
     let cases = [
         (json!(["phone", "ann", "k", 1]), 400, "an attempt must be a JSON object"),
         (Value::Null, 400, "an attempt must be a JSON object"),
         (json!({ "quantity": 1 }), 400, "`product_id` is missing"),
-        (with(ann.clone(), "buyer_id", true), 400, "`buyer_id` must be"),
-        (with(ann.clone(), "idempotency_key", ""), 400, "`idempotency_key` must be"),
-        (with(ann.clone(), "colour", "red"), 400, "unknown field `colour`"),
-        (with(ann.clone(), "metadata", metadata(40)), 413, "an attempt must not exceed 16384 bytes"),
+        (with_field(ann.clone(), "buyer_id", true), 400, "`buyer_id` must be"),
+        (with_field(ann.clone(), "idempotency_key", ""), 400, "`idempotency_key` must be"),
+        (with_field(ann.clone(), "colour", "red"), 400, "unknown field `colour`"),
+        (with_field(ann.clone(), "metadata", metadata(40)), 413, "an attempt must not exceed 16384 bytes"),
     ];
     let mut list: Vec<Value> = cases.iter().map(|(attempt, ..)| attempt.clone()).collect();
-    list.push(with(with(ann, "metadata", metadata(30)), "challenge_solution", "s".repeat(8_000)));
-    let results = run(&shop, &list).await;
+    list.push(with_field(with_field(ann, "metadata", metadata(30)), "challenge_solution", "s".repeat(8_000)));
+    let results = run_batch(&shop, &list).await;
     for ((_, status, detail), result) in cases.iter().zip(&results) {
         let has_detail = result["detail"].as_str().is_some_and(|text| text.contains(detail));
         assert!(result["status"] == *status && has_detail, "{detail}: {result}");
@@ -124,71 +126,94 @@ async fn bad_attempt_fails_alone() {
 #[tokio::test]
 async fn size_limit_and_trimming_match_the_non_batch_endpoint() {
     let body = json!({ "quantity": 1, "reference": "r".repeat(255) });
-    let config = Config { body_bytes_max: body.to_string().len() - 1, ..config(BuyerAuth::Service) };
-    let shop = Fixture::new(config).with_phone().await;
+    let config = Config { body_bytes_max: body.to_string().len() - 1, ..test_config(BuyerAuth::Service) };
+    let shop = GatewayFixture::new(config).with_phone_product().await;
     for (length, status) in [(255, 413), (254, 201)] {
         let reference = "r".repeat(length);
-        let item = with(attempt("phone", " ann "), "reference", &*reference);
-        let results = run(&shop, &[with(item, "challenge_solution", "s")]).await;
+        let item = with_field(attempt_json("phone", " ann "), "reference", &*reference);
+        let results = run_batch(&shop, &[with_field(item, "challenge_solution", "s")]).await;
         assert_eq!(results[0]["status"], status);
-        let single = shop.post("/v1/products/phone/reservations").token(SERVICE).buyer("ann").key("k");
-        let retry = single.json(&with(body.clone(), "reference", reference)).await.assert_status(status);
+        let single = shop
+            .post("/v1/products/phone/reservations")
+            .token(SERVICE_TOKEN)
+            .buyer("ann")
+            .idempotency_key("k");
+        let retry =
+            single.json(&with_field(body.clone(), "reference", reference)).await.assert_status(status);
         assert_eq!(retry["id"], results[0]["reservation"]["id"]);
     }
 }
 
 #[tokio::test]
-async fn bad_request_is_refused_whole() {
-    let shop = jwt::shop().with_phone().await;
-    let one = attempts("b", 1);
-    batch(&shop, &one).buyer("b-0").await.assert_problem(401, "unauthenticated");
-    for token in [VIEWER, &jwt::token("b-0")] {
-        batch(&shop, &one).token(token).await.assert_problem(403, "forbidden");
+async fn invalid_batch_request_runs_no_attempts() {
+    let shop = jwt::jwt_auth_gateway().with_phone_product().await;
+    let one = attempts_by_distinct_buyers("b", 1);
+    batch_request(&shop, &one).buyer("b-0").await.assert_problem(401, "unauthenticated");
+    for token in [VIEWER_TOKEN, &jwt::buyer_token("b-0")] {
+        batch_request(&shop, &one).token(token).await.assert_problem(403, "forbidden");
     }
-    batch(&shop, &attempts("b", 1_001)).token(SERVICE).await.assert_invalid(&["`attempts`", "at most 1000"]);
-    let send = |content_type, body: String| shop.post(PATH).token(SERVICE).text(content_type, &body);
+    batch_request(&shop, &attempts_by_distinct_buyers("b", 1_001))
+        .token(SERVICE_TOKEN)
+        .await
+        .assert_invalid_request(&["`attempts`", "at most 1000"]);
+    let send =
+        |content_type, body: String| shop.post(PATH).token(SERVICE_TOKEN).typed_body(content_type, &body);
     let valid = json!({ "attempts": one }).to_string();
     for (body, detail) in [
         (valid.replace("]}", ",{]}"), "not JSON"),
         (valid.replace("]}", "],\"x\":1}"), "unknown field `x`"),
         (json!(one).to_string(), "must be a JSON object"),
     ] {
-        send("application/json", body).await.assert_invalid(&[detail]);
+        send("application/json", body).await.assert_invalid_request(&[detail]);
     }
     send("application/json", valid.clone() + &" ".repeat(8 << 20))
         .await
         .assert_problem(413, "invalid_request");
     send("text/plain", valid).await.assert_problem(415, "invalid_request");
-    assert_eq!(shop.stock("phone").await, [10, 10, 0, 0]);
+    assert_eq!(shop.stock_counts("phone").await, [10, 10, 0, 0]);
 
-    assert!(run(&shop, &[]).await.is_empty());
-    let largest = statuses(&run(&shop, &attempts("b", 1_000)).await);
+    assert!(run_batch(&shop, &[]).await.is_empty());
+    let largest = statuses(&run_batch(&shop, &attempts_by_distinct_buyers("b", 1_000)).await);
     assert_eq!(largest, [vec![201; 10], vec![409; 990]].concat());
 }
 
 #[tokio::test]
 async fn rate_limits_count_each_attempt() {
     let rate = |burst: u32| format!("1/h burst {burst}").parse().ok();
-    let limits = Limits { per_ip: rate(2), per_buyer: rate(1), global: rate(6), ..Limits::default() };
-    let shop = Fixture::new(Config { limits, ..config(BuyerAuth::Open) }).with_phone().await;
+    let limits =
+        LimiterConfig { per_ip: rate(2), per_buyer: rate(1), global: rate(6), ..LimiterConfig::default() };
+    let shop =
+        GatewayFixture::new(Config { limits, ..test_config(BuyerAuth::Open) }).with_phone_product().await;
     let policies =
         |results: &[Value]| results.iter().map(|result| result["policy"].clone()).collect::<Value>();
-    let anonymous = results(&batch(&shop, &attempts("a", 3)).client_ip("203.0.113.7").await);
+    let anonymous = batch_results(
+        &batch_request(&shop, &attempts_by_distinct_buyers("a", 3)).client_ip("203.0.113.7").await,
+    );
     assert_eq!(policies(&anonymous), json!([null, null, "ip"]));
     assert_eq!(anonymous[2]["retry_after"], 3_600);
-    let service = results(&batch(&shop, &attempts("a", 5)).client_ip("203.0.113.7").token(SERVICE).await);
+    let service = batch_results(
+        &batch_request(&shop, &attempts_by_distinct_buyers("a", 5))
+            .client_ip("203.0.113.7")
+            .token(SERVICE_TOKEN)
+            .await,
+    );
     assert_eq!(policies(&service), json!(["buyer", "buyer", null, null, "global"]));
-    assert_eq!(statuses(&results(&batch(&shop, &attempts("c", 2)).token(ADMIN).await)), [201, 201]);
+    assert_eq!(
+        statuses(&batch_results(
+            &batch_request(&shop, &attempts_by_distinct_buyers("c", 2)).token(ADMIN_TOKEN).await
+        )),
+        [201, 201]
+    );
     // As on the non-batch endpoint, only refusals by the per-buyer limit count in the attempts metric.
     shop.assert_metric("flashsale_attempts_total{outcome=\"rate_limited\"} 2").await;
 }
 
 #[tokio::test]
 async fn slow_shard_sheds_the_excess_of_a_batch() {
-    let shop = service_mode();
+    let shop = service_auth_gateway();
     shop.create_product("phone", json!({ "stock": 100 })).await;
     shop.backend.set_queue_delay(Duration::from_secs(60));
-    let results = run(&shop, &attempts("b", 100)).await;
+    let results = run_batch(&shop, &attempts_by_distinct_buyers("b", 100)).await;
     assert_eq!(statuses(&results), [vec![201; 64], vec![503; 36]].concat());
     assert!(results[99]["code"] == "overloaded" && results[99]["retry_after"].is_u64(), "{}", results[99]);
 }
@@ -196,63 +221,78 @@ async fn slow_shard_sheds_the_excess_of_a_batch() {
 #[tokio::test]
 async fn challenge_is_solved_for_one_attempt_on_either_route() {
     let challenges =
-        ChallengeConfig { always_required: vec!["phone".to_owned()], ..ChallengeConfig::default() };
-    let shop = Fixture::new(Config { challenges, ..config(BuyerAuth::Service) }).with_phone().await;
+        ChallengeConfig { always_required_products: vec!["phone".to_owned()], ..ChallengeConfig::default() };
+    let shop = GatewayFixture::new(Config { challenges, ..test_config(BuyerAuth::Service) })
+        .with_phone_product()
+        .await;
     shop.create_product("case", json!({})).await;
-    let mut list = attempts("b", 70);
-    list.push(attempt("case", "ann"));
-    let results = run(&shop, &list).await;
+    let mut list = attempts_by_distinct_buyers("b", 70);
+    list.push(attempt_json("case", "ann"));
+    let results = run_batch(&shop, &list).await;
     assert_eq!(statuses(&results), [vec![403; 70], vec![201]].concat());
-    let solution = solve(&results[0]);
-    let solved = [0, 1].map(|index| with(list[index].clone(), "challenge_solution", &*solution));
-    assert_eq!(statuses(&run(&shop, &solved).await), [201, 403]);
-    let single = shop.attempt("phone", "b-0", "k", 1).token(SERVICE);
+    let solution = solve_proof_of_work(&results[0]);
+    let solved = [0, 1].map(|index| with_field(list[index].clone(), "challenge_solution", &*solution));
+    assert_eq!(statuses(&run_batch(&shop, &solved).await), [201, 403]);
+    let single = shop.reservation_request("phone", "b-0", "k", 1).token(SERVICE_TOKEN);
     single.header("Challenge-Solution", &solution).await.assert_status(201);
 }
 
 /// Starts a batch of three attempts, the first of which never finishes.
-async fn start_stuck_batch(shop: &Fixture, prefix: &str) -> JoinHandle<TestResponse> {
-    let gate = Gate::new();
-    shop.backend.inject(Fault::Blocked(Arc::clone(&gate)));
-    let task = tokio::spawn(batch(shop, &attempts(prefix, 3)).token(SERVICE).send());
+async fn start_stuck_batch(shop: &GatewayFixture, prefix: &str) -> JoinHandle<TestResponse> {
+    let gate = RequestGate::new();
+    shop.backend.inject_fault(Fault::Blocked(Arc::clone(&gate)));
+    let task = tokio::spawn(
+        batch_request(shop, &attempts_by_distinct_buyers(prefix, 3)).token(SERVICE_TOKEN).send(),
+    );
     gate.wait_for_arrival().await;
     task
 }
 
 #[tokio::test(start_paused = true)]
 async fn batches_wait_for_capacity_and_keep_finished_results_at_the_deadline() {
-    let shop = Fixture::new(Config { in_flight_max: 3, ..config(BuyerAuth::Service) }).with_phone().await;
+    let shop = GatewayFixture::new(Config { in_flight_max: 3, ..test_config(BuyerAuth::Service) })
+        .with_phone_product()
+        .await;
     let abandoned = start_stuck_batch(&shop, "a").await;
-    let waiting = tokio::spawn(batch(&shop, &attempts("b", 4)).token(SERVICE).send());
+    let waiting =
+        tokio::spawn(batch_request(&shop, &attempts_by_distinct_buyers("b", 4)).token(SERVICE_TOKEN).send());
     shop.wait_for_metric("flashsale_http_requests_in_flight{listener=\"public\"} 3").await;
-    assert_eq!(shop.stock("phone").await, [10, 8, 2, 0], "only the first batch has started");
+    assert_eq!(shop.stock_counts("phone").await, [10, 8, 2, 0], "only the first batch has started");
     abandoned.abort();
-    assert_eq!(statuses(&results(&waiting.await.expect("no panic"))), [201; 4]);
+    assert_eq!(statuses(&batch_results(&waiting.await.expect("no panic"))), [201; 4]);
 
     let stuck = start_stuck_batch(&shop, "c").await;
-    batch(&shop, &attempts("d", 1)).token(SERVICE).await.assert_problem(503, "overloaded");
-    let results = results(&stuck.await.expect("no panic"));
+    batch_request(&shop, &attempts_by_distinct_buyers("d", 1))
+        .token(SERVICE_TOKEN)
+        .await
+        .assert_problem(503, "overloaded");
+    let results = batch_results(&stuck.await.expect("no panic"));
     assert_eq!(results[0], json!({ "status": 504, "code": "outcome_unknown", "retry_after": 1 }));
     assert_eq!(statuses(&results), [504, 201, 201]);
-    assert_eq!(shop.stock("phone").await, [10, 2, 8, 0]);
+    assert_eq!(shop.stock_counts("phone").await, [10, 2, 8, 0]);
     shop.assert_metric("flashsale_attempts_total{outcome=\"outcome_unknown\"} 1").await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn bodies_in_progress_are_bounded() {
-    let (shop, mut uploads) = (service_mode(), JoinSet::new());
+    let (shop, mut uploads) = (service_auth_gateway(), JoinSet::new());
     // A body of unknown length counts as a body of the maximum size.
     for _ in 0..16 {
-        shop.post(PATH).token(SERVICE).header("Content-Type", "application/json").stall(&mut uploads).await;
+        shop.post(PATH)
+            .token(SERVICE_TOKEN)
+            .header("Content-Type", "application/json")
+            .send_with_stalled_body(&mut uploads)
+            .await;
     }
-    batch(&shop, &[]).await.assert_problem(401, "unauthenticated");
-    let waiting = timeout(Duration::from_secs(5), batch(&shop, &[]).token(SERVICE).send()).await;
+    batch_request(&shop, &[]).await.assert_problem(401, "unauthenticated");
+    let waiting =
+        timeout(Duration::from_secs(5), batch_request(&shop, &[]).token(SERVICE_TOKEN).send()).await;
     assert!(waiting.is_err(), "a further batch waits");
     let responses = timeout(Duration::from_secs(14), uploads.join_all()).await;
     for response in responses.expect("a body has only half of the request timeout") {
         response.assert_problem(408, "invalid_request");
     }
-    assert!(run(&shop, &[]).await.is_empty());
+    assert!(run_batch(&shop, &[]).await.is_empty());
 }
 
 /// Generates attempts in which each field is usually valid. The value `"omitted"` leaves the field out.
@@ -284,10 +324,10 @@ fn any_attempt() -> impl Strategy<Value = Map<String, Value>> {
 }
 
 /// Sends `attempt` to the non-batch endpoint, and returns the response in the form of a batch result.
-async fn run_without_batch(shop: &Fixture, mut attempt: Map<String, Value>) -> Value {
+async fn run_without_batch(shop: &GatewayFixture, mut attempt: Map<String, Value>) -> Value {
     let mut take = |name| attempt.remove(name).and_then(|value| value.as_str().map(str::to_owned));
     let product = take("product_id").expect("a product");
-    let mut request = shop.post(&format!("/v1/products/{product}/reservations")).token(SERVICE);
+    let mut request = shop.post(&format!("/v1/products/{product}/reservations")).token(SERVICE_TOKEN);
     for (field, header) in [("buyer_id", "Buyer-Id"), ("idempotency_key", "Idempotency-Key")] {
         if let Some(value) = take(field) {
             request = request.header(header, &value);
@@ -298,12 +338,12 @@ async fn run_without_batch(shop: &Fixture, mut attempt: Map<String, Value>) -> V
         (201, None, _) => json!({ "status": 201, "reservation": response.json() }),
         (201, Some(_), _) => json!({ "status": 201, "reservation": response.json(), "replayed": true }),
         (_, _, None) => response.json(),
-        (_, _, Some(_)) => with(response.json(), "retry_after", 1),
+        (_, _, Some(_)) => with_field(response.json(), "retry_after", 1),
     }
 }
 
 /// Blanks the values that depend on random ids, on the time, or on the names of the route's fields.
-fn comparable(mut result: Value) -> Value {
+fn without_volatile_fields(mut result: Value) -> Value {
     let reservation = ["id", "order_id", "stream_url", "created_at", "expires_at"];
     let mut pointers = reservation.map(|field| format!("/reservation/{field}")).to_vec();
     pointers.extend(["/reservations", "/retry_after"].map(str::to_owned));
@@ -316,7 +356,7 @@ fn comparable(mut result: Value) -> Value {
 
 #[tokio::test]
 async fn arbitrary_attempts_get_the_results_of_the_non_batch_endpoint() {
-    let [single, batched] = [service_mode(), service_mode()];
+    let [single, batched] = [service_auth_gateway(), service_auth_gateway()];
     for shop in [&single, &batched] {
         shop.create_product("phone", json!({ "stock": 20 })).await;
         shop.create_product("case", json!({ "stock": 500, "max_per_buyer": 3 })).await;
@@ -329,13 +369,13 @@ async fn arbitrary_attempts_get_the_results_of_the_non_batch_endpoint() {
     for _ in 0..20 {
         let list =
             prop::collection::vec(any_attempt(), 1..200).new_tree(&mut runner).expect("a value").current();
-        let request = batched.post(&format!("{PATH}?problems=full")).token(SERVICE);
-        let results = results(&request.json(&json!({ "attempts": list })).await);
+        let request = batched.post(&format!("{PATH}?problems=full")).token(SERVICE_TOKEN);
+        let results = batch_results(&request.json(&json!({ "attempts": list })).await);
         assert_eq!(results.len(), list.len());
         for (attempt, result) in list.into_iter().zip(results) {
             codes.insert(result["code"].to_string());
             let expected = run_without_batch(&single, attempt.clone()).await;
-            assert_eq!(comparable(result), comparable(expected), "{attempt:?}");
+            assert_eq!(without_volatile_fields(result), without_volatile_fields(expected), "{attempt:?}");
         }
     }
     assert_eq!(codes.len(), 10, "{codes:?}");

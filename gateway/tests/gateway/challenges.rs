@@ -6,20 +6,20 @@ use std::sync::{Arc, Mutex};
 use altcha::{Challenge, Payload, SolveChallengeOptions, solve_challenge};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use gateway::port::{CaptchaVerifier, VerifyFuture};
+use gateway::backend_api::{CaptchaVerifier, VerifyFuture};
 use gateway::{BuyerAuth, ChallengeConfig, Config};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use crate::access::{QUEUE, one_slot, with_mode};
-use crate::fixture::{ADMIN, Fixture, SERVICE, config};
+use crate::access_mode::{QUEUE_PATH, one_slot_queue_settings, with_shoe_group_in_mode};
+use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, test_config};
 
-async fn shop(challenges: ChallengeConfig) -> Fixture {
-    Fixture::new(Config { challenges, ..config(BuyerAuth::Open) }).with_phone().await
+async fn shop_with_challenges(challenges: ChallengeConfig) -> GatewayFixture {
+    GatewayFixture::new(Config { challenges, ..test_config(BuyerAuth::Open) }).with_phone_product().await
 }
 
 /// Solves the challenge in `problem` as a browser would, and returns the `Challenge-Solution` header value.
-pub(crate) fn solve(problem: &Value) -> String {
+pub(crate) fn solve_proof_of_work(problem: &Value) -> String {
     let challenge: Challenge = serde_json::from_value(problem["challenge"].clone()).expect("valid challenge");
     let solution = solve_challenge(SolveChallengeOptions::new(&challenge)).expect("valid challenge");
     let payload = Payload { challenge, solution: solution.expect("solved before the timeout") };
@@ -28,30 +28,39 @@ pub(crate) fn solve(problem: &Value) -> String {
 
 #[tokio::test]
 async fn product_can_always_require_challenge() {
-    let shop =
-        shop(ChallengeConfig { always_required: vec!["sneaker".to_owned()], ..ChallengeConfig::default() })
-            .await;
+    let shop = shop_with_challenges(ChallengeConfig {
+        always_required_products: vec!["sneaker".to_owned()],
+        ..ChallengeConfig::default()
+    })
+    .await;
     for product in ["sneaker.42", "sneaker.43"] {
         shop.create_product(product, json!({})).await;
     }
-    shop.attempt("phone", "b-1", "k", 1).await.assert_status(201);
-    shop.attempt("sneaker.44", "b-1", "k", 1).await.assert_problem(404, "not_found");
-    let problem = shop.attempt("sneaker.42", "b-1", "k", 1).await.assert_problem(403, "challenge_required");
-    let solution = solve(&problem);
-    let attempt =
-        |product, buyer, key| shop.attempt(product, buyer, key, 1).header("Challenge-Solution", &solution);
+    shop.reservation_request("phone", "b-1", "k", 1).await.assert_status(201);
+    shop.reservation_request("sneaker.44", "b-1", "k", 1).await.assert_problem(404, "not_found");
+    let problem =
+        shop.reservation_request("sneaker.42", "b-1", "k", 1).await.assert_problem(403, "challenge_required");
+    let solution = solve_proof_of_work(&problem);
+    let attempt = |product, buyer, key| {
+        shop.reservation_request(product, buyer, key, 1).header("Challenge-Solution", &solution)
+    };
     for (product, buyer, key) in
         [("sneaker.43", "b-1", "k"), ("sneaker.42", "b-2", "k"), ("sneaker.42", "b-1", "k-2")]
     {
         let refused = attempt(product, buyer, key).await;
-        refused.assert_detail(403, "challenge_required", &["another buyer, product or `Idempotency-Key`"]);
+        refused.assert_problem_detail(
+            403,
+            "challenge_required",
+            &["another buyer, product or `Idempotency-Key`"],
+        );
     }
     attempt("sneaker.42", "b-1", "k").await.assert_status(201);
     attempt("sneaker.42", "b-1", "k").await.assert_status(201);
-    assert_eq!(shop.stock("sneaker.42").await, [10, 9, 1, 0]);
-    let duplicate = shop.attempt("sneaker.42", "b-1", "k", 1).header("Challenge-Solution", &solution);
+    assert_eq!(shop.stock_counts("sneaker.42").await, [10, 9, 1, 0]);
+    let duplicate =
+        shop.reservation_request("sneaker.42", "b-1", "k", 1).header("Challenge-Solution", &solution);
     let duplicate = duplicate.header("Challenge-Solution", &solution).await;
-    duplicate.assert_invalid(&["twice"]);
+    duplicate.assert_invalid_request(&["twice"]);
 }
 
 /// CAPTCHA service that accepts each token starting with `good` once, and is unreachable for the token
@@ -72,15 +81,18 @@ impl CaptchaVerifier for FakeCaptcha {
 
 #[tokio::test]
 async fn captcha_token_is_verified_externally() {
-    let (always, captcha) = (vec!["phone".to_owned()], Arc::<FakeCaptcha>::default());
-    let shop = shop(ChallengeConfig {
-        always_required: always,
+    let (required_groups, captcha) = (vec!["phone".to_owned()], Arc::<FakeCaptcha>::default());
+    let shop = shop_with_challenges(ChallengeConfig {
+        always_required_products: required_groups,
         captcha_verifier: Some(captcha),
         ..ChallengeConfig::default()
     })
     .await;
-    let attempt = |key, token: &str| shop.attempt("phone", "b-1", key, 1).header("Challenge-Solution", token);
-    let problem = shop.attempt("phone", "b-1", "k", 1).await.assert_problem(403, "challenge_required");
+    let attempt = |key, token: &str| {
+        shop.reservation_request("phone", "b-1", key, 1).header("Challenge-Solution", token)
+    };
+    let problem =
+        shop.reservation_request("phone", "b-1", "k", 1).await.assert_problem(403, "challenge_required");
     assert_eq!(problem["challenge"], json!({ "site_key": "our-shop" }));
     attempt("k", "bad").await.assert_problem(403, "challenge_required");
     attempt("k", "lost").await.assert_problem(503, "unavailable");
@@ -104,14 +116,17 @@ async fn captcha_token_is_verified_externally() {
 
 #[tokio::test]
 async fn frequent_requests_are_challenged_by_buyer_and_address() {
-    let shop =
-        shop(ChallengeConfig { suspicious_rate: "3/h".parse().ok(), ..ChallengeConfig::default() }).await;
-    let attempt = |buyer: &str, ip: &str| shop.attempt("phone", buyer, "k", 1).client_ip(ip);
+    let shop = shop_with_challenges(ChallengeConfig {
+        suspicious_rate: "3/h".parse().ok(),
+        ..ChallengeConfig::default()
+    })
+    .await;
+    let attempt = |buyer: &str, ip: &str| shop.reservation_request("phone", buyer, "k", 1).client_ip(ip);
     for ip in ["203.0.113.1", "203.0.113.2", "203.0.113.3"] {
         attempt("b-1", ip).await.assert_status(201);
     }
     let problem = attempt("b-1", "203.0.113.4").await.assert_problem(403, "challenge_required");
-    let solution = solve(&problem);
+    let solution = solve_proof_of_work(&problem);
     attempt("b-1", "203.0.113.4").header("Challenge-Solution", &solution).await.assert_status(201);
 
     for buyer in ["b-2", "b-3", "b-4"] {
@@ -123,11 +138,14 @@ async fn frequent_requests_are_challenged_by_buyer_and_address() {
 
 #[tokio::test]
 async fn difficulty_grows_with_request_count() {
-    let shop =
-        shop(ChallengeConfig { suspicious_rate: "1/h".parse().ok(), ..ChallengeConfig::default() }).await;
+    let shop = shop_with_challenges(ChallengeConfig {
+        suspicious_rate: "1/h".parse().ok(),
+        ..ChallengeConfig::default()
+    })
+    .await;
     let mut costs = Vec::new();
     for _ in 0..6 {
-        let response = shop.attempt("phone", "b-1", "k", 1).await;
+        let response = shop.reservation_request("phone", "b-1", "k", 1).await;
         costs.extend(response.json()["challenge"]["parameters"]["cost"].as_u64());
     }
     assert_eq!(costs, [200, 400, 400, 800, 800], "the cost doubles when the number of requests doubles");
@@ -135,40 +153,45 @@ async fn difficulty_grows_with_request_count() {
 
 #[tokio::test]
 async fn buyers_change_of_quantity_is_challenged() {
-    let shop =
-        shop(ChallengeConfig { suspicious_rate: "1/h".parse().ok(), ..ChallengeConfig::default() }).await;
+    let shop = shop_with_challenges(ChallengeConfig {
+        suspicious_rate: "1/h".parse().ok(),
+        ..ChallengeConfig::default()
+    })
+    .await;
     shop.create_product("pad", json!({ "buyer_can_edit": true, "max_per_buyer": 5 })).await;
     let id = shop.reserve("pad", "b-1").await;
     let resize = |quantity: u32| shop.patch_reservation(&id, &json!({ "quantity": quantity })).buyer("b-1");
     resize(2).await.assert_problem(403, "challenge_required");
     // Difficulty grows with the request count. Solve the second challenge, which is hard enough for the next
     // request too.
-    let solution = solve(&resize(2).await.assert_problem(403, "challenge_required"));
+    let solution = solve_proof_of_work(&resize(2).await.assert_problem(403, "challenge_required"));
     resize(2).header("Challenge-Solution", &solution).await.assert_status(200);
     let reused = resize(3).header("Challenge-Solution", &solution).await;
-    reused.assert_detail(403, "challenge_required", &["another"]);
-    resize(4).token(SERVICE).await.assert_problem(403, "challenge_required");
-    shop.patch_reservation(&id, &json!({ "quantity": 4 })).token(SERVICE).await.assert_status(200);
+    reused.assert_problem_detail(403, "challenge_required", &["another"]);
+    resize(4).token(SERVICE_TOKEN).await.assert_problem(403, "challenge_required");
+    shop.patch_reservation(&id, &json!({ "quantity": 4 })).token(SERVICE_TOKEN).await.assert_status(200);
     shop.patch_reservation(&id, &json!({ "metadata": { "a": "b" } })).buyer("b-1").await.assert_status(200);
-    assert_eq!(shop.stock("pad").await, [10, 6, 4, 0]);
+    assert_eq!(shop.stock_counts("pad").await, [10, 6, 4, 0]);
 }
 
 #[tokio::test]
 async fn group_can_require_challenge_on_joining() {
-    let always_required = ["shoe", "hat", "cap"].map(str::to_owned).to_vec();
-    let shop = shop(ChallengeConfig { always_required, ..ChallengeConfig::default() }).await;
-    let shop = with_mode(shop, one_slot()).await;
+    let always_required_products = ["shoe", "hat", "cap"].map(str::to_owned).to_vec();
+    let shop =
+        shop_with_challenges(ChallengeConfig { always_required_products, ..ChallengeConfig::default() })
+            .await;
+    let shop = with_shoe_group_in_mode(shop, one_slot_queue_settings()).await;
     shop.create_product("hat.red", json!({ "stock": 0, "waitlist": true })).await;
     shop.create_product("cap.red", json!({})).await;
     let draw = json!({ "mode": "draw", "closes_at": "2099-01-01T00:00:00Z" });
-    shop.put("/v1/groups/cap/access").token(ADMIN).json(&draw).await.assert_status(200);
+    shop.put("/v1/groups/cap/access").token(ADMIN_TOKEN).json(&draw).await.assert_status(200);
     for (path, body) in [
-        (QUEUE, json!({})),
+        (QUEUE_PATH, json!({})),
         ("/v1/products/hat.red/waitlist", json!({})),
         ("/v1/groups/cap/draw/entries", json!({ "product_id": "cap.red" })),
     ] {
         let join = |buyer| shop.post(path).buyer(buyer).json(&body);
-        let solution = solve(&join("ann").await.assert_problem(403, "challenge_required"));
+        let solution = solve_proof_of_work(&join("ann").await.assert_problem(403, "challenge_required"));
         join("bob").header("Challenge-Solution", &solution).await.assert_problem(403, "challenge_required");
         join("ann").header("Challenge-Solution", &solution).await.assert_status(200);
         shop.get(path).buyer("ann").await.assert_status(200);
@@ -177,22 +200,27 @@ async fn group_can_require_challenge_on_joining() {
 
 #[tokio::test]
 async fn frequent_joins_are_challenged() {
-    let shop =
-        shop(ChallengeConfig { suspicious_rate: "1/h".parse().ok(), ..ChallengeConfig::default() }).await;
-    let shop = with_mode(shop, one_slot()).await;
-    shop.post(QUEUE).buyer("ann").await.assert_status(200);
-    assert_eq!(shop.delete(QUEUE).buyer("ann").await.status, 204);
-    shop.post(QUEUE).buyer("ann").await.assert_problem(403, "challenge_required");
+    let shop = shop_with_challenges(ChallengeConfig {
+        suspicious_rate: "1/h".parse().ok(),
+        ..ChallengeConfig::default()
+    })
+    .await;
+    let shop = with_shoe_group_in_mode(shop, one_slot_queue_settings()).await;
+    shop.post(QUEUE_PATH).buyer("ann").await.assert_status(200);
+    assert_eq!(shop.delete(QUEUE_PATH).buyer("ann").await.status, 204);
+    shop.post(QUEUE_PATH).buyer("ann").await.assert_problem(403, "challenge_required");
 }
 
 #[tokio::test]
 async fn repeated_join_needs_no_challenge_until_the_place_expires() {
-    let shop =
-        shop(ChallengeConfig { always_required: vec!["shoe".to_owned()], ..ChallengeConfig::default() })
-            .await;
-    let shop = with_mode(shop, one_slot()).await;
-    let join = || shop.post(QUEUE).buyer("ann");
-    let solution = solve(&join().await.assert_problem(403, "challenge_required"));
+    let shop = shop_with_challenges(ChallengeConfig {
+        always_required_products: vec!["shoe".to_owned()],
+        ..ChallengeConfig::default()
+    })
+    .await;
+    let shop = with_shoe_group_in_mode(shop, one_slot_queue_settings()).await;
+    let join = || shop.post(QUEUE_PATH).buyer("ann");
+    let solution = solve_proof_of_work(&join().await.assert_problem(403, "challenge_required"));
     let place = join().header("Challenge-Solution", &solution).await.assert_status(200);
     assert_eq!(join().await.assert_status(200), place);
     shop.backend.advance_secs(301);

@@ -57,15 +57,15 @@ impl TestRequest {
         self.header("Authorization", &value)
     }
 
-    pub(crate) fn key(self, key: &str) -> TestRequest {
+    pub(crate) fn idempotency_key(self, key: &str) -> TestRequest {
         self.header("Idempotency-Key", key)
     }
 
     pub(crate) fn json(self, value: &Value) -> TestRequest {
-        self.text("application/json", &value.to_string())
+        self.typed_body("application/json", &value.to_string())
     }
 
-    pub(crate) fn text(self, content_type: &str, body: &str) -> TestRequest {
+    pub(crate) fn typed_body(self, content_type: &str, body: &str) -> TestRequest {
         self.header("Content-Type", content_type).body(Body::from(body.to_owned()))
     }
 
@@ -76,7 +76,7 @@ impl TestRequest {
 
     /// Sends the request from a task in `tasks` with a body that never arrives, and waits until the gateway
     /// polls that body.
-    pub(crate) async fn stall(self, tasks: &mut JoinSet<TestResponse>) {
+    pub(crate) async fn send_with_stalled_body(self, tasks: &mut JoinSet<TestResponse>) {
         let (polled, was_polled) = oneshot::channel();
         let body = futures_util::stream::once(async move {
             polled.send(()).expect("receiver is alive");
@@ -161,7 +161,7 @@ impl TestResponse {
 
     /// Like `assert_problem`, and also asserts that `detail` contains all `fragments`.
     #[track_caller]
-    pub(crate) fn assert_detail(&self, status: u16, code: &str, fragments: &[&str]) {
+    pub(crate) fn assert_problem_detail(&self, status: u16, code: &str, fragments: &[&str]) {
         let json = self.assert_problem(status, code);
         let detail = json["detail"].as_str().expect("`detail` is a string");
         for fragment in fragments {
@@ -171,7 +171,7 @@ impl TestResponse {
 
     /// Asserts a 400 `invalid_request` problem whose `detail` contains all `fragments`.
     #[track_caller]
-    pub(crate) fn assert_invalid(&self, fragments: &[&str]) {
-        self.assert_detail(400, "invalid_request", fragments);
+    pub(crate) fn assert_invalid_request(&self, fragments: &[&str]) {
+        self.assert_problem_detail(400, "invalid_request", fragments);
     }
 }

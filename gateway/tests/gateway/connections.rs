@@ -4,76 +4,79 @@ use std::time::Duration;
 
 use gateway::{BuyerAuth, Config, ConnectionConfig};
 
-use crate::backend::{Fault, Gate, LARGE_SNAPSHOT};
-use crate::fixture::{ADMIN, Fixture, config};
-use crate::raw_http::{HEALTHZ, TestServer, default_server, raw_attempt, raw_attempt_head, start_server};
+use crate::backend::{Fault, LARGE_SNAPSHOT, RequestGate};
+use crate::fixture::{ADMIN_TOKEN, GatewayFixture, test_config};
+use crate::raw_http::{
+    HEALTHZ_REQUEST, TestServer, raw_reservation_head, raw_reservation_request, start_default_server,
+    start_server,
+};
 
 #[tokio::test]
 async fn connection_is_kept_alive() {
-    let (_shop, server) = default_server().await;
+    let (_shop, server) = start_default_server().await;
     let mut conn = server.connect().await;
     for n in 0..3 {
-        assert_eq!(conn.request(&raw_attempt(&format!("b-{n}"))).await, 201);
+        assert_eq!(conn.request(&raw_reservation_request(&format!("b-{n}"))).await, 201);
     }
     conn.send("GET /healthz HTTP/1.1\r\nHost: shop\r\nConnection: close\r\n\r\n").await;
-    assert_eq!(conn.response().await, (200, "ok".to_owned()));
+    assert_eq!(conn.expect_response().await, (200, "ok".to_owned()));
     assert!(conn.is_closed().await);
     server.stop().await;
 }
 
 #[tokio::test]
 async fn pipelined_requests_are_answered_in_order() {
-    let (shop, server) = default_server().await;
+    let (shop, server) = start_default_server().await;
     let mut conn = server.connect().await;
-    let pipelined: String = (0..12).map(|n| raw_attempt(&format!("b-{n}"))).collect();
+    let pipelined: String = (0..12).map(|n| raw_reservation_request(&format!("b-{n}"))).collect();
     conn.send(&pipelined).await;
     for n in 0..12 {
-        let (status, body) = conn.response().await;
+        let (status, body) = conn.expect_response().await;
         assert_eq!(status, if n < 10 { 201 } else { 409 }, "{body}");
     }
-    assert_eq!(shop.stock("phone").await, [10, 0, 10, 0]);
+    assert_eq!(shop.stock_counts("phone").await, [10, 0, 10, 0]);
     server.stop().await;
 }
 
 #[tokio::test]
 async fn half_closed_client_gets_response() {
-    let (shop, server) = default_server().await;
-    let gate = Gate::new();
-    shop.backend.inject(Fault::Blocked(gate.clone()));
+    let (shop, server) = start_default_server().await;
+    let gate = RequestGate::new();
+    shop.backend.inject_fault(Fault::Blocked(gate.clone()));
     let mut conn = server.connect().await;
-    conn.send(&raw_attempt("b-1")).await;
+    conn.send(&raw_reservation_request("b-1")).await;
     conn.shutdown_write().await;
     gate.wait_for_arrival().await;
     gate.release_one();
-    assert_eq!(conn.response().await.0, 201);
+    assert_eq!(conn.expect_response().await.0, 201);
     assert!(conn.is_closed().await);
     server.stop().await;
 }
 
 #[tokio::test]
 async fn disconnect_during_body_has_no_effect() {
-    let (shop, server) = default_server().await;
+    let (shop, server) = start_default_server().await;
     let mut conn = server.connect().await;
-    conn.send(&format!("{}Content-Length: 14\r\n\r\n{{\"quan", raw_attempt_head("b-1"))).await;
+    conn.send(&format!("{}Content-Length: 14\r\n\r\n{{\"quan", raw_reservation_head("b-1"))).await;
     drop(conn);
     let mut conn = server.connect().await;
-    assert_eq!(conn.request(&raw_attempt("b-2")).await, 201);
-    assert_eq!(shop.stock("phone").await, [10, 9, 1, 0]);
-    assert_eq!(server.stop().await.aborted, 0);
+    assert_eq!(conn.request(&raw_reservation_request("b-2")).await, 201);
+    assert_eq!(shop.stock_counts("phone").await, [10, 9, 1, 0]);
+    assert_eq!(server.stop().await.aborted_connections, 0);
 }
 
 #[tokio::test]
 async fn incomplete_body_times_out() {
-    let config = Config { request_timeout: Duration::from_millis(100), ..config(BuyerAuth::Open) };
-    let shop = Fixture::new(config).with_phone().await;
+    let config = Config { request_timeout: Duration::from_millis(100), ..test_config(BuyerAuth::Open) };
+    let shop = GatewayFixture::new(config).with_phone_product().await;
     let server = TestServer::start(&shop).await;
     let mut conn = server.connect().await;
-    conn.send(&format!("{}Content-Length: 14\r\n\r\n{{\"quan", raw_attempt_head("b-1"))).await;
-    let (status, body) = conn.response().await;
+    conn.send(&format!("{}Content-Length: 14\r\n\r\n{{\"quan", raw_reservation_head("b-1"))).await;
+    let (status, body) = conn.expect_response().await;
     assert_eq!(status, 408);
     assert!(body.contains("invalid_request"), "{body}");
     assert!(conn.is_closed().await);
-    assert_eq!(shop.stock("phone").await, [10, 10, 0, 0]);
+    assert_eq!(shop.stock_counts("phone").await, [10, 10, 0, 0]);
     server.stop().await;
 }
 
@@ -89,7 +92,7 @@ async fn header_timeout_closes_connection() {
     let mut slow = server.connect().await;
     slow.send("GET /healthz HTTP/1.1\r\nHost: sh").await;
     let mut idle = server.connect().await;
-    assert_eq!(idle.request(HEALTHZ).await, 200);
+    assert_eq!(idle.request(HEALTHZ_REQUEST).await, 200);
     assert!(silent.is_closed().await && slow.is_closed().await && idle.is_closed().await);
     for (phase, count) in [("first_request", 2), ("next_request", 1), ("answer", 0)] {
         let line = format!("flashsale_http_connections_slow_total{{with=\"{phase}\"}} {count}");
@@ -108,7 +111,7 @@ async fn idle_connection_outlives_header_timeout_until_a_request_begins() {
     .await;
     let mut conn = server.connect().await;
     for buyer in ["b-1", "b-2"] {
-        assert_eq!(conn.request(&raw_attempt(buyer)).await, 201);
+        assert_eq!(conn.request(&raw_reservation_request(buyer)).await, 201);
         assert!(
             server.connect().await.is_closed().await,
             "an unused connection gets only the header timeout"
@@ -135,18 +138,18 @@ async fn idle_timeout_closes_connection() {
     })
     .await;
     let mut conn = server.connect().await;
-    assert_eq!(conn.request(HEALTHZ).await, 200);
+    assert_eq!(conn.request(HEALTHZ_REQUEST).await, 200);
     assert!(conn.is_closed().await);
     server.stop().await;
 }
 
 #[tokio::test]
 async fn oversized_headers_are_rejected() {
-    let (_shop, server) = default_server().await;
+    let (_shop, server) = start_default_server().await;
     let mut conn = server.connect().await;
     let long = format!("GET /healthz HTTP/1.1\r\nHost: shop\r\nX: {}\r\n\r\n", "x".repeat(32 * 1024));
     conn.try_send(&long).await;
-    assert_eq!(conn.response().await.0, 431);
+    assert_eq!(conn.expect_response().await.0, 431);
     assert!(conn.is_closed().await);
     let mut conn = server.connect().await;
     let request = format!("GET /healthz HTTP/1.1\r\nHost: shop\r\nX: {}\r\n\r\n", "x".repeat(8 * 1024));
@@ -156,11 +159,11 @@ async fn oversized_headers_are_rejected() {
 
 #[tokio::test]
 async fn non_http_input_is_rejected() {
-    let (_shop, server) = default_server().await;
+    let (_shop, server) = start_default_server().await;
     for text in ["hello\r\n\r\n", "GET / HTTP/9.9\r\n\r\n", "\x16\x03\x01\x02\r\n\r\n"] {
         let mut conn = server.connect().await;
         conn.try_send(text).await;
-        assert_eq!(conn.response().await.0, 400, "{text}");
+        assert_eq!(conn.expect_response().await.0, 400, "{text}");
         assert!(conn.is_closed().await);
     }
     server.stop().await;
@@ -168,29 +171,30 @@ async fn non_http_input_is_rejected() {
 
 #[tokio::test]
 async fn oversized_body_is_rejected_early() {
-    let (_shop, server) = default_server().await;
+    let (_shop, server) = start_default_server().await;
     let mut conn = server.connect().await;
     // With `Expect: 100-continue`, the client gets the error before it sends the body.
     let request =
-        format!("{}Expect: 100-continue\r\nContent-Length: 1000000\r\n\r\n", raw_attempt_head("b-1"));
+        format!("{}Expect: 100-continue\r\nContent-Length: 1000000\r\n\r\n", raw_reservation_head("b-1"));
     assert_eq!(conn.request(&request).await, 413);
 
     let mut conn = server.connect().await;
-    conn.send(&format!("{}Transfer-Encoding: chunked\r\n\r\n", raw_attempt_head("b-1"))).await;
+    conn.send(&format!("{}Transfer-Encoding: chunked\r\n\r\n", raw_reservation_head("b-1"))).await;
     for _ in 0..17 {
         if !conn.try_send(&format!("400\r\n{}\r\n", " ".repeat(1024))).await {
             break;
         }
     }
-    assert_eq!(conn.response().await.0, 413);
+    assert_eq!(conn.expect_response().await.0, 413);
     server.stop().await;
 }
 
 #[tokio::test]
 async fn expect_continue_is_supported() {
-    let (_shop, server) = default_server().await;
+    let (_shop, server) = start_default_server().await;
     let mut conn = server.connect().await;
-    let request = format!("{}Expect: 100-continue\r\nContent-Length: 14\r\n\r\n", raw_attempt_head("b-1"));
+    let request =
+        format!("{}Expect: 100-continue\r\nContent-Length: 14\r\n\r\n", raw_reservation_head("b-1"));
     assert_eq!(conn.request(&request).await, 100);
     conn.send("{\"quant").await;
     assert_eq!(conn.request("ity\":1}").await, 201);
@@ -199,20 +203,24 @@ async fn expect_continue_is_supported() {
 
 #[tokio::test]
 async fn chunked_body_is_accepted() {
-    let (_shop, server) = default_server().await;
+    let (_shop, server) = start_default_server().await;
     let mut conn = server.connect().await;
-    conn.send(&format!("{}Transfer-Encoding: chunked\r\n\r\n7\r\n{{\"quant\r\n", raw_attempt_head("b-1")))
-        .await;
+    conn.send(&format!(
+        "{}Transfer-Encoding: chunked\r\n\r\n7\r\n{{\"quant\r\n",
+        raw_reservation_head("b-1")
+    ))
+    .await;
     assert_eq!(conn.request("7\r\nity\":1}\r\n0\r\n\r\n").await, 201);
     server.stop().await;
 }
 
 #[tokio::test]
 async fn large_response_respects_backpressure() {
-    let (_shop, server) = default_server().await;
+    let (_shop, server) = start_default_server().await;
     let mut conn = server.connect().await;
     let path = "/v1/cluster/shards/9/snapshot";
-    conn.send(&format!("GET {path} HTTP/1.1\r\nHost: shop\r\nAuthorization: Bearer {ADMIN}\r\n\r\n")).await;
+    conn.send(&format!("GET {path} HTTP/1.1\r\nHost: shop\r\nAuthorization: Bearer {ADMIN_TOKEN}\r\n\r\n"))
+        .await;
     assert!(conn.read_bytes(4_096).await.starts_with(b"HTTP/1.1 200"));
     assert!(
         !LARGE_SNAPSHOT.is_unique(),

@@ -5,32 +5,34 @@ use std::time::Duration;
 use gateway::ConnectionConfig;
 use tokio::net::TcpStream;
 
-use crate::backend::{Fault, Gate};
-use crate::raw_http::{HEALTHZ, RawConnection, default_server, raw_attempt, start_server};
+use crate::backend::{Fault, RequestGate};
+use crate::raw_http::{
+    HEALTHZ_REQUEST, RawConnection, raw_reservation_request, start_default_server, start_server,
+};
 
-const READYZ: &str = "GET /readyz HTTP/1.1\r\nHost: shop\r\n\r\n";
+const READYZ_REQUEST: &str = "GET /readyz HTTP/1.1\r\nHost: shop\r\n\r\n";
 
 #[tokio::test]
 async fn drain_finishes_in_flight_requests_and_refuses_new_ones() {
-    let (shop, server) = default_server().await;
+    let (shop, server) = start_default_server().await;
     let address = server.address;
-    let gate = Gate::new();
-    shop.backend.inject(Fault::Blocked(gate.clone()));
+    let gate = RequestGate::new();
+    shop.backend.inject_fault(Fault::Blocked(gate.clone()));
     let mut busy = RawConnection::connect(address).await;
-    busy.send(&raw_attempt("b-1")).await;
+    busy.send(&raw_reservation_request("b-1")).await;
     gate.wait_for_arrival().await;
     let mut idle = RawConnection::connect(address).await;
-    assert_eq!(idle.request(READYZ).await, 200);
+    assert_eq!(idle.request(READYZ_REQUEST).await, 200);
 
     let stopping = server.stop();
     assert!(idle.is_closed().await);
     assert!(shop.gateway.drain_flag().is_draining());
     assert!(TcpStream::connect(address).await.is_err());
     gate.release_one();
-    assert_eq!(busy.response().await.0, 201);
+    assert_eq!(busy.expect_response().await.0, 201);
     assert!(busy.is_closed().await);
-    assert_eq!(stopping.await.aborted, 0);
-    assert_eq!(shop.stock("phone").await, [10, 9, 1, 0]);
+    assert_eq!(stopping.await.aborted_connections, 0);
+    assert_eq!(shop.stock_counts("phone").await, [10, 9, 1, 0]);
 }
 
 #[tokio::test]
@@ -39,14 +41,14 @@ async fn readiness_fails_during_drain_notice() {
     let (shop, server) = start_server(config).await;
     let address = server.address;
     let mut conn = RawConnection::connect(address).await;
-    assert_eq!(conn.request(READYZ).await, 200);
+    assert_eq!(conn.request(READYZ_REQUEST).await, 200);
     let _stopping = server.stop();
     while !shop.gateway.drain_flag().is_draining() {
         tokio::task::yield_now().await;
     }
-    assert_eq!(conn.request(READYZ).await, 503);
+    assert_eq!(conn.request(READYZ_REQUEST).await, 503);
     let mut new_conn = RawConnection::connect(address).await;
-    assert_eq!(new_conn.request(&raw_attempt("b-1")).await, 201);
+    assert_eq!(new_conn.request(&raw_reservation_request("b-1")).await, 201);
 }
 
 #[tokio::test]
@@ -54,12 +56,12 @@ async fn unfinished_requests_are_aborted_at_deadline() {
     let config =
         ConnectionConfig { drain_deadline: Duration::from_millis(50), ..ConnectionConfig::default() };
     let (shop, server) = start_server(config).await;
-    shop.backend.inject(Fault::Hang);
+    shop.backend.inject_fault(Fault::Hang);
     let mut busy = server.connect().await;
-    busy.send(&raw_attempt("b-1")).await;
+    busy.send(&raw_reservation_request("b-1")).await;
     let mut idle = server.connect().await;
-    assert_eq!(idle.request(HEALTHZ).await, 200);
-    assert_eq!(server.stop().await.aborted, 1);
+    assert_eq!(idle.request(HEALTHZ_REQUEST).await, 200);
+    assert_eq!(server.stop().await.aborted_connections, 1);
     assert!(busy.is_closed().await);
 }
 
@@ -70,7 +72,7 @@ async fn unused_connection_does_not_delay_shutdown() {
     let (_shop, server) = start_server(config).await;
     let mut silent = server.connect().await;
     let mut other = server.connect().await;
-    assert_eq!(other.request(HEALTHZ).await, 200);
-    assert_eq!(server.stop().await.aborted, 0);
+    assert_eq!(other.request(HEALTHZ_REQUEST).await, 200);
+    assert_eq!(server.stop().await.aborted_connections, 0);
     assert!(silent.is_closed().await);
 }

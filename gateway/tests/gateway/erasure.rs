@@ -1,27 +1,29 @@
 //! Erasing buyers, and the placeholder id that replaces theirs in their records.
 
 use gateway::EventType;
-use gateway::port::SubmitError;
+use gateway::backend_api::SubmitError;
 use serde_json::json;
 
 use crate::backend::Fault;
 use crate::client::TestRequest;
-use crate::fixture::{ADMIN, Fixture, SERVICE, VIEWER, open_mode, service_mode};
+use crate::fixture::{
+    ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, open_auth_gateway, service_auth_gateway,
+};
 use crate::jwt;
 
-const ERASED: &str = "[erased]";
+const ERASED_BUYER_ID: &str = "[erased]";
 
-fn erase(shop: &Fixture, buyer: &str) -> TestRequest {
+fn erase_by_path(shop: &GatewayFixture, buyer: &str) -> TestRequest {
     let encoded: String = buyer.bytes().map(|byte| format!("%{byte:02X}")).collect();
     shop.post(&format!("/v1/buyers/{encoded}/erase"))
 }
 
-fn erase_by_body(shop: &Fixture, buyer: &str) -> TestRequest {
+fn erase_by_body(shop: &GatewayFixture, buyer: &str) -> TestRequest {
     shop.post("/v1/buyers/erase").json(&json!({ "buyer_id": buyer }))
 }
 
 /// Sells a phone to `buyer`, ends the sale and returns the order's id.
-async fn finish_sale(shop: &Fixture, buyer: &str) -> String {
+async fn finish_sale(shop: &GatewayFixture, buyer: &str) -> String {
     shop.create_product("phone", json!({})).await;
     let order = shop.buy("phone", buyer).await;
     shop.admin_post("/v1/products/phone/archive", "archive").await.assert_status(200);
@@ -31,59 +33,67 @@ async fn finish_sale(shop: &Fixture, buyer: &str) -> String {
 #[tokio::test]
 async fn any_buyer_id_can_be_erased_by_either_route() {
     for buyer in ["alice", "a/b?c#d", "100%", "%41", "a+b", ".", "..", "/", "erase"] {
-        for route in [erase, erase_by_body] {
-            let shop = open_mode();
+        for route in [erase_by_path, erase_by_body] {
+            let shop = open_auth_gateway();
             let order = finish_sale(&shop, buyer).await;
-            let body = route(&shop, buyer).token(ADMIN).await.assert_status(200);
+            let body = route(&shop, buyer).token(ADMIN_TOKEN).await.assert_status(200);
             assert_eq!(body, json!({ "buyer_id": buyer, "erased": true }));
-            let order = shop.order(&order).await;
-            assert_eq!((&order["buyer_id"], &order["amount"]), (&ERASED.into(), &99_900.into()), "{buyer}");
+            let order = shop.get_order(&order).await;
+            assert_eq!(
+                (&order["buyer_id"], &order["amount"]),
+                (&ERASED_BUYER_ID.into(), &99_900.into()),
+                "{buyer}"
+            );
         }
     }
     // Erases an unknown buyer with the id `erase`. The path must not be mistaken for `/v1/buyers/erase`.
-    open_mode().post("/v1/buyers/erase/erase").token(ADMIN).await.assert_status(200);
+    open_auth_gateway().post("/v1/buyers/erase/erase").token(ADMIN_TOKEN).await.assert_status(200);
 }
 
 #[tokio::test]
 async fn refused_erasure_names_the_cause() {
-    let shop = open_mode().with_phone().await;
+    let shop = open_auth_gateway().with_phone_product().await;
     shop.reserve("phone", "alice").await;
     shop.buy("phone", "bob").await;
-    for route in [erase, erase_by_body] {
-        route(&shop, "carol").token(SERVICE).await.assert_problem(403, "forbidden");
-        route(&shop, "alice").token(ADMIN).await.assert_detail(409, "conflict", &["open hold"]);
-        route(&shop, "bob").token(ADMIN).await.assert_detail(409, "conflict", &["running sale"]);
-        route(&shop, "two words").token(ADMIN).await.assert_invalid(&["visible ASCII"]);
-        route(&shop, ERASED).token(ADMIN).await.assert_invalid(&["placeholder"]);
-        shop.backend.inject(Fault::Error(SubmitError::Unavailable));
-        route(&shop, "carol").token(ADMIN).await.assert_detail(503, "unavailable", &["repeat"]);
+    for route in [erase_by_path, erase_by_body] {
+        route(&shop, "carol").token(SERVICE_TOKEN).await.assert_problem(403, "forbidden");
+        route(&shop, "alice").token(ADMIN_TOKEN).await.assert_problem_detail(409, "conflict", &["open hold"]);
+        route(&shop, "bob").token(ADMIN_TOKEN).await.assert_problem_detail(
+            409,
+            "conflict",
+            &["running sale"],
+        );
+        route(&shop, "two words").token(ADMIN_TOKEN).await.assert_invalid_request(&["visible ASCII"]);
+        route(&shop, ERASED_BUYER_ID).token(ADMIN_TOKEN).await.assert_invalid_request(&["placeholder"]);
+        shop.backend.inject_fault(Fault::Error(SubmitError::Unavailable));
+        route(&shop, "carol").token(ADMIN_TOKEN).await.assert_problem_detail(503, "unavailable", &["repeat"]);
     }
 }
 
 #[tokio::test]
 async fn feed_does_not_publish_the_erasure() {
-    let shop = open_mode();
+    let shop = open_auth_gateway();
     finish_sale(&shop, "alice").await;
     let path = format!("/v1/events?types={}", EventType::ALL.map(EventType::as_str).join(","));
-    let cursor = shop.get(&path).token(SERVICE).await.string_field("next_cursor");
-    erase(&shop, "alice").token(ADMIN).await.assert_status(200);
-    let page = shop.get(&format!("{path}&after={cursor}")).token(SERVICE).await.assert_status(200);
+    let cursor = shop.get(&path).token(SERVICE_TOKEN).await.string_field("next_cursor");
+    erase_by_path(&shop, "alice").token(ADMIN_TOKEN).await.assert_status(200);
+    let page = shop.get(&format!("{path}&after={cursor}")).token(SERVICE_TOKEN).await.assert_status(200);
     assert_eq!((&page["data"], &page["has_more"]), (&json!([]), &json!(false)));
     assert_ne!(page["next_cursor"], cursor);
 }
 
 #[tokio::test]
-async fn no_client_acts_as_the_placeholder() {
-    let jwt = jwt::token(ERASED);
+async fn erased_buyer_id_is_forbidden_as_caller() {
+    let jwt = jwt::buyer_token(ERASED_BUYER_ID);
     for (shop, token) in [
-        (open_mode(), None),
-        (service_mode(), Some(SERVICE)),
-        (jwt::shop(), Some(SERVICE)),
-        (jwt::shop(), Some(jwt.as_str())),
+        (open_auth_gateway(), None),
+        (service_auth_gateway(), Some(SERVICE_TOKEN)),
+        (jwt::jwt_auth_gateway(), Some(SERVICE_TOKEN)),
+        (jwt::jwt_auth_gateway(), Some(jwt.as_str())),
     ] {
         let order = finish_sale(&shop, "alice").await;
-        erase(&shop, "alice").token(ADMIN).await.assert_status(200);
-        let reservation = shop.order(&order).await["reservation_id"].as_str().expect("an id").to_owned();
+        erase_by_path(&shop, "alice").token(ADMIN_TOKEN).await.assert_status(200);
+        let reservation = shop.get_order(&order).await["reservation_id"].as_str().expect("an id").to_owned();
         let reservation = format!("/v1/reservations/{reservation}");
         for request in [
             shop.get("/v1/orders"),
@@ -91,27 +101,30 @@ async fn no_client_acts_as_the_placeholder() {
             shop.get(&reservation),
             shop.get(&format!("{reservation}/stream")),
             shop.delete(&reservation),
-            shop.post(&format!("{reservation}/checkout")).key("k"),
-            shop.post("/v1/products/phone/reservations").key("k").json(&json!({ "quantity": 1 })),
+            shop.post(&format!("{reservation}/checkout")).idempotency_key("k"),
+            shop.post("/v1/products/phone/reservations").idempotency_key("k").json(&json!({ "quantity": 1 })),
         ] {
             let request = token.into_iter().fold(request, TestRequest::token);
-            let request = if token == Some(&jwt) { request } else { request.buyer(ERASED) };
-            request.await.assert_detail(403, "forbidden", &["reserved"]);
+            let request = if token == Some(&jwt) { request } else { request.buyer(ERASED_BUYER_ID) };
+            request.await.assert_problem_detail(403, "forbidden", &["reserved"]);
         }
-        shop.attempt("phone", ERASED, "k", 1).token(ADMIN).await.assert_problem(403, "forbidden");
+        shop.reservation_request("phone", ERASED_BUYER_ID, "k", 1)
+            .token(ADMIN_TOKEN)
+            .await
+            .assert_problem(403, "forbidden");
     }
 }
 
 #[tokio::test]
-async fn operators_filter_by_the_placeholder() {
-    let shop = service_mode();
+async fn operators_can_filter_by_erased_buyer_id() {
+    let shop = service_auth_gateway();
     finish_sale(&shop, "alice").await;
-    erase(&shop, "alice").token(ADMIN).await.assert_status(200);
+    erase_by_path(&shop, "alice").token(ADMIN_TOKEN).await.assert_status(200);
     for request in [
-        shop.get("/v1/orders?consistent=true").buyer(ERASED).token(VIEWER),
-        shop.get("/v1/orders").buyer(ERASED).token(ADMIN),
-        shop.get("/v1/products/phone/orders?buyer_id=%5Berased%5D").token(SERVICE),
+        shop.get("/v1/orders?consistent=true").buyer(ERASED_BUYER_ID).token(VIEWER_TOKEN),
+        shop.get("/v1/orders").buyer(ERASED_BUYER_ID).token(ADMIN_TOKEN),
+        shop.get("/v1/products/phone/orders?buyer_id=%5Berased%5D").token(SERVICE_TOKEN),
     ] {
-        assert_eq!(request.await.assert_status(200)["data"][0]["buyer_id"], ERASED);
+        assert_eq!(request.await.assert_status(200)["data"][0]["buyer_id"], ERASED_BUYER_ID);
     }
 }

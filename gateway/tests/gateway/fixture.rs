@@ -4,34 +4,34 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::Method;
-use gateway::{App, BuyerAuth, Config, Role, Tokens};
+use gateway::{ApiTokens, App, BuyerAuth, Config, Role};
 use serde_json::{Value, json};
 
 use crate::backend::{FakeBackend, FakeGateway};
 use crate::client::{TestRequest, TestResponse};
 
-pub(crate) const VIEWER: &str = "viewer-token";
-pub(crate) const SERVICE: &str = "service-token";
-pub(crate) const ADMIN: &str = "admin-token";
+pub(crate) const VIEWER_TOKEN: &str = "viewer-token";
+pub(crate) const SERVICE_TOKEN: &str = "service-token";
+pub(crate) const ADMIN_TOKEN: &str = "admin-token";
 
 /// Timeout that is reached only if a test hangs.
 pub(crate) const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A gateway, its backend and the app for its public listener.
-pub(crate) struct Fixture {
+pub(crate) struct GatewayFixture {
     pub(crate) backend: Arc<FakeBackend>,
     pub(crate) gateway: FakeGateway,
     pub(crate) app: App,
 }
 
 /// Returns a configuration with at least one token for each role.
-pub(crate) fn config(buyer_auth: BuyerAuth) -> Config {
-    let mut tokens = Tokens::default();
+pub(crate) fn test_config(buyer_auth: BuyerAuth) -> Config {
+    let mut tokens = ApiTokens::default();
     for (role, token) in [
-        (Role::Viewer, VIEWER),
+        (Role::Viewer, VIEWER_TOKEN),
         (Role::Viewer, "second-viewer-token"),
-        (Role::Service, SERVICE),
-        (Role::Admin, ADMIN),
+        (Role::Service, SERVICE_TOKEN),
+        (Role::Admin, ADMIN_TOKEN),
         (Role::Admin, "second-admin-token"),
     ] {
         tokens.add(role, token).expect("valid token");
@@ -40,24 +40,24 @@ pub(crate) fn config(buyer_auth: BuyerAuth) -> Config {
 }
 
 /// Returns a gateway that trusts the `Buyer-Id` header without a token.
-pub(crate) fn open_mode() -> Fixture {
-    Fixture::new(config(BuyerAuth::Open))
+pub(crate) fn open_auth_gateway() -> GatewayFixture {
+    GatewayFixture::new(test_config(BuyerAuth::Open))
 }
 
 /// Returns a gateway that requires a service token to act for a buyer.
-pub(crate) fn service_mode() -> Fixture {
-    Fixture::new(config(BuyerAuth::Service))
+pub(crate) fn service_auth_gateway() -> GatewayFixture {
+    GatewayFixture::new(test_config(BuyerAuth::Service))
 }
 
-impl Fixture {
-    pub(crate) fn new(config: Config) -> Fixture {
+impl GatewayFixture {
+    pub(crate) fn new(config: Config) -> GatewayFixture {
         let backend = FakeBackend::new();
-        let gateway = backend.clone().gateway(config);
-        Fixture { app: gateway.app(), backend, gateway }
+        let gateway = backend.clone().into_gateway(config);
+        GatewayFixture { app: gateway.public_app(), backend, gateway }
     }
 
     /// Adds the product `phone` with the default fields.
-    pub(crate) async fn with_phone(self) -> Fixture {
+    pub(crate) async fn with_phone_product(self) -> GatewayFixture {
         self.create_product("phone", json!({})).await;
         self
     }
@@ -75,7 +75,9 @@ impl Fixture {
     }
 
     pub(crate) fn patch_product(&self, id: &str, fields: &Value) -> TestRequest {
-        TestRequest::new(&self.app, Method::PATCH, &format!("/v1/products/{id}")).token(ADMIN).json(fields)
+        TestRequest::new(&self.app, Method::PATCH, &format!("/v1/products/{id}"))
+            .token(ADMIN_TOKEN)
+            .json(fields)
     }
 
     /// Builds a request that changes a reservation, without credentials.
@@ -86,11 +88,11 @@ impl Fixture {
     /// Builds a request that returns units of an order.
     pub(crate) fn return_units(&self, order: &str, key: &str, quantity: i64) -> TestRequest {
         let body = json!({ "quantity": quantity });
-        self.post(&format!("/v1/orders/{order}/returns")).token(ADMIN).key(key).json(&body)
+        self.post(&format!("/v1/orders/{order}/returns")).token(ADMIN_TOKEN).idempotency_key(key).json(&body)
     }
 
-    pub(crate) async fn order(&self, id: &str) -> Value {
-        self.get(&format!("/v1/orders/{id}")).token(VIEWER).await.assert_status(200)
+    pub(crate) async fn get_order(&self, id: &str) -> Value {
+        self.get(&format!("/v1/orders/{id}")).token(VIEWER_TOKEN).await.assert_status(200)
     }
 
     pub(crate) fn delete(&self, path: &str) -> TestRequest {
@@ -100,7 +102,7 @@ impl Fixture {
     /// Puts a product with `fields` merged over the defaults.
     pub(crate) async fn put_product(&self, id: &str, fields: Value) -> TestResponse {
         let path = format!("/v1/products/{id}");
-        self.put(&path).token(ADMIN).json(&product_body(fields)).await
+        self.put(&path).token(ADMIN_TOKEN).json(&product_body(fields)).await
     }
 
     /// Creates a product with `fields` merged over the defaults and returns it.
@@ -110,20 +112,27 @@ impl Fixture {
 
     /// Sends a POST request without a body as the admin.
     pub(crate) async fn admin_post(&self, path: &str, key: &str) -> TestResponse {
-        self.post(path).token(ADMIN).key(key).await
+        self.post(path).token(ADMIN_TOKEN).idempotency_key(key).await
     }
 
     /// Builds a reservation request without a token.
-    pub(crate) fn attempt(&self, product: &str, buyer: &str, key: &str, quantity: u32) -> TestRequest {
+    pub(crate) fn reservation_request(
+        &self,
+        product: &str,
+        buyer: &str,
+        key: &str,
+        quantity: u32,
+    ) -> TestRequest {
         self.post(&format!("/v1/products/{product}/reservations"))
             .buyer(buyer)
-            .key(key)
+            .idempotency_key(key)
             .json(&json!({ "quantity": quantity }))
     }
 
     /// Reserves one unit and returns the reservation id.
     pub(crate) async fn reserve(&self, product: &str, buyer: &str) -> String {
-        let response = self.attempt(product, buyer, &format!("of-{buyer}"), 1).token(SERVICE).await;
+        let response =
+            self.reservation_request(product, buyer, &format!("of-{buyer}"), 1).token(SERVICE_TOKEN).await;
         response.assert_status(201);
         response.string_field("id")
     }
@@ -131,27 +140,28 @@ impl Fixture {
     /// Reserves and confirms one unit, and returns the order id.
     pub(crate) async fn buy(&self, product: &str, buyer: &str) -> String {
         let reservation = self.reserve(product, buyer).await;
-        let response = self.confirm(&reservation, 99_900, "usd").await;
+        let response = self.confirm_payment(&reservation, 99_900, "usd").await;
         response.assert_status(200);
         response.string_field("order_id")
     }
 
     /// Builds a request that confirms an external payment.
-    pub(crate) fn confirm(&self, reservation: &str, amount: u64, currency: &str) -> TestRequest {
+    pub(crate) fn confirm_payment(&self, reservation: &str, amount: u64, currency: &str) -> TestRequest {
         let body = json!({ "payment_reference": "pay-1", "amount": amount, "currency": currency });
-        self.post(&format!("/v1/reservations/{reservation}/confirm")).token(SERVICE).json(&body)
+        self.post(&format!("/v1/reservations/{reservation}/confirm")).token(SERVICE_TOKEN).json(&body)
     }
 
     /// Asserts that `/metrics` has exactly this line.
     pub(crate) async fn assert_metric(&self, line: &str) {
-        let metrics = self.get("/metrics").token(VIEWER).await;
+        let metrics = self.get("/metrics").token(VIEWER_TOKEN).await;
         assert!(metrics.text().lines().any(|actual| actual == line), "{line} is missing: {}", metrics.text());
     }
 
     /// Waits until `/metrics` has exactly this line.
     pub(crate) async fn wait_for_metric(&self, line: &str) {
         let appears = async {
-            while !self.get("/metrics").token(VIEWER).await.text().lines().any(|actual| actual == line) {
+            while !self.get("/metrics").token(VIEWER_TOKEN).await.text().lines().any(|actual| actual == line)
+            {
                 tokio::task::yield_now().await;
             }
         };
@@ -160,8 +170,8 @@ impl Fixture {
     }
 
     /// Returns a product's stock as `[total, available, held, sold]`.
-    pub(crate) async fn stock(&self, product: &str) -> [u64; 4] {
-        let response = self.get(&format!("/v1/products/{product}/stock")).token(VIEWER).await;
+    pub(crate) async fn stock_counts(&self, product: &str) -> [u64; 4] {
+        let response = self.get(&format!("/v1/products/{product}/stock")).token(VIEWER_TOKEN).await;
         let json = response.assert_status(200);
         ["total", "available", "held", "sold"].map(|name| json[name].as_u64().expect("valid integer"))
     }

@@ -4,7 +4,10 @@ use axum::http::Method;
 use serde_json::{Value, json};
 
 use crate::client::TestRequest;
-use crate::fixture::{ADMIN, Fixture, SERVICE, VIEWER, open_mode, product_body, service_mode};
+use crate::fixture::{
+    ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, open_auth_gateway, product_body,
+    service_auth_gateway,
+};
 use crate::jwt;
 
 /// The columns of the matrix as `(token, buyer)`: anonymous, a buyer without a token, then each role without
@@ -12,12 +15,12 @@ use crate::jwt;
 const CALLERS: [(Option<&str>, Option<&str>); 8] = [
     (None, None),
     (None, Some("b-1")),
-    (Some(VIEWER), None),
-    (Some(VIEWER), Some("b-1")),
-    (Some(SERVICE), None),
-    (Some(SERVICE), Some("b-1")),
-    (Some(ADMIN), None),
-    (Some(ADMIN), Some("b-1")),
+    (Some(VIEWER_TOKEN), None),
+    (Some(VIEWER_TOKEN), Some("b-1")),
+    (Some(SERVICE_TOKEN), None),
+    (Some(SERVICE_TOKEN), Some("b-1")),
+    (Some(ADMIN_TOKEN), None),
+    (Some(ADMIN_TOKEN), Some("b-1")),
 ];
 
 /// A route and its expected result in the `open` and `service` authentication modes. Each string has one
@@ -26,18 +29,24 @@ struct AccessRule {
     method: Method,
     path: &'static str,
     body: Option<Value>,
-    open: &'static str,
-    service: &'static str,
+    expected_in_open_mode: &'static str,
+    expected_in_service_mode: &'static str,
 }
 
 fn rule(
     method: &str,
     path: &'static str,
     body: Option<Value>,
-    open: &'static str,
-    service: &'static str,
+    expected_in_open_mode: &'static str,
+    expected_in_service_mode: &'static str,
 ) -> AccessRule {
-    AccessRule { method: method.parse().expect("valid method"), path, body, open, service }
+    AccessRule {
+        method: method.parse().expect("valid method"),
+        path,
+        body,
+        expected_in_open_mode,
+        expected_in_service_mode,
+    }
 }
 
 const UNKNOWN_ID: &str = "0193a0c0-7001-7000-8000-3f0c5a1d2e4f";
@@ -86,12 +95,12 @@ fn access_rules() -> Vec<AccessRule> {
     ]
 }
 
-fn request(shop: &Fixture, rule: &AccessRule, caller: usize) -> TestRequest {
+fn request_as_caller(shop: &GatewayFixture, rule: &AccessRule, caller: usize) -> TestRequest {
     let (token, buyer) = CALLERS[caller];
     let mut request =
         TestRequest::new(&shop.app, rule.method.clone(), &rule.path.replace("{id}", UNKNOWN_ID));
     if rule.method == Method::POST {
-        request = request.key(&format!("k-{caller}"));
+        request = request.idempotency_key(&format!("k-{caller}"));
     }
     if let Some(body) = &rule.body {
         request = request.json(body);
@@ -105,12 +114,12 @@ fn request(shop: &Fixture, rule: &AccessRule, caller: usize) -> TestRequest {
     }
 }
 
-async fn assert_access(shop: &Fixture, expected: impl Fn(&AccessRule) -> &'static str) {
+async fn assert_access_matrix(shop: &GatewayFixture, expected: impl Fn(&AccessRule) -> &'static str) {
     shop.create_product("phone", json!({ "max_per_buyer": 100 })).await;
     for rule in access_rules() {
         let mut actual = String::new();
         for caller in 0..CALLERS.len() {
-            let response = request(shop, &rule, caller).await;
+            let response = request_as_caller(shop, &rule, caller).await;
             actual.push(match response.status {
                 400 => '0',
                 401 => '1',
@@ -123,36 +132,36 @@ async fn assert_access(shop: &Fixture, expected: impl Fn(&AccessRule) -> &'stati
 }
 
 #[tokio::test]
-async fn access_in_open_mode() {
-    assert_access(&open_mode(), |rule| rule.open).await;
+async fn open_mode_enforces_access_matrix() {
+    assert_access_matrix(&open_auth_gateway(), |rule| rule.expected_in_open_mode).await;
 }
 
 #[tokio::test]
-async fn access_in_service_mode() {
-    assert_access(&service_mode(), |rule| rule.service).await;
+async fn service_mode_enforces_access_matrix() {
+    assert_access_matrix(&service_auth_gateway(), |rule| rule.expected_in_service_mode).await;
 }
 
 /// Role tokens grant the same access as in service mode.
 #[tokio::test]
-async fn access_in_jwt_mode() {
-    assert_access(&jwt::shop(), |rule| rule.service).await;
+async fn jwt_mode_gives_role_tokens_service_mode_access() {
+    assert_access_matrix(&jwt::jwt_auth_gateway(), |rule| rule.expected_in_service_mode).await;
 }
 
 /// A buyer's JWT grants what `Buyer-Id` alone grants in open mode, and no operator access.
 #[tokio::test]
-async fn access_with_buyer_jwt() {
-    let shop = jwt::shop();
+async fn buyer_jwt_grants_only_buyer_routes() {
+    let shop = jwt::jwt_auth_gateway();
     shop.create_product("phone", json!({ "max_per_buyer": 100 })).await;
-    let alice = jwt::token("alice");
+    let alice = jwt::buyer_token("alice");
     for rule in access_rules() {
-        let response = request(&shop, &rule, 0).token(&alice).await;
+        let response = request_as_caller(&shop, &rule, 0).token(&alice).await;
         if rule.path == "/metrics" {
             // This route is not rate limited, so it does not spend CPU on verifying JWTs.
             response.assert_problem(401, "unauthenticated");
             continue;
         }
         let is_forbidden = response.status == 403 && response.json()["code"] == "forbidden";
-        let is_for_operators = rule.open.as_bytes()[1] != b'+';
+        let is_for_operators = rule.expected_in_open_mode.as_bytes()[1] != b'+';
         assert_eq!(is_forbidden, is_for_operators, "{} {}: {}", rule.method, rule.path, response.text());
         assert!(!matches!(response.status, 400 | 401), "{} {}: {}", rule.method, rule.path, response.text());
     }
@@ -160,14 +169,15 @@ async fn access_with_buyer_jwt() {
 
 #[tokio::test]
 async fn bad_credentials_are_not_treated_as_anonymous() {
-    let shop = open_mode().with_phone().await;
+    let shop = open_auth_gateway().with_phone_product().await;
     for authorization in
         ["Bearer nobody", "Bearer ", "Basic YTpi", "viewer-token", "Bearer viewer-token-2", ""]
     {
         let response = shop.get("/v1/products").header("Authorization", authorization).await;
         response.assert_problem(401, "unauthenticated");
         assert_eq!(response.header("www-authenticate"), Some("Bearer"));
-        let attempt = shop.attempt("phone", "b-1", "k", 1).header("Authorization", authorization).await;
+        let attempt =
+            shop.reservation_request("phone", "b-1", "k", 1).header("Authorization", authorization).await;
         attempt.assert_problem(401, "unauthenticated");
     }
     for authorization in ["bearer viewer-token", "BEARER  second-viewer-token "] {
@@ -177,7 +187,7 @@ async fn bad_credentials_are_not_treated_as_anonymous() {
 
 #[tokio::test]
 async fn buyers_see_own_objects_and_roles_see_all() {
-    let shop = open_mode().with_phone().await;
+    let shop = open_auth_gateway().with_phone_product().await;
     shop.reserve("phone", "b-1").await;
     let order = shop.buy("phone", "b-2").await;
     let count = async |path: &str, token: Option<&str>, buyer: Option<&str>| {
@@ -192,10 +202,10 @@ async fn buyers_see_own_objects_and_roles_see_all() {
     };
     assert_eq!(count("/v1/reservations", None, Some("b-1")).await, Some(1));
     assert_eq!(count("/v1/reservations", None, Some("b-3")).await, Some(0));
-    assert_eq!(count("/v1/reservations", Some(VIEWER), None).await, Some(2));
-    assert_eq!(count("/v1/reservations", Some(ADMIN), Some("b-2")).await, Some(1));
+    assert_eq!(count("/v1/reservations", Some(VIEWER_TOKEN), None).await, Some(2));
+    assert_eq!(count("/v1/reservations", Some(ADMIN_TOKEN), Some("b-2")).await, Some(1));
     assert_eq!(count("/v1/orders", None, Some("b-1")).await, Some(0));
     assert_eq!(count("/v1/orders", None, Some("b-2")).await, Some(1));
-    assert_eq!(count("/v1/orders", Some(SERVICE), None).await, Some(1));
+    assert_eq!(count("/v1/orders", Some(SERVICE_TOKEN), None).await, Some(1));
     shop.get(&format!("/v1/orders/{order}")).buyer("b-1").await.assert_problem(404, "not_found");
 }

@@ -7,23 +7,23 @@ use gateway::jwt::{ClaimsPolicy, JwtVerifier, KeySet};
 use ring::hmac;
 use serde_json::{Value, json};
 
-use crate::fixture::{ADMIN, Fixture, SERVICE, VIEWER, config};
+use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, test_config};
 
 const SECRET: &str = "a-secret-of-more-than-32-characters";
 
 /// Returns a gateway that authenticates buyers by JWT.
-pub(crate) fn shop() -> Fixture {
+pub(crate) fn jwt_auth_gateway() -> GatewayFixture {
     let mut keys = KeySet::default();
     keys.add_secret(SECRET).expect("secret is long enough");
-    Fixture::new(config(BuyerAuth::Jwt(JwtVerifier::new(ClaimsPolicy::default(), keys))))
+    GatewayFixture::new(test_config(BuyerAuth::Jwt(JwtVerifier::new(ClaimsPolicy::default(), keys))))
 }
 
 /// Returns a JWT for `buyer` that expires in the year 2286.
-pub(crate) fn token(buyer: &str) -> String {
-    sign(&json!({ "sub": buyer, "exp": 9_999_999_999_u64 }))
+pub(crate) fn buyer_token(buyer: &str) -> String {
+    sign_claims(&json!({ "sub": buyer, "exp": 9_999_999_999_u64 }))
 }
 
-pub(crate) fn sign(claims: &Value) -> String {
+pub(crate) fn sign_claims(claims: &Value) -> String {
     let encode = |value: &Value| BASE64.encode(value.to_string());
     let message = format!("{}.{}", encode(&json!({ "alg": "HS256" })), encode(claims));
     let key = hmac::Key::new(hmac::HMAC_SHA256, SECRET.as_bytes());
@@ -32,43 +32,51 @@ pub(crate) fn sign(claims: &Value) -> String {
 
 #[tokio::test]
 async fn jwt_subject_is_the_buyer() {
-    let shop = shop().with_phone().await;
-    let attempt = shop.post("/v1/products/phone/reservations").key("k").json(&json!({ "quantity": 1 }));
-    let created = attempt.token(&token("alice")).await;
+    let shop = jwt_auth_gateway().with_phone_product().await;
+    let attempt =
+        shop.post("/v1/products/phone/reservations").idempotency_key("k").json(&json!({ "quantity": 1 }));
+    let created = attempt.token(&buyer_token("alice")).await;
     assert_eq!(created.assert_status(201)["buyer_id"], "alice");
     let path = format!("/v1/reservations/{}", created.string_field("id"));
-    shop.get(&path).token(&token("alice")).await.assert_status(200);
-    shop.get(&path).token(&token("bob")).await.assert_problem(404, "not_found");
-    shop.delete(&path).token(&token("bob")).await.assert_problem(404, "not_found");
-    assert_eq!(shop.get(&path).token(VIEWER).await.assert_status(200)["buyer_id"], "alice");
-    shop.delete(&path).token(&token("alice")).await.assert_status(200);
+    shop.get(&path).token(&buyer_token("alice")).await.assert_status(200);
+    shop.get(&path).token(&buyer_token("bob")).await.assert_problem(404, "not_found");
+    shop.delete(&path).token(&buyer_token("bob")).await.assert_problem(404, "not_found");
+    assert_eq!(shop.get(&path).token(VIEWER_TOKEN).await.assert_status(200)["buyer_id"], "alice");
+    shop.delete(&path).token(&buyer_token("alice")).await.assert_status(200);
 }
 
 #[tokio::test]
 async fn jwt_cannot_act_for_another_buyer() {
-    let shop = shop();
+    let shop = jwt_auth_gateway();
     shop.create_product("phone", json!({ "max_per_buyer": 2 })).await;
-    let attempt = |buyer: &str, key: &str| shop.attempt("phone", buyer, key, 1);
-    attempt("alice", "k-1").token(&token("alice")).await.assert_status(201);
-    attempt("bob", "k-2").token(&token("alice")).await.assert_detail(403, "forbidden", &["sub", "Buyer-Id"]);
+    let attempt = |buyer: &str, key: &str| shop.reservation_request("phone", buyer, key, 1);
+    attempt("alice", "k-1").token(&buyer_token("alice")).await.assert_status(201);
+    attempt("bob", "k-2").token(&buyer_token("alice")).await.assert_problem_detail(
+        403,
+        "forbidden",
+        &["sub", "Buyer-Id"],
+    );
     // Service and admin tokens can still act for any buyer.
-    attempt("bob", "k-3").token(SERVICE).await.assert_status(201);
-    attempt("carol", "k-4").token(ADMIN).await.assert_status(201);
-    attempt("bob", "k-5").await.assert_detail(401, "unauthenticated", &["JWT"]);
+    attempt("bob", "k-3").token(SERVICE_TOKEN).await.assert_status(201);
+    attempt("carol", "k-4").token(ADMIN_TOKEN).await.assert_status(201);
+    attempt("bob", "k-5").await.assert_problem_detail(401, "unauthenticated", &["JWT"]);
 }
 
 #[tokio::test]
 async fn invalid_jwt_error_names_the_cause() {
-    let shop = shop();
+    let shop = jwt_auth_gateway();
     let assert_rejected = async |token: &str, fragments: &[&str]| {
         let response = shop.get("/v1/reservations").token(token).await;
-        response.assert_detail(401, "unauthenticated", fragments);
+        response.assert_problem_detail(401, "unauthenticated", fragments);
         assert_eq!(response.header("www-authenticate"), Some("Bearer"));
     };
     assert_rejected("nobody", &["neither an API token of this cluster", "HS256"]).await;
-    assert_rejected(&token("two words"), &["`sub`", "1 to 255 visible ASCII characters"]).await;
-    assert_rejected(&sign(&json!({ "sub": "alice" })), &["`exp`"]).await;
-    assert_rejected(&sign(&json!({ "sub": "alice", "exp": 1_000_000_000 })), &["2001-09-09T01:46:40.000Z"])
-        .await;
-    assert_rejected(&format!("{}x", token("alice")), &["signature"]).await;
+    assert_rejected(&buyer_token("two words"), &["`sub`", "1 to 255 visible ASCII characters"]).await;
+    assert_rejected(&sign_claims(&json!({ "sub": "alice" })), &["`exp`"]).await;
+    assert_rejected(
+        &sign_claims(&json!({ "sub": "alice", "exp": 1_000_000_000 })),
+        &["2001-09-09T01:46:40.000Z"],
+    )
+    .await;
+    assert_rejected(&format!("{}x", buyer_token("alice")), &["signature"]).await;
 }

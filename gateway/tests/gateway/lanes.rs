@@ -3,18 +3,18 @@
 
 use serde_json::{Value, json};
 
-use crate::backend::{Fault, Gate};
-use crate::fixture::{ADMIN, Fixture, open_mode};
+use crate::backend::{Fault, RequestGate};
+use crate::fixture::{ADMIN_TOKEN, GatewayFixture, open_auth_gateway};
 
 /// Creates `shoe` with 10 units, which are all in lane 1. That is the home lane of `dora` and `frank`.
-async fn shop_with_lanes() -> Fixture {
-    let shop = open_mode();
+async fn shop_with_lanes() -> GatewayFixture {
+    let shop = open_auth_gateway();
     assert_eq!(shop.create_product("shoe", json!({ "lanes": 3 })).await["lanes"], 3);
     shop.backend.move_all_units(&"shoe".parse().expect("valid id"), 0, 1);
     shop
 }
 
-fn counts(stock: &Value) -> [u64; 4] {
+fn stock_counts(stock: &Value) -> [u64; 4] {
     ["total", "available", "held", "sold"].map(|name| stock[name].as_u64().expect("valid integer"))
 }
 
@@ -24,16 +24,20 @@ async fn reads_edits_and_adjustments_show_the_whole_product() {
     shop.buy("shoe", "dora").await;
     shop.reserve("shoe", "frank").await;
     let product = shop.get("/v1/products/shoe").await.assert_status(200);
-    assert_eq!((counts(&product["current_stock"]), &product["status"]), ([10, 8, 1, 1], &json!("open")));
+    assert_eq!(
+        (stock_counts(&product["current_stock"]), &product["status"]),
+        ([10, 8, 1, 1], &json!("open"))
+    );
     let edited = shop.patch_product("shoe", &json!({ "max_per_buyer": 2 })).await.assert_status(200);
-    assert_eq!(counts(&edited["current_stock"]), [10, 8, 1, 1]);
-    shop.attempt("shoe", "frank", "second", 1).await.assert_status(201);
+    assert_eq!(stock_counts(&edited["current_stock"]), [10, 8, 1, 1]);
+    shop.reservation_request("shoe", "frank", "second", 1).await.assert_status(201);
 
-    let adjust =
-        |key, body| shop.post("/v1/products/shoe/stock-adjustments").token(ADMIN).key(key).json(&body);
+    let adjust = |key, body| {
+        shop.post("/v1/products/shoe/stock-adjustments").token(ADMIN_TOKEN).idempotency_key(key).json(&body)
+    };
     let count = json!({ "on_hand": 4, "expected_sold": 1, "reason": "recount" });
     let adjustment = adjust("count", count.clone()).await.assert_status(201);
-    assert_eq!((counts(&adjustment["stock"]), &adjustment["delta"]), ([5, 2, 2, 1], &json!(-5)));
+    assert_eq!((stock_counts(&adjustment["stock"]), &adjustment["delta"]), ([5, 2, 2, 1], &json!(-5)));
     assert_eq!(adjust("count", count).await.assert_status(201), adjustment);
     let refused =
         adjust("lost", json!({ "delta": -3, "reason": "lost" })).await.assert_problem(409, "stock_committed");
@@ -42,12 +46,12 @@ async fn reads_edits_and_adjustments_show_the_whole_product() {
 
 #[tokio::test]
 async fn slow_reduction_has_no_effect_after_its_retry_was_refused() {
-    let (shop, gate) = (shop_with_lanes().await, Gate::new());
+    let (shop, gate) = (shop_with_lanes().await, RequestGate::new());
     let adjust = |key: &str, delta: i64| {
         let body = json!({ "delta": delta, "reason": "recount" });
-        shop.post("/v1/products/shoe/stock-adjustments").token(ADMIN).key(key).json(&body)
+        shop.post("/v1/products/shoe/stock-adjustments").token(ADMIN_TOKEN).idempotency_key(key).json(&body)
     };
-    shop.backend.inject(Fault::Blocked(gate.clone()));
+    shop.backend.inject_fault(Fault::Blocked(gate.clone()));
     let slow = tokio::spawn(adjust("lost", -11).send());
     gate.wait_for_arrival().await;
     adjust("lost", -11).await.assert_problem(409, "stock_committed");
@@ -62,11 +66,11 @@ async fn slow_reduction_has_no_effect_after_its_retry_was_refused() {
 async fn pause_succeeds_only_once_every_lane_has_it() {
     for path in ["/v1/products/shoe/pause", "/v1/groups/shoe/pause"] {
         let shop = shop_with_lanes().await;
-        shop.backend.set_failing_syncs(true);
-        shop.admin_post(path, "pause").await.assert_detail(504, "outcome_unknown", &["every lane"]);
-        shop.backend.set_failing_syncs(false);
+        shop.backend.set_lane_syncs_failing(true);
+        shop.admin_post(path, "pause").await.assert_problem_detail(504, "outcome_unknown", &["every lane"]);
+        shop.backend.set_lane_syncs_failing(false);
         shop.admin_post(path, "pause").await.assert_status(200);
-        shop.attempt("shoe", "dora", "late", 1).await.assert_problem(403, "sale_paused");
+        shop.reservation_request("shoe", "dora", "late", 1).await.assert_problem(403, "sale_paused");
     }
 }
 
@@ -74,10 +78,14 @@ async fn pause_succeeds_only_once_every_lane_has_it() {
 async fn incompatible_settings_are_refused_with_the_reason() {
     let shop = shop_with_lanes().await;
     let limit = json!({ "max_per_buyer_in_group": 1 });
-    shop.put_product("shoe.42", limit).await.assert_detail(409, "conflict", &["`lanes`", "group limit"]);
+    shop.put_product("shoe.42", limit).await.assert_problem_detail(
+        409,
+        "conflict",
+        &["`lanes`", "group limit"],
+    );
     let waitlist = shop.patch_product("shoe", &json!({ "waitlist": true })).await;
-    waitlist.assert_detail(409, "conflict", &["`lanes`", "`waitlist`"]);
-    shop.put_product("shoe", json!({})).await.assert_detail(
+    waitlist.assert_problem_detail(409, "conflict", &["`lanes`", "`waitlist`"]);
+    shop.put_product("shoe", json!({})).await.assert_problem_detail(
         409,
         "conflict",
         &["`lanes` cannot be changed", "--lanes 3"],

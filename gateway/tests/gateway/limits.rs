@@ -4,26 +4,26 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::Method;
-use gateway::{BuyerAuth, Config, ForwardedHeader, Limits, OperatorRoutes, TrustedProxies};
+use gateway::{BuyerAuth, Config, ForwardedHeader, LimiterConfig, OperatorListener, TrustedProxies};
 use serde_json::json;
 use tokio::task::{JoinHandle, JoinSet};
 
-use crate::backend::{Fault, Gate};
+use crate::backend::{Fault, RequestGate};
 use crate::client::{TestRequest, TestResponse};
-use crate::fixture::{ADMIN, Fixture, SERVICE, VIEWER, config};
+use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, test_config};
 
 /// A burst of two requests, then one per hour.
 const BURST_OF_TWO: &str = "1/h burst 2";
 
-fn shop_with_limits(buyer_auth: BuyerAuth, limits: Limits) -> Fixture {
-    Fixture::new(Config { limits, ..config(buyer_auth) })
+fn shop_with_limits(buyer_auth: BuyerAuth, limits: LimiterConfig) -> GatewayFixture {
+    GatewayFixture::new(Config { limits, ..test_config(buyer_auth) })
 }
 
-fn ip_limits() -> Limits {
-    Limits { per_ip: BURST_OF_TWO.parse().ok(), ..Limits::default() }
+fn ip_limits() -> LimiterConfig {
+    LimiterConfig { per_ip: BURST_OF_TWO.parse().ok(), ..LimiterConfig::default() }
 }
 
-async fn list_products(shop: &Fixture, client_ip: &str) -> TestResponse {
+async fn list_products(shop: &GatewayFixture, client_ip: &str) -> TestResponse {
     shop.get("/v1/products").client_ip(client_ip).await
 }
 
@@ -41,7 +41,7 @@ async fn ip_limit_returns_429_with_retry_after() {
     assert_eq!(refused.header("ratelimit"), Some("\"ip\";a=0;w=3600"));
     assert_eq!(refused.header("ratelimit-policy"), Some("\"ip\";q=2;w=7200"));
     assert_eq!(list_products(&shop, "203.0.113.8").await.status, 200);
-    let metrics = shop.get("/metrics").client_ip("203.0.113.7").token(VIEWER).await;
+    let metrics = shop.get("/metrics").client_ip("203.0.113.7").token(VIEWER_TOKEN).await;
     assert!(metrics.text().contains("flashsale_http_limited_total{limit=\"ip\"} 1"), "{}", metrics.text());
 }
 
@@ -61,7 +61,7 @@ async fn ip_limit_precedes_other_checks() {
         list_products(&shop, "203.0.113.7").await.assert_problem(401, "unauthenticated");
     }
     let attempt = shop.post("/v1/products/phone/reservations").client_ip("203.0.113.7").token("nobody");
-    attempt.text("text/plain", "?").await.assert_problem(429, "rate_limited");
+    attempt.typed_body("text/plain", "?").await.assert_problem(429, "rate_limited");
     shop.get("/nothing").client_ip("203.0.113.7").await.assert_problem(429, "rate_limited");
 }
 
@@ -70,24 +70,24 @@ async fn service_tokens_probes_and_webhooks_skip_ip_limit() {
     let shop = shop_with_limits(BuyerAuth::Service, ip_limits());
     let from_client = |request: TestRequest| request.client_ip("203.0.113.7");
     for _ in 0..5 {
-        for token in [SERVICE, ADMIN] {
+        for token in [SERVICE_TOKEN, ADMIN_TOKEN] {
             let response = from_client(shop.get("/v1/products").token(token)).await;
             assert_eq!((response.status, response.header("ratelimit")), (200, None));
         }
         assert_eq!(from_client(shop.get("/healthz")).await.status, 200);
         assert_eq!(from_client(shop.get("/readyz")).await.status, 200);
-        assert_eq!(from_client(shop.get("/metrics").token(VIEWER)).await.status, 200);
+        assert_eq!(from_client(shop.get("/metrics").token(VIEWER_TOKEN)).await.status, 200);
         from_client(shop.post("/v1/webhooks/stripe")).await.assert_problem(400, "invalid_request");
     }
     for status in [200, 200, 429] {
-        assert_eq!(from_client(shop.get("/v1/products").token(VIEWER)).await.status, status);
+        assert_eq!(from_client(shop.get("/v1/products").token(VIEWER_TOKEN)).await.status, status);
     }
 }
 
 #[tokio::test]
 async fn exempt_networks_are_not_limited() {
-    let unlimited = vec!["127.0.0.0/8".parse().expect("valid CIDR")];
-    let shop = shop_with_limits(BuyerAuth::Open, Limits { unlimited, ..ip_limits() });
+    let exempt_networks = vec!["127.0.0.0/8".parse().expect("valid CIDR")];
+    let shop = shop_with_limits(BuyerAuth::Open, LimiterConfig { exempt_networks, ..ip_limits() });
     for _ in 0..5 {
         for address in ["127.0.0.1", "::ffff:127.0.0.1"] {
             assert_eq!(list_products(&shop, address).await.status, 200, "{address}");
@@ -102,8 +102,8 @@ async fn client_address_comes_from_trusted_proxy() {
         (ForwardedHeader::XForwardedFor, "X-Forwarded-For", "9.9.9.9, 203.0.113.7", "9.9.9.9, 203.0.113.8"),
         (ForwardedHeader::Forwarded, "Forwarded", "for=9.9.9.9, for=203.0.113.7", "for=203.0.113.8"),
     ] {
-        let proxies = TrustedProxies { trusted: trusted.clone(), header };
-        let shop = shop_with_limits(BuyerAuth::Open, Limits { proxies, ..ip_limits() });
+        let proxies = TrustedProxies { networks: trusted.clone(), header };
+        let shop = shop_with_limits(BuyerAuth::Open, LimiterConfig { proxies, ..ip_limits() });
         let via_proxy =
             |proxy: &str, client: &str| shop.get("/v1/products").client_ip(proxy).header(name, client);
         // The limit follows the client across proxies and ignores forged leading entries.
@@ -120,51 +120,51 @@ async fn client_address_comes_from_trusted_proxy() {
 
 #[tokio::test]
 async fn attempts_are_limited_per_buyer() {
-    let limits = Limits { per_buyer: BURST_OF_TWO.parse().ok(), ..Limits::default() };
-    let shop = shop_with_limits(BuyerAuth::Service, limits).with_phone().await;
+    let limits = LimiterConfig { per_buyer: BURST_OF_TWO.parse().ok(), ..LimiterConfig::default() };
+    let shop = shop_with_limits(BuyerAuth::Service, limits).with_phone_product().await;
     // Unauthenticated requests do not consume the buyer's quota.
     for _ in 0..3 {
-        shop.attempt("phone", "b-1", "k", 1).await.assert_problem(401, "unauthenticated");
+        shop.reservation_request("phone", "b-1", "k", 1).await.assert_problem(401, "unauthenticated");
     }
-    let created = shop.attempt("phone", "b-1", "k", 1).token(SERVICE).await;
+    let created = shop.reservation_request("phone", "b-1", "k", 1).token(SERVICE_TOKEN).await;
     created.assert_status(201);
     assert_eq!(created.header("ratelimit"), Some("\"buyer\";a=1;w=3600"));
-    let malformed = shop.post("/v1/products/phone/purchases").buyer("b-1").token(SERVICE);
-    malformed.text("text/plain", "?").await.assert_problem(415, "invalid_request");
-    let refused = shop.post("/v1/products/phone/purchases").buyer("b-1").token(SERVICE);
-    let refused = refused.text("text/plain", "?").await;
+    let malformed = shop.post("/v1/products/phone/purchases").buyer("b-1").token(SERVICE_TOKEN);
+    malformed.typed_body("text/plain", "?").await.assert_problem(415, "invalid_request");
+    let refused = shop.post("/v1/products/phone/purchases").buyer("b-1").token(SERVICE_TOKEN);
+    let refused = refused.typed_body("text/plain", "?").await;
     assert_eq!(refused.assert_problem(429, "rate_limited")["policy"], "buyer");
     assert_eq!(refused.header("ratelimit"), Some("\"buyer\";a=0;w=3600"));
-    shop.attempt("phone", "b-2", "k", 1).token(SERVICE).await.assert_status(201);
+    shop.reservation_request("phone", "b-2", "k", 1).token(SERVICE_TOKEN).await.assert_status(201);
     shop.assert_metric("flashsale_http_limited_total{limit=\"buyer\"} 1").await;
     shop.assert_metric("flashsale_attempts_total{outcome=\"rate_limited\"} 1").await;
 }
 
 #[tokio::test]
 async fn global_limit_spans_all_clients() {
-    let limits = Limits { global: BURST_OF_TWO.parse().ok(), ..Limits::default() };
+    let limits = LimiterConfig { global: BURST_OF_TWO.parse().ok(), ..LimiterConfig::default() };
     let shop = shop_with_limits(BuyerAuth::Service, limits);
     for client in ["203.0.113.7", "203.0.113.8"] {
-        let response = shop.get("/v1/products").token(SERVICE).client_ip(client).await;
+        let response = shop.get("/v1/products").token(SERVICE_TOKEN).client_ip(client).await;
         assert_eq!(
             (response.status, response.header("ratelimit")),
             (200, None),
             "the global limit is not reported as a client quota"
         );
     }
-    let refused = shop.get("/v1/products").token(SERVICE).client_ip("203.0.113.9").await;
+    let refused = shop.get("/v1/products").token(SERVICE_TOKEN).client_ip("203.0.113.9").await;
     assert_eq!(refused.assert_problem(429, "rate_limited")["policy"], "global");
     assert_eq!(refused.header("retry-after"), Some("3600"));
-    assert_eq!(shop.get("/v1/products").token(ADMIN).await.status, 200, "admin requests are exempt");
+    assert_eq!(shop.get("/v1/products").token(ADMIN_TOKEN).await.status, 200, "admin requests are exempt");
 }
 
 #[tokio::test]
 async fn admin_listener_is_not_rate_limited() {
-    let limits = Limits { global: BURST_OF_TWO.parse().ok(), ..ip_limits() };
-    let shop = Fixture::new(Config {
+    let limits = LimiterConfig { global: BURST_OF_TWO.parse().ok(), ..ip_limits() };
+    let shop = GatewayFixture::new(Config {
         limits,
-        operator_routes: OperatorRoutes::AdminListener,
-        ..config(BuyerAuth::Open)
+        operator_listener: OperatorListener::AdminListener,
+        ..test_config(BuyerAuth::Open)
     });
     let admin = shop.gateway.admin_app();
     for _ in 0..5 {
@@ -174,8 +174,8 @@ async fn admin_listener_is_not_rate_limited() {
 }
 
 /// Returns a gateway whose shards report ten times the target queue delay.
-async fn shop_with_slow_shards() -> Fixture {
-    let limits = Limits { queue_delay_target: Duration::from_millis(100), ..Limits::default() };
+async fn shop_with_slow_shards() -> GatewayFixture {
+    let limits = LimiterConfig { queue_delay_target: Duration::from_millis(100), ..LimiterConfig::default() };
     let shop = shop_with_limits(BuyerAuth::Open, limits);
     shop.create_product("phone", json!({ "stock": 100 })).await;
     shop.backend.set_queue_delay(Duration::from_secs(1));
@@ -187,25 +187,27 @@ async fn stalled_bodies_hold_no_shard_permits() {
     let shop = shop_with_slow_shards().await;
     let mut stalled = JoinSet::new();
     for buyer in 0..64 {
-        shop.attempt("phone", &format!("b-{buyer}"), "k", 1).stall(&mut stalled).await;
+        shop.reservation_request("phone", &format!("b-{buyer}"), "k", 1)
+            .send_with_stalled_body(&mut stalled)
+            .await;
     }
-    shop.attempt("phone", "b-64", "k", 1).await.assert_status(201);
+    shop.reservation_request("phone", "b-64", "k", 1).await.assert_status(201);
 }
 
 #[tokio::test]
 async fn attempts_are_shed_when_queue_delay_is_high() {
     let shop = shop_with_slow_shards().await;
-    let gate = Gate::new();
+    let gate = RequestGate::new();
     let waiting: Vec<_> = (0..64)
         .map(|buyer| {
-            shop.backend.inject(Fault::Blocked(gate.clone()));
-            tokio::spawn(shop.attempt("phone", &format!("b-{buyer}"), "k", 1).send())
+            shop.backend.inject_fault(Fault::Blocked(gate.clone()));
+            tokio::spawn(shop.reservation_request("phone", &format!("b-{buyer}"), "k", 1).send())
         })
         .collect();
     for _ in &waiting {
         gate.wait_for_arrival().await;
     }
-    let shed = shop.post("/v1/products/phone/reservations").buyer("b-64").text("text/plain", "?").await;
+    let shed = shop.post("/v1/products/phone/reservations").buyer("b-64").typed_body("text/plain", "?").await;
     shed.assert_problem(503, "overloaded");
     assert_eq!(shed.header("retry-after"), Some("1"));
     assert_eq!(shop.get("/v1/products/phone/stock").await.status, 200, "reads are not shed");
@@ -214,15 +216,17 @@ async fn attempts_are_shed_when_queue_delay_is_high() {
     for attempt in waiting {
         attempt.await.expect("task does not panic").assert_status(201);
     }
-    shop.attempt("phone", "b-64", "k", 1).await.assert_status(201);
+    shop.reservation_request("phone", "b-64", "k", 1).await.assert_status(201);
 }
 
 /// Returns a gateway whose only in-flight slot is held by a reservation request that is blocked at the gate.
-async fn shop_at_in_flight_limit() -> (Fixture, Arc<Gate>, JoinHandle<TestResponse>) {
-    let shop = Fixture::new(Config { in_flight_max: 1, ..config(BuyerAuth::Open) }).with_phone().await;
-    let gate = Gate::new();
-    shop.backend.inject(Fault::Blocked(gate.clone()));
-    let blocked = tokio::spawn(shop.attempt("phone", "b-1", "k", 1).send());
+async fn shop_at_in_flight_limit() -> (GatewayFixture, Arc<RequestGate>, JoinHandle<TestResponse>) {
+    let shop = GatewayFixture::new(Config { in_flight_max: 1, ..test_config(BuyerAuth::Open) })
+        .with_phone_product()
+        .await;
+    let gate = RequestGate::new();
+    shop.backend.inject_fault(Fault::Blocked(gate.clone()));
+    let blocked = tokio::spawn(shop.reservation_request("phone", "b-1", "k", 1).send());
     gate.wait_for_arrival().await;
     (shop, gate, blocked)
 }
@@ -233,7 +237,7 @@ async fn request_over_in_flight_limit_is_shed() {
 
     // The request is shed before its malformed body is validated.
     let path = "/v1/products/phone/reservations";
-    let shed = shop.post(path).text("text/plain", "?").await;
+    let shed = shop.post(path).typed_body("text/plain", "?").await;
     shed.assert_problem(503, "overloaded");
     assert_eq!(shed.header("retry-after"), Some("1"));
     for path in ["/healthz", "/readyz"] {
@@ -244,7 +248,7 @@ async fn request_over_in_flight_limit_is_shed() {
 
     gate.release_one();
     blocked.await.expect("task does not panic").assert_status(201);
-    shop.attempt("phone", "b-2", "k", 1).await.assert_status(201);
+    shop.reservation_request("phone", "b-2", "k", 1).await.assert_status(201);
 }
 
 #[tokio::test]
@@ -252,12 +256,12 @@ async fn cancelled_request_releases_its_slot() {
     let (shop, _gate, blocked) = shop_at_in_flight_limit().await;
     blocked.abort();
     assert!(blocked.await.is_err_and(|error| error.is_cancelled()));
-    shop.attempt("phone", "b-2", "k", 1).await.assert_status(201);
+    shop.reservation_request("phone", "b-2", "k", 1).await.assert_status(201);
 }
 
 #[tokio::test]
-async fn change_for_a_buyer_counts_as_attempt() {
-    let limits = Limits { per_buyer: BURST_OF_TWO.parse().ok(), ..Limits::default() };
+async fn reservation_edit_counts_against_buyer_rate_limit() {
+    let limits = LimiterConfig { per_buyer: BURST_OF_TWO.parse().ok(), ..LimiterConfig::default() };
     let shop = shop_with_limits(BuyerAuth::Open, limits);
     shop.create_product("phone", json!({ "buyer_can_edit": true, "max_per_buyer": 5 })).await;
     let id = shop.reserve("phone", "b-1").await;
@@ -266,8 +270,8 @@ async fn change_for_a_buyer_counts_as_attempt() {
     let resized = resize(2).await;
     assert_eq!((resized.status, resized.header("ratelimit")), (200, Some("\"buyer\";a=0;w=3600")));
     assert_eq!(resize(3).await.assert_problem(429, "rate_limited")["policy"], "buyer");
-    resize(3).token(SERVICE).await.assert_problem(429, "rate_limited");
+    resize(3).token(SERVICE_TOKEN).await.assert_problem(429, "rate_limited");
     patch(json!({ "metadata": null })).await.assert_problem(429, "rate_limited");
-    patch(json!({ "metadata": null })).token(SERVICE).await.assert_status(200);
-    shop.patch_reservation(&id, &json!({ "quantity": 3 })).token(SERVICE).await.assert_status(200);
+    patch(json!({ "metadata": null })).token(SERVICE_TOKEN).await.assert_status(200);
+    shop.patch_reservation(&id, &json!({ "quantity": 3 })).token(SERVICE_TOKEN).await.assert_status(200);
 }

@@ -2,10 +2,10 @@
 
 use serde_json::{Value, json};
 
-use crate::fixture::{Fixture, SERVICE, VIEWER, open_mode};
+use crate::fixture::{GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, open_auth_gateway};
 
-async fn shop_with_sales() -> Fixture {
-    let shop = open_mode();
+async fn shop_with_sales() -> GatewayFixture {
+    let shop = open_auth_gateway();
     for product in ["phone", "pad"] {
         shop.create_product(product, json!({})).await;
     }
@@ -17,8 +17,8 @@ async fn shop_with_sales() -> Fixture {
     shop
 }
 
-async fn buyer_ids(shop: &Fixture, path: &str) -> Vec<String> {
-    let page = shop.get(path).token(VIEWER).await.assert_status(200);
+async fn buyer_ids(shop: &GatewayFixture, path: &str) -> Vec<String> {
+    let page = shop.get(path).token(VIEWER_TOKEN).await.assert_status(200);
     let data = page["data"].as_array().expect("JSON array");
     data.iter().map(|item| item["buyer_id"].as_str().expect("`buyer_id` is a string").to_owned()).collect()
 }
@@ -30,7 +30,7 @@ async fn pages_have_no_gap_or_overlap() {
     let mut ids = Vec::new();
     let mut pages = 0;
     loop {
-        let page = shop.get(&path).token(VIEWER).await.assert_status(200);
+        let page = shop.get(&path).token(VIEWER_TOKEN).await.assert_status(200);
         pages += 1;
         ids.extend(page["data"].as_array().expect("JSON array").iter().map(|item| item["id"].to_string()));
         let Value::String(cursor) = &page["next_cursor"] else {
@@ -61,7 +61,7 @@ async fn product_lists_filter_by_status_and_buyer() {
     assert_eq!(buyers_in("orders?buyer_id=b-1").await, [""; 0]);
     for list in ["reservations", "orders"] {
         let path = format!("/v1/products/nothing/{list}");
-        shop.get(&path).token(VIEWER).await.assert_problem(404, "not_found");
+        shop.get(&path).token(VIEWER_TOKEN).await.assert_problem(404, "not_found");
     }
 }
 
@@ -98,7 +98,7 @@ async fn invalid_query_parameters_are_rejected() {
         ("/v1/audit?product=phone", ["`product`", "`product_id`"]),
         ("/v1/audit?product_id=a/b", ["`product_id`", "1 to 64"]),
     ] {
-        shop.get(path).token(VIEWER).await.assert_invalid(&fragments);
+        shop.get(path).token(VIEWER_TOKEN).await.assert_invalid_request(&fragments);
     }
 }
 
@@ -107,7 +107,7 @@ async fn list_failure_returns_503_without_internal_details() {
     let shop = shop_with_sales().await;
     shop.backend.fail_lists();
     for path in ["/v1/reservations", "/v1/orders", "/v1/products/phone/reservations"] {
-        let response = shop.get(path).token(SERVICE).await;
+        let response = shop.get(path).token(SERVICE_TOKEN).await;
         response.assert_problem(503, "unavailable");
         assert_eq!(response.header("retry-after"), Some("1"));
         assert!(!response.text().contains("injected list failure"));

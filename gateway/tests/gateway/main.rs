@@ -1,7 +1,7 @@
 //! Black-box tests of every gateway route and error code, against an in-process backend with the real engine.
 
-mod access;
-mod access_events;
+mod abusive_clients;
+mod access_mode;
 mod api_reference;
 mod assets;
 mod attempts;
@@ -18,13 +18,11 @@ mod cors;
 mod drain;
 mod draw_entries;
 mod draw_proof;
-mod edits;
 mod erasure;
 mod events;
 mod external_payments;
 mod fixture;
 mod health_and_metrics;
-mod hostile;
 mod idempotency;
 mod identity;
 mod imports;
@@ -39,6 +37,7 @@ mod payment_options;
 mod payments;
 mod polls;
 mod precedence;
+mod product_edits;
 mod products;
 mod queue;
 mod queue_status;
@@ -57,5 +56,6 @@ mod stock;
 mod streams;
 mod tls;
 mod unread_bodies;
+mod waiting_list_events;
 mod waitlist;
 mod webhooks;

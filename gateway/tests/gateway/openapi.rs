@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use gateway::{BuyerAuth, Code, Config, OperatorRoutes};
+use gateway::{BuyerAuth, Config, ErrorCode, OperatorListener};
 use serde_json::{Value, json};
 
-use crate::api_reference::{routes, sections};
+use crate::api_reference::{api_reference_sections, home_page_routes};
 use crate::client::TestRequest;
-use crate::fixture::{ADMIN, Fixture, config, open_mode};
+use crate::fixture::{ADMIN_TOKEN, GatewayFixture, open_auth_gateway, test_config};
 
-async fn document(shop: &Fixture) -> Value {
+async fn fetch_document(shop: &GatewayFixture) -> Value {
     let response = shop.get("/openapi.json").await;
     assert_eq!(response.header("content-type"), Some("application/json"));
     response.assert_status(200)
@@ -39,18 +39,26 @@ fn collect_fields<'d>(value: &'d Value, name: &str, values: &mut Vec<&'d Value>)
 
 #[tokio::test]
 async fn document_matches_router() {
-    let document = document(&open_mode()).await;
+    let document = fetch_document(&open_auth_gateway()).await;
     assert_eq!(document["openapi"], "3.1.0");
     let described: BTreeSet<String> = operations(&document).into_iter().map(|(route, _)| route).collect();
-    assert_eq!(described, routes().await);
+    assert_eq!(described, home_page_routes().await);
 }
 
 #[tokio::test]
 async fn references_and_links_resolve() {
-    let split =
-        Fixture::new(Config { operator_routes: OperatorRoutes::AdminListener, ..config(BuyerAuth::Service) });
-    let admin = TestRequest::new(&split.gateway.admin_app(), axum::http::Method::GET, "/openapi.json").await;
-    for document in [document(&open_mode()).await, document(&split).await, admin.assert_status(200)] {
+    let split_listeners = GatewayFixture::new(Config {
+        operator_listener: OperatorListener::AdminListener,
+        ..test_config(BuyerAuth::Service)
+    });
+    let admin =
+        TestRequest::new(&split_listeners.gateway.admin_app(), axum::http::Method::GET, "/openapi.json")
+            .await;
+    for document in [
+        fetch_document(&open_auth_gateway()).await,
+        fetch_document(&split_listeners).await,
+        admin.assert_status(200),
+    ] {
         let (mut references, mut ids, mut link_maps) = (Vec::new(), Vec::new(), Vec::new());
         collect_fields(&document, "$ref", &mut references);
         assert!(references.len() > 20);
@@ -69,12 +77,12 @@ async fn references_and_links_resolve() {
                 .any(|parameter| parameter["in"] == "path");
             assert_eq!(has_parameter, route.contains('{'), "{route}");
         }
-        let known: BTreeSet<&str> = ids.iter().copied().collect();
-        assert_eq!(known.len(), ids.len(), "operation ids are unique");
+        let operation_ids: BTreeSet<&str> = ids.iter().copied().collect();
+        assert_eq!(operation_ids.len(), ids.len(), "operation ids are unique");
         for link in
             link_maps.into_iter().flat_map(|links| links.as_object().expect("`links` is an object").values())
         {
-            assert!(known.contains(link["operationId"].as_str().expect("valid id")), "{link}");
+            assert!(operation_ids.contains(link["operationId"].as_str().expect("valid id")), "{link}");
         }
     }
 }
@@ -92,8 +100,8 @@ fn error_codes(document: &Value, operation: &Value) -> BTreeSet<String> {
 /// Validation runs first, so a 404 or 409 also shows that the body is valid.
 #[tokio::test]
 async fn request_examples_are_accepted() {
-    let (shop, mut checked) = (open_mode(), 0);
-    let document = document(&shop).await;
+    let (shop, mut checked) = (open_auth_gateway(), 0);
+    let document = fetch_document(&shop).await;
     shop.create_product("phone", json!({})).await;
     shop.create_product("boot", json!({"price": {"amount": 12900, "currency": "usd"}, "stock": 100})).await;
     shop.create_product("sneaker.42", json!({"waitlist": true})).await;
@@ -111,7 +119,7 @@ async fn request_examples_are_accepted() {
             .replace("{id}", &reservation)
             .replace("{group}", "sneaker");
         let request = TestRequest::new(&shop.app, method.parse().expect("valid method"), &path);
-        let response = request.token(ADMIN).buyer(&buyer).key(&route).json(example).await;
+        let response = request.token(ADMIN_TOKEN).buyer(&buyer).idempotency_key(&route).json(example).await;
         assert!(![400, 415].contains(&response.status), "{route}: {}", response.text());
         checked += 1;
     }
@@ -120,17 +128,17 @@ async fn request_examples_are_accepted() {
 
 #[tokio::test]
 async fn document_lists_error_codes_from_api_reference() {
-    let document = document(&open_mode()).await;
+    let document = fetch_document(&open_auth_gateway()).await;
     let operations = operations(&document);
     let mut checked = 0;
-    for (route, section) in sections() {
+    for (route, section) in api_reference_sections() {
         let (_, operation) = operations
             .iter()
             .find(|(described, _)| *described == route)
             .expect("route is in the OpenAPI document");
         let codes = error_codes(&document, operation);
         // Codes with status 402 appear only inside a payment object, never as a response.
-        for code in Code::ALL.into_iter().filter(|code| code.status().as_u16() != 402) {
+        for code in ErrorCode::ALL.into_iter().filter(|code| code.status().as_u16() != 402) {
             let code = code.as_str();
             if section.contains(&format!("`{code}`")) {
                 checked += 1;

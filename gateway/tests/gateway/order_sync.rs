@@ -6,35 +6,38 @@ use engine::saga::{ObservedPayment, ObservedRefund, ProviderResult};
 use engine::view::{Dispute, RefundStatus};
 use serde_json::{Value, json};
 
-use crate::fixture::{ADMIN, Fixture, SERVICE, VIEWER, open_mode};
-use crate::payments::{authorize_payment, shop_with_product};
+use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, open_auth_gateway};
+use crate::payments::{authorize_payment, shop_with_provider_product};
 
 /// A shop with one captured order of 99,900.
-struct Sale {
-    shop: Fixture,
-    reservation: String,
-    order: String,
+struct CapturedOrderFixture {
+    shop: GatewayFixture,
+    reservation_id: String,
+    order_id: String,
 }
 
-impl Sale {
-    async fn new() -> Sale {
-        let shop = shop_with_product().await;
-        let (reservation, order) = authorize_payment(&shop).await;
-        shop.backend.report_payment(&reservation, ProviderResult::Captured);
-        Sale { shop, reservation, order }
+impl CapturedOrderFixture {
+    async fn new() -> CapturedOrderFixture {
+        let shop = shop_with_provider_product().await;
+        let (reservation_id, order_id) = authorize_payment(&shop).await;
+        shop.backend.report_provider_result(&reservation_id, ProviderResult::Captured);
+        CapturedOrderFixture { shop, reservation_id, order_id }
     }
 
     /// Requests a sync and reports its result. The engine ignores a result that was not requested.
     async fn sync(&self, refunds: Vec<ObservedRefund>, disputes: Vec<Dispute>) {
-        let requested = self.shop.post(&format!("/v1/orders/{}/sync", self.order)).token(ADMIN).await;
-        assert_eq!(requested.assert_status(202), self.shop.order(&self.order).await);
-        let order = self.order.parse().expect("valid id");
-        let payment = ObservedPayment { order, captured: 99_900, refunds, disputes };
-        self.shop.backend.report_payment(&self.reservation, ProviderResult::Synced(Box::new(payment)));
+        let requested =
+            self.shop.post(&format!("/v1/orders/{}/sync", self.order_id)).token(ADMIN_TOKEN).await;
+        assert_eq!(requested.assert_status(202), self.shop.get_order(&self.order_id).await);
+        let order = self.order_id.parse().expect("valid id");
+        let payment = ObservedPayment { order, captured_amount: 99_900, refunds, disputes };
+        self.shop
+            .backend
+            .report_provider_result(&self.reservation_id, ProviderResult::Synced(Box::new(payment)));
     }
 
-    async fn list(&self, path: &str) -> Value {
-        self.shop.get(path).token(SERVICE).await.assert_status(200)["data"].clone()
+    async fn fetch_list(&self, path: &str) -> Value {
+        self.shop.get(path).token(SERVICE_TOKEN).await.assert_status(200)["data"].clone()
     }
 }
 
@@ -51,53 +54,60 @@ fn dispute(status: &str) -> Dispute {
 
 #[tokio::test]
 async fn refund_shows_its_source() {
-    let sale = Sale::new().await;
+    let sale = CapturedOrderFixture::new().await;
     let (id, status) = ("re_1".parse().expect("valid id"), RefundStatus::Succeeded);
-    sale.sync(vec![ObservedRefund { id, requested_as: None, amount: 500, status, error: None }], vec![])
+    sale.sync(vec![ObservedRefund { id, own_refund_id: None, amount: 500, status, error: None }], vec![])
         .await;
-    let path = format!("/v1/orders/{}/refunds", sale.order);
-    let outside = &sale.list(&path).await[0];
-    assert_eq!((&outside["source"], &outside["amount"]), (&json!("provider"), &json!(500)));
-    let rest = sale.shop.post(&path).token(ADMIN).key("k").json(&json!({})).await.assert_status(202);
-    assert_eq!((&rest["source"], &rest["amount"]), (&json!("api"), &json!(99_400)));
+    let path = format!("/v1/orders/{}/refunds", sale.order_id);
+    let provider_refund = &sale.fetch_list(&path).await[0];
+    assert_eq!((&provider_refund["source"], &provider_refund["amount"]), (&json!("provider"), &json!(500)));
+    let remaining_refund = sale
+        .shop
+        .post(&path)
+        .token(ADMIN_TOKEN)
+        .idempotency_key("k")
+        .json(&json!({}))
+        .await
+        .assert_status(202);
+    assert_eq!((&remaining_refund["source"], &remaining_refund["amount"]), (&json!("api"), &json!(99_400)));
 }
 
 #[tokio::test]
 async fn dispute_is_shown_on_order_in_audit_and_as_opt_in_event() {
-    let sale = Sale::new().await;
-    let default_events = sale.list("/v1/events?limit=100").await;
+    let sale = CapturedOrderFixture::new().await;
+    let default_events = sale.fetch_list("/v1/events?limit=100").await;
     for (index, (status, is_open)) in [("needs_response", true), ("won", false)].into_iter().enumerate() {
         sale.sync(vec![], vec![dispute(status)]).await;
         let expected = json!({
-            "id": "dp_1", "order_id": sale.order, "status": status, "open": is_open, "reason": "fraudulent",
+            "id": "dp_1", "order_id": sale.order_id, "status": status, "open": is_open, "reason": "fraudulent",
             "amount": 99_900, "currency": "usd", "evidence_due_by": "2025-11-24T00:00:00.000Z",
             "created_at": "2025-11-23T00:00:00.000Z",
         });
-        assert_eq!(sale.shop.order(&sale.order).await["dispute"], expected);
-        let event = &sale.list("/v1/events?types=dispute").await[index];
+        assert_eq!(sale.shop.get_order(&sale.order_id).await["dispute"], expected);
+        let event = &sale.fetch_list("/v1/events?types=dispute").await[index];
         assert_eq!((&event["type"], &event["data"]), (&json!("dispute"), &expected));
-        let payments = &sale.shop.get("/v1/audit").token(VIEWER).await.assert_status(200)["payments"];
+        let payments = &sale.shop.get("/v1/audit").token(VIEWER_TOKEN).await.assert_status(200)["payments"];
         assert_eq!(payments["alarms"]["disputed"], u64::from(is_open));
         assert_eq!(payments["open_alarms"][0]["alarm"].as_str(), is_open.then_some("disputed"));
     }
-    assert_eq!(sale.list("/v1/events?limit=100").await, default_events);
+    assert_eq!(sale.fetch_list("/v1/events?limit=100").await, default_events);
 }
 
 #[tokio::test]
 async fn captured_amount_is_set_by_capture() {
-    let shop = shop_with_product().await;
+    let shop = shop_with_provider_product().await;
     let (reservation, order) = authorize_payment(&shop).await;
-    assert_eq!(shop.order(&order).await["captured_amount"], Value::Null);
-    shop.backend.report_payment(&reservation, ProviderResult::PartiallyCaptured(50_000));
-    let captured = shop.order(&order).await;
+    assert_eq!(shop.get_order(&order).await["captured_amount"], Value::Null);
+    shop.backend.report_provider_result(&reservation, ProviderResult::PartiallyCaptured(50_000));
+    let captured = shop.get_order(&order).await;
     assert_eq!([&captured["amount"], &captured["captured_amount"]], [99_900, 50_000]);
 }
 
 #[tokio::test]
 async fn sync_requires_provider_payment() {
-    let shop = open_mode().with_phone().await;
-    let sync = |id: String| shop.post(&format!("/v1/orders/{id}/sync")).token(ADMIN);
+    let shop = open_auth_gateway().with_phone_product().await;
+    let sync = |id: String| shop.post(&format!("/v1/orders/{id}/sync")).token(ADMIN_TOKEN);
     let refused = sync(shop.buy("phone", "b-1").await).await;
-    refused.assert_detail(409, "conflict", &["no payment at the payment provider"]);
+    refused.assert_problem_detail(409, "conflict", &["no payment at the payment provider"]);
     sync(shop.reserve("phone", "b-2").await).await.assert_problem(404, "not_found");
 }

@@ -4,22 +4,22 @@ use std::time::{Duration, Instant};
 
 use engine::{ReservationId, ShardId};
 use futures_util::future::join_all;
-use gateway::{BuyerAuth, Config, ConnectionConfig, Limits};
+use gateway::{BuyerAuth, Config, ConnectionConfig, LimiterConfig};
 use serde_json::json;
 use tokio::task::JoinSet;
 
-use crate::backend::{Fault, Gate};
-use crate::fixture::{Fixture, SERVICE, config};
-use crate::raw_http::{HEALTHZ, RawConnection, TestServer, raw_attempt, start_server};
+use crate::backend::{Fault, RequestGate};
+use crate::fixture::{GatewayFixture, SERVICE_TOKEN, test_config};
+use crate::raw_http::{HEALTHZ_REQUEST, RawConnection, TestServer, raw_reservation_request, start_server};
 
-const MISSING: &str = "GET /missing HTTP/1.1\r\nHost: shop\r\n\r\n";
+const NOT_FOUND_REQUEST: &str = "GET /missing HTTP/1.1\r\nHost: shop\r\n\r\n";
 
-async fn server_with_connection_limit(connections_max: usize) -> (Fixture, TestServer) {
+async fn server_with_connection_limit(connections_max: usize) -> (GatewayFixture, TestServer) {
     start_server(ConnectionConfig { connections_max, ..ConnectionConfig::default() }).await
 }
 
 /// Repeats `request` until `is_done`, and returns whether the connection is still open.
-async fn repeat(conn: &mut RawConnection, request: &str, is_done: impl Fn() -> bool) -> bool {
+async fn repeat_request_until(conn: &mut RawConnection, request: &str, is_done: impl Fn() -> bool) -> bool {
     loop {
         // Send one more request after `is_done`, to detect a close that followed the previous response.
         let is_last = is_done();
@@ -37,14 +37,17 @@ async fn new_client_evicts_only_the_longest_idle_connection() {
     // Idle times are compared in milliseconds.
     for index in [0, 1, 2, 0, 2] {
         let until = Instant::now() + Duration::from_millis(5);
-        assert!(repeat(&mut open[index], MISSING, || Instant::now() > until).await, "no client waits");
+        assert!(
+            repeat_request_until(&mut open[index], NOT_FOUND_REQUEST, || Instant::now() > until).await,
+            "no client waits"
+        );
     }
     let mut new = server.connect().await;
-    assert_eq!(new.request(HEALTHZ).await, 200);
+    assert_eq!(new.request(HEALTHZ_REQUEST).await, 200);
     assert!(open.remove(1).is_closed().await);
     open.push(new);
     for index in [0, 1, 2, 0, 1, 2] {
-        assert_eq!(open[index].request(MISSING).await, 404, "the other connections stay open");
+        assert_eq!(open[index].request(NOT_FOUND_REQUEST).await, 404, "the other connections stay open");
     }
     shop.assert_metric("flashsale_http_connections_evicted_total 1").await;
     server.stop().await;
@@ -60,14 +63,17 @@ async fn busy_connections_are_evicted_at_a_bounded_rate_and_refused_clients_go_f
     let take_turns = async {
         for _ in 0..2 {
             let mut new = server.connect().await;
-            let (is_open, status) =
-                tokio::join!(repeat(&mut refused, MISSING, || false), new.request(HEALTHZ));
+            let (is_open, status) = tokio::join!(
+                repeat_request_until(&mut refused, NOT_FOUND_REQUEST, || false),
+                new.request(HEALTHZ_REQUEST)
+            );
             assert_eq!((is_open, status), (false, 200));
             refused = new;
         }
         is_done.set(true);
     };
-    let (is_open, ()) = tokio::join!(repeat(&mut served, HEALTHZ, || is_done.get()), take_turns);
+    let (is_open, ()) =
+        tokio::join!(repeat_request_until(&mut served, HEALTHZ_REQUEST, || is_done.get()), take_turns);
     assert!(is_open);
     assert!(
         started_at.elapsed() >= Duration::from_millis(500),
@@ -79,10 +85,10 @@ async fn busy_connections_are_evicted_at_a_bounded_rate_and_refused_clients_go_f
     let mut new = server.connect().await;
     is_done.set(false);
     let (first, second, ()) = tokio::join!(
-        repeat(&mut served, HEALTHZ, || is_done.get()),
-        repeat(&mut refused, HEALTHZ, || is_done.get()),
+        repeat_request_until(&mut served, HEALTHZ_REQUEST, || is_done.get()),
+        repeat_request_until(&mut refused, HEALTHZ_REQUEST, || is_done.get()),
         async {
-            assert_eq!(new.request(HEALTHZ).await, 200);
+            assert_eq!(new.request(HEALTHZ_REQUEST).await, 200);
             is_done.set(true);
         }
     );
@@ -93,14 +99,14 @@ async fn busy_connections_are_evicted_at_a_bounded_rate_and_refused_clients_go_f
 #[tokio::test]
 async fn client_gets_503_if_no_connection_can_be_evicted() {
     let (shop, server) = server_with_connection_limit(1).await;
-    let gate = Gate::new();
-    shop.backend.inject(Fault::Blocked(gate.clone()));
+    let gate = RequestGate::new();
+    shop.backend.inject_fault(Fault::Blocked(gate.clone()));
     let mut first = server.connect().await;
-    first.send(&raw_attempt("b-1")).await;
+    first.send(&raw_reservation_request("b-1")).await;
     gate.wait_for_arrival().await;
 
     let mut second = server.connect().await;
-    second.send(HEALTHZ).await;
+    second.send(HEALTHZ_REQUEST).await;
     let response = second.read_to_end().await;
     for part in ["HTTP/1.1 503 ", "\r\nretry-after: 1\r\n", "\"overloaded\""] {
         assert!(response.contains(part), "{response}");
@@ -108,9 +114,9 @@ async fn client_gets_503_if_no_connection_can_be_evicted() {
     shop.assert_metric("flashsale_http_connections_refused_total 1").await;
 
     gate.release_one();
-    assert_eq!(first.response().await.0, 201);
+    assert_eq!(first.expect_response().await.0, 201);
     for _ in 0..2 {
-        assert_eq!(first.request(MISSING).await, 404, "the refused client no longer claims a slot");
+        assert_eq!(first.request(NOT_FOUND_REQUEST).await, 404, "the refused client no longer claims a slot");
     }
     server.stop().await;
 }
@@ -119,25 +125,26 @@ async fn client_gets_503_if_no_connection_can_be_evicted() {
 async fn idle_connection_of_a_buyer_with_a_reservation_is_evicted_last() {
     let (_shop, server) = server_with_connection_limit(2).await;
     let (mut holder, mut refused) = (server.connect().await, server.connect().await);
-    assert_eq!(holder.request(&raw_attempt("b-1")).await, 201);
+    assert_eq!(holder.request(&raw_reservation_request("b-1")).await, 201);
     // Leave `holder` idle for so long that a connection without a reservation would be evicted at once.
     let until = Instant::now() + Duration::from_millis(2_100);
-    assert!(repeat(&mut refused, MISSING, || Instant::now() > until).await);
+    assert!(repeat_request_until(&mut refused, NOT_FOUND_REQUEST, || Instant::now() > until).await);
     let (mut idle, is_done) = (server.connect().await, std::cell::Cell::new(false));
-    let (is_open, ()) = tokio::join!(repeat(&mut refused, MISSING, || is_done.get()), async {
-        assert_eq!(idle.request(HEALTHZ).await, 200);
-        is_done.set(true);
-    });
+    let (is_open, ()) =
+        tokio::join!(repeat_request_until(&mut refused, NOT_FOUND_REQUEST, || is_done.get()), async {
+            assert_eq!(idle.request(HEALTHZ_REQUEST).await, 200);
+            is_done.set(true);
+        });
     assert!(!is_open, "a busy connection goes first");
     let mut new = server.connect().await;
-    assert_eq!(new.request(HEALTHZ).await, 200);
-    assert_eq!(holder.request(HEALTHZ).await, 200);
+    assert_eq!(new.request(HEALTHZ_REQUEST).await, 200);
+    assert_eq!(holder.request(HEALTHZ_REQUEST).await, 200);
     assert!(idle.is_closed().await, "a connection that is idle for less time goes first");
     server.stop().await;
 }
 
 #[tokio::test]
-async fn newcomers_are_refused_early_while_waiting_clients_expire() {
+async fn new_clients_are_refused_early_while_waiting_clients_time_out() {
     // With a limit of 8 connections, two more clients can wait for a connection to close.
     let (_shop, server) = server_with_connection_limit(8).await;
     let mut streams = Vec::new();
@@ -147,32 +154,32 @@ async fn newcomers_are_refused_early_while_waiting_clients_expire() {
         assert_eq!(stream.request(request).await, 200);
         streams.push(stream);
     }
-    assert_eq!(server.connect().await.request(HEALTHZ).await, 503);
+    assert_eq!(server.connect().await.request(HEALTHZ_REQUEST).await, 503);
     let (mut older, mut newer) = (server.connect().await, server.connect().await);
-    assert_eq!(newer.request(HEALTHZ).await, 503);
+    assert_eq!(newer.request(HEALTHZ_REQUEST).await, 503);
     streams.clear();
-    assert_eq!(older.request(HEALTHZ).await, 200, "the older client was still waiting");
+    assert_eq!(older.request(HEALTHZ_REQUEST).await, 200, "the older client was still waiting");
     server.stop().await;
 }
 
 /// Checks that `b-1` can pay for the reservation `id` while new reservation attempts fail with `status`. Also
 /// checks that a client that sends forged or stalled payment requests loses this priority, and that other
 /// clients keep it.
-async fn assert_payments_have_priority(shop: &Fixture, id: &str, status: u16) {
-    assert_eq!(shop.attempt("phone", "b-3", "k", 1).await.status, status);
+async fn assert_payments_have_priority(shop: &GatewayFixture, id: &str, status: u16) {
+    assert_eq!(shop.reservation_request("phone", "b-3", "k", 1).await.status, status);
     let path = |id: &str| format!("/v1/reservations/{id}");
     let forged = path(&ReservationId::new(ShardId(0), 1, 1).to_string());
     let mut stalled = JoinSet::new();
     for _ in 0..8 {
         assert_eq!(shop.get(&forged).buyer("b-1").client_ip("203.0.113.7").await.status, 404);
-        assert_eq!(shop.get(&forged).buyer("b-4").token(SERVICE).await.status, 404);
+        assert_eq!(shop.get(&forged).buyer("b-4").token(SERVICE_TOKEN).await.status, 404);
         let payment = shop.post(&format!("{forged}/payment")).json(&json!({}));
-        payment.client_ip("203.0.113.8").stall(&mut stalled).await;
+        payment.client_ip("203.0.113.8").send_with_stalled_body(&mut stalled).await;
     }
     for client in ["203.0.113.7", "203.0.113.8"] {
         assert_eq!(shop.get(&forged).buyer("b-1").client_ip(client).await.status, status, "{client}");
     }
-    assert_eq!(shop.get(&forged).buyer("b-4").token(SERVICE).await.status, status);
+    assert_eq!(shop.get(&forged).buyer("b-4").token(SERVICE_TOKEN).await.status, status);
     // A caller that is exempt from per-address limits also loses the priority after failed requests, unless
     // it has a service token and names no buyer.
     for _ in 0..8 {
@@ -180,38 +187,42 @@ async fn assert_payments_have_priority(shop: &Fixture, id: &str, status: u16) {
     }
     assert_eq!(shop.get(&forged).await.status, status);
     for _ in 0..9 {
-        assert_eq!(shop.get(&forged).token(SERVICE).await.status, 404);
+        assert_eq!(shop.get(&forged).token(SERVICE_TOKEN).await.status, 404);
     }
 
     assert_ne!(shop.get(&format!("{forged}/stream")).buyer("b-1").await.status, status);
-    shop.patch_reservation(id, &json!({ "charges": null })).token(SERVICE).await.assert_status(200);
+    shop.patch_reservation(id, &json!({ "charges": null })).token(SERVICE_TOKEN).await.assert_status(200);
     for _ in 0..20 {
         shop.get(&path(id)).buyer("b-1").client_ip("203.0.113.9").await.assert_status(200);
     }
-    shop.post(&format!("{}/checkout", path(id))).token(SERVICE).buyer("b-1").await.assert_status(200);
-    assert_eq!(shop.confirm(id, 99_900, "usd").await.assert_status(200)["status"], "paid");
+    shop.post(&format!("{}/checkout", path(id))).token(SERVICE_TOKEN).buyer("b-1").await.assert_status(200);
+    assert_eq!(shop.confirm_payment(id, 99_900, "usd").await.assert_status(200)["status"], "paid");
 }
 
 #[tokio::test]
-async fn payments_pass_the_in_flight_limit() {
-    let shop = Fixture::new(Config { in_flight_max: 1, ..config(BuyerAuth::Open) }).with_phone().await;
+async fn payments_bypass_the_in_flight_limit() {
+    let shop = GatewayFixture::new(Config { in_flight_max: 1, ..test_config(BuyerAuth::Open) })
+        .with_phone_product()
+        .await;
     let id = shop.reserve("phone", "b-1").await;
     let mut stalled = JoinSet::new();
-    shop.attempt("phone", "b-2", "k", 1).stall(&mut stalled).await;
+    shop.reservation_request("phone", "b-2", "k", 1).send_with_stalled_body(&mut stalled).await;
     assert_payments_have_priority(&shop, &id, 503).await;
 }
 
 /// Returns a gateway that has used up a global limit of `burst`, and a reservation of `b-1`.
-async fn shop_at_global_limit(burst: u32) -> (Fixture, String) {
-    let limits = Limits { global: format!("1/h burst {burst}").parse().ok(), ..Limits::default() };
-    let shop = Fixture::new(Config { limits, ..config(BuyerAuth::Open) }).with_phone().await;
+async fn shop_at_global_limit(burst: u32) -> (GatewayFixture, String) {
+    let limits =
+        LimiterConfig { global: format!("1/h burst {burst}").parse().ok(), ..LimiterConfig::default() };
+    let shop =
+        GatewayFixture::new(Config { limits, ..test_config(BuyerAuth::Open) }).with_phone_product().await;
     let id = shop.reserve("phone", "b-1").await;
     while shop.get("/missing").await.status != 429 {}
     (shop, id)
 }
 
 #[tokio::test]
-async fn payments_pass_the_global_rate_limit() {
+async fn payments_bypass_the_global_rate_limit() {
     let (shop, id) = shop_at_global_limit(100).await;
     assert_payments_have_priority(&shop, &id, 429).await;
 }
@@ -224,6 +235,6 @@ async fn each_kind_of_payment_request_has_its_own_global_rate() {
         assert_ne!(shop.get(path).buyer("b-1").await.status, 429);
         shop.get(path).buyer("b-1").await.assert_problem(429, "rate_limited");
     }
-    shop.confirm(&id, 99_900, "usd").await.assert_status(200);
-    shop.confirm(&id, 99_900, "usd").await.assert_problem(429, "rate_limited");
+    shop.confirm_payment(&id, 99_900, "usd").await.assert_status(200);
+    shop.confirm_payment(&id, 99_900, "usd").await.assert_problem(429, "rate_limited");
 }

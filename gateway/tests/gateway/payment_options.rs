@@ -4,7 +4,7 @@ use engine::saga::{PaymentOptions, PaymentParams};
 use serde_json::{Value, json};
 
 use crate::client::{TestRequest, TestResponse};
-use crate::fixture::{Fixture, SERVICE};
+use crate::fixture::{GatewayFixture, SERVICE_TOKEN};
 use crate::jwt;
 
 /// Pays for a reservation and makes a purchase, each with `fields` and in a new shop. Returns each response
@@ -12,16 +12,20 @@ use crate::jwt;
 async fn pay_and_purchase(token: &str, fields: &Value) -> Vec<(TestResponse, Option<PaymentParams>)> {
     let mut results = Vec::new();
     for is_purchase in [false, true] {
-        let shop = jwt::shop();
+        let shop = jwt::jwt_auth_gateway();
         shop.create_product("phone", json!({ "payment": "provider" })).await;
-        let response =
-            request(&shop, is_purchase, fields.clone()).await.token(token).buyer("b-1").key("k").await;
+        let response = pay_or_purchase_request(&shop, is_purchase, fields.clone())
+            .await
+            .token(token)
+            .buyer("b-1")
+            .idempotency_key("k")
+            .await;
         results.push((response, shop.backend.last_payment_params()));
     }
     results
 }
 
-async fn request(shop: &Fixture, is_purchase: bool, mut fields: Value) -> TestRequest {
+async fn pay_or_purchase_request(shop: &GatewayFixture, is_purchase: bool, mut fields: Value) -> TestRequest {
     if is_purchase {
         fields["quantity"] = json!(1);
         return shop.post("/v1/products/phone/purchases").json(&fields);
@@ -49,7 +53,7 @@ async fn absent_null_and_empty_fields_set_no_option() {
         "customer": null, "account": null,
     });
     for fields in [json!({ "payment_method": "pm_1" }), nulls] {
-        let params = accepted_params(&jwt::token("b-1"), &fields).await;
+        let params = accepted_params(&jwt::buyer_token("b-1"), &fields).await;
         assert_eq!((&*params.account, &*params.options), ("odd", &PaymentOptions::default()));
     }
 }
@@ -60,7 +64,7 @@ async fn buyer_can_send_token_email_and_app_url() {
         "confirmation_token": "ctoken_1", "receipt_email": " o'neil+shop@bücher.example ",
         "return_url": "myshop://paid", "expected_amount": 99_900,
     });
-    let params = accepted_params(&jwt::token("b-1"), &fields).await;
+    let params = accepted_params(&jwt::buyer_token("b-1"), &fields).await;
     assert_eq!((&*params.method, params.return_url.as_deref()), ("ctoken_1", Some("myshop://paid")));
     let expected = PaymentOptions {
         is_confirmation_token: true,
@@ -75,13 +79,13 @@ async fn buyer_can_send_token_email_and_app_url() {
 async fn only_shop_can_name_customer_and_account() {
     for (account, expected) in [(Value::Null, "odd"), (json!("even"), "even")] {
         let fields = json!({ "payment_method": "pm_1", "customer": "cus_1", "account": account });
-        let params = accepted_params(SERVICE, &fields).await;
+        let params = accepted_params(SERVICE_TOKEN, &fields).await;
         assert_eq!((&*params.account, params.options.customer.as_deref()), (expected, Some("cus_1")));
     }
     for (name, value) in [("customer", "cus_1"), ("account", "even"), ("account", "unknown")] {
         let fields = json!({ "payment_method": "pm_1", name: value });
-        for (response, params) in pay_and_purchase(&jwt::token("b-1"), &fields).await {
-            response.assert_detail(403, "forbidden", &[name, "service token"]);
+        for (response, params) in pay_and_purchase(&jwt::buyer_token("b-1"), &fields).await {
+            response.assert_problem_detail(403, "forbidden", &[name, "service token"]);
             assert_eq!(params, None);
         }
     }
@@ -90,7 +94,7 @@ async fn only_shop_can_name_customer_and_account() {
 #[tokio::test]
 async fn unexpected_total_is_refused() {
     let fields = json!({ "payment_method": "pm_1", "expected_amount": 99_000 });
-    for (response, _) in pay_and_purchase(SERVICE, &fields).await {
+    for (response, _) in pay_and_purchase(SERVICE_TOKEN, &fields).await {
         assert_eq!(response.assert_problem(412, "precondition_failed")["amount"], 99_900);
     }
 }
@@ -115,8 +119,8 @@ async fn invalid_field_is_named() {
     ] {
         let mut fields = json!({ "payment_method": "pm_1" });
         fields[name] = value;
-        for (response, params) in pay_and_purchase(SERVICE, &fields).await {
-            response.assert_invalid(&[&format!("`{name}`")]);
+        for (response, params) in pay_and_purchase(SERVICE_TOKEN, &fields).await {
+            response.assert_invalid_request(&[&format!("`{name}`")]);
             assert_eq!(params, None);
         }
     }
@@ -124,8 +128,9 @@ async fn invalid_field_is_named() {
 
 #[tokio::test]
 async fn payment_method_is_not_accepted_as_a_token() {
-    for (response, params) in pay_and_purchase(SERVICE, &json!({ "confirmation_token": "pm_1" })).await {
-        response.assert_invalid(&["send it as `payment_method`"]);
+    for (response, params) in pay_and_purchase(SERVICE_TOKEN, &json!({ "confirmation_token": "pm_1" })).await
+    {
+        response.assert_invalid_request(&["send it as `payment_method`"]);
         assert_eq!(params, None);
     }
 }

@@ -2,35 +2,43 @@
 
 use std::time::Duration;
 
-use gateway::{BuyerAuth, ChallengeConfig, Config, Limits};
+use gateway::{BuyerAuth, ChallengeConfig, Config, LimiterConfig};
 use serde_json::json;
 
-use crate::access::{QUEUE, one_slot, set_mode, with_mode};
-use crate::backend::{Fault, Gate, Replica};
+use crate::access_mode::{QUEUE_PATH, one_slot_queue_settings, set_access_mode, with_shoe_group_in_mode};
+use crate::backend::{Fault, ReplicaState, RequestGate};
 use crate::client::TestRequest;
-use crate::fixture::{ADMIN, Fixture, SERVICE, config};
+use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, test_config};
 use crate::jwt;
-use crate::raw_http::{HEALTHZ, TestServer};
+use crate::raw_http::{HEALTHZ_REQUEST, TestServer};
 
-const ADDRESS: &str = "203.0.113.7";
+const CLIENT_IP: &str = "203.0.113.7";
 
 /// Returns a shop with a queue. Its limits allow two requests per address and per buyer, and challenge a
 /// third.
-async fn strict_shop(buyer_auth: BuyerAuth) -> Fixture {
+async fn rate_limited_shop(buyer_auth: BuyerAuth) -> GatewayFixture {
     let rate = "1/h burst 2".parse().ok();
-    let limits =
-        Limits { per_ip: rate, per_buyer: rate, global: "1/h burst 10".parse().ok(), ..Limits::default() };
+    let limits = LimiterConfig {
+        per_ip: rate,
+        per_buyer: rate,
+        global: "1/h burst 10".parse().ok(),
+        ..LimiterConfig::default()
+    };
     let challenges = ChallengeConfig { suspicious_rate: rate, ..ChallengeConfig::default() };
-    with_mode(Fixture::new(Config { limits, challenges, ..config(buyer_auth) }), one_slot()).await
+    with_shoe_group_in_mode(
+        GatewayFixture::new(Config { limits, challenges, ..test_config(buyer_auth) }),
+        one_slot_queue_settings(),
+    )
+    .await
 }
 
 /// Joins with the admin token, which is exempt from the per-address and global limits.
-async fn join(shop: &Fixture, buyer: &str) {
-    shop.post(QUEUE).token(ADMIN).buyer(buyer).await.assert_status(200);
+async fn join_queue(shop: &GatewayFixture, buyer: &str) {
+    shop.post(QUEUE_PATH).token(ADMIN_TOKEN).buyer(buyer).await.assert_status(200);
 }
 
-fn poll(shop: &Fixture, buyer: &str) -> TestRequest {
-    shop.get(QUEUE).buyer(buyer).client_ip(ADDRESS)
+fn poll_queue(shop: &GatewayFixture, buyer: &str) -> TestRequest {
+    shop.get(QUEUE_PATH).buyer(buyer).client_ip(CLIENT_IP)
 }
 
 /// Sends requests until one is rate limited, and returns the name of the limit.
@@ -47,146 +55,156 @@ async fn first_exceeded_limit(status: u16, request: impl Fn(usize) -> TestReques
 }
 
 #[tokio::test]
-async fn crowd_behind_one_address_polls_without_using_any_limit() {
-    let shop = strict_shop(BuyerAuth::Open).await;
+async fn many_buyers_behind_one_ip_poll_without_using_any_rate_limit() {
+    let shop = rate_limited_shop(BuyerAuth::Open).await;
     for buyer in (0..1_000).map(|number| format!("b-{number}")) {
-        join(&shop, &buyer).await;
-        poll(&shop, &buyer).await.assert_status(200);
-        poll(&shop, &buyer).token(SERVICE).await.assert_status(200);
+        join_queue(&shop, &buyer).await;
+        poll_queue(&shop, &buyer).await.assert_status(200);
+        poll_queue(&shop, &buyer).token(SERVICE_TOKEN).await.assert_status(200);
     }
-    assert_eq!(shop.backend.local_and_leader_queries(), (2_000, 0));
+    assert_eq!(shop.backend.local_and_leader_query_counts(), (2_000, 0));
     for _ in 0..20 {
-        let status = shop.get("/v1/groups/shoe/queue/status").client_ip(ADDRESS).await;
+        let status = shop.get("/v1/groups/shoe/queue/status").client_ip(CLIENT_IP).await;
         assert_eq!((status.status, status.header("ratelimit")), (200, None));
     }
-    shop.attempt("shoe.42", "b-0", "k", 1).client_ip(ADDRESS).await.assert_status(201);
+    shop.reservation_request("shoe.42", "b-0", "k", 1).client_ip(CLIENT_IP).await.assert_status(201);
 }
 
 #[tokio::test]
-async fn waitlist_and_draw_polls_are_exempt_too() {
-    let shop = strict_shop(BuyerAuth::Open).await;
-    set_mode(&shop, &json!({ "mode": "draw", "closes_at": "2099-01-01T00:00:00Z" })).await.assert_status(200);
+async fn waitlist_and_draw_polls_are_exempt_from_rate_limits() {
+    let shop = rate_limited_shop(BuyerAuth::Open).await;
+    set_access_mode(&shop, &json!({ "mode": "draw", "closes_at": "2099-01-01T00:00:00Z" }))
+        .await
+        .assert_status(200);
     shop.create_product("hat", json!({ "stock": 0, "waitlist": true })).await;
     let (entries, waitlist) = ("/v1/groups/shoe/draw/entries", "/v1/products/hat/waitlist");
     for request in [shop.post(entries).json(&json!({ "product_id": "shoe.42" })), shop.post(waitlist)] {
-        request.buyer("ann").client_ip(ADDRESS).await.assert_status(200);
+        request.buyer("ann").client_ip(CLIENT_IP).await.assert_status(200);
     }
     for path in [entries, waitlist, "/v1/groups/shoe/draw"].repeat(15) {
-        shop.get(path).buyer("ann").client_ip(ADDRESS).await.assert_status(200);
+        shop.get(path).buyer("ann").client_ip(CLIENT_IP).await.assert_status(200);
     }
 }
 
 #[tokio::test]
-async fn leader_answers_while_the_replica_cannot() {
-    let shop = strict_shop(BuyerAuth::Open).await;
-    join(&shop, "ann").await;
-    for replica in [Replica::Behind, Replica::Unavailable].repeat(5) {
-        shop.backend.set_replica(replica);
-        poll(&shop, "ann").await.assert_status(200);
+async fn polls_fall_back_to_the_leader_if_the_replica_is_behind_or_unavailable() {
+    let shop = rate_limited_shop(BuyerAuth::Open).await;
+    join_queue(&shop, "ann").await;
+    for replica in [ReplicaState::Behind, ReplicaState::Unavailable].repeat(5) {
+        shop.backend.set_replica_state(replica);
+        poll_queue(&shop, "ann").await.assert_status(200);
     }
-    assert_eq!(shop.backend.local_and_leader_queries(), (10, 10));
+    assert_eq!(shop.backend.local_and_leader_query_counts(), (10, 10));
 }
 
 #[tokio::test]
-async fn buyer_who_polls_too_often_is_limited_alone() {
-    let shop = strict_shop(BuyerAuth::Open).await;
-    join(&shop, "ann").await;
-    join(&shop, "bob").await;
-    assert_eq!(first_exceeded_limit(200, |_| poll(&shop, "ann").token(SERVICE)).await, "poll");
-    poll(&shop, "bob").await.assert_status(200);
-    shop.attempt("shoe.42", "ann", "k", 1).await.assert_status(201);
+async fn poll_limit_affects_only_the_buyer_who_exceeds_it() {
+    let shop = rate_limited_shop(BuyerAuth::Open).await;
+    join_queue(&shop, "ann").await;
+    join_queue(&shop, "bob").await;
+    assert_eq!(first_exceeded_limit(200, |_| poll_queue(&shop, "ann").token(SERVICE_TOKEN)).await, "poll");
+    poll_queue(&shop, "bob").await.assert_status(200);
+    shop.reservation_request("shoe.42", "ann", "k", 1).await.assert_status(201);
 }
 
 #[tokio::test]
 async fn buyers_poll_limit_is_shared_across_queues() {
-    let shop = strict_shop(BuyerAuth::Open).await;
-    let poll_list = |number| shop.get(&format!("/v1/groups/g{number}/queue")).token(SERVICE).buyer("ann");
+    let shop = rate_limited_shop(BuyerAuth::Open).await;
+    let poll_list =
+        |number| shop.get(&format!("/v1/groups/g{number}/queue")).token(SERVICE_TOKEN).buyer("ann");
     assert_eq!(first_exceeded_limit(404, poll_list).await, "poll");
 }
 
 #[tokio::test]
 async fn concurrent_polls_to_the_leader_are_capped() {
-    let shop = with_mode(Fixture::new(config(BuyerAuth::Open)), one_slot()).await;
-    join(&shop, "ann").await;
-    shop.backend.set_replica(Replica::Unavailable);
-    let gate = Gate::new();
-    let mut waiting = Vec::new();
+    let shop =
+        with_shoe_group_in_mode(GatewayFixture::new(test_config(BuyerAuth::Open)), one_slot_queue_settings())
+            .await;
+    join_queue(&shop, "ann").await;
+    shop.backend.set_replica_state(ReplicaState::Unavailable);
+    let gate = RequestGate::new();
+    let mut blocked_polls = Vec::new();
     for _ in 0..128 {
-        shop.backend.inject(Fault::Blocked(gate.clone()));
-        waiting.push(tokio::spawn(poll(&shop, "ann").send()));
+        shop.backend.inject_fault(Fault::Blocked(gate.clone()));
+        blocked_polls.push(tokio::spawn(poll_queue(&shop, "ann").send()));
         gate.wait_for_arrival().await;
     }
-    let refused = poll(&shop, "ann").await;
+    let refused = poll_queue(&shop, "ann").await;
     refused.assert_problem(503, "unavailable");
     assert!(refused.header("retry-after").is_some());
-    waiting.iter().for_each(|_| gate.release_one());
-    for poll in waiting {
+    blocked_polls.iter().for_each(|_| gate.release_one());
+    for poll in blocked_polls {
         poll.await.expect("the task does not panic").assert_status(200);
     }
-    poll(&shop, "ann").await.assert_status(200);
+    poll_queue(&shop, "ann").await.assert_status(200);
 }
 
 #[tokio::test]
-async fn polls_for_unknown_places_stop_reaching_the_leader() {
-    let shop = strict_shop(BuyerAuth::Open).await;
-    join(&shop, "ann").await;
-    assert_eq!(first_exceeded_limit(404, |number| poll(&shop, &format!("b-{number}"))).await, "poll_miss");
+async fn polls_by_buyers_who_have_not_joined_stop_reaching_the_leader() {
+    let shop = rate_limited_shop(BuyerAuth::Open).await;
+    join_queue(&shop, "ann").await;
+    assert_eq!(
+        first_exceeded_limit(404, |number| poll_queue(&shop, &format!("b-{number}"))).await,
+        "poll_miss"
+    );
     shop.assert_metric("flashsale_http_limited_total{limit=\"poll_miss\"} 1").await;
-    poll(&shop, "ann").await.assert_status(200);
-    set_mode(&shop, &json!({ "mode": "open" })).await.assert_status(200);
-    assert_eq!(poll(&shop, "ann").await.assert_problem(409, "conflict")["mode"], "open");
-    assert_eq!(shop.backend.local_and_leader_queries().1, 3);
+    poll_queue(&shop, "ann").await.assert_status(200);
+    set_access_mode(&shop, &json!({ "mode": "open" })).await.assert_status(200);
+    assert_eq!(poll_queue(&shop, "ann").await.assert_problem(409, "conflict")["mode"], "open");
+    assert_eq!(shop.backend.local_and_leader_query_counts().1, 3);
 }
 
 #[tokio::test]
 async fn invalid_tokens_stop_signature_checks_for_their_address() {
-    let shop = strict_shop(jwt::shop().gateway.buyer_auth().clone()).await;
-    join(&shop, "ann").await;
-    join(&shop, "bob").await;
-    let poll_with = |token: &str| shop.get(QUEUE).token(token).client_ip(ADDRESS);
-    poll_with(&jwt::token("ann")).await.assert_status(200);
+    let shop = rate_limited_shop(jwt::jwt_auth_gateway().gateway.buyer_auth().clone()).await;
+    join_queue(&shop, "ann").await;
+    join_queue(&shop, "bob").await;
+    let poll_with = |token: &str| shop.get(QUEUE_PATH).token(token).client_ip(CLIENT_IP);
+    poll_with(&jwt::buyer_token("ann")).await.assert_status(200);
     assert_eq!(first_exceeded_limit(401, |_| poll_with("forged")).await, "poll_miss");
-    poll_with(&jwt::token("ann")).await.assert_status(200);
-    poll_with(&jwt::token("bob")).await.assert_problem(429, "rate_limited");
-    poll_with(&jwt::token("bob")).client_ip("203.0.113.8").await.assert_status(200);
+    poll_with(&jwt::buyer_token("ann")).await.assert_status(200);
+    poll_with(&jwt::buyer_token("bob")).await.assert_problem(429, "rate_limited");
+    poll_with(&jwt::buyer_token("bob")).client_ip("203.0.113.8").await.assert_status(200);
 }
 
 #[tokio::test]
 async fn expired_tokens_and_a_few_forged_ones_do_not_block_an_address() {
-    let shop = strict_shop(jwt::shop().gateway.buyer_auth().clone()).await;
-    join(&shop, "ann").await;
-    let poll_with = |token: &str| shop.get(QUEUE).token(token).client_ip(ADDRESS);
-    let expired = (0..200).map(|number| jwt::sign(&json!({ "sub": format!("b-{number}"), "exp": 1 })));
+    let shop = rate_limited_shop(jwt::jwt_auth_gateway().gateway.buyer_auth().clone()).await;
+    join_queue(&shop, "ann").await;
+    let poll_with = |token: &str| shop.get(QUEUE_PATH).token(token).client_ip(CLIENT_IP);
+    let expired = (0..200).map(|number| jwt::sign_claims(&json!({ "sub": format!("b-{number}"), "exp": 1 })));
     for token in expired.chain((0..50).map(|number| format!("forged-{number}"))) {
         poll_with(&token).await.assert_problem(401, "unauthenticated");
     }
-    poll_with(&jwt::token("ann")).await.assert_status(200);
+    poll_with(&jwt::buyer_token("ann")).await.assert_status(200);
 }
 
 #[tokio::test]
 async fn joins_are_rate_limited_like_attempts() {
-    let shop = strict_shop(BuyerAuth::Open).await;
-    assert_eq!(first_exceeded_limit(200, |_| shop.post(QUEUE).buyer("ann")).await, "buyer");
-    let from_address = |number| shop.post(QUEUE).buyer(&format!("b-{number}")).client_ip(ADDRESS);
+    let shop = rate_limited_shop(BuyerAuth::Open).await;
+    assert_eq!(first_exceeded_limit(200, |_| shop.post(QUEUE_PATH).buyer("ann")).await, "buyer");
+    let from_address = |number| shop.post(QUEUE_PATH).buyer(&format!("b-{number}")).client_ip(CLIENT_IP);
     assert_eq!(first_exceeded_limit(200, from_address).await, "ip");
 }
 
 #[tokio::test]
 async fn joins_are_shed_while_polls_are_served() {
-    let shop = with_mode(Fixture::new(config(BuyerAuth::Open)), one_slot()).await;
-    let admission = shop.post("/v1/groups/shoe/queue/admissions").token(ADMIN);
+    let shop =
+        with_shoe_group_in_mode(GatewayFixture::new(test_config(BuyerAuth::Open)), one_slot_queue_settings())
+            .await;
+    let admission = shop.post("/v1/groups/shoe/queue/admissions").token(ADMIN_TOKEN);
     admission.json(&json!({ "buyer_ids": ["ann"] })).await.assert_status(200);
     shop.backend.set_queue_delay(Duration::from_secs(10));
-    let gate = Gate::new();
+    let gate = RequestGate::new();
     let mut joins = Vec::new();
     for buyer in 0..64 {
-        shop.backend.inject(Fault::Blocked(gate.clone()));
-        joins.push(tokio::spawn(shop.post(QUEUE).buyer(&format!("b-{buyer}")).send()));
+        shop.backend.inject_fault(Fault::Blocked(gate.clone()));
+        joins.push(tokio::spawn(shop.post(QUEUE_PATH).buyer(&format!("b-{buyer}")).send()));
         gate.wait_for_arrival().await;
     }
-    shop.post(QUEUE).buyer("bob").await.assert_problem(503, "overloaded");
-    poll(&shop, "bob").await.assert_problem(503, "overloaded");
-    poll(&shop, "ann").await.assert_status(200);
+    shop.post(QUEUE_PATH).buyer("bob").await.assert_problem(503, "overloaded");
+    poll_queue(&shop, "bob").await.assert_problem(503, "overloaded");
+    poll_queue(&shop, "ann").await.assert_status(200);
     joins.iter().for_each(|_| gate.release_one());
     for join in joins {
         join.await.expect("the task does not panic").assert_status(200);
@@ -195,17 +213,21 @@ async fn joins_are_shed_while_polls_are_served() {
 
 #[tokio::test]
 async fn poll_closes_its_connection_at_the_per_ip_limit() {
-    let limits = Limits { connections_per_ip: 3, ..Limits::default() };
-    let shop = with_mode(Fixture::new(Config { limits, ..config(BuyerAuth::Open) }), one_slot()).await;
-    join(&shop, "ann").await;
+    let limits = LimiterConfig { connections_per_ip: 3, ..LimiterConfig::default() };
+    let shop = with_shoe_group_in_mode(
+        GatewayFixture::new(Config { limits, ..test_config(BuyerAuth::Open) }),
+        one_slot_queue_settings(),
+    )
+    .await;
+    join_queue(&shop, "ann").await;
     let server = TestServer::start(&shop).await;
-    let poll = format!("GET {QUEUE} HTTP/1.1\r\nHost: shop\r\nBuyer-Id: ann\r\n\r\n");
-    let mut kept = [server.connect().await, server.connect().await];
+    let poll = format!("GET {QUEUE_PATH} HTTP/1.1\r\nHost: shop\r\nBuyer-Id: ann\r\n\r\n");
+    let mut open_connections = [server.connect().await, server.connect().await];
     for index in [0, 1, 0, 1] {
-        assert_eq!(kept[index].request(&poll).await, 200);
+        assert_eq!(open_connections[index].request(&poll).await, 200);
     }
     let mut last = server.connect().await;
-    assert_eq!(last.request(HEALTHZ).await, 200);
+    assert_eq!(last.request(HEALTHZ_REQUEST).await, 200);
     assert_eq!(last.request(&poll).await, 200);
     assert!(last.is_closed().await);
     server.stop().await;

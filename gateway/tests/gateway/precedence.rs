@@ -3,25 +3,27 @@
 use serde_json::json;
 
 use crate::client::TestRequest;
-use crate::fixture::{ADMIN, Fixture, VIEWER, open_mode, product_body, service_mode};
+use crate::fixture::{
+    ADMIN_TOKEN, GatewayFixture, VIEWER_TOKEN, open_auth_gateway, product_body, service_auth_gateway,
+};
 
-fn attempt(shop: &Fixture, product: &str) -> TestRequest {
+fn reservation_request(shop: &GatewayFixture, product: &str) -> TestRequest {
     shop.post(&format!("/v1/products/{product}/reservations"))
 }
 
 #[tokio::test]
 async fn malformed_request_precedes_bad_credentials() {
-    let shop = service_mode();
-    let keyed = |product| attempt(&shop, product).key("k");
-    let (valid, long) = (json!({ "quantity": 1 }), "x".repeat(20_000));
+    let shop = service_auth_gateway();
+    let request_with_key = |product| reservation_request(&shop, product).idempotency_key("k");
+    let (valid, oversized_body) = (json!({ "quantity": 1 }), "x".repeat(20_000));
     let malformed_if_match = shop.put("/v1/products/x").header("If-Match", "1");
     for (request, status, code) in [
-        (keyed("nothing").json(&json!({ "quantity": 0 })), 400, "invalid_request"),
-        (keyed("nothing").text("text/plain", ""), 415, "invalid_request"),
-        (keyed("nothing").text("application/json", &long), 413, "invalid_request"),
-        (attempt(&shop, "nothing").json(&valid), 400, "idempotency_key_missing"),
-        (keyed("a%20b").json(&valid), 400, "invalid_request"),
-        (keyed("nothing").buyer("a b").json(&valid), 400, "invalid_request"),
+        (request_with_key("nothing").json(&json!({ "quantity": 0 })), 400, "invalid_request"),
+        (request_with_key("nothing").typed_body("text/plain", ""), 415, "invalid_request"),
+        (request_with_key("nothing").typed_body("application/json", &oversized_body), 413, "invalid_request"),
+        (reservation_request(&shop, "nothing").json(&valid), 400, "idempotency_key_missing"),
+        (request_with_key("a%20b").json(&valid), 400, "invalid_request"),
+        (request_with_key("nothing").buyer("a b").json(&valid), 400, "invalid_request"),
         (shop.get("/v1/reservations?limit=0"), 400, "invalid_request"),
         (malformed_if_match.json(&product_body(json!({}))), 400, "invalid_request"),
         (shop.delete("/v1/products"), 405, "invalid_request"),
@@ -32,18 +34,21 @@ async fn malformed_request_precedes_bad_credentials() {
 
 #[tokio::test]
 async fn invalid_field_precedes_missing_key() {
-    let shop = open_mode();
-    attempt(&shop, "nothing").json(&json!({ "quantity": 0 })).await.assert_problem(400, "invalid_request");
+    let shop = open_auth_gateway();
+    reservation_request(&shop, "nothing")
+        .json(&json!({ "quantity": 0 }))
+        .await
+        .assert_problem(400, "invalid_request");
 }
 
 #[tokio::test]
 async fn credentials_precede_not_found() {
-    let shop = service_mode();
+    let shop = service_auth_gateway();
     let body = json!({ "quantity": 1 });
-    let request = || attempt(&shop, "nothing").key("k").json(&body);
+    let request = || reservation_request(&shop, "nothing").idempotency_key("k").json(&body);
     request().await.assert_problem(401, "unauthenticated");
     request().token("nobody").await.assert_problem(401, "unauthenticated");
-    request().token(VIEWER).await.assert_problem(403, "forbidden");
+    request().token(VIEWER_TOKEN).await.assert_problem(403, "forbidden");
     let id = "0193a0c0-7001-7fff-8000-3f0c5a1d2e4f";
     shop.get(&format!("/v1/reservations/{id}")).await.assert_problem(401, "unauthenticated");
     shop.get(&format!("/v1/refunds/{id}")).await.assert_problem(401, "unauthenticated");
@@ -52,35 +57,36 @@ async fn credentials_precede_not_found() {
 
 #[tokio::test]
 async fn idempotency_precedes_sale_state() {
-    let shop = open_mode();
+    let shop = open_auth_gateway();
     shop.create_product("phone", json!({ "max_per_buyer": 5 })).await;
-    shop.attempt("phone", "b-1", "k", 1).await.assert_status(201);
+    shop.reservation_request("phone", "b-1", "k", 1).await.assert_status(201);
     shop.admin_post("/v1/products/phone/pause", "p").await.assert_status(200);
-    shop.attempt("phone", "b-1", "k", 2).await.assert_problem(422, "idempotency_key_reused");
-    shop.attempt("phone", "b-1", "k", 1).await.assert_status(201);
-    shop.attempt("phone", "b-1", "other", 1).await.assert_problem(403, "sale_paused");
+    shop.reservation_request("phone", "b-1", "k", 2).await.assert_problem(422, "idempotency_key_reused");
+    shop.reservation_request("phone", "b-1", "k", 1).await.assert_status(201);
+    shop.reservation_request("phone", "b-1", "other", 1).await.assert_problem(403, "sale_paused");
 }
 
 #[tokio::test]
 async fn sale_window_is_checked_first_and_stock_last() {
-    let shop = open_mode();
+    let shop = open_auth_gateway();
     let fields = |opens_at: &str| json!({ "stock": 1, "opens_at": opens_at });
     shop.create_product("phone", fields("2099-01-01T00:00:00Z")).await;
     shop.admin_post("/v1/products/phone/pause", "p").await.assert_status(200);
-    shop.attempt("phone", "b-1", "k", 9).await.assert_problem(403, "sale_not_started");
+    shop.reservation_request("phone", "b-1", "k", 9).await.assert_problem(403, "sale_not_started");
     shop.put_product("phone", fields("2020-01-01T00:00:00Z")).await.assert_status(200);
-    shop.attempt("phone", "b-1", "k", 9).await.assert_problem(403, "sale_paused");
+    shop.reservation_request("phone", "b-1", "k", 9).await.assert_problem(403, "sale_paused");
     shop.admin_post("/v1/products/phone/resume", "r").await.assert_status(200);
-    shop.attempt("phone", "b-1", "k", 9).await.assert_problem(403, "limit_reached");
-    shop.attempt("phone", "b-2", "k", 1).await.assert_status(201);
-    shop.attempt("phone", "b-1", "k", 1).await.assert_problem(409, "sold_out");
+    shop.reservation_request("phone", "b-1", "k", 9).await.assert_problem(403, "limit_reached");
+    shop.reservation_request("phone", "b-2", "k", 1).await.assert_status(201);
+    shop.reservation_request("phone", "b-1", "k", 1).await.assert_problem(409, "sold_out");
 }
 
 #[tokio::test]
 async fn precondition_precedes_conflict() {
-    let shop = open_mode().with_phone().await;
+    let shop = open_auth_gateway().with_phone_product().await;
     let body = product_body(json!({ "stock": 99 }));
-    let put = |etag: &str| shop.put("/v1/products/phone").token(ADMIN).header("If-Match", etag).json(&body);
+    let put =
+        |etag: &str| shop.put("/v1/products/phone").token(ADMIN_TOKEN).header("If-Match", etag).json(&body);
     put("\"7\"").await.assert_problem(412, "precondition_failed");
     put("\"1\"").await.assert_problem(409, "conflict");
 }

@@ -2,11 +2,13 @@
 
 use serde_json::{Value, json};
 
-use crate::fixture::{ADMIN, SERVICE, VIEWER, open_mode, product_body, service_mode};
+use crate::fixture::{
+    ADMIN_TOKEN, SERVICE_TOKEN, VIEWER_TOKEN, open_auth_gateway, product_body, service_auth_gateway,
+};
 
 #[tokio::test]
 async fn product_is_created_with_defaults() {
-    let shop = open_mode();
+    let shop = open_auth_gateway();
     let response = shop.put_product("phone", json!({})).await;
     let json = response.assert_status(201);
     assert_eq!(response.header("location"), Some("/v1/products/phone"));
@@ -30,7 +32,7 @@ async fn product_is_created_with_defaults() {
 
 #[tokio::test]
 async fn repeated_put_changes_nothing() {
-    let shop = open_mode();
+    let shop = open_auth_gateway();
     let first = shop.create_product("phone", json!({})).await;
     shop.backend.advance_secs(5);
     let repeated = shop.put_product("phone", json!({})).await;
@@ -41,7 +43,7 @@ async fn repeated_put_changes_nothing() {
 
 #[tokio::test]
 async fn read_then_put_changes_nothing() {
-    let shop = open_mode();
+    let shop = open_auth_gateway();
     let variants =
         [json!({}), json!({ "opens_at": "2026-01-01T00:00:00Z", "closes_at": "2099-01-01T00:00:00Z" })];
     for (id, fields) in ["phone", "pad"].into_iter().zip(variants) {
@@ -53,7 +55,7 @@ async fn read_then_put_changes_nothing() {
         for read_only in ["id", "status", "current_stock", "stream_url", "revision", "created_at"] {
             body.remove(read_only).expect("read-only field is present");
         }
-        let put = shop.put(&path).token(ADMIN).json(&read).await;
+        let put = shop.put(&path).token(ADMIN_TOKEN).json(&read).await;
         assert_eq!(put.header("etag"), Some("\"1\""), "{id}");
         assert_eq!(put.assert_status(200), shop.get(&path).await.assert_status(200), "{id}");
     }
@@ -61,7 +63,7 @@ async fn read_then_put_changes_nothing() {
 
 #[tokio::test]
 async fn put_updates_fields_except_initial_stock() {
-    let shop = open_mode().with_phone().await;
+    let shop = open_auth_gateway().with_phone_product().await;
     let fields = json!({
         "name": "Phone 2", "price": { "amount": 5, "currency": "eur" }, "max_per_buyer": 3,
         "max_per_buyer_in_group": 4, "hold_seconds": 86_400, "opens_at": "2026-01-01T00:00:00Z",
@@ -79,13 +81,13 @@ async fn put_updates_fields_except_initial_stock() {
         assert_eq!(json[name], expected, "{name}");
     }
     let conflict = shop.put_product("phone", json!({ "stock": 11 })).await;
-    conflict.assert_detail(409, "conflict", &["`stock`", "phone was created with"]);
+    conflict.assert_problem_detail(409, "conflict", &["`stock`", "phone was created with"]);
     assert_eq!(conflict.json()["current_status"], "open");
 }
 
 #[tokio::test]
 async fn products_are_paginated() {
-    let shop = open_mode();
+    let shop = open_auth_gateway();
     for n in 0..5 {
         shop.create_product(&format!("p-{n}"), json!({})).await;
     }
@@ -109,9 +111,9 @@ async fn products_are_paginated() {
 
 #[tokio::test]
 async fn put_requires_admin_and_reads_require_token_in_service_mode() {
-    let shop = service_mode();
+    let shop = service_auth_gateway();
     for (token, status, code) in
-        [(VIEWER, 403, "forbidden"), (SERVICE, 403, "forbidden"), ("x", 401, "unauthenticated")]
+        [(VIEWER_TOKEN, 403, "forbidden"), (SERVICE_TOKEN, 403, "forbidden"), ("x", 401, "unauthenticated")]
     {
         let response = shop.put("/v1/products/phone").token(token).json(&product_body(json!({}))).await;
         response.assert_problem(status, code);
@@ -120,17 +122,17 @@ async fn put_requires_admin_and_reads_require_token_in_service_mode() {
     for path in ["/v1/products", "/v1/products/phone", "/v1/products/phone/stock"] {
         shop.get(path).await.assert_problem(401, "unauthenticated");
         shop.get(path).buyer("b-1").await.assert_problem(401, "unauthenticated");
-        for token in [VIEWER, SERVICE, ADMIN] {
+        for token in [VIEWER_TOKEN, SERVICE_TOKEN, ADMIN_TOKEN] {
             shop.get(path).token(token).await.assert_status(200);
         }
     }
-    shop.get("/v1/products/nothing").token(VIEWER).await.assert_problem(404, "not_found");
-    shop.get("/v1/products/nothing/stock").token(VIEWER).await.assert_problem(404, "not_found");
+    shop.get("/v1/products/nothing").token(VIEWER_TOKEN).await.assert_problem(404, "not_found");
+    shop.get("/v1/products/nothing/stock").token(VIEWER_TOKEN).await.assert_problem(404, "not_found");
 }
 
 #[tokio::test]
 async fn price_outside_provider_limits_is_rejected() {
-    let shop = open_mode();
+    let shop = open_auth_gateway();
     let price = |amount: u64, currency: &str| json!({ "amount": amount, "currency": currency });
     for (price, limits, fragments) in [
         (price(0, "usd"), (1, None), ["`price.amount`", "from 50 to 99999999: "]),
@@ -144,7 +146,7 @@ async fn price_outside_provider_limits_is_rejected() {
     ] {
         let (per_buyer, per_group) = limits;
         let fields = json!({ "price": price, "payment": "provider", "max_per_buyer": per_buyer, "max_per_buyer_in_group": per_group });
-        shop.put_product("phone", fields.clone()).await.assert_invalid(&fragments);
+        shop.put_product("phone", fields.clone()).await.assert_invalid_request(&fragments);
         let mut external = fields;
         external["payment"] = json!("external");
         shop.put_product("cap", external).await;
@@ -168,7 +170,7 @@ async fn price_outside_provider_limits_is_rejected() {
 
 #[tokio::test]
 async fn checkout_settings_are_kept_unless_given() {
-    let shop = open_mode();
+    let shop = open_auth_gateway();
     let settings =
         |product: Value| [&product["buyer_can_edit"], &product["require_charges"]].map(Clone::clone);
     assert_eq!(
@@ -186,9 +188,9 @@ async fn checkout_settings_are_kept_unless_given() {
 
 #[tokio::test]
 async fn only_external_payment_allows_hold_of_two_weeks() {
-    let shop = open_mode();
+    let shop = open_auth_gateway();
     let product = shop.create_product("phone", json!({ "hold_seconds": 1_209_600 })).await;
     assert_eq!(product["hold_seconds"], 1_209_600);
     let patched = shop.patch_product("phone", &json!({ "payment": "provider" })).await;
-    patched.assert_invalid(&["`hold_seconds`", "86400"]);
+    patched.assert_invalid_request(&["`hold_seconds`", "86400"]);
 }

@@ -3,24 +3,24 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use gateway::port::SubmitError;
+use gateway::backend_api::SubmitError;
 use serde_json::{Value, json};
 
-use crate::backend::{Fault, Replica};
-use crate::fixture::{ADMIN, Fixture, SERVICE, open_mode, service_mode};
+use crate::backend::{Fault, ReplicaState};
+use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, open_auth_gateway, service_auth_gateway};
 use crate::raw_http::TestServer;
 use crate::sse_client::SseClient;
 
-const STATUS: &str = "/v1/groups/phone/queue/status";
-const STREAM: &str = "/v1/groups/phone/queue/status/stream";
+const STATUS_PATH: &str = "/v1/groups/phone/queue/status";
+const STREAM_PATH: &str = "/v1/groups/phone/queue/status/stream";
 
 /// Starts a queue for one phone, in which `ann` is admitted and `bob` waits.
-async fn queue_for_one_phone(shop: Fixture) -> Fixture {
+async fn queue_for_one_phone(shop: GatewayFixture) -> GatewayFixture {
     shop.create_product("phone", json!({ "stock": 1 })).await;
     let settings = json!({ "mode": "queue", "max_active": 1, "admit_per_minute": 1, "message": "One each" });
-    shop.put("/v1/groups/phone/access").token(ADMIN).json(&settings).await.assert_status(200);
+    shop.put("/v1/groups/phone/access").token(ADMIN_TOKEN).json(&settings).await.assert_status(200);
     for buyer in ["ann", "bob"] {
-        shop.post("/v1/groups/phone/queue").token(SERVICE).buyer(buyer).await.assert_status(200);
+        shop.post("/v1/groups/phone/queue").token(SERVICE_TOKEN).buyer(buyer).await.assert_status(200);
     }
     shop.backend.advance_secs(60);
     shop
@@ -32,17 +32,21 @@ async fn expire_cache() {
 }
 
 /// Returns the results of `count` concurrent requests, and the local and leader queries that they cause.
-async fn poll(shop: &Fixture, count: usize, path: impl Fn(usize) -> String) -> (Vec<u16>, (usize, usize)) {
-    let before = shop.backend.local_and_leader_queries();
+async fn get_concurrently(
+    shop: &GatewayFixture,
+    count: usize,
+    path: impl Fn(usize) -> String,
+) -> (Vec<u16>, (usize, usize)) {
+    let before = shop.backend.local_and_leader_query_counts();
     let responses = join_all((0..count).map(|index| shop.get(&path(index)).send())).await;
-    let after = shop.backend.local_and_leader_queries();
+    let after = shop.backend.local_and_leader_query_counts();
     (responses.iter().map(|response| response.status).collect(), (after.0 - before.0, after.1 - before.1))
 }
 
 #[tokio::test]
 async fn status_needs_no_credentials_and_is_cacheable() {
-    let shop = queue_for_one_phone(service_mode()).await;
-    let response = shop.get(STATUS).await;
+    let shop = queue_for_one_phone(service_auth_gateway()).await;
+    let response = shop.get(STATUS_PATH).await;
     let mut status = response.assert_status(200);
     let wait = status["estimated_wait_seconds"].take();
     assert!(wait.as_u64() >= Some(120), "two admissions at one a minute: {wait}");
@@ -52,12 +56,12 @@ async fn status_needs_no_credentials_and_is_cacheable() {
     });
     assert_eq!(status, expected);
     assert_eq!(response.header("cache-control"), Some("public, max-age=1"));
-    assert_eq!(shop.get(STATUS).token(SERVICE).buyer("bob").await.text(), response.text());
+    assert_eq!(shop.get(STATUS_PATH).token(SERVICE_TOKEN).buyer("bob").await.text(), response.text());
 }
 
 #[tokio::test]
 async fn status_of_a_group_without_a_queue_has_nulls() {
-    let status = open_mode().with_phone().await.get(STATUS).await.assert_status(200);
+    let status = open_auth_gateway().with_phone_product().await.get(STATUS_PATH).await.assert_status(200);
     assert_eq!(
         [&status["mode"], &status["state"], &status["waiting"]],
         [&json!("open"), &Value::Null, &Value::Null]
@@ -66,75 +70,83 @@ async fn status_of_a_group_without_a_queue_has_nulls() {
 
 #[tokio::test(start_paused = true)]
 async fn concurrent_requests_share_one_read() {
-    let shop = queue_for_one_phone(open_mode()).await;
-    let status = |_| STATUS.to_owned();
-    assert_eq!(poll(&shop, 100, status).await, (vec![200; 100], (1, 0)));
-    assert_eq!(poll(&shop, 100, status).await, (vec![200; 100], (0, 0)));
+    let shop = queue_for_one_phone(open_auth_gateway()).await;
+    let status = |_| STATUS_PATH.to_owned();
+    assert_eq!(get_concurrently(&shop, 100, status).await, (vec![200; 100], (1, 0)));
+    assert_eq!(get_concurrently(&shop, 100, status).await, (vec![200; 100], (0, 0)));
     shop.post("/v1/groups/phone/queue").buyer("cyd").await.assert_status(200);
     expire_cache().await;
-    assert_eq!(poll(&shop, 100, status).await, (vec![200; 100], (1, 0)));
-    assert_eq!(shop.get(STATUS).await.assert_status(200)["waiting"], 2);
+    assert_eq!(get_concurrently(&shop, 100, status).await, (vec![200; 100], (1, 0)));
+    assert_eq!(shop.get(STATUS_PATH).await.assert_status(200)["waiting"], 2);
 
-    for replica in [Replica::Behind, Replica::Unavailable] {
-        shop.backend.set_replica(replica);
+    for replica in [ReplicaState::Behind, ReplicaState::Unavailable] {
+        shop.backend.set_replica_state(replica);
         expire_cache().await;
-        assert_eq!(poll(&shop, 100, status).await, (vec![200; 100], (1, 1)));
+        assert_eq!(get_concurrently(&shop, 100, status).await, (vec![200; 100], (1, 1)));
     }
-    shop.backend.inject(Fault::Error(SubmitError::Unavailable));
+    shop.backend.inject_fault(Fault::Error(SubmitError::Unavailable));
     tokio::time::advance(Duration::from_secs(2)).await;
-    assert_eq!(poll(&shop, 100, status).await, (vec![503; 100], (1, 1)), "a failed read is shared too");
+    assert_eq!(
+        get_concurrently(&shop, 100, status).await,
+        (vec![503; 100], (1, 1)),
+        "a failed read is shared too"
+    );
 }
 
 #[tokio::test(start_paused = true)]
-async fn slow_or_abandoned_read_holds_up_no_other_request() {
-    let shop = queue_for_one_phone(open_mode()).await;
-    let first = shop.get(STATUS).await.assert_status(200);
+async fn slow_or_abandoned_read_delays_no_other_request() {
+    let shop = queue_for_one_phone(open_auth_gateway()).await;
+    let first = shop.get(STATUS_PATH).await.assert_status(200);
     shop.post("/v1/groups/phone/queue").buyer("cyd").await.assert_status(200);
-    shop.backend.set_replica(Replica::Unavailable);
-    shop.backend.inject(Fault::Hang);
+    shop.backend.set_replica_state(ReplicaState::Unavailable);
+    shop.backend.inject_fault(Fault::Hang);
     expire_cache().await;
-    let mut slow = Box::pin(shop.get(STATUS).send());
+    let mut slow = Box::pin(shop.get(STATUS_PATH).send());
     assert!(tokio::time::timeout(Duration::from_millis(10), &mut slow).await.is_err());
-    assert_eq!(shop.get(STATUS).await.assert_status(200), first);
+    assert_eq!(shop.get(STATUS_PATH).await.assert_status(200), first);
     drop(slow);
-    assert_eq!(shop.get(STATUS).await.assert_status(200)["waiting"], 2);
+    assert_eq!(shop.get(STATUS_PATH).await.assert_status(200)["waiting"], 2);
 }
 
 #[tokio::test(start_paused = true)]
 async fn requests_do_not_queue_behind_a_stuck_read() {
-    let shop = queue_for_one_phone(open_mode()).await;
-    shop.backend.set_replica(Replica::Unavailable);
-    shop.backend.inject(Fault::Hang);
-    let mut stuck = Box::pin(shop.get(STATUS).send());
+    let shop = queue_for_one_phone(open_auth_gateway()).await;
+    shop.backend.set_replica_state(ReplicaState::Unavailable);
+    shop.backend.inject_fault(Fault::Hang);
+    let mut stuck = Box::pin(shop.get(STATUS_PATH).send());
     assert!(tokio::time::timeout(Duration::from_millis(10), &mut stuck).await.is_err());
     for wait_ms in [500, 1] {
-        let response = tokio::time::timeout(Duration::from_millis(wait_ms), shop.get(STATUS).send()).await;
+        let response =
+            tokio::time::timeout(Duration::from_millis(wait_ms), shop.get(STATUS_PATH).send()).await;
         response.expect("a prompt response").assert_problem(503, "unavailable");
     }
 }
 
 #[tokio::test]
 async fn unknown_groups_rarely_reach_the_leader() {
-    let shop = open_mode().with_phone().await;
+    let shop = open_auth_gateway().with_phone_product().await;
     for route in ["queue/status", "queue/status/stream", "draw", "draw/proof"] {
         let (statuses, (local, leader)) =
-            poll(&shop, 300, |index| format!("/v1/groups/g{index}/{route}")).await;
+            get_concurrently(&shop, 300, |index| format!("/v1/groups/g{index}/{route}")).await;
         assert_eq!((statuses, local), (vec![404; 300], 0));
         assert!(leader < 150, "{route}: {leader} queries");
     }
-    let (statuses, (_, leader)) = poll(&shop, 300, |_| "/v1/groups/phone/draw".to_owned()).await;
+    let (statuses, (_, leader)) = get_concurrently(&shop, 300, |_| "/v1/groups/phone/draw".to_owned()).await;
     assert!(statuses == [404; 300] && leader < 150, "{leader} queries");
-    shop.get(STATUS).await.assert_status(200);
+    shop.get(STATUS_PATH).await.assert_status(200);
 }
 
 #[tokio::test]
 async fn stream_announces_a_sell_out_to_every_subscriber() {
-    let shop = queue_for_one_phone(service_mode()).await;
+    let shop = queue_for_one_phone(service_auth_gateway()).await;
     let server = TestServer::start(&shop).await;
-    let mut streams = join_all([(); 3].map(|()| SseClient::open(server.address, STREAM, ""))).await;
+    let mut streams = join_all([(); 3].map(|()| SseClient::open(server.address, STREAM_PATH, ""))).await;
     for stream in &mut streams {
         let first = stream.next().await.expect("the first event");
-        assert_eq!((first.name.as_str(), first.data), ("queue", shop.get(STATUS).await.assert_status(200)));
+        assert_eq!(
+            (first.name.as_str(), first.data),
+            ("queue", shop.get(STATUS_PATH).await.assert_status(200))
+        );
     }
     shop.assert_metric("flashsale_streams_open{stream=\"queue\"} 3").await;
     shop.buy("phone", "ann").await;
@@ -142,7 +154,7 @@ async fn stream_announces_a_sell_out_to_every_subscriber() {
         let events = stream.read_until(|status| status["state"] == "sold_out").await;
         assert!(events.windows(2).all(|pair| pair[0] != pair[1]), "an event is a change: {events:?}");
     }
-    assert_eq!(server.stop().await.aborted, 0);
+    assert_eq!(server.stop().await.aborted_connections, 0);
     for stream in &mut streams {
         assert_eq!(stream.next().await, None, "a stopping node ends the stream");
     }

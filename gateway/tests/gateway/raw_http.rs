@@ -8,20 +8,22 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
-use crate::fixture::{Fixture, TEST_TIMEOUT, config};
+use crate::fixture::{GatewayFixture, TEST_TIMEOUT, test_config};
 
 /// A complete request that keeps the connection open.
-pub(crate) const HEALTHZ: &str = "GET /healthz HTTP/1.1\r\nHost: shop\r\n\r\n";
+pub(crate) const HEALTHZ_REQUEST: &str = "GET /healthz HTTP/1.1\r\nHost: shop\r\n\r\n";
 
 /// Starts a server that has the product `phone` and requires no credentials from buyers.
-pub(crate) async fn start_server(connection_config: ConnectionConfig) -> (Fixture, TestServer) {
-    let shop = Fixture::new(Config { connection_config, ..config(BuyerAuth::Open) }).with_phone().await;
+pub(crate) async fn start_server(connection_config: ConnectionConfig) -> (GatewayFixture, TestServer) {
+    let shop = GatewayFixture::new(Config { connection_config, ..test_config(BuyerAuth::Open) })
+        .with_phone_product()
+        .await;
     let server = TestServer::start(&shop).await;
     (shop, server)
 }
 
 /// Like [`start_server`], with the default connection settings.
-pub(crate) async fn default_server() -> (Fixture, TestServer) {
+pub(crate) async fn start_default_server() -> (GatewayFixture, TestServer) {
     start_server(ConnectionConfig::default()).await
 }
 
@@ -32,20 +34,20 @@ pub(crate) struct TestServer {
 }
 
 impl TestServer {
-    /// Requests `/healthz` on new connections until the status is not `refusal`, and returns that status.
+    /// Requests `/healthz` on new connections until the status is not `refusal_status`, and returns that status.
     /// Retries are needed because a closed connection briefly still counts towards the server's limits.
-    pub(crate) async fn first_status_other_than(&self, refusal: u16) -> u16 {
+    pub(crate) async fn first_status_other_than(&self, refusal_status: u16) -> u16 {
         loop {
             let mut next = self.connect().await;
-            next.try_send(HEALTHZ).await;
-            let (status, _) = next.response().await;
-            if status != refusal {
+            next.try_send(HEALTHZ_REQUEST).await;
+            let (status, _) = next.expect_response().await;
+            if status != refusal_status {
                 return status;
             }
         }
     }
 
-    pub(crate) async fn start(shop: &Fixture) -> TestServer {
+    pub(crate) async fn start(shop: &GatewayFixture) -> TestServer {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("free port is available");
         let address = listener.local_addr().expect("valid address");
         let (stop, stopped) = oneshot::channel();
@@ -90,7 +92,7 @@ impl RawConnection {
     /// Sends `text` and returns the status of the next response.
     pub(crate) async fn request(&mut self, text: &str) -> u16 {
         self.send(text).await;
-        self.response().await.0
+        self.expect_response().await.0
     }
 
     /// Writes `text` and returns whether the write succeeded.
@@ -103,7 +105,7 @@ impl RawConnection {
     }
 
     /// Reads the next response and returns its status and body.
-    pub(crate) async fn response(&mut self) -> (u16, String) {
+    pub(crate) async fn expect_response(&mut self) -> (u16, String) {
         let read = tokio::time::timeout(TEST_TIMEOUT, self.read_response()).await;
         read.expect("the server responds").expect("response arrives before EOF")
     }
@@ -135,7 +137,7 @@ impl RawConnection {
     /// Returns the next response, or `None` if the connection closes first.
     pub(crate) async fn read_response(&mut self) -> Option<(u16, String)> {
         loop {
-            if let Some((response, length)) = parse(&self.buffer) {
+            if let Some((response, length)) = parse_response(&self.buffer) {
                 self.buffer.drain(..length);
                 return Some(response);
             }
@@ -148,7 +150,7 @@ impl RawConnection {
 }
 
 /// Parses the first response in `buffer`, if it is complete. Also returns its length in bytes.
-fn parse(buffer: &[u8]) -> Option<((u16, String), usize)> {
+fn parse_response(buffer: &[u8]) -> Option<((u16, String), usize)> {
     let text = String::from_utf8_lossy(buffer);
     let (head, rest) = text.split_once("\r\n\r\n")?;
     let status = head.split(' ').nth(1)?.parse().ok()?;
@@ -162,13 +164,13 @@ fn parse(buffer: &[u8]) -> Option<((u16, String), usize)> {
 }
 
 /// Returns a complete reservation request.
-pub(crate) fn raw_attempt(buyer: &str) -> String {
+pub(crate) fn raw_reservation_request(buyer: &str) -> String {
     let body = "{\"quantity\":1}";
-    format!("{}Content-Length: {}\r\n\r\n{body}", raw_attempt_head(buyer), body.len())
+    format!("{}Content-Length: {}\r\n\r\n{body}", raw_reservation_head(buyer), body.len())
 }
 
 /// Returns the head of a reservation request, without `Content-Length` and the final blank line.
-pub(crate) fn raw_attempt_head(buyer: &str) -> String {
+pub(crate) fn raw_reservation_head(buyer: &str) -> String {
     format!(
         "POST /v1/products/phone/reservations HTTP/1.1\r\nHost: shop\r\nBuyer-Id: {buyer}\r\n\
          Idempotency-Key: k\r\nContent-Type: application/json\r\n"

@@ -2,10 +2,10 @@
 
 use serde_json::json;
 
-use crate::fixture::{ADMIN, Fixture, SERVICE, VIEWER, open_mode};
+use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, open_auth_gateway};
 
-async fn shop_with_order() -> (Fixture, String) {
-    let shop = open_mode().with_phone().await;
+async fn shop_with_order() -> (GatewayFixture, String) {
+    let shop = open_auth_gateway().with_phone_product().await;
     let order = shop.buy("phone", "b-1").await;
     (shop, order)
 }
@@ -14,34 +14,39 @@ async fn shop_with_order() -> (Fixture, String) {
 async fn partial_then_full_refund() {
     let (shop, order) = shop_with_order().await;
     let path = format!("/v1/orders/{order}/refunds");
-    let partial = shop.post(&path).token(ADMIN).key("k-1").json(&json!({ "amount": 900 })).await;
+    let partial =
+        shop.post(&path).token(ADMIN_TOKEN).idempotency_key("k-1").json(&json!({ "amount": 900 })).await;
     let json = partial.assert_status(202);
     assert_eq!((&json["amount"], &json["restock"]), (&json!(900), &json!(false)));
     assert_eq!((&json["order_id"], &json["status"]), (&json!(order), &json!("succeeded")));
     let location = partial.header("location").expect("Location header is set").to_owned();
-    assert_eq!(shop.get(&location).token(VIEWER).await.assert_status(200), json);
+    assert_eq!(shop.get(&location).token(VIEWER_TOKEN).await.assert_status(200), json);
     let updated = shop.get(&format!("/v1/orders/{order}")).buyer("b-1").await.assert_status(200);
     assert_eq!(
         (&updated["status"], &updated["refunded_amount"]),
         (&json!("partially_refunded"), &json!(900))
     );
 
-    let rest = shop.post(&path).token(ADMIN).key("k-2").json(&json!({ "amount": null, "restock": true }));
+    let rest = shop
+        .post(&path)
+        .token(ADMIN_TOKEN)
+        .idempotency_key("k-2")
+        .json(&json!({ "amount": null, "restock": true }));
     assert_eq!(rest.await.assert_status(202)["amount"], 99_000);
-    assert_eq!(shop.stock("phone").await, [10, 10, 0, 0]);
-    let excess = shop.post(&path).token(ADMIN).key("k-3").json(&json!({})).await;
+    assert_eq!(shop.stock_counts("phone").await, [10, 10, 0, 0]);
+    let excess = shop.post(&path).token(ADMIN_TOKEN).idempotency_key("k-3").json(&json!({})).await;
     assert_eq!(excess.assert_problem(409, "conflict")["current_status"], "refunded");
 }
 
 #[tokio::test]
-async fn refund_is_replayed() {
+async fn retried_refund_returns_the_original_response() {
     let (shop, order) = shop_with_order().await;
     let path = format!("/v1/orders/{order}/refunds");
-    let send = || shop.post(&path).token(ADMIN).key("k").json(&json!({ "amount": 900 }));
+    let send = || shop.post(&path).token(ADMIN_TOKEN).idempotency_key("k").json(&json!({ "amount": 900 }));
     let (first, retry) = (send().await, send().await);
     assert_eq!(first.assert_status(202), retry.assert_status(202));
     assert_eq!(retry.header("idempotent-replayed"), Some("true"));
-    let updated = shop.get(&format!("/v1/orders/{order}")).token(VIEWER).await.assert_status(200);
+    let updated = shop.get(&format!("/v1/orders/{order}")).token(VIEWER_TOKEN).await.assert_status(200);
     assert_eq!(updated["refunded_amount"], 900);
 }
 
@@ -49,20 +54,25 @@ async fn refund_is_replayed() {
 async fn refund_cannot_exceed_amount_paid() {
     let (shop, order) = shop_with_order().await;
     let path = format!("/v1/orders/{order}/refunds");
-    let excess = shop.post(&path).token(ADMIN).key("k").json(&json!({ "amount": 99_901 })).await;
-    excess.assert_invalid(&["`amount`", "99900"]);
-    let restock = shop.post(&path).token(ADMIN).key("k").json(&json!({ "amount": 1, "restock": true }));
-    restock.await.assert_invalid(&["`restock`"]);
+    let excess =
+        shop.post(&path).token(ADMIN_TOKEN).idempotency_key("k").json(&json!({ "amount": 99_901 })).await;
+    excess.assert_invalid_request(&["`amount`", "99900"]);
+    let restock = shop
+        .post(&path)
+        .token(ADMIN_TOKEN)
+        .idempotency_key("k")
+        .json(&json!({ "amount": 1, "restock": true }));
+    restock.await.assert_invalid_request(&["`restock`"]);
 }
 
 #[tokio::test]
 async fn admins_create_refunds_and_viewers_read_them() {
     let (shop, order) = shop_with_order().await;
     let path = format!("/v1/orders/{order}/refunds");
-    let refused = shop.post(&path).token(SERVICE).key("k").json(&json!({})).await;
+    let refused = shop.post(&path).token(SERVICE_TOKEN).idempotency_key("k").json(&json!({})).await;
     refused.assert_problem(403, "forbidden");
-    let created = shop.post(&path).token(ADMIN).key("k").json(&json!({})).await;
+    let created = shop.post(&path).token(ADMIN_TOKEN).idempotency_key("k").json(&json!({})).await;
     let location = created.header("location").expect("Location header is set").to_owned();
     shop.get(&location).buyer("b-1").await.assert_problem(401, "unauthenticated");
-    shop.get(&location).token(VIEWER).await.assert_status(200);
+    shop.get(&location).token(VIEWER_TOKEN).await.assert_status(200);
 }

@@ -5,31 +5,31 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use crate::client::TestRequest;
-use crate::fixture::{Fixture, SERVICE, open_mode};
+use crate::fixture::{GatewayFixture, SERVICE_TOKEN, open_auth_gateway};
 
 /// A shop in which `b-1` holds one unit at 99,900.
-struct Hold {
-    shop: Fixture,
+struct HoldFixture {
+    shop: GatewayFixture,
     id: String,
 }
 
-impl Hold {
-    async fn new(product_fields: Value) -> Hold {
-        let shop = open_mode();
+impl HoldFixture {
+    async fn new(product_fields: Value) -> HoldFixture {
+        let shop = open_auth_gateway();
         shop.create_product("phone", product_fields).await;
-        Hold { id: shop.reserve("phone", "b-1").await, shop }
+        HoldFixture { id: shop.reserve("phone", "b-1").await, shop }
     }
 
-    fn shop_edit(&self, fields: Value) -> TestRequest {
-        self.shop.patch_reservation(&self.id, &fields).token(SERVICE)
+    fn edit_as_shop(&self, fields: Value) -> TestRequest {
+        self.shop.patch_reservation(&self.id, &fields).token(SERVICE_TOKEN)
     }
 
-    fn buyer_edit(&self, fields: Value) -> TestRequest {
+    fn edit_as_buyer(&self, fields: Value) -> TestRequest {
         self.shop.patch_reservation(&self.id, &fields).buyer("b-1")
     }
 
     /// Returns the reservation without its `stream_url`, which depends on the time.
-    async fn read(&self) -> Value {
+    async fn get_reservation(&self) -> Value {
         let response = self.shop.get(&format!("/v1/reservations/{}", self.id)).buyer("b-1").await;
         let mut reservation = response.assert_status(200);
         reservation["stream_url"].take();
@@ -37,130 +37,150 @@ impl Hold {
     }
 
     /// Returns the time `seconds` from now, in the API's format.
-    fn time_in(&self, seconds: i64) -> String {
+    fn timestamp_after_secs(&self, seconds: i64) -> String {
         let now_ms = i64::try_from(self.shop.backend.now().0).expect("the time fits in i64");
         format!("{:.3}", jiff::Timestamp::from_millisecond(now_ms + seconds * 1_000).expect("valid time"))
     }
 }
 
-fn charge(kind: &str, amount: i64) -> Value {
+fn single_charge_patch(kind: &str, amount: i64) -> Value {
     json!({ "charges": [{ "type": kind, "amount": amount }] })
 }
 
 #[tokio::test]
 async fn total_includes_charges_and_reaches_order() {
-    let hold = Hold::new(json!({ "max_per_buyer": 2 })).await;
+    let hold = HoldFixture::new(json!({ "max_per_buyer": 2 })).await;
     let charges = json!([
         { "type": "shipping", "amount": 495 }, { "type": "tax", "amount": 100 }, { "type": "fee", "amount": 0 },
         { "type": "discount", "amount": -395 },
     ]);
-    let edited = hold.shop_edit(json!({ "quantity": 2, "charges": charges })).await.assert_status(200);
+    let edited = hold.edit_as_shop(json!({ "quantity": 2, "charges": charges })).await.assert_status(200);
     assert_eq!((&edited["amount"], &edited["charges"]), (&json!(200_000), &charges));
-    assert_eq!(hold.shop.stock("phone").await, [10, 8, 2, 0]);
-    hold.shop.confirm(&hold.id, 199_800, "usd").await.assert_invalid(&["`amount`", "200000"]);
-    let order = hold.shop.confirm(&hold.id, 200_000, "usd").await.string_field("order_id");
-    let order = hold.shop.order(&order).await;
+    assert_eq!(hold.shop.stock_counts("phone").await, [10, 8, 2, 0]);
+    hold.shop.confirm_payment(&hold.id, 199_800, "usd").await.assert_invalid_request(&["`amount`", "200000"]);
+    let order = hold.shop.confirm_payment(&hold.id, 200_000, "usd").await.string_field("order_id");
+    let order = hold.shop.get_order(&order).await;
     assert_eq!((&order["amount"], &order["charges"]), (&json!(200_000), &charges));
-    let refused = hold.shop_edit(json!({ "quantity": 1 })).await;
+    let refused = hold.edit_as_shop(json!({ "quantity": 1 })).await;
     assert_eq!(refused.assert_problem(409, "conflict")["current_status"], "paid");
 }
 
 #[tokio::test]
 async fn metadata_is_merged_by_key() {
-    let hold = Hold::new(json!({})).await;
+    let hold = HoldFixture::new(json!({})).await;
     for (patch, expected) in [
         (json!({ "a": "1", "b": "2", "c": "3" }), json!({ "a": "1", "b": "2", "c": "3" })),
         (json!({ "a": null, "b": "", "d": "4" }), json!({ "c": "3", "d": "4" })),
         (Value::Null, json!({})),
     ] {
         assert_eq!(
-            hold.shop_edit(json!({ "metadata": patch })).await.assert_status(200)["metadata"],
+            hold.edit_as_shop(json!({ "metadata": patch })).await.assert_status(200)["metadata"],
             expected
         );
     }
     let full: BTreeMap<String, &str> = (0..50).map(|key| (key.to_string(), "x")).collect();
-    hold.shop_edit(json!({ "metadata": full })).await.assert_status(200);
-    hold.shop_edit(json!({ "metadata": { "a": "1" } })).await.assert_invalid(&["`metadata`", "too many"]);
+    hold.edit_as_shop(json!({ "metadata": full })).await.assert_status(200);
+    hold.edit_as_shop(json!({ "metadata": { "a": "1" } }))
+        .await
+        .assert_invalid_request(&["`metadata`", "too many"]);
 }
 
 #[tokio::test]
-async fn shop_can_move_deadline_within_longest_hold() {
-    let hold = Hold::new(json!({})).await;
-    let (latest, expires_at) = (hold.time_in(1_209_600), hold.time_in(3_600));
+async fn shop_can_change_expiry_up_to_the_maximum_hold_duration() {
+    let hold = HoldFixture::new(json!({})).await;
+    let (latest, expires_at) = (hold.timestamp_after_secs(1_209_600), hold.timestamp_after_secs(3_600));
     for seconds in [0, 1_209_601] {
-        let refused = hold.shop_edit(json!({ "expires_at": hold.time_in(seconds) })).await;
-        refused.assert_invalid(&["`expires_at`", &latest]);
+        let refused = hold.edit_as_shop(json!({ "expires_at": hold.timestamp_after_secs(seconds) })).await;
+        refused.assert_invalid_request(&["`expires_at`", &latest]);
     }
-    let edited = hold.shop_edit(json!({ "expires_at": expires_at })).await;
+    let edited = hold.edit_as_shop(json!({ "expires_at": expires_at })).await;
     assert_eq!(edited.assert_status(200)["expires_at"], expires_at);
     hold.shop.backend.advance_secs(3_599);
-    assert_eq!(hold.read().await["status"], "held");
+    assert_eq!(hold.get_reservation().await["status"], "held");
     hold.shop.backend.advance_secs(1);
-    hold.shop_edit(json!({ "quantity": 1 })).await.assert_problem(410, "reservation_expired");
+    hold.edit_as_shop(json!({ "quantity": 1 })).await.assert_problem(410, "reservation_expired");
 }
 
 #[tokio::test]
 async fn buyer_can_edit_only_if_product_allows_it_and_charges_are_unset() {
-    let hold = Hold::new(json!({ "max_per_buyer": 3 })).await;
+    let hold = HoldFixture::new(json!({ "max_per_buyer": 3 })).await;
     let resize = json!({ "quantity": 2 });
-    hold.buyer_edit(resize.clone()).await.assert_detail(403, "forbidden", &["`buyer_can_edit`"]);
+    hold.edit_as_buyer(resize.clone()).await.assert_problem_detail(403, "forbidden", &["`buyer_can_edit`"]);
     hold.shop.patch_product("phone", &json!({ "buyer_can_edit": true })).await.assert_status(200);
-    for fields in
-        [charge("discount", -1), json!({ "charges": null }), json!({ "expires_at": hold.time_in(60) })]
-    {
-        hold.buyer_edit(fields).await.assert_problem(403, "forbidden");
+    for fields in [
+        single_charge_patch("discount", -1),
+        json!({ "charges": null }),
+        json!({ "expires_at": hold.timestamp_after_secs(60) }),
+    ] {
+        hold.edit_as_buyer(fields).await.assert_problem(403, "forbidden");
     }
     hold.shop.patch_reservation(&hold.id, &resize).buyer("b-2").await.assert_problem(404, "not_found");
-    hold.shop_edit(resize.clone()).buyer("b-2").await.assert_problem(404, "not_found");
+    hold.edit_as_shop(resize.clone()).buyer("b-2").await.assert_problem(404, "not_found");
 
-    hold.shop_edit(charge("shipping", 100)).buyer("b-1").await.assert_status(200);
-    hold.buyer_edit(resize.clone()).await.assert_detail(409, "conflict", &["`charges`", "null"]);
-    assert_eq!(hold.shop_edit(json!({ "charges": null })).await.assert_status(200)["charges"], Value::Null);
-    assert_eq!(hold.buyer_edit(resize).await.assert_status(200)["amount"], 199_800);
+    hold.edit_as_shop(single_charge_patch("shipping", 100)).buyer("b-1").await.assert_status(200);
+    hold.edit_as_buyer(resize.clone()).await.assert_problem_detail(409, "conflict", &["`charges`", "null"]);
+    assert_eq!(
+        hold.edit_as_shop(json!({ "charges": null })).await.assert_status(200)["charges"],
+        Value::Null
+    );
+    assert_eq!(hold.edit_as_buyer(resize).await.assert_status(200)["amount"], 199_800);
 }
 
 #[tokio::test]
 async fn refused_increase_keeps_hold() {
-    let hold = Hold::new(json!({ "max_per_buyer": 11 })).await;
-    let before = hold.read().await;
-    let resize = |quantity: u32| hold.shop_edit(json!({ "quantity": quantity, "metadata": { "a": "1" } }));
+    let hold = HoldFixture::new(json!({ "max_per_buyer": 11 })).await;
+    let before = hold.get_reservation().await;
+    let resize = |quantity: u32| hold.edit_as_shop(json!({ "quantity": quantity, "metadata": { "a": "1" } }));
     resize(12).await.assert_problem(403, "limit_reached");
     assert_eq!(resize(11).await.assert_problem(409, "sold_out")["available"], 9);
     hold.shop.admin_post("/v1/products/phone/pause", "k").await.assert_status(200);
     resize(2).await.assert_problem(403, "sale_paused");
-    assert_eq!(hold.read().await, before);
+    assert_eq!(hold.get_reservation().await, before);
 }
 
 #[tokio::test]
 async fn total_must_be_chargeable() {
-    let external = Hold::new(json!({})).await;
-    external.shop_edit(charge("discount", -99_901)).await.assert_invalid(&["would be -1", "negative"]);
-    assert_eq!(external.shop_edit(charge("discount", -99_900)).await.assert_status(200)["amount"], 0);
-    let provider = Hold::new(json!({ "payment": "provider" })).await;
-    for fields in [charge("discount", -99_851), charge("fee", 99_999_999)] {
-        provider.shop_edit(fields).await.assert_invalid(&["from 50 to 99999999", "`charges`"]);
+    let external = HoldFixture::new(json!({})).await;
+    external
+        .edit_as_shop(single_charge_patch("discount", -99_901))
+        .await
+        .assert_invalid_request(&["would be -1", "negative"]);
+    assert_eq!(
+        external.edit_as_shop(single_charge_patch("discount", -99_900)).await.assert_status(200)["amount"],
+        0
+    );
+    let provider = HoldFixture::new(json!({ "payment": "provider" })).await;
+    for fields in [single_charge_patch("discount", -99_851), single_charge_patch("fee", 99_999_999)] {
+        provider.edit_as_shop(fields).await.assert_invalid_request(&["from 50 to 99999999", "`charges`"]);
     }
     let krona =
-        Hold::new(json!({ "payment": "provider", "price": { "amount": 1_000, "currency": "isk" } })).await;
-    krona.shop_edit(charge("tax", 240)).await.assert_invalid(&["1240", "a multiple of 100"]);
+        HoldFixture::new(json!({ "payment": "provider", "price": { "amount": 1_000, "currency": "isk" } }))
+            .await;
+    krona
+        .edit_as_shop(single_charge_patch("tax", 240))
+        .await
+        .assert_invalid_request(&["1240", "a multiple of 100"]);
 }
 
 #[tokio::test]
 async fn retry_with_key_does_not_undo_later_edit() {
-    let hold = Hold::new(json!({ "max_per_buyer": 3 })).await;
-    let resize = |quantity: u32| hold.shop_edit(json!({ "quantity": quantity }));
-    resize(2).key("k").await.assert_status(200);
-    resize(3).key("k").await.assert_problem(422, "idempotency_key_reused");
+    let hold = HoldFixture::new(json!({ "max_per_buyer": 3 })).await;
+    let resize = |quantity: u32| hold.edit_as_shop(json!({ "quantity": quantity }));
+    resize(2).idempotency_key("k").await.assert_status(200);
+    resize(3).idempotency_key("k").await.assert_problem(422, "idempotency_key_reused");
     resize(3).await.assert_status(200);
-    let retry = resize(2).key("k").await;
+    let retry = resize(2).idempotency_key("k").await;
     assert_eq!((&retry.json()["quantity"], retry.header("idempotent-replayed")), (&json!(2), Some("true")));
-    assert_eq!(hold.shop.attempt("phone", "b-1", "of-b-1", 1).await.assert_status(201)["quantity"], 1);
-    assert_eq!(hold.read().await["quantity"], 3);
+    assert_eq!(
+        hold.shop.reservation_request("phone", "b-1", "of-b-1", 1).await.assert_status(201)["quantity"],
+        1
+    );
+    assert_eq!(hold.get_reservation().await["quantity"], 3);
 }
 
 #[tokio::test]
-async fn invalid_field_is_named() {
-    let hold = Hold::new(json!({})).await;
+async fn validation_error_names_the_invalid_field() {
+    let hold = HoldFixture::new(json!({})).await;
     let fee = json!({ "type": "fee", "amount": 1 });
     for (fields, fragments) in [
         (json!({}), ["at least one", "`charges`"]),
@@ -174,11 +194,11 @@ async fn invalid_field_is_named() {
         (json!({ "charges": [495] }), ["`charges[0]`", "`type` and `amount`"]),
         (json!({ "charges": [fee, { "type": "tax" }] }), ["`charges[1].amount` is missing", "integer"]),
         (json!({ "charges": [{ "type": "tax", "amount": 4.95 }] }), ["`charges[0].amount`", "smallest"]),
-        (charge("postage", 1), ["`charges[0].type`", "shipping"]),
-        (charge("discount", 1), ["`charges[0].amount`", "to 0 for a discount"]),
-        (charge("shipping", -1), ["`charges[0].amount`", "0 to"]),
-        (charge("fee", i64::MAX), ["`charges[0].amount`", "10000000000000"]),
+        (single_charge_patch("postage", 1), ["`charges[0].type`", "shipping"]),
+        (single_charge_patch("discount", 1), ["`charges[0].amount`", "to 0 for a discount"]),
+        (single_charge_patch("shipping", -1), ["`charges[0].amount`", "0 to"]),
+        (single_charge_patch("fee", i64::MAX), ["`charges[0].amount`", "10000000000000"]),
     ] {
-        hold.shop_edit(fields).await.assert_invalid(&fragments);
+        hold.edit_as_shop(fields).await.assert_invalid_request(&fragments);
     }
 }

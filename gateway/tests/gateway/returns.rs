@@ -3,15 +3,15 @@
 use engine::saga::ProviderResult;
 use serde_json::json;
 
-use crate::fixture::{ADMIN, Fixture, SERVICE, open_mode};
-use crate::payments::{authorize_payment, shop_with_product};
+use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, open_auth_gateway};
+use crate::payments::{authorize_payment, shop_with_provider_product};
 
 /// Returns a shop and its order of three units, which is the buyer's limit.
-async fn shop_with_order() -> (Fixture, String) {
-    let shop = open_mode();
+async fn shop_with_order() -> (GatewayFixture, String) {
+    let shop = open_auth_gateway();
     shop.create_product("phone", json!({ "max_per_buyer": 3 })).await;
-    let reservation = shop.attempt("phone", "b-1", "k", 3).await.string_field("id");
-    let order = shop.confirm(&reservation, 299_700, "usd").await.string_field("order_id");
+    let reservation = shop.reservation_request("phone", "b-1", "k", 3).await.string_field("id");
+    let order = shop.confirm_payment(&reservation, 299_700, "usd").await.string_field("order_id");
     (shop, order)
 }
 
@@ -27,39 +27,45 @@ async fn return_restocks_once_and_frees_buyers_limit() {
     assert_eq!(returned, expected);
     let retry = shop.return_units(&order, "k-2", 1).await;
     assert_eq!((retry.assert_status(201), retry.header("idempotent-replayed")), (expected, Some("true")));
-    assert_eq!(shop.stock("phone").await, [10, 9, 0, 1]);
-    let updated = shop.order(&order).await;
+    assert_eq!(shop.stock_counts("phone").await, [10, 9, 0, 1]);
+    let updated = shop.get_order(&order).await;
     assert_eq!([&updated["returned_quantity"], &updated["refunded_amount"]], [2, 0]);
     assert_eq!(updated["status"], "confirmed");
-    shop.attempt("phone", "b-1", "again", 2).await.assert_status(201);
-    let events = shop.get("/v1/events?types=return").token(SERVICE).await.assert_status(200);
+    shop.reservation_request("phone", "b-1", "again", 2).await.assert_status(201);
+    let events = shop.get("/v1/events?types=return").token(SERVICE_TOKEN).await.assert_status(200);
     assert_eq!((&events["data"][1]["type"], &events["data"][1]["data"]), (&json!("return"), &returned));
 }
 
 #[tokio::test]
-async fn return_cannot_exceed_what_buyer_has() {
+async fn return_cannot_exceed_the_unreturned_quantity() {
     let (shop, order) = shop_with_order().await;
     for quantity in [0, -1, 1_000_001] {
-        shop.return_units(&order, "k", quantity).await.assert_invalid(&["`quantity`", "1 to 1000000"]);
+        shop.return_units(&order, "k", quantity)
+            .await
+            .assert_invalid_request(&["`quantity`", "1 to 1000000"]);
     }
     shop.return_units(&order, "k", 1).await.assert_status(201);
     shop.return_units(&order, "k", 2).await.assert_problem(422, "idempotency_key_reused");
-    shop.return_units(&order, "k-2", 3).await.assert_invalid(&["`quantity`", "1 to 2"]);
-    let refund = shop.post(&format!("/v1/orders/{order}/refunds")).token(ADMIN).key("r");
+    shop.return_units(&order, "k-2", 3).await.assert_invalid_request(&["`quantity`", "1 to 2"]);
+    let refund = shop.post(&format!("/v1/orders/{order}/refunds")).token(ADMIN_TOKEN).idempotency_key("r");
     refund.json(&json!({ "restock": true })).await.assert_status(202);
-    shop.return_units(&order, "k-2", 1).await.assert_invalid(&["`quantity`", "already back on sale"]);
-    assert_eq!(shop.order(&order).await["returned_quantity"], 3);
-    assert_eq!(shop.stock("phone").await, [10, 10, 0, 0]);
+    shop.return_units(&order, "k-2", 1).await.assert_invalid_request(&["`quantity`", "already back on sale"]);
+    assert_eq!(shop.get_order(&order).await["returned_quantity"], 3);
+    assert_eq!(shop.stock_counts("phone").await, [10, 10, 0, 0]);
 }
 
 #[tokio::test]
 async fn return_requires_key_and_finished_capture() {
-    let shop = shop_with_product().await;
+    let shop = shop_with_provider_product().await;
     let (reservation, order) = authorize_payment(&shop).await;
-    let keyless = shop.post(&format!("/v1/orders/{order}/returns")).token(ADMIN);
+    let keyless = shop.post(&format!("/v1/orders/{order}/returns")).token(ADMIN_TOKEN);
     keyless.json(&json!({ "quantity": 1 })).await.assert_problem(400, "idempotency_key_missing");
     shop.return_units(&reservation, "k", 1).await.assert_problem(404, "not_found");
-    shop.return_units(&order, "k", 1).await.assert_detail(409, "conflict", &["`capture`", "`pending`"]);
-    shop.backend.report_payment(&reservation, ProviderResult::Captured);
+    shop.return_units(&order, "k", 1).await.assert_problem_detail(
+        409,
+        "conflict",
+        &["`capture`", "`pending`"],
+    );
+    shop.backend.report_provider_result(&reservation, ProviderResult::Captured);
     shop.return_units(&order, "k", 1).await.assert_status(201);
 }

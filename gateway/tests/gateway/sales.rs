@@ -2,31 +2,31 @@
 
 use serde_json::json;
 
-use crate::fixture::{ADMIN, SERVICE, VIEWER, open_mode};
+use crate::fixture::{ADMIN_TOKEN, SERVICE_TOKEN, VIEWER_TOKEN, open_auth_gateway};
 
 #[tokio::test]
 async fn product_is_paused_resumed_and_archived() {
-    let shop = open_mode().with_phone().await;
+    let shop = open_auth_gateway().with_phone_product().await;
     let paused = shop.admin_post("/v1/products/phone/pause", "k-1").await;
     assert_eq!(paused.assert_status(200)["status"], "paused");
     assert!(paused.header("etag").is_some());
-    shop.attempt("phone", "b-1", "k", 1).await.assert_problem(403, "sale_paused");
+    shop.reservation_request("phone", "b-1", "k", 1).await.assert_problem(403, "sale_paused");
     assert_eq!(
         shop.admin_post("/v1/products/phone/resume", "k-2").await.assert_status(200)["status"],
         "open"
     );
-    shop.attempt("phone", "b-1", "k", 1).await.assert_status(201);
+    shop.reservation_request("phone", "b-1", "k", 1).await.assert_status(201);
     assert_eq!(
         shop.admin_post("/v1/products/phone/archive", "k-3").await.assert_status(200)["status"],
         "archived"
     );
-    shop.attempt("phone", "b-2", "k", 1).await.assert_problem(410, "sale_ended");
+    shop.reservation_request("phone", "b-2", "k", 1).await.assert_problem(410, "sale_ended");
     shop.put_product("phone", json!({})).await.assert_problem(409, "conflict");
 }
 
 #[tokio::test]
 async fn replayed_pause_has_no_effect() {
-    let shop = open_mode().with_phone().await;
+    let shop = open_auth_gateway().with_phone_product().await;
     shop.admin_post("/v1/products/phone/pause", "k").await.assert_status(200);
     shop.admin_post("/v1/products/phone/resume", "k").await.assert_status(200);
     let replayed = shop.admin_post("/v1/products/phone/pause", "k").await;
@@ -37,37 +37,37 @@ async fn replayed_pause_has_no_effect() {
 
 #[tokio::test]
 async fn sale_window_follows_log_time() {
-    let shop = open_mode();
-    let in_secs = |seconds: u64| {
+    let shop = open_auth_gateway();
+    let timestamp_after_secs = |seconds: u64| {
         let time =
             std::time::UNIX_EPOCH + std::time::Duration::from_millis(shop.backend.now().0 + seconds * 1_000);
         humantime::format_rfc3339_millis(time).to_string()
     };
-    let (opens_at, closes_at) = (in_secs(3_600), in_secs(7_200));
+    let (opens_at, closes_at) = (timestamp_after_secs(3_600), timestamp_after_secs(7_200));
     shop.create_product("phone", json!({ "opens_at": opens_at, "closes_at": closes_at })).await;
-    let early = shop.attempt("phone", "b-1", "k", 1).await;
+    let early = shop.reservation_request("phone", "b-1", "k", 1).await;
     assert_eq!(early.assert_problem(403, "sale_not_started")["opens_at"], opens_at);
     let seconds: u64 = early.header("retry-after").expect("header is set").parse().expect("valid integer");
     assert!((3_590..=3_600).contains(&seconds), "{seconds}");
     assert_eq!(shop.get("/v1/products/phone").await.assert_status(200)["status"], "scheduled");
     shop.backend.advance_secs(3_600);
-    shop.attempt("phone", "b-1", "k", 1).await.assert_status(201);
+    shop.reservation_request("phone", "b-1", "k", 1).await.assert_status(201);
     shop.backend.advance_secs(3_600);
-    shop.attempt("phone", "b-2", "k", 1).await.assert_problem(410, "sale_ended");
+    shop.reservation_request("phone", "b-2", "k", 1).await.assert_problem(410, "sale_ended");
     assert_eq!(shop.get("/v1/products/phone").await.assert_status(200)["status"], "closed");
 }
 
 #[tokio::test]
 async fn status_changes_require_admin_and_existing_product() {
-    let shop = open_mode().with_phone().await;
+    let shop = open_auth_gateway().with_phone_product().await;
     for verb in ["pause", "resume", "archive"] {
         let path = format!("/v1/products/phone/{verb}");
-        shop.post(&path).key("k").await.assert_problem(401, "unauthenticated");
-        shop.post(&path).key("k").buyer("b-1").await.assert_problem(401, "unauthenticated");
-        for token in [VIEWER, SERVICE] {
-            shop.post(&path).key("k").token(token).await.assert_problem(403, "forbidden");
+        shop.post(&path).idempotency_key("k").await.assert_problem(401, "unauthenticated");
+        shop.post(&path).idempotency_key("k").buyer("b-1").await.assert_problem(401, "unauthenticated");
+        for token in [VIEWER_TOKEN, SERVICE_TOKEN] {
+            shop.post(&path).idempotency_key("k").token(token).await.assert_problem(403, "forbidden");
         }
-        shop.post(&path).token(ADMIN).await.assert_problem(400, "idempotency_key_missing");
+        shop.post(&path).token(ADMIN_TOKEN).await.assert_problem(400, "idempotency_key_missing");
         let missing = shop.admin_post(&format!("/v1/products/nothing/{verb}"), "k").await;
         missing.assert_problem(404, "not_found");
     }

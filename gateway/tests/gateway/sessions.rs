@@ -3,21 +3,23 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use axum::http::Method;
-use gateway::{App, BuyerAuth, Config, Cors, Limits, OperatorRoutes, Role, Tokens};
+use gateway::{ApiTokens, App, BuyerAuth, Config, Cors, LimiterConfig, OperatorListener, Role};
 use ring::hmac;
 use serde_json::json;
 
 use crate::client::{TestRequest, TestResponse};
-use crate::fixture::{ADMIN, Fixture, VIEWER, config};
+use crate::fixture::{ADMIN_TOKEN, GatewayFixture, VIEWER_TOKEN, test_config};
 
-const HEADER: &str = "Flashsale-Session";
+const SESSION_HEADER: &str = "Flashsale-Session";
 
-fn cluster(name: &str) -> Config {
-    Config { cluster_name: name.to_owned(), ..config(BuyerAuth::Service) }
+fn cluster_config(name: &str) -> Config {
+    Config { cluster_name: name.to_owned(), ..test_config(BuyerAuth::Service) }
 }
 
 fn sign_in(app: &App, token: &str) -> TestRequest {
-    TestRequest::new(app, Method::POST, "/v1/session").header(HEADER, "1").json(&json!({ "token": token }))
+    TestRequest::new(app, Method::POST, "/v1/session")
+        .header(SESSION_HEADER, "1")
+        .json(&json!({ "token": token }))
 }
 
 /// Returns the `name=value` pair that a response sets.
@@ -27,11 +29,11 @@ fn cookie_of(response: &TestResponse) -> String {
 }
 
 fn with_session(request: TestRequest, cookie: &str) -> TestRequest {
-    request.header("Cookie", &format!("theme=dünkel; {cookie}; other=1")).header(HEADER, "1")
+    request.header("Cookie", &format!("theme=dünkel; {cookie}; other=1")).header(SESSION_HEADER, "1")
 }
 
 /// Returns the status of a request that needs the viewer role.
-async fn read_status(node: &Fixture, cookie: &str) -> u16 {
+async fn viewer_request_status(node: &GatewayFixture, cookie: &str) -> u16 {
     with_session(node.get("/v1/cluster"), cookie).await.status
 }
 
@@ -41,57 +43,65 @@ fn now_ms() -> u128 {
 
 #[tokio::test]
 async fn only_nodes_with_the_token_and_cluster_name_accept_a_cookie() {
-    let node = Fixture::new(cluster("shop"));
-    sign_in(&node.app, "wrong").await.assert_detail(401, "unauthenticated", &["unknown token"]);
-    let response = sign_in(&node.app, &format!(" Bearer {ADMIN}\n")).await;
+    let node = GatewayFixture::new(cluster_config("shop"));
+    sign_in(&node.app, "wrong").await.assert_problem_detail(401, "unauthenticated", &["unknown token"]);
+    let response = sign_in(&node.app, &format!(" Bearer {ADMIN_TOKEN}\n")).await;
     let (session, cookie) = (response.assert_status(200), cookie_of(&response));
     assert_eq!((&session["role"], &session["cluster"]), (&json!("admin"), &json!("shop")));
-    assert!(!cookie.contains(ADMIN));
+    assert!(!cookie.contains(ADMIN_TOKEN));
 
-    let with_only = |token| {
-        let mut tokens = Tokens::default();
+    let node_with_admin_token = |token| {
+        let mut tokens = ApiTokens::default();
         tokens.add(Role::Admin, token).expect("valid token");
-        Fixture::new(Config { tokens, ..cluster("shop") })
+        GatewayFixture::new(Config { tokens, ..cluster_config("shop") })
     };
-    let peer = with_only(ADMIN);
+    let peer = node_with_admin_token(ADMIN_TOKEN);
     assert_eq!(with_session(peer.get("/v1/session"), &cookie).await.assert_status(200), session);
-    assert_eq!(read_status(&peer, &cookie).await, 200);
+    assert_eq!(viewer_request_status(&peer, &cookie).await, 200);
     assert_eq!(with_session(peer.get("/metrics"), &cookie).await.status, 200);
 
-    let name = |cookie: &str| cookie.split('=').next().map(str::to_owned);
-    for (other, token) in [(with_only("rotated"), "rotated"), (Fixture::new(cluster("staging")), ADMIN)] {
-        assert_eq!(read_status(&other, &cookie).await, 401);
+    let cookie_name = |cookie: &str| cookie.split('=').next().map(str::to_owned);
+    for (other, token) in [
+        (node_with_admin_token("rotated"), "rotated"),
+        (GatewayFixture::new(cluster_config("staging")), ADMIN_TOKEN),
+    ] {
+        assert_eq!(viewer_request_status(&other, &cookie).await, 401);
         with_session(other.get("/v1/session"), &cookie).await.assert_problem(401, "unauthenticated");
-        assert_ne!(name(&cookie_of(&sign_in(&other.app, token).await)), name(&cookie));
+        assert_ne!(cookie_name(&cookie_of(&sign_in(&other.app, token).await)), cookie_name(&cookie));
     }
 }
 
 #[tokio::test]
 async fn altered_and_expired_cookies_are_rejected() {
-    let node = Fixture::new(cluster("shop"));
-    let (admin, viewer) =
-        (cookie_of(&sign_in(&node.app, ADMIN).await), cookie_of(&sign_in(&node.app, VIEWER).await));
+    let node = GatewayFixture::new(cluster_config("shop"));
+    let (admin, viewer) = (
+        cookie_of(&sign_in(&node.app, ADMIN_TOKEN).await),
+        cookie_of(&sign_in(&node.app, VIEWER_TOKEN).await),
+    );
     let (name, value) = admin.split_once('=').expect("a name and a value");
     let (expiry, mac) = value.split_once('.').expect("an expiry and a MAC");
     let expiry: u128 = expiry.parse().expect("milliseconds");
     assert_eq!((expiry - now_ms()).div_ceil(3_600_000), 12);
     // This also pins the format, which nodes of different releases must share.
-    let signed = |expiry: u128| {
-        let key = hmac::Key::new(hmac::HMAC_SHA256, ADMIN.as_bytes());
+    let signed_cookie_value = |expiry: u128| {
+        let key = hmac::Key::new(hmac::HMAC_SHA256, ADMIN_TOKEN.as_bytes());
         let mac = hmac::sign(&key, format!("flashsale session {expiry} shop").as_bytes());
         format!("{expiry}.{}", hex::encode(mac))
     };
-    assert_eq!(read_status(&node, &format!("{name}={}", signed(now_ms() + 60_000))).await, 200);
+    assert_eq!(
+        viewer_request_status(&node, &format!("{name}={}", signed_cookie_value(now_ms() + 60_000))).await,
+        200
+    );
     for invalid in [
-        signed(now_ms() - 1),
+        signed_cookie_value(now_ms() - 1),
         format!("{}.{mac}", expiry + 1),
         format!("{expiry}.{}", &mac[..63]),
         format!("{expiry}."),
         viewer.split_once('=').expect("a name and a value").1.to_owned(),
-        ADMIN.to_owned(),
+        ADMIN_TOKEN.to_owned(),
         String::new(),
     ] {
-        assert_eq!(read_status(&node, &format!("{name}={invalid}")).await, 401, "{invalid}");
+        assert_eq!(viewer_request_status(&node, &format!("{name}={invalid}")).await, 401, "{invalid}");
     }
 }
 
@@ -99,20 +109,20 @@ async fn altered_and_expired_cookies_are_rejected() {
 async fn only_same_origin_scripts_can_use_a_session() {
     let mut cors = Cors::default();
     cors.allow("*").expect("valid origin");
-    let node = Fixture::new(Config { cors, ..cluster("shop") });
-    let cookie = cookie_of(&sign_in(&node.app, ADMIN).await);
+    let node = GatewayFixture::new(Config { cors, ..cluster_config("shop") });
+    let cookie = cookie_of(&sign_in(&node.app, ADMIN_TOKEN).await);
     let read = || with_session(node.get("/v1/cluster"), &cookie);
     assert_eq!(read().header("Sec-Fetch-Site", "same-origin").await.status, 200);
     for site in ["same-site", "cross-site", "none"] {
         assert_eq!(read().header("Sec-Fetch-Site", site).await.status, 401, "{site}");
-        sign_in(&node.app, ADMIN).header("Sec-Fetch-Site", site).await.assert_problem(403, "forbidden");
+        sign_in(&node.app, ADMIN_TOKEN).header("Sec-Fetch-Site", site).await.assert_problem(403, "forbidden");
     }
     assert_eq!(read().token("wrong").await.status, 401);
     assert_eq!(node.get("/v1/cluster").header("Cookie", &cookie).await.status, 401);
-    node.post("/v1/session").json(&json!({ "token": ADMIN })).await.assert_detail(
+    node.post("/v1/session").json(&json!({ "token": ADMIN_TOKEN })).await.assert_problem_detail(
         403,
         "forbidden",
-        &[HEADER],
+        &[SESSION_HEADER],
     );
     node.delete("/v1/session").header("Cookie", &cookie).await.assert_problem(403, "forbidden");
 
@@ -128,43 +138,53 @@ async fn only_same_origin_scripts_can_use_a_session() {
 
 #[tokio::test]
 async fn a_session_has_the_permissions_and_limits_of_its_role() {
-    let limits = Limits { per_ip: "1/h burst 1".parse().ok(), ..Limits::default() };
-    let node = Fixture::new(Config { limits, ..cluster("shop") }).with_phone().await;
-    let (admin, viewer) =
-        (cookie_of(&sign_in(&node.app, ADMIN).await), cookie_of(&sign_in(&node.app, VIEWER).await));
+    let limits = LimiterConfig { per_ip: "1/h burst 1".parse().ok(), ..LimiterConfig::default() };
+    let node = GatewayFixture::new(Config { limits, ..cluster_config("shop") }).with_phone_product().await;
+    let (admin, viewer) = (
+        cookie_of(&sign_in(&node.app, ADMIN_TOKEN).await),
+        cookie_of(&sign_in(&node.app, VIEWER_TOKEN).await),
+    );
     let pause = |cookie| {
-        with_session(node.post("/v1/products/phone/pause").key("k"), cookie).client_ip("203.0.113.1")
+        with_session(node.post("/v1/products/phone/pause").idempotency_key("k"), cookie)
+            .client_ip("203.0.113.1")
     };
-    pause(&viewer).await.assert_detail(403, "forbidden", &["admin"]);
+    pause(&viewer).await.assert_problem_detail(403, "forbidden", &["admin"]);
     pause(&viewer).await.assert_problem(429, "rate_limited");
     assert_eq!(pause(&admin).await.assert_status(200)["status"], "paused");
-    assert_eq!(read_status(&node, &viewer).await, 200);
-    with_session(node.attempt("phone", "b-1", "k", 1), &viewer).await.assert_problem(403, "forbidden");
+    assert_eq!(viewer_request_status(&node, &viewer).await, 200);
+    with_session(node.reservation_request("phone", "b-1", "k", 1), &viewer)
+        .await
+        .assert_problem(403, "forbidden");
 }
 
 #[tokio::test]
 async fn the_public_listener_ignores_sessions_if_there_is_an_admin_listener() {
-    let node = Fixture::new(Config { operator_routes: OperatorRoutes::AdminListener, ..cluster("shop") });
+    let node = GatewayFixture::new(Config {
+        operator_listener: OperatorListener::AdminListener,
+        ..cluster_config("shop")
+    });
     let admin_app = node.gateway.admin_app();
-    sign_in(&node.app, ADMIN).await.assert_detail(404, "not_found", &["admin listener"]);
-    node.get("/console").await.assert_detail(404, "not_found", &["admin listener"]);
+    sign_in(&node.app, ADMIN_TOKEN).await.assert_problem_detail(404, "not_found", &["admin listener"]);
+    node.get("/console").await.assert_problem_detail(404, "not_found", &["admin listener"]);
     assert!(!node.get("/").await.text().contains("/console"));
-    let cookie = cookie_of(&sign_in(&admin_app, ADMIN).await);
+    let cookie = cookie_of(&sign_in(&admin_app, ADMIN_TOKEN).await);
     let list = |app| with_session(TestRequest::new(app, Method::GET, "/v1/orders"), &cookie);
     assert_eq!((list(&admin_app).await.status, list(&node.app).await.status), (200, 401));
-    with_session(node.attempt("phone", "b-1", "k", 1), &cookie).await.assert_problem(401, "unauthenticated");
+    with_session(node.reservation_request("phone", "b-1", "k", 1), &cookie)
+        .await
+        .assert_problem(401, "unauthenticated");
 }
 
 #[tokio::test]
 async fn cookies_are_protected_replaced_and_deleted() {
-    let node = Fixture::new(cluster("shop"));
+    let node = GatewayFixture::new(cluster_config("shop"));
     let attributes = "; Max-Age=43200; Path=/v1; HttpOnly; SameSite=Strict";
     for (name, value, secure) in [
         ("Origin", "http://127.0.0.1:8080", ""),
         ("Origin", "https://admin.example", "; Secure"),
         ("X-Forwarded-Proto", "https", "; Secure"),
     ] {
-        let response = sign_in(&node.app, ADMIN).header(name, value).await;
+        let response = sign_in(&node.app, ADMIN_TOKEN).header(name, value).await;
         assert_eq!(
             response.header("set-cookie"),
             Some(&*format!("{}{attributes}{secure}", cookie_of(&response)))
@@ -172,10 +192,10 @@ async fn cookies_are_protected_replaced_and_deleted() {
         assert_eq!(response.header("cache-control"), Some("no-store"));
     }
 
-    let admin = cookie_of(&sign_in(&node.app, ADMIN).await);
+    let admin = cookie_of(&sign_in(&node.app, ADMIN_TOKEN).await);
     let deletion = format!("{}=; Max-Age=0; Path=/v1;", admin.split('=').next().unwrap_or_default());
     for (response, status, cookie_count) in [
-        (sign_in(&node.app, VIEWER).header("Cookie", &admin).await, 200, 2),
+        (sign_in(&node.app, VIEWER_TOKEN).header("Cookie", &admin).await, 200, 2),
         (with_session(node.delete("/v1/session"), &admin).await, 204, 1),
     ] {
         assert_eq!(

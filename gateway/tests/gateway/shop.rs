@@ -3,40 +3,49 @@
 use std::time::Duration;
 
 use gateway::{
-    BuyerAuth, CaptchaService, CaptchaWidget, Config, ContactDetails, Limits, PaymentForm, ShopConfig,
-    ShopProfile,
+    BuyerAuth, CaptchaService, CaptchaWidget, Config, ContactDetails, LimiterConfig, PaymentFormKind,
+    SalePageConfig, ShopProfile,
 };
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
-use crate::backend::{Fault, Gate};
+use crate::backend::{Fault, RequestGate};
 use crate::client::TestRequest;
-use crate::fixture::{ADMIN, Fixture, SERVICE, VIEWER, config, open_mode};
+use crate::fixture::{
+    ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, VIEWER_TOKEN, open_auth_gateway, test_config,
+};
 use crate::jwt;
 
-const ADDRESS: &str = "203.0.113.7";
+const CLIENT_IP: &str = "203.0.113.7";
 
-fn with_page(shop: ShopConfig) -> Config {
-    Config { shop: Some(shop), ..config(BuyerAuth::Open) }
+fn config_with_sale_page(shop: SalePageConfig) -> Config {
+    Config { sale_page: Some(shop), ..test_config(BuyerAuth::Open) }
 }
 
-fn only_phone() -> ShopConfig {
-    ShopConfig { groups: Some(["phone".parse().expect("a group")].into()), ..ShopConfig::default() }
+fn phone_only_shop_config() -> SalePageConfig {
+    SalePageConfig { groups: Some(["phone".parse().expect("a group")].into()), ..SalePageConfig::default() }
 }
 
-fn contact(shop: &Fixture, reservation: &str, fields: Value) -> TestRequest {
+fn put_contact_details(shop: &GatewayFixture, reservation: &str, fields: Value) -> TestRequest {
     shop.put(&format!("/v1/reservations/{reservation}/contact")).json(&fields)
 }
 
-async fn read(shop: &Fixture, reservation: &str) -> Value {
-    shop.get(&format!("/v1/reservations/{reservation}")).token(VIEWER).await.assert_status(200)
+async fn get_reservation(shop: &GatewayFixture, reservation: &str) -> Value {
+    shop.get(&format!("/v1/reservations/{reservation}")).token(VIEWER_TOKEN).await.assert_status(200)
 }
 
 #[tokio::test(start_paused = true)]
-async fn anyone_reads_public_fields_and_follows_changes() {
+async fn sale_page_data_has_only_public_fields_and_reflects_changes() {
     let profile = ShopProfile { name: Some("<A & B>".to_owned()), ..ShopProfile::default() };
-    let page = ShopConfig { profile, payment_form: Some(PaymentForm::TestCards), ..ShopConfig::default() };
-    let shop = Fixture::new(Config { shop: Some(page), ..config(jwt::shop().gateway.buyer_auth().clone()) });
+    let page = SalePageConfig {
+        profile,
+        payment_form: Some(PaymentFormKind::TestCards),
+        ..SalePageConfig::default()
+    };
+    let shop = GatewayFixture::new(Config {
+        sale_page: Some(page),
+        ..test_config(jwt::jwt_auth_gateway().gateway.buyer_auth().clone())
+    });
     shop.create_product("phone.red", json!({ "sku": "private", "metadata": { "cost": "private" } })).await;
     for other in ["phone.old", "phones"] {
         shop.create_product(other, json!({})).await;
@@ -64,7 +73,7 @@ async fn anyone_reads_public_fields_and_follows_changes() {
     shop.reserve("phone.red", "b-1").await;
     shop.patch_product("phone.red", &json!({ "name": "Red" })).await.assert_status(200);
     let queue = json!({ "mode": "queue", "max_active": 1 });
-    shop.put("/v1/groups/phone/access").token(ADMIN).json(&queue).await.assert_status(200);
+    shop.put("/v1/groups/phone/access").token(ADMIN_TOKEN).json(&queue).await.assert_status(200);
     let cached = shop.get("/v1/shop/phone/stock").await.assert_status(200);
     assert_eq!(json!([cached["mode"], cached["products"][0]["held"]]), json!(["open", 0]));
     tokio::time::advance(Duration::from_secs(1)).await;
@@ -80,35 +89,40 @@ async fn anyone_reads_public_fields_and_follows_changes() {
 
 #[tokio::test]
 async fn groups_without_a_page_are_not_found() {
-    let (off, limited) = (open_mode(), Fixture::new(with_page(only_phone())));
+    let (off, limited) =
+        (open_auth_gateway(), GatewayFixture::new(config_with_sale_page(phone_only_shop_config())));
     for (shop, hint) in [(off, "shop.enabled"), (limited, "shop.groups")] {
         shop.create_product("secret", json!({})).await;
         for group in ["secret", "phone"] {
             let page = shop.get(&format!("/shop/{group}")).await;
             assert_eq!((page.status, page.header("content-type")), (404, Some("text/html; charset=utf-8")));
             for path in [format!("/v1/shop/{group}"), format!("/v1/shop/{group}/stock")] {
-                shop.get(&path).await.assert_detail(404, "not_found", &[hint]);
+                shop.get(&path).await.assert_problem_detail(404, "not_found", &[hint]);
             }
         }
         assert_eq!(shop.get("/shop/phone.red").await.status, 404);
         let hold = shop.reserve("secret", "b-1").await;
-        let response = contact(&shop, &hold, json!({ "name": "Ann" })).buyer("b-1").await;
-        response.assert_detail(404, "not_found", &[hint]);
+        let response = put_contact_details(&shop, &hold, json!({ "name": "Ann" })).buyer("b-1").await;
+        response.assert_problem_detail(404, "not_found", &[hint]);
     }
 }
 
 #[tokio::test]
-async fn policy_allows_only_the_services_in_use() {
+async fn content_security_policy_allows_only_the_services_in_use() {
     let hosts = ["js.stripe.com", "challenges.cloudflare.com", "hcaptcha.com", "www.gstatic.com/recaptcha/"];
     for (payment_form, service, expected) in [
-        (PaymentForm::TestCards, None, [false; 4]),
-        (PaymentForm::Stripe, Some(CaptchaService::Turnstile), [true, true, false, false]),
-        (PaymentForm::TestCards, Some(CaptchaService::Hcaptcha), [false, false, true, false]),
-        (PaymentForm::Stripe, Some(CaptchaService::Recaptcha), [true, false, false, true]),
+        (PaymentFormKind::TestCards, None, [false; 4]),
+        (PaymentFormKind::Stripe, Some(CaptchaService::Turnstile), [true, true, false, false]),
+        (PaymentFormKind::TestCards, Some(CaptchaService::Hcaptcha), [false, false, true, false]),
+        (PaymentFormKind::Stripe, Some(CaptchaService::Recaptcha), [true, false, false, true]),
     ] {
         let captcha = service.map(|service| CaptchaWidget { service, action: None });
-        let page = ShopConfig { payment_form: Some(payment_form), captcha, ..ShopConfig::default() };
-        let page = Fixture::new(with_page(page)).with_phone().await.get("/shop/phone").await;
+        let page = SalePageConfig { payment_form: Some(payment_form), captcha, ..SalePageConfig::default() };
+        let page = GatewayFixture::new(config_with_sale_page(page))
+            .with_phone_product()
+            .await
+            .get("/shop/phone")
+            .await;
         assert_eq!(page.status, 200);
         let policy = page.header("content-security-policy").expect("a policy");
         let sources =
@@ -123,98 +137,116 @@ async fn policy_allows_only_the_services_in_use() {
 #[tokio::test]
 async fn polls_have_no_address_limit_and_contact_updates_have_the_buyer_limit() {
     let rate = "1/h burst 2".parse().ok();
-    let limits = Limits { per_ip: rate, per_buyer: rate, ..Limits::default() };
-    let shop = Fixture::new(Config { limits, ..with_page(only_phone()) }).with_phone().await;
+    let limits = LimiterConfig { per_ip: rate, per_buyer: rate, ..LimiterConfig::default() };
+    let shop = GatewayFixture::new(Config { limits, ..config_with_sale_page(phone_only_shop_config()) })
+        .with_phone_product()
+        .await;
     for path in ["/shop/phone", "/v1/shop/phone/stock"].repeat(3) {
-        assert_eq!(shop.get(path).client_ip(ADDRESS).await.status, 200, "{path}");
+        assert_eq!(shop.get(path).client_ip(CLIENT_IP).await.status, 200, "{path}");
     }
     for status in [200, 200, 429] {
-        let response = shop.get("/v1/shop/phone").client_ip(ADDRESS).await;
+        let response = shop.get("/v1/shop/phone").client_ip(CLIENT_IP).await;
         assert_eq!(response.status, status);
         assert!(status == 429 || response.header("ratelimit").is_none());
     }
     let hold = shop.reserve("phone", "b-1").await;
-    contact(&shop, &hold, json!({ "name": "Ann" })).buyer("b-1").await.assert_status(200);
-    contact(&shop, &hold, json!({ "name": "Bob" })).buyer("b-1").await.assert_problem(429, "rate_limited");
+    put_contact_details(&shop, &hold, json!({ "name": "Ann" })).buyer("b-1").await.assert_status(200);
+    put_contact_details(&shop, &hold, json!({ "name": "Bob" }))
+        .buyer("b-1")
+        .await
+        .assert_problem(429, "rate_limited");
 }
 
 #[tokio::test]
 async fn contact_update_is_exempt_from_the_global_limit_and_load_shedding() {
-    let limits = Limits { global: "1/h burst 66".parse().ok(), ..Limits::default() };
-    let shop = Fixture::new(Config { limits, ..with_page(only_phone()) }).with_phone().await;
+    let limits = LimiterConfig { global: "1/h burst 66".parse().ok(), ..LimiterConfig::default() };
+    let shop = GatewayFixture::new(Config { limits, ..config_with_sale_page(phone_only_shop_config()) })
+        .with_phone_product()
+        .await;
     shop.backend.set_queue_delay(Duration::from_secs(60));
     let hold = shop.reserve("phone", "b-1").await;
-    let (gate, mut blocked) = (Gate::new(), JoinSet::new());
+    let (gate, mut blocked) = (RequestGate::new(), JoinSet::new());
     for _ in 0..64 {
-        shop.backend.inject(Fault::Blocked(gate.clone()));
-        blocked.spawn(shop.attempt("phone", "b-2", "k", 1).send());
+        shop.backend.inject_fault(Fault::Blocked(gate.clone()));
+        blocked.spawn(shop.reservation_request("phone", "b-2", "k", 1).send());
         gate.wait_for_arrival().await;
     }
     for status in [503, 429] {
-        shop.attempt("phone", "b-3", "k", 1).await.assert_status(status);
+        shop.reservation_request("phone", "b-3", "k", 1).await.assert_status(status);
     }
-    contact(&shop, &hold, json!({ "name": "Ann" })).buyer("b-1").await.assert_status(200);
+    put_contact_details(&shop, &hold, json!({ "name": "Ann" })).buyer("b-1").await.assert_status(200);
 }
 
 #[tokio::test]
 async fn buyer_replaces_only_the_contact_keys_of_their_own_hold() {
-    let shop = Fixture::new(with_page(only_phone())).with_phone().await;
+    let shop =
+        GatewayFixture::new(config_with_sale_page(phone_only_shop_config())).with_phone_product().await;
     let hold = shop.reserve("phone", "b-1").await;
-    let by_shop = json!({ "metadata": { "tier": "gold", "line2": "Floor 2" } });
-    shop.patch_reservation(&hold, &by_shop).token(SERVICE).await.assert_status(200);
-    let put = |fields| contact(&shop, &hold, fields).buyer("b-1");
+    let shop_patch = json!({ "metadata": { "tier": "gold", "line2": "Floor 2" } });
+    shop.patch_reservation(&hold, &shop_patch).token(SERVICE_TOKEN).await.assert_status(200);
+    let put = |fields| put_contact_details(&shop, &hold, fields).buyer("b-1");
 
     let details = json!({ "name": " Zoë <b> ", "email": "zoe@shop.example", "city": "", "state": null });
     let stored = json!({ "tier": "gold", "name": "Zoë <b>", "email": "zoe@shop.example" });
     assert_eq!(put(details.clone()).await.assert_status(200)["metadata"], stored);
 
-    contact(&shop, &hold, json!({})).await.assert_problem(401, "unauthenticated");
-    contact(&shop, &hold, json!({})).buyer("b-2").await.assert_problem(404, "not_found");
-    put(json!({ "tier": "free" })).await.assert_invalid(&["unknown field `tier`"]);
-    put(json!({ "email": "zoe@shop" })).await.assert_invalid(&["`email`"]);
-    put(json!({ "city": "a\nb" })).await.assert_invalid(&["`city`"]);
-    put(json!({ "line1": "x".repeat(256) })).await.assert_invalid(&["`line1`"]);
+    put_contact_details(&shop, &hold, json!({})).await.assert_problem(401, "unauthenticated");
+    put_contact_details(&shop, &hold, json!({})).buyer("b-2").await.assert_problem(404, "not_found");
+    put(json!({ "tier": "free" })).await.assert_invalid_request(&["unknown field `tier`"]);
+    put(json!({ "email": "zoe@shop" })).await.assert_invalid_request(&["`email`"]);
+    put(json!({ "city": "a\nb" })).await.assert_invalid_request(&["`city`"]);
+    put(json!({ "line1": "x".repeat(256) })).await.assert_invalid_request(&["`line1`"]);
 
     let charges = json!({ "charges": [{ "type": "shipping", "amount": 495 }] });
-    shop.patch_reservation(&hold, &charges).token(SERVICE).await.assert_status(200);
-    put(json!({ "name": "Ann" })).await.assert_detail(409, "conflict", &["`charges`"]);
+    shop.patch_reservation(&hold, &charges).token(SERVICE_TOKEN).await.assert_status(200);
+    put(json!({ "name": "Ann" })).await.assert_problem_detail(409, "conflict", &["`charges`"]);
     assert_eq!(put(details).await.assert_status(200)["charges"], charges["charges"]);
-    shop.confirm(&hold, 100_395, "usd").await.assert_status(200);
+    shop.confirm_payment(&hold, 100_395, "usd").await.assert_status(200);
     assert_eq!(put(json!({})).await.assert_problem(409, "conflict")["current_status"], "paid");
-    assert_eq!(read(&shop, &hold).await["metadata"], stored);
+    assert_eq!(get_reservation(&shop, &hold).await["metadata"], stored);
 }
 
 #[tokio::test]
-async fn details_that_are_not_collected_belong_to_the_shop() {
+async fn buyer_cannot_set_contact_fields_that_the_page_does_not_collect() {
     for (collected, email_status) in [(ContactDetails::Email, 200), (ContactDetails::None, 400)] {
         let profile = ShopProfile { contact: collected, ..ShopProfile::default() };
-        let shop = Fixture::new(with_page(ShopConfig { profile, ..only_phone() })).with_phone().await;
+        let shop = GatewayFixture::new(config_with_sale_page(SalePageConfig {
+            profile,
+            ..phone_only_shop_config()
+        }))
+        .with_phone_product()
+        .await;
         let hold = shop.reserve("phone", "b-1").await;
-        let by_shop = json!({ "metadata": { "city": "Oslo" } });
-        shop.patch_reservation(&hold, &by_shop).token(SERVICE).await.assert_status(200);
-        contact(&shop, &hold, json!({ "city": "Rome" })).buyer("b-1").await.assert_invalid(&["shop.contact"]);
-        contact(&shop, &hold, json!({ "email": "a@shop.example" }))
+        let shop_patch = json!({ "metadata": { "city": "Oslo" } });
+        shop.patch_reservation(&hold, &shop_patch).token(SERVICE_TOKEN).await.assert_status(200);
+        put_contact_details(&shop, &hold, json!({ "city": "Rome" }))
+            .buyer("b-1")
+            .await
+            .assert_invalid_request(&["shop.contact"]);
+        put_contact_details(&shop, &hold, json!({ "email": "a@shop.example" }))
             .buyer("b-1")
             .await
             .assert_status(email_status);
-        assert_eq!(read(&shop, &hold).await["metadata"]["city"], "Oslo");
+        assert_eq!(get_reservation(&shop, &hold).await["metadata"]["city"], "Oslo");
     }
 }
 
 #[tokio::test]
-async fn charges_lock_the_address_even_during_a_request() {
-    let shop = Fixture::new(with_page(only_phone())).with_phone().await;
+async fn contact_update_is_refused_if_charges_are_set_concurrently() {
+    let shop =
+        GatewayFixture::new(config_with_sale_page(phone_only_shop_config())).with_phone_product().await;
     let hold = shop.reserve("phone", "b-1").await;
-    let gate = Gate::new();
+    let gate = RequestGate::new();
     // Block two backend calls: the request's read of the reservation, and its edit.
-    (0..2).for_each(|_| shop.backend.inject(Fault::Blocked(gate.clone())));
-    let request = tokio::spawn(contact(&shop, &hold, json!({ "country": "NZ" })).buyer("b-1").send());
+    (0..2).for_each(|_| shop.backend.inject_fault(Fault::Blocked(gate.clone())));
+    let request =
+        tokio::spawn(put_contact_details(&shop, &hold, json!({ "country": "NZ" })).buyer("b-1").send());
     gate.wait_for_arrival().await;
     gate.release_one();
     gate.wait_for_arrival().await;
     let charges = json!({ "charges": [{ "type": "shipping", "amount": 0 }] });
-    shop.patch_reservation(&hold, &charges).token(SERVICE).await.assert_status(200);
+    shop.patch_reservation(&hold, &charges).token(SERVICE_TOKEN).await.assert_status(200);
     gate.release_one();
-    request.await.expect("no panic").assert_detail(409, "conflict", &["`charges`"]);
-    assert_eq!(read(&shop, &hold).await["metadata"], json!({}));
+    request.await.expect("no panic").assert_problem_detail(409, "conflict", &["`charges`"]);
+    assert_eq!(get_reservation(&shop, &hold).await["metadata"], json!({}));
 }

@@ -12,12 +12,12 @@ use crate::fixture::TEST_TIMEOUT;
 pub(crate) struct SseClient {
     stream: TcpStream,
     /// Received bytes that are still in chunked encoding.
-    raw: Vec<u8>,
+    chunked_bytes: Vec<u8>,
     /// Decoded body text that has not been parsed into events yet.
-    text: String,
+    unparsed_text: String,
     has_ended: bool,
     pub(crate) status: u16,
-    pub(crate) head: String,
+    pub(crate) response_head: String,
 }
 
 #[derive(Debug, Default, PartialEq)]
@@ -33,35 +33,36 @@ impl SseClient {
         let mut stream = TcpStream::connect(address).await.expect("connection succeeds");
         let request = format!("GET {path} HTTP/1.1\r\nHost: shop\r\n{headers}\r\n");
         stream.write_all(request.as_bytes()).await.expect("write succeeds");
-        let (raw, text, head) = (Vec::new(), String::new(), String::new());
-        let mut client = SseClient { stream, raw, text, has_ended: false, status: 0, head };
-        while !contains(&client.raw, b"\r\n\r\n") {
-            client.read().await;
+        let (chunked_bytes, unparsed_text, response_head) = (Vec::new(), String::new(), String::new());
+        let mut client =
+            SseClient { stream, chunked_bytes, unparsed_text, has_ended: false, status: 0, response_head };
+        while !contains(&client.chunked_bytes, b"\r\n\r\n") {
+            client.read_more_bytes().await;
         }
-        let received = String::from_utf8(std::mem::take(&mut client.raw)).expect("valid UTF-8");
+        let received = String::from_utf8(std::mem::take(&mut client.chunked_bytes)).expect("valid UTF-8");
         let (head, rest) = received.split_once("\r\n\r\n").expect("complete response head");
         client.status =
             head.split(' ').nth(1).and_then(|status| status.parse().ok()).expect("valid status line");
-        (client.head, client.raw) = (head.to_ascii_lowercase(), rest.as_bytes().to_vec());
+        (client.response_head, client.chunked_bytes) = (head.to_ascii_lowercase(), rest.as_bytes().to_vec());
         client
     }
 
     /// Returns the next event, or `None` if the stream ends cleanly.
     pub(crate) async fn next(&mut self) -> Option<SseEvent> {
         loop {
-            while let Some((block, rest)) = self.text.split_once("\n\n") {
-                let (event, rest) = (parse(block), rest.to_owned());
-                self.text = rest;
+            while let Some((block, rest)) = self.unparsed_text.split_once("\n\n") {
+                let (event, rest) = (parse_event(block), rest.to_owned());
+                self.unparsed_text = rest;
                 if let Some(event) = event {
                     return Some(event);
                 }
             }
             if self.has_ended {
-                assert_eq!(self.text, "", "the stream ended in the middle of an event");
+                assert_eq!(self.unparsed_text, "", "the stream ended in the middle of an event");
                 return None;
             }
             if !self.decode_chunk() {
-                self.read().await;
+                self.read_more_bytes().await;
             }
         }
     }
@@ -75,8 +76,8 @@ impl SseClient {
         events
     }
 
-    async fn read(&mut self) {
-        let read = tokio::time::timeout(TEST_TIMEOUT, self.stream.read_buf(&mut self.raw)).await;
+    async fn read_more_bytes(&mut self) {
+        let read = tokio::time::timeout(TEST_TIMEOUT, self.stream.read_buf(&mut self.chunked_bytes)).await;
         assert_ne!(
             read.expect("data arrives before the timeout").expect("the connection is open"),
             0,
@@ -84,17 +85,19 @@ impl SseClient {
         );
     }
 
-    /// Decodes one chunk from `raw` into `text`. Returns `false` if no complete chunk is buffered.
+    /// Decodes one chunk from `chunked_bytes` into `unparsed_text`. Returns `false` if no complete chunk is buffered.
     fn decode_chunk(&mut self) -> bool {
-        let Some(line_end) = self.raw.windows(2).position(|pair| pair == b"\r\n") else { return false };
-        let length = std::str::from_utf8(&self.raw[..line_end]).expect("valid UTF-8");
+        let Some(line_end) = self.chunked_bytes.windows(2).position(|pair| pair == b"\r\n") else {
+            return false;
+        };
+        let length = std::str::from_utf8(&self.chunked_bytes[..line_end]).expect("valid UTF-8");
         let length = usize::from_str_radix(length, 16).expect("valid chunk size");
         let (from, to) = (line_end + 2, line_end + 2 + length);
-        if self.raw.len() < to + 2 {
+        if self.chunked_bytes.len() < to + 2 {
             return false;
         }
-        self.text.push_str(std::str::from_utf8(&self.raw[from..to]).expect("valid UTF-8"));
-        self.raw.drain(..to + 2);
+        self.unparsed_text.push_str(std::str::from_utf8(&self.chunked_bytes[from..to]).expect("valid UTF-8"));
+        self.chunked_bytes.drain(..to + 2);
         self.has_ended = length == 0;
         true
     }
@@ -105,7 +108,7 @@ fn contains(bytes: &[u8], needle: &[u8]) -> bool {
 }
 
 /// Parses an event block. Returns `None` if it has no `data` field.
-fn parse(block: &str) -> Option<SseEvent> {
+fn parse_event(block: &str) -> Option<SseEvent> {
     let field = |name: &str| {
         let mut lines = block.lines().filter_map(|line| line.strip_prefix(name)?.strip_prefix(": "));
         lines.next_back().map(str::to_owned)

@@ -1,19 +1,19 @@
 //! Live statistics, and the counters that a gateway contributes to them.
 
-use gateway::{BuyerAuth, Config, Limits};
+use gateway::{BuyerAuth, Config, LimiterConfig};
 use serde_json::json;
 
-use crate::fixture::{ADMIN, Fixture, VIEWER, config, open_mode};
+use crate::fixture::{ADMIN_TOKEN, GatewayFixture, VIEWER_TOKEN, open_auth_gateway, test_config};
 
 #[tokio::test]
 async fn viewer_reads_all_products_or_one_group() {
-    let shop = open_mode().with_phone().await;
+    let shop = open_auth_gateway().with_phone_product().await;
     shop.create_product("shoe.42", json!({})).await;
     let queue = json!({ "mode": "queue", "max_active": 1, "paused": true });
-    shop.put("/v1/groups/shoe/access").token(ADMIN).json(&queue).await.assert_status(200);
+    shop.put("/v1/groups/shoe/access").token(ADMIN_TOKEN).json(&queue).await.assert_status(200);
     shop.post("/v1/groups/shoe/queue").buyer("ann").await.assert_status(200);
 
-    let all = shop.get("/v1/stats").token(VIEWER).await.assert_status(200);
+    let all = shop.get("/v1/stats").token(VIEWER_TOKEN).await.assert_status(200);
     let node = json!({
         "id": 1, "started_at": "1970-01-01T00:00:01.000Z", "attempts": { "granted": 2 }, "latency_buckets": [2, 0],
     });
@@ -22,23 +22,30 @@ async fn viewer_reads_all_products_or_one_group() {
     let bounds = all["latency_bounds_ms"].as_array().expect("an array");
     assert_eq!((bounds.len(), &bounds[0], &bounds[15]), (16, &json!(0.1), &json!(10_000.0)));
     assert_eq!((&all["sale"]["products"], &all["sale"]["queue"]["waiting"]), (&json!(2), &json!(1)));
-    let phone = shop.get("/v1/stats?group=phone").token(VIEWER).await.assert_status(200);
+    let phone = shop.get("/v1/stats?group=phone").token(VIEWER_TOKEN).await.assert_status(200);
     assert_eq!((&phone["sale"]["products"], &phone["sale"]["queue"]), (&json!(1), &json!(null)));
 
     shop.get("/v1/stats").buyer("ann").await.assert_problem(401, "unauthenticated");
-    shop.get("/v1/stats?group=hat").token(VIEWER).await.assert_detail(404, "not_found", &["no products"]);
-    shop.get("/v1/stats?group=shoe.42").token(VIEWER).await.assert_invalid(&["`group`"]);
+    shop.get("/v1/stats?group=hat").token(VIEWER_TOKEN).await.assert_problem_detail(
+        404,
+        "not_found",
+        &["no products"],
+    );
+    shop.get("/v1/stats?group=shoe.42").token(VIEWER_TOKEN).await.assert_invalid_request(&["`group`"]);
 }
 
 #[tokio::test]
 async fn counters_cover_reservations_purchases_and_early_refusals() {
-    let limits = Limits { per_ip: "1/h burst 1".parse().ok(), ..Limits::default() };
-    let shop = Fixture::new(Config { limits, ..config(BuyerAuth::Open) });
+    let limits = LimiterConfig { per_ip: "1/h burst 1".parse().ok(), ..LimiterConfig::default() };
+    let shop = GatewayFixture::new(Config { limits, ..test_config(BuyerAuth::Open) });
     shop.create_product("pass", json!({ "stock": 2, "payment": "none" })).await;
-    shop.attempt("pass", "ann", "a", 1).await.assert_status(201);
-    shop.attempt("pass", "ann", "a", 1).await.assert_status(201);
+    shop.reservation_request("pass", "ann", "a", 1).await.assert_status(201);
+    shop.reservation_request("pass", "ann", "a", 1).await.assert_status(201);
     let purchase = |buyer| {
-        shop.post("/v1/products/pass/purchases").buyer(buyer).key("b").json(&json!({ "quantity": 1 }))
+        shop.post("/v1/products/pass/purchases")
+            .buyer(buyer)
+            .idempotency_key("b")
+            .json(&json!({ "quantity": 1 }))
     };
     purchase("bob").await.assert_status(201);
     purchase("cat").client_ip("203.0.113.7").await.assert_problem(409, "sold_out");

@@ -20,13 +20,13 @@ use tokio::task::JoinHandle;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-use crate::draw_proof::{PROOF, close_and_commit, open_draw};
-use crate::fixture::Fixture;
-use crate::raw_http::{HEALTHZ, TestServer, raw_attempt, start_server};
+use crate::draw_proof::{PROOF_PATH, close_and_commit_draw, open_draw};
+use crate::fixture::GatewayFixture;
+use crate::raw_http::{HEALTHZ_REQUEST, TestServer, raw_reservation_request, start_server};
 
 type Http2Client = http2::SendRequest<Empty<&'static [u8]>>;
 
-fn self_signed() -> (Arc<CertifiedKey>, CertificateDer<'static>) {
+fn self_signed_certificate() -> (Arc<CertifiedKey>, CertificateDer<'static>) {
     let key = rcgen::KeyPair::generate().expect("valid key");
     let params = rcgen::CertificateParams::new(vec!["shop".to_owned()]).expect("valid DNS name");
     let certificate = params.self_signed(&key).expect("signing succeeds").der().clone();
@@ -37,7 +37,7 @@ fn self_signed() -> (Arc<CertifiedKey>, CertificateDer<'static>) {
 
 /// An HTTPS gateway, with its current certificate and the root that clients trust.
 struct HttpsShop {
-    fixture: Fixture,
+    fixture: GatewayFixture,
     server: TestServer,
     served_key: watch::Sender<Arc<CertifiedKey>>,
     trusted_cert: CertificateDer<'static>,
@@ -45,7 +45,7 @@ struct HttpsShop {
 
 impl HttpsShop {
     async fn start(connection_config: ConnectionConfig) -> HttpsShop {
-        let (certified, trusted_cert) = self_signed();
+        let (certified, trusted_cert) = self_signed_certificate();
         let served_key = watch::Sender::new(certified);
         let tls = Some(HttpsAcceptor::new(served_key.subscribe()));
         let (fixture, server) = start_server(ConnectionConfig { tls, ..connection_config }).await;
@@ -89,7 +89,7 @@ async fn http1_is_used_unless_client_offers_h2() {
     let shop = HttpsShop::start(ConnectionConfig::default()).await;
     for protocols in [&["http/1.1"][..], &[]] {
         let mut stream = shop.connect(protocols).await.expect("connection succeeds");
-        let request = raw_attempt("b-1").replacen("\r\n", "\r\nConnection: close\r\n", 1);
+        let request = raw_reservation_request("b-1").replacen("\r\n", "\r\nConnection: close\r\n", 1);
         stream.write_all(request.as_bytes()).await.expect("write succeeds");
         let mut response = String::new();
         stream.read_to_string(&mut response).await.expect("connection closes cleanly");
@@ -116,7 +116,7 @@ async fn http2_multiplexes_requests() {
         assert!(body.starts_with(b"{"), "{body:?}");
     }
     // Shutdown closes the connection even though the client keeps it open.
-    assert_eq!(shop.server.stop().await.aborted, 0);
+    assert_eq!(shop.server.stop().await.aborted_connections, 0);
     connection.await.expect("task does not panic").expect("connection closes cleanly");
 }
 
@@ -170,7 +170,7 @@ async fn http2_client_that_never_reads_is_disconnected() {
     let ended = tokio::time::timeout(Duration::from_secs(20), connection).await;
     // The server aborts the connection, so any result is acceptable.
     let _result = ended.expect("the server closes the connection").expect("task does not panic");
-    assert_eq!(shop.server.stop().await.aborted, 0);
+    assert_eq!(shop.server.stop().await.aborted_connections, 0);
 }
 
 #[tokio::test]
@@ -180,14 +180,15 @@ async fn large_http2_download_may_be_slow_but_must_not_stall() {
     let config = ConnectionConfig { response_read_timeout: timeout, ..ConnectionConfig::default() };
     let shop = HttpsShop::start(config).await;
     open_draw(&shop.fixture, &[]).await;
-    close_and_commit(&shop.fixture);
+    close_and_commit_draw(&shop.fixture);
     shop.fixture.backend.set_proof(vec![b' '; PROOF_BYTES].into());
     let stream = shop.connect(&["h2"]).await.expect("connection succeeds");
     let mut builder = http2::Builder::new(TokioExecutor::new());
     let handshake = builder.initial_stream_window_size(64 << 10).handshake(TokioIo::new(stream)).await;
     let (mut client, connection): (Http2Client, _) = handshake.expect("HTTP/2 handshake succeeds");
     let connection = tokio::spawn(connection);
-    let request = || Request::get(format!("https://shop{PROOF}")).body(Empty::new()).expect("valid request");
+    let request =
+        || Request::get(format!("https://shop{PROOF_PATH}")).body(Empty::new()).expect("valid request");
 
     let mut body = client.send_request(request()).await.expect("response headers arrive").into_body();
     let (started_at, mut received) = (tokio::time::Instant::now(), 0);
@@ -250,12 +251,12 @@ async fn http2_connection_with_a_stream_is_not_evicted() {
 async fn new_certificate_applies_to_new_connections() {
     let shop = HttpsShop::start(ConnectionConfig::default()).await;
     let mut existing = shop.connect(&["http/1.1"]).await.expect("connection succeeds");
-    let (certified, trusted_cert) = self_signed();
+    let (certified, trusted_cert) = self_signed_certificate();
     shop.served_key.send_replace(certified);
     let refused = shop.connect(&[]).await.expect_err("the old certificate is no longer served");
     assert!(refused.to_string().contains("certificate"), "{refused}");
     connect(shop.server.address, &trusted_cert, &[]).await.expect("the new certificate is served");
-    existing.write_all(HEALTHZ.as_bytes()).await.expect("the existing connection stays open");
+    existing.write_all(HEALTHZ_REQUEST.as_bytes()).await.expect("the existing connection stays open");
     let mut status = [0; 15];
     existing.read_exact(&mut status).await.expect("the server responds");
     assert_eq!(&status, b"HTTP/1.1 200 OK");
@@ -270,15 +271,15 @@ async fn failed_handshakes_are_counted_by_reason() {
     let shop = HttpsShop::start(short_timeout).await;
 
     let mut plain = shop.server.connect().await;
-    plain.send(HEALTHZ).await;
-    let (status, body) = plain.response().await;
+    plain.send(HEALTHZ_REQUEST).await;
+    let (status, body) = plain.expect_response().await;
     assert!(status == 400 && body.contains("https://"), "{body}");
     plain.shutdown_write().await;
 
     let mut silent = shop.server.connect().await;
     assert!(silent.is_closed().await);
 
-    let (_, untrusted_cert) = self_signed();
+    let (_, untrusted_cert) = self_signed_certificate();
     connect(shop.server.address, &untrusted_cert, &[]).await.expect_err("the certificate is untrusted");
 
     for reason in ["plain", "slow", "failed"] {
@@ -297,6 +298,6 @@ async fn pending_handshake_does_not_delay_shutdown() {
     partial.send("\u{16}\u{3}\u{1}").await;
     let other = shop.connect(&[]).await.expect("other clients can connect");
     drop(other);
-    assert_eq!(shop.server.stop().await.aborted, 0);
+    assert_eq!(shop.server.stop().await.aborted_connections, 0);
     assert!(partial.is_closed().await);
 }

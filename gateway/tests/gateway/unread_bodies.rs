@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use axum::body::{Body, Bytes};
-use gateway::{BuyerAuth, Config, Limits};
+use gateway::{BuyerAuth, Config, LimiterConfig};
 
 use crate::client::TestRequest;
-use crate::fixture::{Fixture, config, open_mode};
+use crate::fixture::{GatewayFixture, open_auth_gateway, test_config};
 
 /// Adds a body to `request`, and returns a flag that is set when the body is read.
 fn with_tracked_body(request: TestRequest) -> (TestRequest, Arc<AtomicBool>) {
@@ -25,15 +25,15 @@ fn with_tracked_body(request: TestRequest) -> (TestRequest, Arc<AtomicBool>) {
 #[tokio::test]
 async fn refused_request_body_is_drained() {
     let path = "/v1/products/phone/reservations";
-    let limits = Limits { per_ip: "1/h burst 1".parse().ok(), ..Limits::default() };
-    let limited = Fixture::new(Config { limits, ..config(BuyerAuth::Open) });
-    limited.get("/v1/products").client_ip("203.0.113.7").await.assert_status(200);
-    let full = Fixture::new(Config { in_flight_max: 0, ..config(BuyerAuth::Open) });
+    let limits = LimiterConfig { per_ip: "1/h burst 1".parse().ok(), ..LimiterConfig::default() };
+    let rate_limited_shop = GatewayFixture::new(Config { limits, ..test_config(BuyerAuth::Open) });
+    rate_limited_shop.get("/v1/products").client_ip("203.0.113.7").await.assert_status(200);
+    let overloaded_shop = GatewayFixture::new(Config { in_flight_max: 0, ..test_config(BuyerAuth::Open) });
     for (status, request) in [
-        (429, limited.post(path).client_ip("203.0.113.7")),
-        (503, full.post(path)),
-        (400, open_mode().post("/v1/products/a%20b/reservations")),
-        (404, open_mode().post("/v1/nothing")),
+        (429, rate_limited_shop.post(path).client_ip("203.0.113.7")),
+        (503, overloaded_shop.post(path)),
+        (400, open_auth_gateway().post("/v1/products/a%20b/reservations")),
+        (404, open_auth_gateway().post("/v1/nothing")),
     ] {
         let (request, was_read) = with_tracked_body(request);
         assert_eq!(request.await.status, status);

@@ -1,66 +1,66 @@
 //! Inbound webhooks from the payment provider.
 
 use axum::body::Body;
-use gateway::port::{ProviderWebhookError, ProviderWebhookOutcome};
+use gateway::backend_api::{ProviderWebhookError, ProviderWebhookOutcome};
 use gateway::{BuyerAuth, Config};
 use tokio::task::JoinSet;
 
 use crate::client::TestRequest;
-use crate::fixture::{Fixture, config, open_mode};
+use crate::fixture::{GatewayFixture, open_auth_gateway, test_config};
 
-const PATH: &str = "/v1/webhooks/stripe";
+const WEBHOOK_PATH: &str = "/v1/webhooks/stripe";
 /// JSON with unusual formatting. The signature covers the exact bytes, so they must reach the backend
 /// unchanged.
-const BODY: &[u8] = b"{ \"id\" :\t\"evt_1\",\"\xc3\xa9\": [1.0] }\n";
+const EVENT_BODY: &[u8] = b"{ \"id\" :\t\"evt_1\",\"\xc3\xa9\": [1.0] }\n";
 
-fn signed_event(shop: &Fixture, body: impl Into<Body>) -> TestRequest {
-    shop.post(PATH).header("Stripe-Signature", "t=1,v1=ab").body(body.into())
+fn signed_event(shop: &GatewayFixture, body: impl Into<Body>) -> TestRequest {
+    shop.post(WEBHOOK_PATH).header("Stripe-Signature", "t=1,v1=ab").body(body.into())
 }
 
-async fn assert_counted_once(shop: &Fixture, outcome: &str) {
+async fn assert_counted_once(shop: &GatewayFixture, outcome: &str) {
     shop.assert_metric(&format!("flashsale_webhooks_total{{outcome=\"{outcome}\"}} 1")).await;
 }
 
 #[tokio::test]
 async fn body_is_forwarded_unchanged() {
-    let shop = open_mode();
-    let response = signed_event(&shop, BODY).await;
+    let shop = open_auth_gateway();
+    let response = signed_event(&shop, EVENT_BODY).await;
     assert_eq!((response.status, response.text()), (200, ""));
-    let received = shop.backend.with_provider(|provider| std::mem::take(&mut provider.received));
-    assert_eq!(received, [("t=1,v1=ab".to_owned(), BODY.into())]);
+    let received = shop.backend.with_provider(|provider| std::mem::take(&mut provider.received_webhooks));
+    assert_eq!(received, [("t=1,v1=ab".to_owned(), EVENT_BODY.into())]);
     assert_counted_once(&shop, "taken").await;
 }
 
 #[tokio::test]
 async fn invalid_signature_is_refused_and_counted() {
-    let shop = open_mode();
+    let shop = open_auth_gateway();
     let reason = "the signature was made with another secret".to_owned();
     shop.backend
         .with_provider(|provider| provider.webhook_result = Err(ProviderWebhookError::Invalid { reason }));
-    signed_event(&shop, BODY).await.assert_invalid(&["another secret"]);
+    signed_event(&shop, EVENT_BODY).await.assert_invalid_request(&["another secret"]);
     assert_counted_once(&shop, "refused").await;
 }
 
 #[tokio::test]
 async fn unsigned_event_is_not_forwarded() {
-    let shop = open_mode();
-    let unsigned = shop.post(PATH).body(Body::from(BODY)).await;
-    unsigned.assert_invalid(&["Stripe-Signature"]);
-    assert!(shop.backend.with_provider(|provider| provider.received.is_empty()));
+    let shop = open_auth_gateway();
+    let unsigned = shop.post(WEBHOOK_PATH).body(Body::from(EVENT_BODY)).await;
+    unsigned.assert_invalid_request(&["Stripe-Signature"]);
+    assert!(shop.backend.with_provider(|provider| provider.received_webhooks.is_empty()));
     assert_counted_once(&shop, "refused").await;
 }
 
 #[tokio::test]
 async fn unrecorded_event_returns_503() {
-    let shop = open_mode();
+    let shop = open_auth_gateway();
     shop.backend.with_provider(|provider| provider.webhook_result = Err(ProviderWebhookError::Unavailable));
-    signed_event(&shop, BODY).await.assert_problem(503, "unavailable");
+    signed_event(&shop, EVENT_BODY).await.assert_problem(503, "unavailable");
     assert_counted_once(&shop, "unavailable").await;
 }
 
 #[tokio::test]
 async fn webhook_body_limit_exceeds_api_body_limit() {
-    let shop = open_mode();
+    let shop = open_auth_gateway();
     let long = vec![b'x'; 200_000];
     let response = signed_event(&shop, long).await;
     assert_eq!(response.status, 200);
@@ -68,7 +68,7 @@ async fn webhook_body_limit_exceeds_api_body_limit() {
 
 #[tokio::test]
 async fn oversized_event_is_refused() {
-    let shop = open_mode();
+    let shop = open_auth_gateway();
     let long = vec![b'x'; 300_000];
     let response = signed_event(&shop, long).await;
     response.assert_problem(413, "invalid_request");
@@ -77,7 +77,7 @@ async fn oversized_event_is_refused() {
 
 #[tokio::test]
 async fn truncated_event_is_refused_and_counted() {
-    let shop = open_mode();
+    let shop = open_auth_gateway();
     let broken = futures_util::stream::iter([Ok("{"), Err(std::io::Error::other("gone"))]);
     let event = signed_event(&shop, Body::from_stream(broken));
     event.await.assert_problem(400, "invalid_request");
@@ -89,29 +89,31 @@ async fn unknown_and_ignored_events_return_200_and_are_counted() {
     for (result, outcome) in
         [(ProviderWebhookOutcome::UnknownPayment, "unknown"), (ProviderWebhookOutcome::Ignored, "ignored")]
     {
-        let shop = open_mode();
+        let shop = open_auth_gateway();
         shop.backend.with_provider(|provider| provider.webhook_result = Ok(result));
-        assert_eq!(signed_event(&shop, BODY).await.status, 200);
+        assert_eq!(signed_event(&shop, EVENT_BODY).await.status, 200);
         assert_counted_once(&shop, outcome).await;
     }
 }
 
 #[tokio::test]
 async fn stalled_webhooks_do_not_block_other_clients() {
-    let shop = Fixture::new(Config { in_flight_max: 1, ..config(BuyerAuth::Open) }).with_phone().await;
-    let request_from = |address| signed_event(&shop, BODY).client_ip(address);
+    let shop = GatewayFixture::new(Config { in_flight_max: 1, ..test_config(BuyerAuth::Open) })
+        .with_phone_product()
+        .await;
+    let request_from = |address| signed_event(&shop, EVENT_BODY).client_ip(address);
     let mut stalled = JoinSet::new();
     for _ in 0..256 {
-        request_from("203.0.113.7").stall(&mut stalled).await;
+        request_from("203.0.113.7").send_with_stalled_body(&mut stalled).await;
     }
     request_from("203.0.113.7").await.assert_problem(503, "overloaded");
     assert_eq!(request_from("203.0.113.8").await.status, 200);
-    shop.attempt("phone", "b-1", "k", 1).await.assert_status(201);
+    shop.reservation_request("phone", "b-1", "k", 1).await.assert_status(201);
 }
 
 #[tokio::test]
 async fn webhook_returns_404_without_provider() {
-    let shop = open_mode();
+    let shop = open_auth_gateway();
     shop.backend.with_provider(|provider| provider.webhook_result = Err(ProviderWebhookError::NotConfigured));
-    signed_event(&shop, BODY).await.assert_problem(404, "not_found");
+    signed_event(&shop, EVENT_BODY).await.assert_problem(404, "not_found");
 }

@@ -11,11 +11,11 @@ use engine::{LogDuration, LogTime};
 use futures_util::stream;
 use tokio::sync::watch;
 
-use super::Timer;
+use super::ActorTimer;
 use crate::shard::clock::ClockReading;
-use crate::shard::inbox::{Inbox, Work};
+use crate::shard::inbox::{InternalWork, ShardInbox};
 use crate::shard::leader_info::LeaderInfo;
-use crate::shard::message::{Deadlines, Message};
+use crate::shard::message::{ShardMessage, TimerDeadlines};
 
 /// Maximum time without a batch while a deadline is pending. A new leader's clock never starts before the
 /// newest batch's timestamp, so this bounds how far a failover or restart can set the clock back.
@@ -25,9 +25,9 @@ const REQUEST_INTERVAL_MS: u64 = 10;
 
 /// The result of [`ExpiryCore::poll`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Decision {
+pub struct ExpiryDecision {
     /// Whether to send [`Message::AdvanceTime`] to the shard.
-    pub should_advance: bool,
+    pub should_advance_time: bool,
     /// When to poll again.
     pub poll_after: LogDuration,
 }
@@ -42,24 +42,24 @@ pub struct ExpiryCore {
 impl ExpiryCore {
     /// Decides whether log time must advance to `now`. The leader may lose the requested batch, so the
     /// request is repeated until `deadlines` shows that it was applied.
-    pub fn poll(&mut self, reading: ClockReading, now: LogTime, deadlines: Deadlines) -> Decision {
+    pub fn poll(&mut self, reading: ClockReading, now: LogTime, deadlines: TimerDeadlines) -> ExpiryDecision {
         let due_at = deadlines.next.min(deadlines.applied_time.after(BATCH_INTERVAL_MAX));
         let wait_ms = due_at.since(now).0.max(self.next_request_ms.saturating_sub(reading.boot_ms));
         if wait_ms > 0 {
-            return Decision { should_advance: false, poll_after: LogDuration(wait_ms) };
+            return ExpiryDecision { should_advance_time: false, poll_after: LogDuration(wait_ms) };
         }
         self.next_request_ms = reading.boot_ms + REQUEST_INTERVAL_MS;
-        Decision { should_advance: true, poll_after: LogDuration(REQUEST_INTERVAL_MS) }
+        ExpiryDecision { should_advance_time: true, poll_after: LogDuration(REQUEST_INTERVAL_MS) }
     }
 }
 
 /// The inventory actor's end of the channel to the expiry actor. Dropping it stops the expiry actor.
-pub(crate) struct DeadlineSender(watch::Sender<Option<Deadlines>>);
+pub(crate) struct DeadlineSender(watch::Sender<Option<TimerDeadlines>>);
 
 impl DeadlineSender {
     /// Publishes `deadlines`, which is `None` unless this node leads and a deadline is pending. To avoid a
     /// wakeup per batch, wakes the actor only if there was no deadline before or the next one moved earlier.
-    pub(super) fn publish(&self, deadlines: Option<Deadlines>) {
+    pub(super) fn publish(&self, deadlines: Option<TimerDeadlines>) {
         self.0.send_if_modified(|published| {
             let previous = std::mem::replace(published, deadlines);
             deadlines.is_some_and(|new| previous.is_none_or(|old| new.next < old.next))
@@ -69,10 +69,10 @@ impl DeadlineSender {
 
 pub(crate) struct ExpiryActor {
     core: ExpiryCore,
-    deadlines: watch::Receiver<Option<Deadlines>>,
+    deadlines: watch::Receiver<Option<TimerDeadlines>>,
     leader_info: watch::Receiver<Option<LeaderInfo>>,
-    inventory_inbox: Arc<Inbox>,
-    timer: Timer,
+    inventory_inbox: Arc<ShardInbox>,
+    timer: ActorTimer,
 }
 
 /// Signal that the next deadline has moved closer.
@@ -80,7 +80,7 @@ struct EarlierDeadline;
 
 impl ExpiryActor {
     pub(crate) fn new(
-        inventory_inbox: Arc<Inbox>,
+        inventory_inbox: Arc<ShardInbox>,
         leader_info: watch::Receiver<Option<LeaderInfo>>,
     ) -> (ExpiryActor, DeadlineSender) {
         let (sender, deadlines) = watch::channel(None);
@@ -96,8 +96,8 @@ impl ExpiryActor {
         };
         let Some(deadlines) = *self.deadlines.borrow() else { return };
         let decision = self.core.poll(reading, now, deadlines);
-        if decision.should_advance {
-            self.inventory_inbox.push_work(Work::Message(Message::AdvanceTime));
+        if decision.should_advance_time {
+            self.inventory_inbox.push_work(InternalWork::Message(ShardMessage::AdvanceTime));
         }
         self.timer.fire_within(ctx, decision.poll_after, ExpiryActor::poll);
     }
@@ -123,8 +123,8 @@ impl StreamHandler<EarlierDeadline> for ExpiryActor {
 mod tests {
     use super::*;
 
-    fn deadlines(next: u64, applied_time: u64) -> Deadlines {
-        Deadlines { next: LogTime(next), applied_time: LogTime(applied_time) }
+    fn deadlines(next: u64, applied_time: u64) -> TimerDeadlines {
+        TimerDeadlines { next: LogTime(next), applied_time: LogTime(applied_time) }
     }
 
     #[test]
@@ -133,7 +133,7 @@ mod tests {
         let mut poll = |now, deadlines| {
             let reading = ClockReading { boot_ms: now, wall_ms: 0, boot_us: 0 };
             let decision = core.poll(reading, LogTime(now), deadlines);
-            (decision.should_advance, decision.poll_after.0)
+            (decision.should_advance_time, decision.poll_after.0)
         };
         assert_eq!(poll(100, deadlines(1_500, 0)), (false, 900), "the batch interval ends first");
         assert_eq!(poll(1_000, deadlines(1_500, 0)), (true, 10));

@@ -1,12 +1,12 @@
 //! The inventory actor, which drains a shard's inbox, passes the messages to the shard's decision logic
-//! ([`Core`]) and performs the resulting actions. Ticks are timer messages that drive timeouts and retries.
+//! ([`ShardCore`]) and performs the resulting actions. Ticks are timer messages that drive timeouts and retries.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use actix::fut::wrap_future;
 use actix::{Actor, ActorContext, ActorFutureExt, AsyncContext, Context, Handler, SpawnHandle};
-use engine::lanes::Demand;
+use engine::lanes::LaneDemand;
 use engine::limits::COMMANDS_PER_BATCH;
 use engine::saga::SagaTasks;
 use engine::{ProductId, ReservationId, ShardId};
@@ -14,37 +14,37 @@ use tokio::sync::{oneshot, watch};
 use tracing::{debug, error, warn};
 
 use super::expiry::DeadlineSender;
-use crate::access::published::AccessPublisher;
 use crate::changes::changed_reservations;
 use crate::journal::Journal;
-use crate::lanes::Lanes;
+use crate::lanes::LanesHandle;
 use crate::payment_tasks::PaymentTaskQueue;
 use crate::product_cache::{ProductCache, ReplicaUpdate, ShardSummary};
 use crate::shard::clock::ClockReading;
 use crate::shard::clock_poller::ClockPoller;
-use crate::shard::core::Core;
-use crate::shard::inbox::{Inbox, REQUESTS_PER_TURN, RequestGroup, Work};
+use crate::shard::core::ShardCore;
+use crate::shard::inbox::{InternalWork, REQUESTS_BEFORE_YIELD, RequestGroup, ShardInbox};
 use crate::shard::leader_info::LeaderInfo;
 use crate::shard::leadership_check::LeadershipCheck;
-use crate::shard::message::{Action, Message};
+use crate::shard::message::{ShardAction, ShardMessage};
 use crate::shard::proposer::{ProposeRequest, Proposer};
 use crate::shard::reply::ReplyTo;
 use crate::shard::request::LeaderTerm;
 use crate::shard::snapshot_trigger::SnapshotTrigger;
 use crate::shard::state_machine::Raft;
 use crate::shard::stats::ShardStats;
+use crate::waiting_lists::task_channel::WaitingListTaskPublisher;
 
 /// Tick intervals while time-dependent work is pending, and while idle.
-const FAST_TICK: Duration = Duration::from_millis(10);
-const IDLE_TICK: Duration = Duration::from_millis(100);
+const FAST_TICK_INTERVAL: Duration = Duration::from_millis(10);
+const IDLE_TICK_INTERVAL: Duration = Duration::from_millis(100);
 /// Delay before reporting a failed leadership check, to avoid a tight retry loop.
-const CHECK_BACKOFF: Duration = Duration::from_millis(10);
+const LEADERSHIP_CHECK_BACKOFF: Duration = Duration::from_millis(10);
 /// Capacity retained in the action buffer: enough for the replies to a full batch and related actions.
 const ACTIONS_CAPACITY: usize = 2 * COMMANDS_PER_BATCH;
 
 pub(crate) struct InventoryDeps {
     pub(crate) shard: ShardId,
-    pub(crate) inbox: Arc<Inbox>,
+    pub(crate) inbox: Arc<ShardInbox>,
     /// The shard's Raft handle, set once the group is running.
     pub(crate) raft: Arc<OnceLock<Raft>>,
     /// Client for reading the clocks of other nodes.
@@ -53,7 +53,7 @@ pub(crate) struct InventoryDeps {
     pub(crate) leadership_check: Arc<LeadershipCheck>,
     pub(crate) product_cache: Arc<ProductCache>,
     /// Requests more units for this shard's lane (its share of a product's stock) from the other lanes.
-    pub(crate) lanes: Lanes,
+    pub(crate) lanes: LanesHandle,
     /// Writer of the files that hold the shard's events.
     pub(crate) journal: Journal,
     /// Queue of pending payment provider work, such as captures and refunds. Filled only while this node
@@ -63,19 +63,19 @@ pub(crate) struct InventoryDeps {
     pub(crate) leader_info: watch::Sender<Option<LeaderInfo>>,
     pub(crate) deadlines: DeadlineSender,
     /// Publisher of the pending work for queues (waiting rooms) and draws (lotteries).
-    pub(crate) access: AccessPublisher,
+    pub(crate) waiting_list_tasks: WaitingListTaskPublisher,
     pub(crate) stats: Arc<ShardStats>,
     pub(crate) snapshot_trigger: SnapshotTrigger,
 }
 
 /// The actor that owns one shard replica.
 pub(crate) struct InventoryActor {
-    core: Core<ReplyTo>,
+    core: ShardCore<ReplyTo>,
     deps: InventoryDeps,
-    actions: Vec<Action<ReplyTo>>,
+    actions: Vec<ShardAction<ReplyTo>>,
     proposer: Proposer,
-    /// The `FAST_TICK` timer, which runs only while time-dependent work is pending.
-    fast_ticks: Option<SpawnHandle>,
+    /// The `FAST_TICK_INTERVAL` timer, which runs only while time-dependent work is pending.
+    fast_tick_timer: Option<SpawnHandle>,
     /// Whether another call to `drain_inbox` is already scheduled for the remaining requests.
     is_drain_scheduled: bool,
     /// The applied log index at the last update of the product cache.
@@ -97,7 +97,7 @@ fn signal_done(done: oneshot::Sender<()>) {
 }
 
 impl InventoryActor {
-    pub(crate) fn new(mut core: Core<ReplyTo>, deps: InventoryDeps) -> InventoryActor {
+    pub(crate) fn new(mut core: ShardCore<ReplyTo>, deps: InventoryDeps) -> InventoryActor {
         deps.journal.record(core.engine_mut());
         let proposer = Proposer::new(Arc::clone(&deps.raft), Arc::clone(&deps.inbox));
         InventoryActor {
@@ -105,7 +105,7 @@ impl InventoryActor {
             deps,
             actions: Vec::new(),
             proposer,
-            fast_ticks: None,
+            fast_tick_timer: None,
             is_drain_scheduled: false,
             cached_index: 0,
             should_share_reservations: false,
@@ -113,12 +113,12 @@ impl InventoryActor {
     }
 
     fn drain_inbox(&mut self, ctx: &mut Context<InventoryActor>) {
-        self.deps.inbox.rearm();
+        self.deps.inbox.rearm_waker();
         let reading = ClockReading::now();
         for work in self.deps.inbox.take_work() {
             self.on_work(ctx, reading, work);
         }
-        if self.admit_requests(REQUESTS_PER_TURN) && !self.is_drain_scheduled {
+        if self.admit_requests(REQUESTS_BEFORE_YIELD) && !self.is_drain_scheduled {
             // Continue in a spawned future. If the actor sent itself a message instead, actix would handle it
             // without letting other tasks on this thread run.
             self.is_drain_scheduled = true;
@@ -133,49 +133,53 @@ impl InventoryActor {
     /// Passes the oldest requests to the core, roughly `limit` of them. Returns whether more are queued.
     fn admit_requests(&mut self, limit: usize) -> bool {
         let (groups, has_more) = self.deps.inbox.take_requests(limit);
-        for RequestGroup { arrived_at, is_confirmed, requests } in groups {
+        for RequestGroup { arrived_at_us, is_leadership_confirmed, requests } in groups {
             #[cfg(feature = "simulation")]
             crate::simulation::on_requests(self.deps.shard, &requests);
             // Read the clock again, because the preceding work may have been slow.
-            let message = Message::Requests { arrived_at, is_confirmed, requests };
+            let message = ShardMessage::Requests { arrived_at_us, is_leadership_confirmed, requests };
             self.core.on_message(ClockReading::now(), message, &mut self.actions);
         }
         has_more
     }
 
-    fn on_work(&mut self, ctx: &mut Context<InventoryActor>, reading: ClockReading, work: Work) {
+    fn on_work(&mut self, ctx: &mut Context<InventoryActor>, reading: ClockReading, work: InternalWork) {
         match work {
-            Work::Message(message) => self.core.on_message(reading, message, &mut self.actions),
-            Work::Committed { entries, bytes, done } => {
+            InternalWork::Message(message) => self.core.on_message(reading, message, &mut self.actions),
+            InternalWork::Committed { entries, payload_bytes, done } => {
                 let started_at = std::time::Instant::now();
                 #[cfg(feature = "simulation")]
-                let observed = crate::simulation::ObservedEntries::capture(&entries);
+                let observed = crate::simulation::ObservedEntries::copy_if_simulating(&entries);
                 let has_streams =
                     self.should_share_reservations || self.deps.product_cache.changes().has_consumer();
                 self.core.set_collect_events(has_streams);
-                self.core.on_message(reading, Message::Committed(entries), &mut self.actions);
+                self.core.on_message(reading, ShardMessage::Committed(entries), &mut self.actions);
                 self.deps.journal.record(self.core.engine_mut());
                 #[cfg(feature = "simulation")]
                 observed
                     .into_iter()
                     .for_each(|observed| observed.report_applied(self.deps.shard, self.core.hash_history()));
                 self.deps.stats.record_apply(started_at.elapsed(), self.core.applied());
-                self.maybe_snapshot(ctx, bytes);
+                self.maybe_snapshot(ctx, payload_bytes);
                 signal_done(done);
             }
-            Work::InstallSnapshot { engine, applied, done } => {
+            InternalWork::InstallSnapshot { engine, applied, done } => {
                 self.core.install_snapshot(reading, *engine, applied, &mut self.actions);
                 self.deps.journal.record(self.core.engine_mut());
                 #[cfg(feature = "simulation")]
-                crate::simulation::on_installed(self.deps.shard, applied, self.core.engine().hash());
+                crate::simulation::on_snapshot_installed(
+                    self.deps.shard,
+                    applied,
+                    self.core.engine().state_hash(),
+                );
                 self.deps.snapshot_trigger.reset();
                 self.update_cache(true);
                 signal_done(done);
             }
-            Work::SnapshotSaved(bytes) => self.deps.snapshot_trigger.set_snapshot_bytes(bytes),
-            Work::Inspect(inspect) => inspect(&self.core),
-            Work::Stop(done) => {
-                self.core.on_message(reading, Message::LocalLeaderChanged(None), &mut self.actions);
+            InternalWork::SnapshotSaved(bytes) => self.deps.snapshot_trigger.set_snapshot_bytes(bytes),
+            InternalWork::Inspect(inspect) => inspect(&self.core),
+            InternalWork::Stop(done) => {
+                self.core.on_message(reading, ShardMessage::LocalLeaderChanged(None), &mut self.actions);
                 self.admit_requests(usize::MAX);
                 ctx.stop();
                 signal_done(done);
@@ -212,7 +216,7 @@ impl InventoryActor {
         self.actions = actions;
         self.start_fast_ticks(ctx, reading);
         self.deps.stats.set_event_sequence(self.core.engine().event_sequence());
-        self.deps.stats.set_active_rules(self.core.engine().rules_version());
+        self.deps.stats.set_active_rules_version(self.core.engine().rules_version());
         self.deps.stats.set_backlog(self.core.backlog());
         self.deps.stats.set_alarms(self.core.engine().alarms());
         self.deps.stats.set_clock_spread(self.core.clock_spread());
@@ -220,42 +224,44 @@ impl InventoryActor {
 
     /// Starts the fast timer only when needed, so that idle replicas do not keep the CPU busy.
     fn start_fast_ticks(&mut self, ctx: &mut Context<InventoryActor>, reading: ClockReading) {
-        if self.fast_ticks.is_none() && self.core.needs_fast_ticks(reading) {
-            self.fast_ticks = Some(ctx.run_interval(FAST_TICK, InventoryActor::tick));
+        if self.fast_tick_timer.is_none() && self.core.needs_fast_ticks(reading) {
+            self.fast_tick_timer = Some(ctx.run_interval(FAST_TICK_INTERVAL, InventoryActor::tick));
         }
     }
 
     fn tick(&mut self, ctx: &mut Context<InventoryActor>) {
-        self.core.on_message(ClockReading::now(), Message::Tick, &mut self.actions);
+        self.core.on_message(ClockReading::now(), ShardMessage::Tick, &mut self.actions);
         self.drain_inbox(ctx);
         // Stop the timer only on a tick, so that sequential requests do not each restart it.
         if let Some(fast_ticks) =
-            self.fast_ticks.take_if(|_| !self.core.needs_fast_ticks(ClockReading::now()))
+            self.fast_tick_timer.take_if(|_| !self.core.needs_fast_ticks(ClockReading::now()))
         {
             ctx.cancel_future(fast_ticks);
         }
     }
 
-    fn perform(&self, ctx: &mut Context<InventoryActor>, action: Action<ReplyTo>) {
+    fn perform(&self, ctx: &mut Context<InventoryActor>, action: ShardAction<ReplyTo>) {
         match action {
-            Action::Reply(reply_to, reply) => reply_to.send(reply),
-            Action::Propose { nonce, leader_term, payload, command_count } => {
+            ShardAction::Reply(reply_to, reply) => reply_to.send(reply),
+            ShardAction::Propose { nonce, leader_term, payload, command_count } => {
                 self.deps.stats.record_batch(command_count);
                 self.proposer.propose(ProposeRequest { nonce, leader_term, payload });
             }
-            Action::CheckLeadership { round, leader_term } => self.check_leadership(ctx, round, leader_term),
-            Action::RequestUnits { product, number, demand } => {
-                self.request_units(ctx, product, number, demand)
+            ShardAction::CheckLeadership { round, leader_term } => {
+                self.check_leadership(ctx, round, leader_term)
             }
-            Action::PollNodeTimes => self.poll_node_times(ctx),
-            Action::PollLeaderTime(leader_term) => self.poll_leader_time(ctx, leader_term),
-            Action::RecordStage { stage, micros, request_count } => {
-                self.deps.stats.record_stage(stage, micros, request_count);
+            ShardAction::RequestUnits { product, request_number, demand } => {
+                self.request_units(ctx, product, request_number, demand)
             }
-            Action::PublishEvents(Some(events)) => {
+            ShardAction::PollNodeTimes => self.poll_node_times(ctx),
+            ShardAction::PollLeaderTime(leader_term) => self.poll_leader_time(ctx, leader_term),
+            ShardAction::RecordStage { stage, elapsed_us, request_count } => {
+                self.deps.stats.record_stage(stage, elapsed_us, request_count);
+            }
+            ShardAction::PublishEvents(Some(events)) => {
                 self.deps.product_cache.changes().record_reservations(changed_reservations(&events));
             }
-            Action::PublishEvents(None) => self.deps.product_cache.changes().invalidate(),
+            ShardAction::PublishEvents(None) => self.deps.product_cache.changes().invalidate(),
         }
     }
 
@@ -278,7 +284,7 @@ impl InventoryActor {
             }
             is_changed
         });
-        self.deps.access.publish(self.core.engine(), applied_as_leader);
+        self.deps.waiting_list_tasks.publish(self.core.engine(), applied_as_leader);
     }
 
     /// Writes the changes of the applied entries to the product cache, or the whole state if `is_snapshot`.
@@ -309,7 +315,7 @@ impl InventoryActor {
     fn changed_reservations(&self) -> Option<Vec<ReservationId>> {
         let mut reservations = Vec::new();
         for action in &self.actions {
-            if let Action::PublishEvents(events) = action {
+            if let ShardAction::PublishEvents(events) = action {
                 reservations.extend(changed_reservations(events.as_ref()?));
             }
         }
@@ -323,7 +329,7 @@ impl InventoryActor {
             self.deps.leader_info.borrow().as_ref().map(|leader_info| leader_info.leader_term);
         match leader_term {
             Some(_) if leader_term == previous_term => payment_tasks.update(shard, changed_tasks),
-            Some(_) => payment_tasks.reset(shard, self.core.engine().tasks(None)),
+            Some(_) => payment_tasks.reset(shard, self.core.engine().payment_tasks(None)),
             None if previous_term.is_some() => payment_tasks.clear(shard),
             None => {}
         }
@@ -337,28 +343,29 @@ impl InventoryActor {
             let is_leader = leadership_check.confirm(leader_term).await;
             stats.record_leadership_check(started_at.elapsed());
             if !is_leader {
-                tokio::time::sleep(CHECK_BACKOFF).await;
+                tokio::time::sleep(LEADERSHIP_CHECK_BACKOFF).await;
             }
             is_leader
         };
         ctx.spawn(wrap_future(check).map(move |is_leader, actor: &mut InventoryActor, ctx| {
-            actor.handle_message(ctx, Message::CheckFinished { round, leader_term, is_leader });
+            actor
+                .handle_message(ctx, ShardMessage::LeadershipCheckFinished { round, leader_term, is_leader });
         }));
     }
 
-    /// Requests more units of `product` for this shard's lane, and passes the answer to the core. `number`
+    /// Requests more units of `product` for this shard's lane, and passes the answer to the core. `request_number`
     /// identifies the request.
     fn request_units(
         &self,
         ctx: &mut Context<InventoryActor>,
         product: ProductId,
-        number: u64,
-        demand: Demand,
+        request_number: u64,
+        demand: LaneDemand,
     ) {
         let lanes = self.deps.lanes.clone();
         let request = async move {
-            let bound = lanes.request_units(product.clone(), demand).await;
-            Message::UnitsAnswered { product, number, bound }
+            let stock_bound = lanes.request_units(product.clone(), demand).await;
+            ShardMessage::UnitRequestAnswered { product, request_number, stock_bound }
         };
         ctx.spawn(
             wrap_future(request)
@@ -375,7 +382,7 @@ impl InventoryActor {
             if times.is_none() {
                 warn!(shard = %actor.deps.shard, "cannot read the clocks of a quorum of replicas");
             }
-            actor.handle_message(ctx, Message::NodeTimes(times.unwrap_or_default()));
+            actor.handle_message(ctx, ShardMessage::NodeTimes(times.unwrap_or_default()));
         }));
     }
 
@@ -384,12 +391,12 @@ impl InventoryActor {
         let poll = async move { clock_poller.poll_leader(leader_term).await };
         ctx.spawn(wrap_future(poll).map(move |log_time, actor: &mut InventoryActor, ctx| {
             if let Some(log_time) = log_time {
-                actor.handle_message(ctx, Message::LeaderTime { leader_term, log_time });
+                actor.handle_message(ctx, ShardMessage::LeaderTime { leader_term, log_time });
             }
         }));
     }
 
-    fn handle_message(&mut self, ctx: &mut Context<InventoryActor>, message: Message<ReplyTo>) {
+    fn handle_message(&mut self, ctx: &mut Context<InventoryActor>, message: ShardMessage<ReplyTo>) {
         let reading = ClockReading::now();
         self.core.on_message(reading, message, &mut self.actions);
         self.flush(ctx, reading);
@@ -402,7 +409,7 @@ impl Actor for InventoryActor {
     fn started(&mut self, ctx: &mut Context<InventoryActor>) {
         self.update_cache(true);
         #[cfg(feature = "simulation")]
-        crate::simulation::on_opened(self.deps.shard, self.core.applied(), self.core.engine());
+        crate::simulation::on_replica_opened(self.deps.shard, self.core.applied(), self.core.engine());
         let address = ctx.address();
         // The mailbox holds at most one wakeup, so it is never full. A closed mailbox needs no wakeup.
         self.deps.inbox.set_waker(move || drop(address.try_send(Wake)));
@@ -410,7 +417,7 @@ impl Actor for InventoryActor {
             ctx.spawn(wrap_future(task.run()));
         }
         // Each tick also drains the inbox, in case a push happened before the waker was set.
-        ctx.run_interval(IDLE_TICK, InventoryActor::tick);
+        ctx.run_interval(IDLE_TICK_INTERVAL, InventoryActor::tick);
     }
 }
 

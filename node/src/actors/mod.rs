@@ -13,7 +13,7 @@ use raft::process::abort_on_panic;
 use tokio::time::Instant;
 
 /// Maximum timer delay. Firing early is harmless, because each actor checks what is due.
-const DELAY_MAX: Duration = Duration::from_secs(3_600);
+const TIMER_DELAY_MAX: Duration = Duration::from_secs(3_600);
 
 /// Returns a future that runs `actor` until it stops. Unlike `Actor::start`, it does not swallow a panic.
 pub(crate) fn run<A: Actor<Context = Context<A>>>(actor: A) -> impl Future<Output = ()> {
@@ -22,9 +22,9 @@ pub(crate) fn run<A: Actor<Context = Context<A>>>(actor: A) -> impl Future<Outpu
 
 /// An actor's single timer.
 #[derive(Default)]
-struct Timer(Option<(Instant, SpawnHandle)>);
+struct ActorTimer(Option<(Instant, SpawnHandle)>);
 
-impl Timer {
+impl ActorTimer {
     /// Ensures that `on_timer` runs after at most `delay`. An existing timer that fires sooner is kept,
     /// because cancelling a timer takes time linear in the number of the actor's futures.
     fn fire_within<A: Actor<Context = Context<A>>>(
@@ -33,7 +33,7 @@ impl Timer {
         delay: LogDuration,
         on_timer: fn(&mut A, &mut Context<A>),
     ) {
-        let delay = Duration::from_millis(delay.0).min(DELAY_MAX);
+        let delay = Duration::from_millis(delay.0).min(TIMER_DELAY_MAX);
         let fire_at = Instant::now() + delay;
         if self.0.is_none_or(|(scheduled_at, _)| fire_at < scheduled_at) {
             self.clear(ctx);

@@ -13,7 +13,7 @@ use futures_util::{StreamExt, stream};
 use payment::Provider;
 use payment::client::CallOutcome;
 use payment::saga::{
-    Action, AlarmCause, Journal, OperationId, PaymentPhase, ReportError, ReportStatus, SagaCore,
+    AlarmCause, OperationId, PaymentPhase, ReportError, ReportStatus, ReportWriter, SagaAction, SagaCore,
 };
 use raft::process::{self, abort_on_panic};
 use telemetry::traces::{self, Span};
@@ -23,7 +23,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::warn;
 
-use super::Timer;
+use super::ActorTimer;
 use crate::payment_tasks::{PaymentTaskQueue, TaskUpdates};
 
 /// How long shutdown waits for calls that are in flight.
@@ -57,7 +57,7 @@ pub struct SagaStats {
     /// Number of pending tasks.
     pub tasks: usize,
     /// Number of succeeded refunds that are still polled, because the buyer's bank can still reject them.
-    pub rechecks: usize,
+    pub refund_rechecks: usize,
     /// Shard and start time of the oldest task in each payment phase. Phases without tasks have no entry.
     oldest_tasks: BTreeMap<PaymentPhase, (ShardId, LogTime)>,
 }
@@ -66,11 +66,11 @@ pub struct SagaStats {
 pub struct SagaHandle {
     stats: watch::Receiver<SagaStats>,
     clock: ShardClock,
-    lifecycle: Lifecycle,
+    shutdown_control: ShutdownControl,
 }
 
 #[derive(Clone, Default)]
-struct Lifecycle {
+struct ShutdownControl {
     tracker: TaskTracker,
     /// Stops the actor and the operations that are waiting for a rate limit permit.
     stop: CancellationToken,
@@ -83,9 +83,9 @@ impl SagaHandle {
     ///
     /// # Panics
     /// Panics outside of a `LocalRuntime` or `LocalSet`.
-    pub fn start<J: Journal>(core: SagaCore, deps: SagaDeps<J>) -> SagaHandle {
+    pub fn start<J: ReportWriter>(core: SagaCore, deps: SagaDeps<J>) -> SagaHandle {
         let (stats_tx, stats) = watch::channel(SagaStats::default());
-        let (clock, lifecycle) = (Arc::clone(&deps.clock), Lifecycle::default());
+        let (clock, shutdown_control) = (Arc::clone(&deps.clock), ShutdownControl::default());
         // Deliver completions as a stream: actix drains a mailbox without yielding, which would starve Raft.
         let (completions, mut completion_rx) = mpsc::channel(COMPLETIONS_MAX);
         let mut ctx = Context::new();
@@ -96,11 +96,11 @@ impl SagaHandle {
             stats: stats_tx,
             cancel_tokens: BTreeMap::new(),
             completions,
-            timer: Timer::default(),
-            lifecycle: lifecycle.clone(),
+            timer: ActorTimer::default(),
+            shutdown_control: shutdown_control.clone(),
         };
-        lifecycle.tracker.spawn_local(abort_on_panic(ctx.into_future(actor)));
-        SagaHandle { stats, clock, lifecycle }
+        shutdown_control.tracker.spawn_local(abort_on_panic(ctx.into_future(actor)));
+        SagaHandle { stats, clock, shutdown_control }
     }
 
     pub fn stats(&self) -> SagaStats {
@@ -116,7 +116,7 @@ impl SagaHandle {
     /// Stops making calls, waits up to two seconds for those in flight, and drops the rest. The next leader
     /// recovers their results.
     pub async fn shutdown(&self) {
-        let Lifecycle { tracker, stop, abort } = &self.lifecycle;
+        let ShutdownControl { tracker, stop, abort } = &self.shutdown_control;
         stop.cancel();
         tracker.close();
         if timeout(SHUTDOWN_GRACE, tracker.wait()).await.is_err() {
@@ -133,20 +133,20 @@ struct SagaActor<J> {
     /// Tokens of the operations in flight. Cancelling has no effect on a call that was already sent.
     cancel_tokens: BTreeMap<OperationId, CancellationToken>,
     completions: mpsc::Sender<Completion>,
-    timer: Timer,
-    lifecycle: Lifecycle,
+    timer: ActorTimer,
+    shutdown_control: ShutdownControl,
 }
 
 /// A finished operation: a wait for permission to start a payment, a provider call or a report.
-struct Completion(OperationId, Outcome);
+struct Completion(OperationId, OperationOutcome);
 
-enum Outcome {
+enum OperationOutcome {
     StartPermit { is_granted: bool },
     Call(CallOutcome),
     Report(Result<ReportStatus, ReportError>),
 }
 
-impl<J: Journal> SagaActor<J> {
+impl<J: ReportWriter> SagaActor<J> {
     /// Performs the core's actions, publishes the counters and sets the timer. Call this after every input.
     fn flush(&mut self, ctx: &mut Context<Self>) {
         for action in self.core.take_actions() {
@@ -155,7 +155,7 @@ impl<J: Journal> SagaActor<J> {
         let core = &self.core;
         self.stats.send_modify(|stats| {
             stats.tasks = core.task_count();
-            stats.rechecks = core.recheck_count();
+            stats.refund_rechecks = core.recheck_count();
             let oldest = |phase| Some((phase, core.oldest_task(phase)?));
             stats.oldest_tasks = PaymentPhase::ALL.into_iter().filter_map(oldest).collect();
         });
@@ -173,34 +173,38 @@ impl<J: Journal> SagaActor<J> {
         self.flush(ctx);
     }
 
-    fn perform(&mut self, action: Action) {
+    fn perform(&mut self, action: SagaAction) {
         let provider = Arc::clone(&self.deps.provider);
         match action {
-            Action::AwaitStart(id, account, deadline) => {
+            SagaAction::AwaitStart(id, account, deadline) => {
                 let (deadline, cancel) = (self.local_deadline(id, deadline), self.cancel_token(id));
                 self.spawn(id, async move {
                     let is_granted = provider.wait_to_start(&account, deadline, &cancel).await;
-                    Outcome::StartPermit { is_granted }
+                    OperationOutcome::StartPermit { is_granted }
                 });
             }
-            Action::Call(id, call, deadline) => {
+            SagaAction::Call(id, call, deadline) => {
                 let (deadline, cancel) = (self.local_deadline(id, deadline), self.cancel_token(id));
                 self.spawn(id, async move {
                     // No HTTP request triggers this call directly, so its span joins the reservation's trace.
                     let span = Span::for_entity(id.reservation().0, call.endpoint.name());
-                    Outcome::Call(traces::in_span(span, provider.call(&call, deadline, &cancel)).await)
+                    OperationOutcome::Call(
+                        traces::in_span(span, provider.call(&call, deadline, &cancel)).await,
+                    )
                 });
             }
-            Action::Report(id, report) => {
+            SagaAction::Report(id, report) => {
                 let journal = Arc::clone(&self.deps.journal);
-                self.spawn(id, async move { Outcome::Report(journal.report(id.shard(), report).await) });
+                self.spawn(id, async move {
+                    OperationOutcome::Report(journal.write_report(id.shard(), report).await)
+                });
             }
-            Action::Cancel(id) => {
+            SagaAction::Cancel(id) => {
                 if let Some(token) = self.cancel_tokens.remove(&id) {
                     token.cancel();
                 }
             }
-            Action::Alarm(alarm) => {
+            SagaAction::Alarm(alarm) => {
                 self.stats.send_modify(|stats| {
                     stats.alarms += 1;
                     stats.failed_requests += u64::from(matches!(alarm.cause, AlarmCause::RequestFailed(_)));
@@ -215,9 +219,9 @@ impl<J: Journal> SagaActor<J> {
 
     /// Runs `operation` as a tokio task, not as an actor future: thousands may wait for rate limit permits,
     /// and actix polls all of an actor's futures on every wakeup.
-    fn spawn(&self, id: OperationId, operation: impl Future<Output = Outcome> + Send + 'static) {
-        let (completions, abort) = (self.completions.clone(), self.lifecycle.abort.clone());
-        self.lifecycle.tracker.spawn(abort_on_panic(async move {
+    fn spawn(&self, id: OperationId, operation: impl Future<Output = OperationOutcome> + Send + 'static) {
+        let (completions, abort) = (self.completions.clone(), self.shutdown_control.abort.clone());
+        self.shutdown_control.tracker.spawn(abort_on_panic(async move {
             if let Some(outcome) = abort.run_until_cancelled(operation).await {
                 // Fails only if the actor has stopped.
                 drop(completions.send(Completion(id, outcome)).await);
@@ -226,7 +230,7 @@ impl<J: Journal> SagaActor<J> {
     }
 
     fn cancel_token(&mut self, id: OperationId) -> CancellationToken {
-        let token = self.lifecycle.stop.child_token();
+        let token = self.shutdown_control.stop.child_token();
         self.cancel_tokens.insert(id, token.clone());
         token
     }
@@ -238,16 +242,16 @@ impl<J: Journal> SagaActor<J> {
     }
 }
 
-impl<J: Journal> Actor for SagaActor<J> {
+impl<J: ReportWriter> Actor for SagaActor<J> {
     type Context = Context<Self>;
 
     fn started(&mut self, ctx: &mut Context<Self>) {
-        let (stop, provider) = (self.lifecycle.stop.clone(), Arc::clone(&self.deps.provider));
+        let (stop, provider) = (self.shutdown_control.stop.clone(), Arc::clone(&self.deps.provider));
         let stopped = async move {
             if stop.run_until_cancelled(provider.stopped()).await.is_some() {
                 // Exit if the provider's rate limiter stops. Otherwise this node would keep leading its
                 // shards while no node processes their payments.
-                process::fail("the payment rate limiter stopped unexpectedly: exiting");
+                process::exit_with_error("the payment rate limiter stopped unexpectedly: exiting");
             }
         };
         let updates = stream::unfold(Arc::clone(&self.deps.task_queue), async |task_queue| {
@@ -258,7 +262,7 @@ impl<J: Journal> Actor for SagaActor<J> {
     }
 }
 
-impl<J: Journal> StreamHandler<BTreeMap<ShardId, TaskUpdates>> for SagaActor<J> {
+impl<J: ReportWriter> StreamHandler<BTreeMap<ShardId, TaskUpdates>> for SagaActor<J> {
     fn handle(&mut self, updates: BTreeMap<ShardId, TaskUpdates>, ctx: &mut Context<Self>) {
         for (shard, TaskUpdates { is_reset, is_leader, sagas }) in updates {
             let now = (self.deps.clock)(shard);
@@ -275,14 +279,14 @@ impl<J: Journal> StreamHandler<BTreeMap<ShardId, TaskUpdates>> for SagaActor<J> 
     }
 }
 
-impl<J: Journal> StreamHandler<Completion> for SagaActor<J> {
+impl<J: ReportWriter> StreamHandler<Completion> for SagaActor<J> {
     fn handle(&mut self, Completion(id, outcome): Completion, ctx: &mut Context<Self>) {
         self.cancel_tokens.remove(&id);
         let now = (self.deps.clock)(id.shard());
         match outcome {
-            Outcome::StartPermit { is_granted } => self.core.on_start_permit(now, id, is_granted),
-            Outcome::Call(outcome) => self.core.on_call_outcome(now, id, outcome),
-            Outcome::Report(result) => {
+            OperationOutcome::StartPermit { is_granted } => self.core.on_start_permit(now, id, is_granted),
+            OperationOutcome::Call(outcome) => self.core.on_call_outcome(now, id, outcome),
+            OperationOutcome::Report(result) => {
                 self.stats.send_modify(|stats| match result {
                     Ok(_) => stats.reports += 1,
                     Err(_) => stats.failed_reports += 1,

@@ -16,11 +16,11 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 use tracing::info;
 
-use super::{ArchiveView, Context, calls, format};
+use super::{ArchiveContext, ArchiveView, calls, format};
 use crate::replica::Replica;
 use crate::shard::clock::ClockReading;
-use crate::shard::inbox::Work;
-use crate::shard::message::Message;
+use crate::shard::inbox::InternalWork;
+use crate::shard::message::ShardMessage;
 use crate::shard::request::ShardOp;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -42,22 +42,22 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 const ADVANCE_INTERVAL: Duration = Duration::from_millis(10);
 
 struct Archiver<'a> {
-    context: &'a Context,
+    context: &'a ArchiveContext,
     /// Held from reading a generation until its command is applied, so that this node's new files and
     /// rewrites do not invalidate each other.
-    publishing: Mutex<()>,
+    publish_lock: Mutex<()>,
 }
 
 /// Runs until it is cancelled. A rewrite is the last step of erasing a buyer's data, so rewrites neither wait
 /// for archiving nor depend on `archive_after`.
-pub(super) async fn run(context: &Context, archive_after: Option<Duration>) {
-    let archiver = Archiver { context, publishing: Mutex::new(()) };
-    let archiving = OptionFuture::from(archive_after.map(|after| archiver.keep_archiving(after)));
-    join(archiving, archiver.keep_rewriting()).await;
+pub(super) async fn run(context: &ArchiveContext, archive_after: Option<Duration>) {
+    let archiver = Archiver { context, publish_lock: Mutex::new(()) };
+    let archiving = OptionFuture::from(archive_after.map(|after| archiver.run_archive_loop(after)));
+    join(archiving, archiver.run_rewrite_loop()).await;
 }
 
 impl Archiver<'_> {
-    async fn keep_archiving(&self, archive_after: Duration) {
+    async fn run_archive_loop(&self, archive_after: Duration) {
         let check_interval = archive_after.clamp(POLL_INTERVAL, CHECK_INTERVAL_MAX);
         let mut schedules = vec![(Instant::now(), check_interval); self.context.replicas.slots().len()];
         loop {
@@ -66,7 +66,7 @@ impl Archiver<'_> {
                 let (due_at, interval) = &mut schedules[usize::from(replica.shard.0)];
                 let shard = self.context.archive.shard(replica.shard);
                 let outage = &shard.archiver_outage;
-                let Some(now) = leader_time(replica) else {
+                let Some(now) = log_time_if_leader(replica) else {
                     // This node does not lead, so the new leader retries whatever failed.
                     outage.clear();
                     (*due_at, *interval) = (Instant::now(), check_interval);
@@ -79,8 +79,10 @@ impl Archiver<'_> {
                 let archived_by = LogTime(now.0.saturating_sub(after_ms));
                 let is_due = replica.inbox.inspect(move |core| core.engine().has_finished_sales(archived_by));
                 *interval = if is_due.await == Some(true) {
-                    let result =
-                        replica.while_open(self.archive(replica, now, archived_by)).await.unwrap_or(Ok(()));
+                    let result = replica
+                        .while_open(self.archive_finished_sales(replica, now, archived_by))
+                        .await
+                        .unwrap_or(Ok(()));
                     outage.record(replica.shard, "writing archive files", &result);
                     (*interval * 2).min(if result.is_ok() { SCAN_INTERVAL_MAX } else { CHECK_INTERVAL_MAX })
                 } else {
@@ -96,14 +98,19 @@ impl Archiver<'_> {
 
     /// Writes files with the settled orders of each product that was archived at or before the time
     /// `archived_by`. Stops early, without an error, if this node no longer leads.
-    async fn archive(&self, replica: &Replica, now: LogTime, archived_by: LogTime) -> io::Result<()> {
-        advance_to(replica, now).await;
+    async fn archive_finished_sales(
+        &self,
+        replica: &Replica,
+        now: LogTime,
+        archived_by: LogTime,
+    ) -> io::Result<()> {
+        advance_log_time_to(replica, now).await;
         let Some(state) = replica.inbox.inspect(|core| core.engine().snapshot()).await else { return Ok(()) };
-        let scanned_generation = state.archive().generation();
+        let scanned_generation = state.archive_manifest().generation();
         let mut files = blocking::run(move || state.into_archive_files(archived_by)).await?;
         sleep(RESTORE_GRACE).await;
         let mut order_count = 0;
-        while leader_time(replica).is_some() {
+        while log_time_if_leader(replica).is_some() {
             let started_at = Instant::now();
             let next = blocking::run(move || {
                 let file = files.next().map(|orders| (format::encode(orders.iter().map(Some)), orders));
@@ -132,10 +139,10 @@ impl Archiver<'_> {
         bytes: &[u8],
         orders: &[ArchivedOrder],
     ) -> io::Result<bool> {
-        let _publishing = self.publishing.lock().await;
+        let _publishing = self.publish_lock.lock().await;
         let (checksum, mut tried_generation) = (format::checksum(bytes), None);
         for _ in 0..ATTEMPTS_MAX {
-            let Some(view) = calls::view(replica).await else { break };
+            let Some(view) = calls::archive_view(replica).await else { break };
             let generation = view.manifest.generation();
             // Give up in two cases. If the last attempt was refused although the generation is unchanged, an
             // order has changed. If a buyer was erased since the scan, their data must not reach the disk
@@ -147,20 +154,20 @@ impl Archiver<'_> {
             }
             let id = ArchiveFileId { number: generation, version: generation, checksum };
             let command = Command::ArchiveOrders(Box::new(ArchiveOrders::new(id, orders)));
-            if self.publish(replica, id, bytes.to_vec(), command).await? {
+            if self.store_and_submit(replica, id, bytes.to_vec(), command).await? {
                 return Ok(true);
             }
         }
         Ok(false)
     }
 
-    async fn keep_rewriting(&self) {
+    async fn run_rewrite_loop(&self) {
         loop {
             sleep(POLL_INTERVAL).await;
             for replica in &self.context.replicas.all() {
                 let shard = self.context.archive.shard(replica.shard);
-                if leader_time(replica).is_some() && shard.needs_rewrite.load(Ordering::Relaxed) {
-                    let result = replica.while_open(self.rewrite(replica)).await.unwrap_or(Ok(()));
+                if log_time_if_leader(replica).is_some() && shard.needs_rewrite.load(Ordering::Relaxed) {
+                    let result = replica.while_open(self.rewrite_files(replica)).await.unwrap_or(Ok(()));
                     shard.archiver_outage.record(replica.shard, "writing archive files", &result);
                 }
             }
@@ -170,10 +177,14 @@ impl Archiver<'_> {
     /// Tries once to rewrite each file that has restored orders. Skips files that are missing or known to be
     /// damaged, so that they do not block the others. Stops at the first refused rewrite: a refusal means
     /// that restores or erasures are in progress, so the other rewrites would be refused too.
-    async fn rewrite(&self, replica: &Replica) -> io::Result<()> {
-        let Some(view) = calls::view(replica).await else { return Ok(()) };
+    async fn rewrite_files(&self, replica: &Replica) -> io::Result<()> {
+        let Some(view) = calls::archive_view(replica).await else { return Ok(()) };
         let files = &self.context.archive.shard(replica.shard).files;
-        for file in view.manifest.files().filter(|file| !file.restored.is_empty() && files.has(file.id)) {
+        for file in view
+            .manifest
+            .files()
+            .filter(|file| !file.restored_positions.is_empty() && files.has_intact(file.id))
+        {
             if !self.rewrite_file(replica, file.id.number).await? {
                 break;
             }
@@ -183,28 +194,28 @@ impl Archiver<'_> {
 
     /// Returns whether the file is known to be rewritten or gone.
     async fn rewrite_file(&self, replica: &Replica, number: u64) -> io::Result<bool> {
-        let _publishing = self.publishing.lock().await;
-        let Some(view) = calls::view(replica).await.filter(|_| leader_time(replica).is_some()) else {
+        let _publishing = self.publish_lock.lock().await;
+        let Some(view) = calls::archive_view(replica).await.filter(|_| log_time_if_leader(replica).is_some())
+        else {
             return Ok(false);
         };
         let Some(file) = view.manifest.file(number).map(Arc::clone) else { return Ok(true) };
-        let rewritten = self.context.archive.on_disk(replica.shard, move |shard, _| {
-            let content = shard.files.read_content(&file)?;
-            let positions = (0..file.len).zip(&content);
-            Ok(format::encode(
-                positions
-                    .map(|(position, order)| order.as_ref().filter(|_| !file.restored.contains(&position))),
-            ))
+        let rewritten = self.context.archive.run_blocking(replica.shard, move |shard, _| {
+            let content = shard.files.read_orders(&file)?;
+            let positions = (0..file.position_count).zip(&content);
+            Ok(format::encode(positions.map(|(position, order)| {
+                order.as_ref().filter(|_| !file.restored_positions.contains(&position))
+            })))
         });
         let bytes = rewritten.await?;
         let id =
             ArchiveFileId { number, version: view.manifest.generation(), checksum: format::checksum(&bytes) };
-        self.publish(replica, id, bytes, Command::RewriteArchiveFile(id)).await
+        self.store_and_submit(replica, id, bytes, Command::RewriteArchiveFile(id)).await
     }
 
     /// Stores a file on a quorum, then submits `command`. Returns whether the command is known to have
     /// applied.
-    async fn publish(
+    async fn store_and_submit(
         &self,
         replica: &Replica,
         id: ArchiveFileId,
@@ -220,7 +231,7 @@ impl Archiver<'_> {
 
 /// Returns the shard's log time if this node leads it and its state machine version (rules) supports
 /// archiving.
-fn leader_time(replica: &Replica) -> Option<LogTime> {
+fn log_time_if_leader(replica: &Replica) -> Option<LogTime> {
     let now = replica.leader_info.borrow().as_ref()?.clock.now(ClockReading::now());
     (replica.stats.active_rules_version() > engine::INITIAL_RULES_VERSION).then_some(now)
 }
@@ -228,19 +239,19 @@ fn leader_time(replica: &Replica) -> Option<LogTime> {
 /// Requests batches until the shard's log time has reached `now`, or for at most [`COMMAND_TIMEOUT`]. Old
 /// reservations and idempotency records keep their orders in memory, and are purged only when a batch is
 /// applied.
-async fn advance_to(replica: &Replica, now: LogTime) {
+async fn advance_log_time_to(replica: &Replica, now: LogTime) {
     let deadline = Instant::now() + COMMAND_TIMEOUT;
     while Instant::now() < deadline
         && replica.inbox.inspect(move |core| core.engine().now() < now).await == Some(true)
     {
-        replica.inbox.push_work(Work::Message(Message::AdvanceTime));
+        replica.inbox.push_work(InternalWork::Message(ShardMessage::AdvanceTime));
         sleep(ADVANCE_INTERVAL).await;
     }
 }
 
 /// Returns whether the buyer of one of `orders` was erased after `generation`.
 fn has_erased_buyer(view: &ArchiveView, generation: u64, orders: &[ArchivedOrder]) -> bool {
-    orders.iter().filter(|order| view.erasures.erased_at(order.buyer()).is_some()).any(|order| {
+    orders.iter().filter(|order| view.erasures.erasure_sequence(order.buyer()).is_some()).any(|order| {
         let mut redacted = order.clone();
         view.erasures.redact_order(generation, &mut redacted);
         redacted != *order

@@ -25,7 +25,7 @@ const OFFSET_BYTES: usize = 4;
 pub(super) const FILE_BYTES_MAX: usize = 4 * ARCHIVE_FILE_BYTES;
 
 /// The orders of a file, by position.
-pub(super) type Content = Vec<Option<ArchivedOrder>>;
+pub(super) type FileOrders = Vec<Option<ArchivedOrder>>;
 
 /// Returns `NUMBER-VERSION-CHECKSUM.orders`.
 pub fn file_name(id: ArchiveFileId) -> String {
@@ -45,7 +45,11 @@ pub(super) fn checksum(bytes: &[u8]) -> [u8; 16] {
 }
 
 pub(super) fn verify_checksum(id: ArchiveFileId, bytes: &[u8]) -> io::Result<()> {
-    if checksum(bytes) == id.checksum { Ok(()) } else { Err(damaged("the file does not match its checksum")) }
+    if checksum(bytes) == id.checksum {
+        Ok(())
+    } else {
+        Err(damage_error("the file does not match its checksum"))
+    }
 }
 
 pub(super) fn encode<'a>(orders: impl ExactSizeIterator<Item = Option<&'a ArchivedOrder>>) -> Vec<u8> {
@@ -67,18 +71,18 @@ pub(super) fn encode<'a>(orders: impl ExactSizeIterator<Item = Option<&'a Archiv
 
 /// Decodes a whole file, and verifies it against the checksum and totals in `file`. The result includes
 /// restored orders (moved back into memory) that no rewrite has removed yet.
-pub(super) fn decode(file: &ArchiveFile, bytes: &[u8]) -> io::Result<Content> {
+pub(super) fn decode(file: &ArchiveFile, bytes: &[u8]) -> io::Result<FileOrders> {
     verify_checksum(file.id, bytes)?;
-    let content = decode_unlisted(bytes)?;
-    if ArchiveTotals::of(archived_orders(file, &content).map(|(_, order)| order)) != file.totals {
-        return Err(damaged("the orders do not add up to the totals in the shard's state"));
+    let content = decode_without_manifest(bytes)?;
+    if ArchiveTotals::from_orders(archived_orders(file, &content).map(|(_, order)| order)) != file.totals {
+        return Err(damage_error("the orders do not add up to the totals in the shard's state"));
     }
     Ok(content)
 }
 
 /// Decodes a whole file that the manifest does not describe.
-pub(super) fn decode_unlisted(bytes: &[u8]) -> io::Result<Content> {
-    let too_short = || damaged("the file is too short");
+pub(super) fn decode_without_manifest(bytes: &[u8]) -> io::Result<FileOrders> {
+    let too_short = || damage_error("the file is too short");
     let len = bytes.get(MAGIC.len()..).and_then(<[u8]>::first_chunk).ok_or_else(too_short)?;
     let slice = |range: Range<usize>| bytes.get(range).ok_or_else(too_short);
     let table = decode_table(slice(0..table_bytes(u16::from_le_bytes(*len).into()))?)?;
@@ -89,9 +93,11 @@ pub(super) fn decode_unlisted(bytes: &[u8]) -> io::Result<Content> {
 /// Iterates over the orders that were not restored, with their positions.
 pub(super) fn archived_orders<'a>(
     file: &ArchiveFile,
-    content: &'a Content,
+    content: &'a FileOrders,
 ) -> impl Iterator<Item = (u16, &'a ArchivedOrder)> {
-    let positions = (0..file.len).zip(content).filter(|(position, _)| !file.restored.contains(position));
+    let positions = (0..file.position_count)
+        .zip(content)
+        .filter(|(position, _)| !file.restored_positions.contains(position));
     positions.filter_map(|(position, order)| Some((position, order.as_ref()?)))
 }
 
@@ -102,15 +108,15 @@ pub(super) fn table_bytes(positions: usize) -> usize {
 /// Returns the byte range of each position's record.
 pub(super) fn decode_table(bytes: &[u8]) -> io::Result<Vec<Range<usize>>> {
     let table = bytes.split_last_chunk().filter(|(table, crc)| crc32c::crc32c(table).to_le_bytes() == **crc);
-    let (table, _) = table.ok_or_else(|| damaged("the offset table does not match its checksum"))?;
+    let (table, _) = table.ok_or_else(|| damage_error("the offset table does not match its checksum"))?;
     let offsets = table.strip_prefix(MAGIC).and_then(|rest| rest.get(COUNT_BYTES..));
-    let offsets = offsets.ok_or_else(|| damaged("the file has an unknown format"))?;
+    let offsets = offsets.ok_or_else(|| damage_error("the file has an unknown format"))?;
     let mut previous_end = bytes.len();
     let ranges = offsets.as_chunks::<OFFSET_BYTES>().0.iter().map(|end| {
         let end = u32::from_le_bytes(*end) as usize;
         let start = std::mem::replace(&mut previous_end, end);
         let is_valid = (start..=FILE_BYTES_MAX).contains(&end);
-        if is_valid { Ok(start..end) } else { Err(damaged("an offset is out of range")) }
+        if is_valid { Ok(start..end) } else { Err(damage_error("an offset is out of range")) }
     });
     ranges.collect()
 }
@@ -118,10 +124,10 @@ pub(super) fn decode_table(bytes: &[u8]) -> io::Result<Vec<Range<usize>>> {
 pub(super) fn decode_record(bytes: &[u8]) -> io::Result<ArchivedOrder> {
     let record =
         bytes.split_first_chunk().filter(|(crc, order)| crc32c::crc32c(order).to_le_bytes() == **crc);
-    let (_, order) = record.ok_or_else(|| damaged("an order does not match its checksum"))?;
-    codec::decode(order).map_err(|error| damaged(&error.to_string()))
+    let (_, order) = record.ok_or_else(|| damage_error("an order does not match its checksum"))?;
+    codec::decode(order).map_err(|error| damage_error(&error.to_string()))
 }
 
-pub(super) fn damaged(reason: &str) -> io::Error {
+pub(super) fn damage_error(reason: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, reason)
 }

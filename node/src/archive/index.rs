@@ -11,79 +11,80 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
 use engine::archive::ArchivedOrder;
-use engine::{ArchiveManifest, BuyerId, OrderId, Reference, RefundId, ReservationId, ShardId};
+use engine::{ArchiveManifest, BuyerId, OrderId, RefundId, ReservationId, ShardId, ShopReference};
 use raft::disk::Disk;
 use redb::backends::InMemoryBackend;
 use redb::{Database, DatabaseError, ReadableDatabase, ReadableTable, TableDefinition};
 use sha2::{Digest, Sha256};
 use tracing::warn;
 
-use super::format::Content;
-use super::{DIRECTORY, IndexStorage, lock};
+use super::format::FileOrders;
+use super::{ARCHIVE_DIR, IndexStorage, lock};
 
 const FILE_NAME: &str = "index.redb";
 const CACHE_BYTES: usize = 8 << 20;
-const ENTRIES: TableDefinition<&Entry, ()> = TableDefinition::new("entries");
-/// Maps a shard and file number to that file's value in [`Coverage::versions`].
-const FILES: TableDefinition<(u16, u64), u64> = TableDefinition::new("files");
+const ENTRIES_TABLE: TableDefinition<&IndexEntry, ()> = TableDefinition::new("entries");
+/// Maps a shard and file number to that file's value in [`IndexCoverage::versions`].
+const FILES_TABLE: TableDefinition<(u16, u64), u64> = TableDefinition::new("files");
 
-pub(super) type Entry = [u8; 21];
+pub(super) type IndexEntry = [u8; 21];
 /// Positions in ascending order, by file number.
-pub(super) type Positions = BTreeMap<u64, Vec<u16>>;
+pub(super) type PositionsByFile = BTreeMap<u64, Vec<u16>>;
 
 /// A value by which archived orders can be found.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Key {
+pub(super) enum OrderKey {
     Order(OrderId),
     Buyer(BuyerId),
-    Reference(Reference),
+    Reference(ShopReference),
     /// The reservation of an order that was paid through the provider.
     Payment(ReservationId),
     Refund(RefundId),
 }
 
-impl Key {
-    pub(super) fn all_of(order: &ArchivedOrder) -> impl Iterator<Item = Key> {
+impl OrderKey {
+    pub(super) fn all_for_order(order: &ArchivedOrder) -> impl Iterator<Item = OrderKey> {
         let keys = [
-            Some(Key::Order(order.id())),
-            Some(Key::Buyer(order.buyer().clone())),
-            order.reference().cloned().map(Key::Reference),
-            order.payment().map(|(reservation, _)| Key::Payment(reservation)),
+            Some(OrderKey::Order(order.id())),
+            Some(OrderKey::Buyer(order.buyer().clone())),
+            order.reference().cloned().map(OrderKey::Reference),
+            order.provider_payment_ids().map(|(reservation, _)| OrderKey::Payment(reservation)),
         ];
-        keys.into_iter().flatten().chain(order.refund_ids().map(Key::Refund))
+        keys.into_iter().flatten().chain(order.refund_ids().map(OrderKey::Refund))
     }
 }
 
 /// Builds the entries of one shard.
 #[derive(Clone, Copy)]
-pub(super) struct EntryBuilder {
+pub(super) struct IndexEntryBuilder {
     pub(super) shard: ShardId,
     /// The key for hashing buyer ids and references, so that clients cannot cause collisions and the index
     /// reveals no buyer.
     pub(super) secret: [u8; 16],
 }
 
-impl EntryBuilder {
-    pub(super) fn entries(&self, number: u64, content: &Content) -> BTreeSet<Entry> {
+impl IndexEntryBuilder {
+    pub(super) fn entries(&self, number: u64, content: &FileOrders) -> BTreeSet<IndexEntry> {
         let orders =
             (0..=u16::MAX).zip(content).filter_map(|(position, order)| Some((position, order.as_ref()?)));
-        let keys = orders.flat_map(|(position, order)| Key::all_of(order).map(move |key| (key, position)));
+        let keys = orders
+            .flat_map(|(position, order)| OrderKey::all_for_order(order).map(move |key| (key, position)));
         keys.map(|(key, position)| self.entry(&key, number, position)).collect()
     }
 
-    fn entry(&self, key: &Key, number: u64, position: u16) -> Entry {
+    fn entry(&self, key: &OrderKey, number: u64, position: u16) -> IndexEntry {
         // An id's hash starts with its timestamp, which keeps the entries of one file on few database pages.
-        let of_id = |millis: u64, random: u64| (millis << 20 | random & 0xf_ffff).to_be_bytes();
-        let of_text = |text: &str| {
+        let hash_id = |millis: u64, random: u64| (millis << 20 | random & 0xf_ffff).to_be_bytes();
+        let hash_text = |text: &str| {
             let digest = Sha256::new_with_prefix(self.secret).chain_update(text).finalize();
             *digest.first_chunk().expect("SHA-256 has 32 bytes")
         };
         let (kind, hash) = match key {
-            Key::Order(id) => (0, of_id(id.millis(), id.random())),
-            Key::Buyer(buyer) => (1, of_text(buyer)),
-            Key::Reference(reference) => (2, of_text(reference)),
-            Key::Payment(id) => (3, of_id(id.millis(), id.random())),
-            Key::Refund(id) => (4, of_id(id.millis(), id.random())),
+            OrderKey::Order(id) => (0, hash_id(id.timestamp_ms(), id.random_bits())),
+            OrderKey::Buyer(buyer) => (1, hash_text(buyer)),
+            OrderKey::Reference(reference) => (2, hash_text(reference)),
+            OrderKey::Payment(id) => (3, hash_id(id.timestamp_ms(), id.random_bits())),
+            OrderKey::Refund(id) => (4, hash_id(id.timestamp_ms(), id.random_bits())),
         };
         let parts: [&[u8]; 5] =
             [&self.shard.0.to_be_bytes(), &[kind], &hash, &number.to_be_bytes(), &position.to_be_bytes()];
@@ -93,29 +94,29 @@ impl EntryBuilder {
 
 /// A change of one shard's entries that commits as a whole.
 #[derive(Default)]
-pub(super) struct Update {
-    pub(super) added: BTreeSet<Entry>,
-    pub(super) removed: BTreeSet<Entry>,
-    /// New values for [`Coverage::versions`]. `None` removes the file.
+pub(super) struct IndexUpdate {
+    pub(super) added: BTreeSet<IndexEntry>,
+    pub(super) removed: BTreeSet<IndexEntry>,
+    /// New values for [`IndexCoverage::versions`]. `None` removes the file.
     pub(super) versions: BTreeMap<u64, Option<u64>>,
 }
 
-pub(super) struct Index {
+pub(super) struct ArchiveIndex {
     disk: Arc<dyn Disk>,
     storage: IndexStorage,
     dir: PathBuf,
-    open: RwLock<Option<OpenIndex>>,
+    open_index: RwLock<Option<OpenIndex>>,
 }
 
 struct OpenIndex {
     database: Database,
     /// By shard.
-    coverage: Mutex<BTreeMap<u16, Coverage>>,
+    coverage: Mutex<BTreeMap<u16, IndexCoverage>>,
 }
 
 /// Which of a shard's archive files are fully indexed.
 #[derive(Default)]
-struct Coverage {
+struct IndexCoverage {
     /// By file number, the oldest version whose orders all have entries. Later versions only lose orders.
     versions: BTreeMap<u64, u64>,
     /// The last manifest generation whose files were all found to be indexed, so that most lookups need not
@@ -123,7 +124,7 @@ struct Coverage {
     covered_generation: Option<u64>,
 }
 
-impl Coverage {
+impl IndexCoverage {
     fn covers(&mut self, manifest: &ArchiveManifest) -> bool {
         let is_indexed =
             |number, version| self.versions.get(&number).is_some_and(|&oldest| oldest <= version);
@@ -136,14 +137,14 @@ impl Coverage {
     }
 }
 
-impl Index {
-    pub(super) fn new(disk: Arc<dyn Disk>, data_dir: &Path, storage: IndexStorage) -> Index {
-        Index { disk, storage, dir: data_dir.join(DIRECTORY), open: RwLock::new(None) }
+impl ArchiveIndex {
+    pub(super) fn new(disk: Arc<dyn Disk>, data_dir: &Path, storage: IndexStorage) -> ArchiveIndex {
+        ArchiveIndex { disk, storage, dir: data_dir.join(ARCHIVE_DIR), open_index: RwLock::new(None) }
     }
 
     /// Opens the index unless it is open. Replaces a damaged index with an empty one.
     pub(super) fn open(&self) -> io::Result<()> {
-        if self.open.read().unwrap_or_else(PoisonError::into_inner).is_some() {
+        if self.open_index.read().unwrap_or_else(PoisonError::into_inner).is_some() {
             return Ok(());
         }
         let mut builder = Database::builder();
@@ -167,31 +168,31 @@ impl Index {
                 })
             }
         };
-        let opened = opened.map_err(|error| self.describe(&error))?;
-        *self.open.write().unwrap_or_else(PoisonError::into_inner) = Some(opened);
+        let opened = opened.map_err(|error| self.to_io_error(&error))?;
+        *self.open_index.write().unwrap_or_else(PoisonError::into_inner) = Some(opened);
         Ok(())
     }
 
     pub(super) fn close(&self) {
-        let open = self.open.write().unwrap_or_else(PoisonError::into_inner).take();
+        let open = self.open_index.write().unwrap_or_else(PoisonError::into_inner).take();
         drop(catch_unwind(AssertUnwindSafe(|| drop(open))));
     }
 
-    /// Returns the shard's [`Coverage::versions`].
+    /// Returns the shard's [`IndexCoverage::versions`].
     pub(super) fn versions(&self, shard: ShardId) -> io::Result<BTreeMap<u64, u64>> {
-        self.with_open(|open| Ok(lock(&open.coverage).entry(shard.0).or_default().versions.clone()))
+        self.with_open_index(|open| Ok(lock(&open.coverage).entry(shard.0).or_default().versions.clone()))
     }
 
     /// Returns the positions of the orders that may have `key`. Fails unless all files of `manifest` are
     /// indexed.
     pub(super) fn find(
         &self,
-        builder: EntryBuilder,
+        builder: IndexEntryBuilder,
         manifest: &ArchiveManifest,
-        key: &Key,
-    ) -> io::Result<Positions> {
+        key: &OrderKey,
+    ) -> io::Result<PositionsByFile> {
         let (first, last) = (builder.entry(key, 0, 0), builder.entry(key, u64::MAX, u16::MAX));
-        let positions = self.with_open(|open| {
+        let positions = self.with_open_index(|open| {
             // Starting the transaction under the lock ties it to the coverage that was checked.
             let mut coverage = lock(&open.coverage);
             if !coverage.entry(builder.shard.0).or_default().covers(manifest) {
@@ -199,7 +200,7 @@ impl Index {
             }
             let transaction = open.database.begin_read()?;
             drop(coverage);
-            let (table, mut positions) = (transaction.open_table(ENTRIES)?, Positions::new());
+            let (table, mut positions) = (transaction.open_table(ENTRIES_TABLE)?, PositionsByFile::new());
             for row in table.range(&first..=&last)? {
                 let [.., a, b, c, d, e, f, g, h, high, low] = *row?.0.value();
                 let number = u64::from_be_bytes([a, b, c, d, e, f, g, h]);
@@ -212,9 +213,9 @@ impl Index {
 
     /// Checks that the index has all `entries`. If not, closes it, so that the next open checks its
     /// integrity.
-    pub(super) fn verify(&self, entries: &BTreeSet<Entry>) -> io::Result<()> {
-        self.with_open(|open| {
-            let table = open.database.begin_read()?.open_table(ENTRIES)?;
+    pub(super) fn verify(&self, entries: &BTreeSet<IndexEntry>) -> io::Result<()> {
+        self.with_open_index(|open| {
+            let table = open.database.begin_read()?.open_table(ENTRIES_TABLE)?;
             for entry in entries {
                 table.get(entry)?.ok_or_else(|| redb::Error::Corrupted("an entry is missing".to_owned()))?;
             }
@@ -222,10 +223,11 @@ impl Index {
         })
     }
 
-    pub(super) fn update(&self, shard: ShardId, update: &Update) -> io::Result<()> {
-        self.with_open(|open| {
+    pub(super) fn update(&self, shard: ShardId, update: &IndexUpdate) -> io::Result<()> {
+        self.with_open_index(|open| {
             let transaction = open.database.begin_write()?;
-            let (mut entries, mut files) = (transaction.open_table(ENTRIES)?, transaction.open_table(FILES)?);
+            let (mut entries, mut files) =
+                (transaction.open_table(ENTRIES_TABLE)?, transaction.open_table(FILES_TABLE)?);
             update.removed.iter().try_for_each(|entry| entries.remove(entry).map(drop))?;
             update.added.iter().try_for_each(|entry| entries.insert(entry, ()).map(drop))?;
             for (&number, &version) in &update.versions {
@@ -247,43 +249,45 @@ impl Index {
     /// Removes all entries of `shard`.
     pub(super) fn remove_shard(&self, shard: ShardId) -> io::Result<()> {
         let [first, last] = [0, u8::MAX].map(|filler| {
-            let mut entry: Entry = [filler; size_of::<Entry>()];
+            let mut entry: IndexEntry = [filler; size_of::<IndexEntry>()];
             entry[..2].copy_from_slice(&shard.0.to_be_bytes());
             entry
         });
-        self.with_open(|open| {
+        self.with_open_index(|open| {
             let transaction = open.database.begin_write()?;
-            transaction.open_table(ENTRIES)?.retain_in(&first..=&last, |_, ()| false)?;
-            transaction.open_table(FILES)?.retain_in((shard.0, 0)..=(shard.0, u64::MAX), |_, _| false)?;
+            transaction.open_table(ENTRIES_TABLE)?.retain_in(&first..=&last, |_, ()| false)?;
+            transaction
+                .open_table(FILES_TABLE)?
+                .retain_in((shard.0, 0)..=(shard.0, u64::MAX), |_, _| false)?;
             lock(&open.coverage).remove(&shard.0);
             Ok(transaction.commit()?)
         })
     }
 
     /// Runs `work` on the open index, and closes the index if that fails.
-    fn with_open<T>(&self, work: impl FnOnce(&OpenIndex) -> Result<T, redb::Error>) -> io::Result<T> {
-        let open = self.open.read().unwrap_or_else(PoisonError::into_inner);
+    fn with_open_index<T>(&self, work: impl FnOnce(&OpenIndex) -> Result<T, redb::Error>) -> io::Result<T> {
+        let open = self.open_index.read().unwrap_or_else(PoisonError::into_inner);
         let index = open.as_ref().ok_or_else(|| io::Error::other("the archive index is not open yet"))?;
         let result = catch_redb_panic(|| work(index));
         drop(open);
         result.map_err(|error| {
             self.close();
-            self.describe(&error)
+            self.to_io_error(&error)
         })
     }
 
-    fn describe(&self, error: &redb::Error) -> io::Error {
+    fn to_io_error(&self, error: &redb::Error) -> io::Error {
         io::Error::other(format!("cannot use {}: {error}", self.dir.join(FILE_NAME).display()))
     }
 }
 
 impl OpenIndex {
     fn load(database: Database) -> Result<OpenIndex, redb::Error> {
-        let mut coverage = BTreeMap::<u16, Coverage>::new();
+        let mut coverage = BTreeMap::<u16, IndexCoverage>::new();
         // A write transaction creates the tables of a new index.
         let transaction = database.begin_write()?;
-        transaction.open_table(ENTRIES)?;
-        for row in transaction.open_table(FILES)?.iter()? {
+        transaction.open_table(ENTRIES_TABLE)?;
+        for row in transaction.open_table(FILES_TABLE)?.iter()? {
             let (file, version) = row?;
             let (shard, number) = file.value();
             coverage.entry(shard).or_default().versions.insert(number, version.value());
@@ -296,11 +300,11 @@ impl OpenIndex {
     fn set_versions(
         &self,
         shard: ShardId,
-        update: &Update,
+        update: &IndexUpdate,
         choose: fn(Option<u64>, Option<u64>) -> Option<u64>,
     ) {
         let mut coverage = lock(&self.coverage);
-        let Coverage { versions, covered_generation } = coverage.entry(shard.0).or_default();
+        let IndexCoverage { versions, covered_generation } = coverage.entry(shard.0).or_default();
         *covered_generation = None;
         for (&number, &new) in &update.versions {
             let version = choose(versions.remove(&number), new);

@@ -16,21 +16,21 @@ use raft::types::NodeId;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, warn};
 
-use super::format::{self, Content};
-use super::index::{EntryBuilder, Index, Update};
-use super::{Archive, ArchiveView, Context, ShardArchive, calls, lock, requests};
+use super::format::{self, FileOrders};
+use super::index::{ArchiveIndex, IndexEntryBuilder, IndexUpdate};
+use super::{Archive, ArchiveContext, ArchiveView, ShardArchive, calls, lock, requests};
 use crate::replica::Replica;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Minimum pause between two rounds, however many readers are waiting.
-const PAUSE_MIN: Duration = Duration::from_millis(10);
+const ROUND_PAUSE_MIN: Duration = Duration::from_millis(10);
 /// Maximum files that one round fetches, indexes or deletes for a shard. They share one index transaction,
 /// because the entries of a single file already change pages all over the index.
 const FILES_PER_ROUND: usize = 32;
 /// Pause after each file that the scrub has read.
 const SCRUB_INTERVAL: Duration = Duration::from_secs(10);
 /// A snapshot is taken once the archive has not changed for this long.
-const SNAPSHOT_QUIET: Duration = Duration::from_secs(1);
+const SNAPSHOT_DEBOUNCE: Duration = Duration::from_secs(1);
 /// Maximum delay of that snapshot if the archive keeps changing.
 const SNAPSHOT_DELAY_MAX: Duration = Duration::from_secs(300);
 /// Each order in memory adds this much to the minimum interval between those snapshots, so that a large state
@@ -38,10 +38,10 @@ const SNAPSHOT_DELAY_MAX: Duration = Duration::from_secs(300);
 const SNAPSHOT_INTERVAL_PER_ORDER: Duration = Duration::from_micros(100);
 
 /// The progress of one replica's maintenance.
-struct Progress {
+struct MaintenanceState {
     replica: Weak<Replica>,
     /// The applied log index at which the last round left nothing to do.
-    idle_at: Option<u64>,
+    idle_at_index: Option<u64>,
     /// The earliest time of the next round. A failure delays it.
     retry_at: Instant,
     generation: u64,
@@ -51,11 +51,11 @@ struct Progress {
     next_snapshot_at: Instant,
 }
 
-impl Progress {
-    fn new(replica: &Arc<Replica>) -> Progress {
-        Progress {
+impl MaintenanceState {
+    fn new(replica: &Arc<Replica>) -> MaintenanceState {
+        MaintenanceState {
             replica: Arc::downgrade(replica),
-            idle_at: None,
+            idle_at_index: None,
             retry_at: Instant::now(),
             generation: 0,
             order_count: 0,
@@ -73,25 +73,26 @@ struct PendingSnapshot {
 }
 
 /// Runs until it is cancelled. An idle shard costs no message to its actor.
-pub(super) async fn run(context: &Context) {
-    let mut shards: BTreeMap<ShardId, Progress> = BTreeMap::new();
+pub(super) async fn run(context: &ArchiveContext) {
+    let mut shards: BTreeMap<ShardId, MaintenanceState> = BTreeMap::new();
     let mut is_reader_waiting = false;
     loop {
         let mut has_more = false;
         for replica in context.replicas.all() {
-            let progress = shards.entry(replica.shard).or_insert_with(|| Progress::new(&replica));
+            let progress = shards.entry(replica.shard).or_insert_with(|| MaintenanceState::new(&replica));
             if progress.replica.as_ptr() != Arc::as_ptr(&replica) {
-                *progress = Progress::new(&replica);
+                *progress = MaintenanceState::new(&replica);
             }
             let round = maintain(context, &replica, progress, is_reader_waiting);
             has_more |= replica.while_open(round).await == Some(true);
         }
         if has_more {
-            sleep(PAUSE_MIN).await;
+            sleep(ROUND_PAUSE_MIN).await;
         } else {
-            is_reader_waiting = timeout(POLL_INTERVAL, context.archive.wake.notified()).await.is_ok();
+            is_reader_waiting =
+                timeout(POLL_INTERVAL, context.archive.maintenance_wakeup.notified()).await.is_ok();
             if is_reader_waiting {
-                sleep(PAUSE_MIN).await;
+                sleep(ROUND_PAUSE_MIN).await;
             }
         }
     }
@@ -99,24 +100,24 @@ pub(super) async fn run(context: &Context) {
 
 /// Does what is due for one replica. Returns whether more work can be done immediately.
 async fn maintain(
-    context: &Context,
+    context: &ArchiveContext,
     replica: &Replica,
-    progress: &mut Progress,
+    progress: &mut MaintenanceState,
     is_reader_waiting: bool,
 ) -> bool {
     let shard = context.archive.shard(replica.shard);
     let applied = replica.raft.metrics().borrow_watched().last_applied.map_or(0, |last| last.index);
     // A reader may have closed the index.
     let needs_index = is_reader_waiting && progress.generation > 0;
-    if shard.files.take_changed() || needs_index || progress.idle_at != Some(applied) {
-        progress.idle_at = None;
+    if shard.files.take_changed() || needs_index || progress.idle_at_index != Some(applied) {
+        progress.idle_at_index = None;
     }
     let mut has_more = false;
-    if progress.idle_at.is_none() && Instant::now() >= progress.retry_at {
-        let result = sync(context, replica, progress).await;
+    if progress.idle_at_index.is_none() && Instant::now() >= progress.retry_at {
+        let result = sync_with_manifest(context, replica, progress).await;
         shard.maintenance_outage.record(shard.id, "updating the archive", &result);
         match result {
-            Ok(true) => progress.idle_at = Some(applied),
+            Ok(true) => progress.idle_at_index = Some(applied),
             Ok(false) => has_more = true,
             Err(_) => progress.retry_at = Instant::now() + POLL_INTERVAL,
         }
@@ -126,10 +127,14 @@ async fn maintain(
 }
 
 /// Runs one round for a shard. Returns whether it left nothing to do.
-async fn sync(context: &Context, replica: &Replica, progress: &mut Progress) -> io::Result<bool> {
+async fn sync_with_manifest(
+    context: &ArchiveContext,
+    replica: &Replica,
+    progress: &mut MaintenanceState,
+) -> io::Result<bool> {
     let inspection = replica.inbox.inspect(|core| {
         let (engine, applied) = (core.engine(), core.applied().map_or(0, |applied| applied.index));
-        Some((engine.archive().clone(), *engine.secret()?, applied, engine.order_count()))
+        Some((engine.archive_manifest().clone(), *engine.secret()?, applied, engine.order_count()))
     });
     let Some((manifest, secret, applied, order_count)) = inspection.await.flatten() else { return Ok(true) };
     let (generation, shard) = (manifest.generation(), context.archive.shard(replica.shard));
@@ -144,16 +149,18 @@ async fn sync(context: &Context, replica: &Replica, progress: &mut Progress) -> 
         progress.pending_snapshot =
             Some(PendingSnapshot { log_index: applied, first_change_at, last_change_at: now });
     }
-    let builder = *shard.entry_builder.get_or_init(|| EntryBuilder { shard: shard.id, secret });
-    shard.needs_rewrite.store(manifest.files().any(|file| !file.restored.is_empty()), Ordering::Relaxed);
+    let builder = *shard.entry_builder.get_or_init(|| IndexEntryBuilder { shard: shard.id, secret });
+    shard
+        .needs_rewrite
+        .store(manifest.files().any(|file| !file.restored_positions.is_empty()), Ordering::Relaxed);
 
-    let fetched = fetch_missing(context, replica, &manifest).await;
-    let updated = context.archive.on_disk(shard.id, move |shard, index| {
-        let updated = update_index_and_delete(shard, index, builder, &manifest);
+    let fetched = fetch_missing_files(context, replica, &manifest).await;
+    let updated = context.archive.run_blocking(shard.id, move |shard, index| {
+        let updated = update_index_and_delete_obsolete_files(shard, index, builder, &manifest);
         let bytes = shard.files.total_bytes();
         let mut stats = lock(&shard.stats);
         stats.orders = manifest.files().map(|file| file.totals.order_count(None)).sum();
-        stats.missing_files = manifest.files().filter(|file| !shard.files.has(file.id)).count() as u64;
+        stats.missing_files = manifest.files().filter(|file| !shard.files.has_intact(file.id)).count() as u64;
         stats.bytes = bytes;
         updated
     });
@@ -166,17 +173,21 @@ async fn sync(context: &Context, replica: &Replica, progress: &mut Progress) -> 
 
 /// Fetches the files of the manifest that this node lacks or found damaged. Returns whether it now has them
 /// all.
-async fn fetch_missing(context: &Context, replica: &Replica, manifest: &ArchiveManifest) -> io::Result<bool> {
+async fn fetch_missing_files(
+    context: &ArchiveContext,
+    replica: &Replica,
+    manifest: &ArchiveManifest,
+) -> io::Result<bool> {
     let shard = context.archive.shard(replica.shard);
     let members = replica.membership.get();
     let mut sources: Vec<NodeId> =
         context.peers.connected_nodes().into_iter().filter(|&node| members.contains(node)).collect();
     let (mut fetched_count, mut lost) = (0, None);
-    for file in manifest.files().filter(|file| !shard.files.has(file.id)) {
+    for file in manifest.files().filter(|file| !shard.files.has_intact(file.id)) {
         if fetched_count == FILES_PER_ROUND {
             return Ok(false);
         }
-        if fetch(context, shard.id, file, &mut sources).await? {
+        if recover_or_fetch_file(context, shard.id, file, &mut sources).await? {
             fetched_count += 1;
         } else {
             lost = Some(file.id);
@@ -187,7 +198,7 @@ async fn fetch_missing(context: &Context, replica: &Replica, manifest: &ArchiveM
     let metrics = replica.raft.metrics().borrow_watched().clone();
     let is_behind = metrics.current_leader.is_none()
         || metrics.last_applied.map(|last| last.index) < metrics.last_log_index;
-    let current = calls::view(replica).await;
+    let current = calls::archive_view(replica).await;
     let is_listed =
         current.is_some_and(|view| view.manifest.file(lost.number).is_some_and(|file| file.id == lost));
     if !is_listed || (is_behind && !shard.maintenance_outage.is_ongoing()) {
@@ -201,25 +212,26 @@ async fn fetch_missing(context: &Context, replica: &Replica, manifest: &ArchiveM
 }
 
 /// Returns whether a good copy was found. Removes the nodes that do not respond from `sources`.
-async fn fetch(
-    context: &Context,
+async fn recover_or_fetch_file(
+    context: &ArchiveContext,
     shard: ShardId,
     file: &Arc<ArchiveFile>,
     sources: &mut Vec<NodeId>,
 ) -> io::Result<bool> {
     let local = Arc::clone(file);
-    if context.archive.on_disk(shard, move |shard, _| shard.files.recover(&local)).await.is_ok() {
+    if context.archive.run_blocking(shard, move |shard, _| shard.files.recover(&local)).await.is_ok() {
         return Ok(true);
     }
     for node in sources.clone() {
-        match calls::fetch(&context.peers, node, shard, file.id).await {
+        match calls::fetch_file(&context.peers, node, shard, file.id).await {
             Ok(bytes) => {
                 let file = Arc::clone(file);
-                let stored =
-                    context.archive.on_disk(shard, move |shard, _| match format::decode(&file, &bytes) {
+                let stored = context.archive.run_blocking(shard, move |shard, _| {
+                    match format::decode(&file, &bytes) {
                         Ok(_) => shard.files.write(file.id, &bytes).map(|()| true),
                         Err(_) => Ok(false),
-                    });
+                    }
+                });
                 if stored.await? {
                     return Ok(true);
                 }
@@ -235,17 +247,19 @@ async fn fetch(
 
 /// Indexes new files, and deletes obsolete files with their index entries. Returns whether nothing is left to
 /// index or delete. Blocks.
-pub(super) fn update_index_and_delete(
+pub(super) fn update_index_and_delete_obsolete_files(
     shard: &ShardArchive,
-    index: &Index,
-    builder: EntryBuilder,
+    index: &ArchiveIndex,
+    builder: IndexEntryBuilder,
     manifest: &ArchiveManifest,
 ) -> io::Result<bool> {
     // An old version of a file stays until this node has the current version, because the two share most of
     // their orders.
     let is_obsolete = |id: &ArchiveFileId| {
         id.version < manifest.generation()
-            && manifest.file(id.number).is_none_or(|current| current.id != *id && shard.files.has(current.id))
+            && manifest
+                .file(id.number)
+                .is_none_or(|current| current.id != *id && shard.files.has_intact(current.id))
     };
     let obsolete: Vec<_> = shard.files.ids().into_iter().filter(is_obsolete).take(FILES_PER_ROUND).collect();
     if obsolete.is_empty() && manifest.files().len() == 0 {
@@ -260,28 +274,29 @@ pub(super) fn update_index_and_delete(
 
 fn update_index(
     shard: &ShardArchive,
-    index: &Index,
-    builder: EntryBuilder,
+    index: &ArchiveIndex,
+    builder: IndexEntryBuilder,
     manifest: &ArchiveManifest,
     obsolete: &[ArchiveFileId],
 ) -> io::Result<bool> {
     index.open()?;
-    let (versions, mut update) = (index.versions(shard.id)?, Update::default());
+    let (versions, mut update) = (index.versions(shard.id)?, IndexUpdate::default());
     let entries_of =
-        |file: &ArchiveFile| Some(builder.entries(file.id.number, &shard.files.read_content(file).ok()?));
+        |file: &ArchiveFile| Some(builder.entries(file.id.number, &shard.files.read_orders(file).ok()?));
     for (old, &indexed_version) in obsolete.iter().filter_map(|old| Some((old, versions.get(&old.number)?))) {
         let current = manifest.file(old.number);
         let Some(kept) = current.map_or(Some(BTreeSet::new()), |current| entries_of(current)) else {
             continue;
         };
-        let old_content = shard.files.read_bytes(*old).and_then(|bytes| format::decode_unlisted(&bytes));
+        let old_content =
+            shard.files.read_bytes(*old).and_then(|bytes| format::decode_without_manifest(&bytes));
         update
             .removed
             .extend(builder.entries(old.number, &old_content.unwrap_or_default()).difference(&kept));
         update.versions.insert(old.number, current.map(|current| current.id.version.max(indexed_version)));
     }
     let is_new =
-        |file: &&Arc<ArchiveFile>| !versions.contains_key(&file.id.number) && shard.files.has(file.id);
+        |file: &&Arc<ArchiveFile>| !versions.contains_key(&file.id.number) && shard.files.has_intact(file.id);
     let mut new_files = manifest.files().filter(is_new);
     let mut is_complete = true;
     for file in new_files.by_ref().take(FILES_PER_ROUND) {
@@ -300,17 +315,18 @@ fn update_index(
 
 /// Requests a snapshot after the archive has changed. Otherwise a restart would load and archive the orders
 /// again, and an erased buyer would stay in the previous snapshot.
-async fn snapshot_if_due(replica: &Replica, progress: &mut Progress) {
+async fn snapshot_if_due(replica: &Replica, progress: &mut MaintenanceState) {
     let Some(pending) = &progress.pending_snapshot else { return };
     if replica.raft.metrics().borrow_watched().snapshot.is_some_and(|last| last.index >= pending.log_index) {
         progress.pending_snapshot = None;
         return;
     }
-    let due_at = (pending.last_change_at + SNAPSHOT_QUIET).min(pending.first_change_at + SNAPSHOT_DELAY_MAX);
+    let due_at =
+        (pending.last_change_at + SNAPSHOT_DEBOUNCE).min(pending.first_change_at + SNAPSHOT_DELAY_MAX);
     if Instant::now() >= due_at.max(progress.next_snapshot_at) {
         let order_count = u32::try_from(progress.order_count).unwrap_or(u32::MAX);
         progress.next_snapshot_at =
-            Instant::now() + 2 * SNAPSHOT_QUIET + SNAPSHOT_INTERVAL_PER_ORDER * order_count;
+            Instant::now() + 2 * SNAPSHOT_DEBOUNCE + SNAPSHOT_INTERVAL_PER_ORDER * order_count;
         // This fails only while the shard is shutting down.
         drop(replica.raft.trigger().snapshot().await);
     }
@@ -318,7 +334,7 @@ async fn snapshot_if_due(replica: &Replica, progress: &mut Progress) {
 
 /// Verifies one file at a time, with its index entries, until it is cancelled. A leader also completes
 /// erasures whose requests were interrupted.
-pub(super) async fn scrub(context: &Context) {
+pub(super) async fn scrub(context: &ArchiveContext) {
     loop {
         sleep(SCRUB_INTERVAL).await;
         for replica in context.replicas.all() {
@@ -330,11 +346,11 @@ pub(super) async fn scrub(context: &Context) {
     }
 }
 
-async fn scrub_next_file(context: &Context, replica: &Replica) -> Option<()> {
-    let (view, shard) = (calls::view(replica).await?, replica.shard);
+async fn scrub_next_file(context: &ArchiveContext, replica: &Replica) -> Option<()> {
+    let (view, shard) = (calls::archive_view(replica).await?, replica.shard);
     let file = files_to_verify(context.archive.shard(shard), &view).into_iter().next()?;
-    let content = verify(&context.archive, shard, &file).await.ok()?;
-    let unfinished = context.archive.on_disk(shard, move |shard, index| {
+    let content = verify_file(&context.archive, shard, &file).await.ok()?;
+    let unfinished = context.archive.run_blocking(shard, move |shard, index| {
         let entries = shard.entry_builder.get().map(|builder| builder.entries(file.id.number, &content));
         let is_indexed =
             || index.versions(shard.id).is_ok_and(|all| all.get(&file.id.number) == Some(&file.id.version));
@@ -345,7 +361,7 @@ async fn scrub_next_file(context: &Context, replica: &Replica) -> Option<()> {
     });
     for order in unfinished.await.ok()? {
         replica.leader_info.borrow().as_ref()?;
-        requests::restore(&context.router, shard, order, Instant::now() + SCRUB_INTERVAL).await.ok()?;
+        requests::restore_order(&context.router, shard, order, Instant::now() + SCRUB_INTERVAL).await.ok()?;
     }
     Some(())
 }
@@ -359,12 +375,12 @@ pub(super) fn files_to_verify(shard: &ShardArchive, view: &ArchiveView) -> Vec<A
 }
 
 /// Reads a file, and marks it as damaged if its checksum or totals are wrong.
-pub(super) async fn verify(
+pub(super) async fn verify_file(
     archive: &Archive,
     shard: ShardId,
     file: &Arc<ArchiveFile>,
-) -> io::Result<Content> {
+) -> io::Result<FileOrders> {
     archive.shard(shard).next_to_verify.store(file.id.number + 1, Ordering::Relaxed);
     let file = Arc::clone(file);
-    archive.on_disk(shard, move |shard, _| shard.files.read_content(&file)).await
+    archive.run_blocking(shard, move |shard, _| shard.files.read_orders(&file)).await
 }

@@ -26,15 +26,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use engine::archive::{ArchiveFile, ArchiveFileId, ArchivedOrder};
-use engine::{Erasures, ShardId};
+use engine::{ErasedBuyers, ShardId};
 pub use format::{file_name, parse_file_name};
-use index::{EntryBuilder, Index};
+use index::{ArchiveIndex, IndexEntryBuilder};
 use raft::blocking;
 use raft::disk::Disk;
-use raft::peer::Peers;
+use raft::peer::PeerPool;
 pub use read::ArchiveView;
-pub(crate) use requests::Target;
-use store::FileStore;
+pub(crate) use requests::OrderRef;
+use store::ArchiveFileStore;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
@@ -44,7 +44,7 @@ use crate::replicas::Replicas;
 use crate::route::Router;
 
 /// The archive's subdirectory of the data directory.
-const DIRECTORY: &str = "archive";
+const ARCHIVE_DIR: &str = "archive";
 /// Maximum blocking threads that read for clients.
 const READERS_MAX: usize = 8;
 
@@ -83,18 +83,18 @@ impl From<io::Error> for ArchiveUnavailable {
 #[derive(Clone)]
 pub(crate) struct Archive {
     shards: Arc<[ShardArchive]>,
-    index: Arc<Index>,
+    index: Arc<ArchiveIndex>,
     /// Notified to start maintenance early, when a reader is waiting for it.
-    wake: Arc<Notify>,
-    readers: Arc<Semaphore>,
+    maintenance_wakeup: Arc<Notify>,
+    reader_permits: Arc<Semaphore>,
 }
 
 /// One shard's part of the archive.
 struct ShardArchive {
     id: ShardId,
-    files: FileStore,
+    files: ArchiveFileStore,
     /// Set once the replica has the shard's secret.
-    entry_builder: OnceLock<EntryBuilder>,
+    entry_builder: OnceLock<IndexEntryBuilder>,
     /// The newest generation for which maintenance had stored and indexed all files.
     synced_generation: watch::Sender<u64>,
     /// Whether a file has restored orders, and so needs a rewrite.
@@ -102,15 +102,15 @@ struct ShardArchive {
     /// The file number at which the next scrub or audit continues.
     next_to_verify: AtomicU64,
     stats: Mutex<ArchiveStats>,
-    archiver_outage: Outage,
-    maintenance_outage: Outage,
+    archiver_outage: OutageTracker,
+    maintenance_outage: OutageTracker,
 }
 
 /// Whether a recurring job is failing. It logs one error per outage.
 #[derive(Default)]
-struct Outage(AtomicBool);
+struct OutageTracker(AtomicBool);
 
-impl Outage {
+impl OutageTracker {
     fn record<T>(&self, shard: ShardId, job: &str, result: &io::Result<T>) {
         match (self.0.swap(result.is_err(), Ordering::Relaxed), result) {
             (false, Err(error)) => error!(%shard, "{job} failed and will be retried: {error}"),
@@ -130,10 +130,10 @@ impl Outage {
 }
 
 /// What the background work needs.
-struct Context {
+struct ArchiveContext {
     archive: Archive,
     replicas: Replicas,
-    peers: Peers,
+    peers: PeerPool,
     router: Router,
 }
 
@@ -146,7 +146,7 @@ impl Archive {
         index: IndexStorage,
     ) -> io::Result<Archive> {
         let open_shard = |id| {
-            let files = FileStore::new(Arc::clone(&disk), data_dir, id);
+            let files = ArchiveFileStore::new(Arc::clone(&disk), data_dir, id);
             files.load()?;
             Ok(ShardArchive {
                 id,
@@ -156,15 +156,15 @@ impl Archive {
                 needs_rewrite: AtomicBool::new(false),
                 next_to_verify: AtomicU64::new(0),
                 stats: Mutex::default(),
-                archiver_outage: Outage::default(),
-                maintenance_outage: Outage::default(),
+                archiver_outage: OutageTracker::default(),
+                maintenance_outage: OutageTracker::default(),
             })
         };
         Ok(Archive {
             shards: (0..shards).map(ShardId).map(open_shard).collect::<io::Result<_>>()?,
-            index: Arc::new(Index::new(disk, data_dir, index)),
-            wake: Arc::default(),
-            readers: Arc::new(Semaphore::new(READERS_MAX)),
+            index: Arc::new(ArchiveIndex::new(disk, data_dir, index)),
+            maintenance_wakeup: Arc::default(),
+            reader_permits: Arc::new(Semaphore::new(READERS_MAX)),
         })
     }
 
@@ -172,12 +172,12 @@ impl Archive {
     pub(crate) async fn run(
         self,
         replicas: Replicas,
-        peers: Peers,
+        peers: PeerPool,
         router: Router,
         archive_after: Option<Duration>,
         stop: CancellationToken,
     ) {
-        let context = Context { archive: self, replicas, peers, router };
+        let context = ArchiveContext { archive: self, replicas, peers, router };
         let jobs = futures_util::future::join3(
             maintenance::run(&context),
             maintenance::scrub(&context),
@@ -191,7 +191,7 @@ impl Archive {
 
     /// Durably removes the files and index entries of a shard whose replica is closed.
     pub(crate) async fn remove_shard(&self, shard: ShardId) -> io::Result<()> {
-        let removal = self.on_disk(shard, |shard, index| {
+        let removal = self.run_blocking(shard, |shard, index| {
             shard.synced_generation.send_replace(0);
             shard.needs_rewrite.store(false, Ordering::Relaxed);
             *lock(&shard.stats) = ArchiveStats::default();
@@ -216,10 +216,10 @@ impl Archive {
     }
 
     /// Runs `work` on a blocking thread.
-    async fn on_disk<T: Send + 'static>(
+    async fn run_blocking<T: Send + 'static>(
         &self,
         shard: ShardId,
-        work: impl FnOnce(&ShardArchive, &Index) -> io::Result<T> + Send + 'static,
+        work: impl FnOnce(&ShardArchive, &ArchiveIndex) -> io::Result<T> + Send + 'static,
     ) -> io::Result<T> {
         let archive = self.clone();
         blocking::run(move || {
@@ -240,11 +240,11 @@ impl Node {
         &self,
         shard: ShardId,
         file: &ArchiveFile,
-        erasures: &Erasures,
+        erasures: &ErasedBuyers,
     ) -> Result<Vec<ArchivedOrder>, ArchiveUnavailable> {
         let (file, erasures) = (file.clone(), erasures.clone());
-        let orders = self.archive.on_disk(shard, move |shard, _| {
-            let content = shard.files.read_content(&file)?;
+        let orders = self.archive.run_blocking(shard, move |shard, _| {
+            let content = shard.files.read_orders(&file)?;
             let mut orders: Vec<_> =
                 format::archived_orders(&file, &content).map(|(_, order)| order.clone()).collect();
             orders.iter_mut().for_each(|order| erasures.redact_order(file.id.number, order));
@@ -260,7 +260,7 @@ impl Node {
         shard: ShardId,
         id: ArchiveFileId,
     ) -> Result<Bytes, ArchiveUnavailable> {
-        Ok(self.archive.on_disk(shard, move |shard, _| shard.files.read_bytes(id)).await?.into())
+        Ok(self.archive.run_blocking(shard, move |shard, _| shard.files.read_bytes(id)).await?.into())
     }
 
     pub fn archive_stats(&self) -> impl Iterator<Item = (ShardId, ArchiveStats)> {
@@ -284,7 +284,7 @@ pub fn restore_file(
     bytes: &[u8],
 ) -> io::Result<()> {
     format::decode(file, bytes)?;
-    FileStore::new(disk, data_dir, shard).write(file.id, bytes)
+    ArchiveFileStore::new(disk, data_dir, shard).write(file.id, bytes)
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -6,20 +6,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::archive::{ArchiveFile, ArchivedOrder, RestoreOrder};
-use engine::lists::{Filter, ListCursor, Page};
+use engine::lists::{ListCursor, ListFilter, ListPage};
 use engine::view::{OrderStatus, OrderView};
-use engine::{ArchiveManifest, Erasures, OrderId, Query, Shard, ShardId, ShardResponse, StateSnapshot};
+use engine::{ArchiveManifest, ErasedBuyers, OrderId, Query, Shard, ShardId, ShardResponse, StateSnapshot};
 use tokio::time::timeout;
 
-use super::format::Content;
-use super::index::{Index, Key, Positions};
+use super::format::FileOrders;
+use super::index::{ArchiveIndex, OrderKey, PositionsByFile};
 use super::store::OrderReader;
 use super::{Archive, ArchiveUnavailable, ShardArchive, format};
 use crate::Node;
-use crate::remote::{PageQuery, READ_TIMEOUT, Read};
+use crate::remote_reads::{PageQuery, REMOTE_READ_TIMEOUT, RemoteRead};
 
 /// How long a read waits for maintenance to fetch or index the files that it needs.
-const SYNC_WAIT: Duration = Duration::from_secs(1);
+const MAINTENANCE_WAIT: Duration = Duration::from_secs(1);
 
 /// A shard's archive as of one state of the shard. Each order of that state is either in memory or in the
 /// view, never both. Reads of the view fail once one of its files is replaced, and must then be repeated with
@@ -28,16 +28,20 @@ const SYNC_WAIT: Duration = Duration::from_secs(1);
 pub struct ArchiveView {
     pub(super) shard: ShardId,
     pub(super) manifest: ArchiveManifest,
-    pub(super) erasures: Erasures,
+    pub(super) erasures: ErasedBuyers,
 }
 
 impl ArchiveView {
-    pub fn of(shard: &Shard) -> ArchiveView {
-        ArchiveView { shard: shard.id(), manifest: shard.archive().clone(), erasures: shard.erasures() }
+    pub fn from_shard(shard: &Shard) -> ArchiveView {
+        ArchiveView {
+            shard: shard.id(),
+            manifest: shard.archive_manifest().clone(),
+            erasures: shard.erased_buyers(),
+        }
     }
 
-    pub fn of_snapshot(shard: ShardId, state: &StateSnapshot) -> ArchiveView {
-        ArchiveView { shard, manifest: state.archive().clone(), erasures: state.erasures() }
+    pub fn from_snapshot(shard: ShardId, state: &StateSnapshot) -> ArchiveView {
+        ArchiveView { shard, manifest: state.archive_manifest().clone(), erasures: state.erased_buyers() }
     }
 
     pub fn is_empty(&self) -> bool {
@@ -57,7 +61,7 @@ impl ArchiveView {
     }
 
     /// Returns a restore command for each order in `content` that still contains the id of an erased buyer.
-    pub(super) fn unfinished_erasures(&self, file: &ArchiveFile, content: &Content) -> Vec<RestoreOrder> {
+    pub(super) fn unfinished_erasures(&self, file: &ArchiveFile, content: &FileOrders) -> Vec<RestoreOrder> {
         let orders = format::archived_orders(file, content).filter(|(_, order)| !order.buyer().is_erased());
         let commands = orders.map(|(position, order)| self.restore_command(file, position, order.clone()));
         commands.filter(|command| command.order.buyer().is_erased()).collect()
@@ -67,12 +71,12 @@ impl ArchiveView {
 type ListQuery = PageQuery<OrderStatus>;
 
 impl ListQuery {
-    fn key(&self) -> Option<Key> {
+    fn index_key(&self) -> Option<OrderKey> {
         self.filter
             .buyer
             .clone()
-            .map(Key::Buyer)
-            .or_else(|| self.filter.reference.clone().map(Key::Reference))
+            .map(OrderKey::Buyer)
+            .or_else(|| self.filter.reference.clone().map(OrderKey::Reference))
     }
 
     /// Returns whether `file` may have a matching order, judging only by its description in the manifest.
@@ -90,89 +94,94 @@ impl Archive {
     pub(super) async fn find(
         &self,
         view: &ArchiveView,
-        key: &Key,
+        key: &OrderKey,
         limit: usize,
     ) -> io::Result<Vec<RestoreOrder>> {
         if view.is_empty() {
             return Ok(Vec::new());
         }
         let key = key.clone();
-        self.read(view, move |shard, index, view| shard.find(index, view, &key, limit)).await
+        self.read_with_retry(view, move |shard, index, view| shard.find(index, view, &key, limit)).await
     }
 
     /// Runs `read` on a blocking thread. If it fails, waits for maintenance to reach `view` and runs it
     /// again.
-    async fn read<T: Send + 'static>(
+    async fn read_with_retry<T: Send + 'static>(
         &self,
         view: &ArchiveView,
-        read: impl FnOnce(&ShardArchive, &Index, &ArchiveView) -> io::Result<T> + Clone + Send + 'static,
+        read: impl FnOnce(&ShardArchive, &ArchiveIndex, &ArchiveView) -> io::Result<T> + Clone + Send + 'static,
     ) -> io::Result<T> {
         if let Ok(value) = self.read_once(view.clone(), read.clone()).await {
             return Ok(value);
         }
-        self.wake.notify_one();
+        self.maintenance_wakeup.notify_one();
         let mut synced = self.shard(view.shard).synced_generation.subscribe();
         let is_synced = |synced: &u64| *synced >= view.manifest.generation();
-        let _timed_out = timeout(SYNC_WAIT, synced.wait_for(is_synced)).await.is_err();
+        let _timed_out = timeout(MAINTENANCE_WAIT, synced.wait_for(is_synced)).await.is_err();
         self.read_once(view.clone(), read).await
     }
 
     async fn read_once<T: Send + 'static>(
         &self,
         view: ArchiveView,
-        read: impl FnOnce(&ShardArchive, &Index, &ArchiveView) -> io::Result<T> + Send + 'static,
+        read: impl FnOnce(&ShardArchive, &ArchiveIndex, &ArchiveView) -> io::Result<T> + Send + 'static,
     ) -> io::Result<T> {
-        let permit = Arc::clone(&self.readers).acquire_owned().await.map_err(io::Error::other)?;
+        let permit = Arc::clone(&self.reader_permits).acquire_owned().await.map_err(io::Error::other)?;
         let shard = view.shard;
-        let read = move |shard: &ShardArchive, index: &Index| {
+        let read = move |shard: &ShardArchive, index: &ArchiveIndex| {
             let _permit = permit;
             read(shard, index, &view)
         };
-        self.on_disk(shard, read).await
+        self.run_blocking(shard, read).await
     }
 }
 
 impl ShardArchive {
-    fn candidates(&self, index: &Index, view: &ArchiveView, key: &Key) -> io::Result<Positions> {
+    fn candidate_positions(
+        &self,
+        index: &ArchiveIndex,
+        view: &ArchiveView,
+        key: &OrderKey,
+    ) -> io::Result<PositionsByFile> {
         let builder = self.entry_builder.get().ok_or_else(|| io::Error::other("the node is starting"))?;
         index.find(*builder, &view.manifest, key)
     }
 
     fn find(
         &self,
-        index: &Index,
+        index: &ArchiveIndex,
         view: &ArchiveView,
-        key: &Key,
+        key: &OrderKey,
         limit: usize,
     ) -> io::Result<Vec<RestoreOrder>> {
-        let mut found = Vec::new();
-        for (number, positions) in self.candidates(index, view, key)? {
+        let mut matching_orders = Vec::new();
+        for (number, positions) in self.candidate_positions(index, view, key)? {
             let Some(file) = view.manifest.file(number) else { continue };
-            let reader = self.files.reader(file)?;
+            let reader = self.files.open_reader(file)?;
             for position in positions.into_iter().filter(|&position| is_archived(file, &reader, position)) {
                 let order = reader.read(position)?;
-                if Key::all_of(&order).any(|own| own == *key) {
-                    found.push(view.restore_command(file, position, order));
+                if OrderKey::all_for_order(&order).any(|own| own == *key) {
+                    matching_orders.push(view.restore_command(file, position, order));
                 }
-                if found.len() == limit {
-                    return Ok(found);
+                if matching_orders.len() == limit {
+                    return Ok(matching_orders);
                 }
             }
         }
-        Ok(found)
+        Ok(matching_orders)
     }
 
     /// Merges the matching orders into `page`, which is sorted and stays within the query's limit.
     fn merge_into(
         &self,
-        index: &Index,
+        index: &ArchiveIndex,
         view: &ArchiveView,
         query: &ListQuery,
         page: &mut Vec<OrderView>,
     ) -> io::Result<()> {
-        let mut files: Vec<(&Arc<ArchiveFile>, Option<Vec<u16>>)> = match query.key() {
+        let mut files: Vec<(&Arc<ArchiveFile>, Option<Vec<u16>>)> = match query.index_key() {
             Some(key) => {
-                let candidates = self.candidates(index, view, &key)?.into_iter();
+                let candidates = self.candidate_positions(index, view, &key)?.into_iter();
                 let listed = |(number, positions)| Some((view.manifest.file(number)?, Some(positions)));
                 candidates.filter_map(listed).collect()
             }
@@ -184,8 +193,8 @@ impl ShardArchive {
             if page.get(query.limit - 1).is_some_and(|last| file.newest_at < last.created_at) {
                 break;
             }
-            let reader = self.files.reader(file)?;
-            let mut positions = positions.unwrap_or_else(|| (0..file.len).collect());
+            let reader = self.files.open_reader(file)?;
+            let mut positions = positions.unwrap_or_else(|| (0..file.position_count).collect());
             positions.retain(|&position| is_archived(file, &reader, position));
             for &position in positions_after(&reader, &positions, query.after)? {
                 let mut order = reader.read(position)?;
@@ -208,7 +217,7 @@ impl ShardArchive {
 
 /// Returns whether `position` holds an order that has not been restored.
 fn is_archived(file: &ArchiveFile, reader: &OrderReader<'_>, position: u16) -> bool {
-    reader.has(position) && !file.restored.contains(&position)
+    reader.has_record(position) && !file.restored_positions.contains(&position)
 }
 
 /// Returns the positions whose orders follow `after`, by binary search.
@@ -236,42 +245,42 @@ impl Node {
     pub async fn merge_archived_orders(
         &self,
         views: &[ArchiveView],
-        filter: &Filter<OrderStatus>,
+        filter: &ListFilter<OrderStatus>,
         after: Option<ListCursor>,
         limit: usize,
-        live: Page<OrderView>,
-    ) -> Result<Page<OrderView>, ArchiveUnavailable> {
+        live: ListPage<OrderView>,
+    ) -> Result<ListPage<OrderView>, ArchiveUnavailable> {
         // Read one extra order to learn whether another page follows.
         let query = ListQuery { filter: filter.clone(), after, limit: limit.saturating_add(1) };
-        let mut items = live.items;
+        let mut merged_orders = live.items;
         for view in views.iter().filter(|view| view.manifest.files().any(|file| query.may_match(file))) {
             let query = query.clone();
-            let merge = move |shard: &ShardArchive, index: &Index, view: &ArchiveView| {
-                let mut page = items;
+            let merge = move |shard: &ShardArchive, index: &ArchiveIndex, view: &ArchiveView| {
+                let mut page = merged_orders;
                 shard.merge_into(index, view, &query, &mut page).map(|()| page)
             };
-            items = self.archive.read(view, merge).await?;
+            merged_orders = self.archive.read_with_retry(view, merge).await?;
         }
-        let has_more = live.has_more || items.len() > limit;
-        items.truncate(limit);
-        Ok(Page { items, has_more })
+        let has_more = live.has_more || merged_orders.len() > limit;
+        merged_orders.truncate(limit);
+        Ok(ListPage { items: merged_orders, has_more })
     }
 
     /// Returns the list position of an order in memory or in the archive. The position of an unknown order is
     /// estimated from its id. Such an id may also name a shard that does not exist.
     pub async fn order_cursor(&self, id: OrderId) -> Result<ListCursor, ArchiveUnavailable> {
-        let shard = ShardId(id.shard().0 % self.config.shards);
+        let shard = ShardId(id.shard().0 % self.config.shard_count);
         if !self.serves_shard(shard) {
-            let cursor = self.read_remote(shard, Read::OrderCursor(id), READ_TIMEOUT).await;
+            let cursor = self.read_remote(shard, RemoteRead::OrderCursor(id), REMOTE_READ_TIMEOUT).await;
             return cursor.map_err(|error| ArchiveUnavailable(error.to_string()));
         }
         let inspection = self.inspect(shard, move |shard| {
             let is_in_memory = matches!(shard.query(&Query::Order(id, None)), Ok(ShardResponse::Order(_)));
-            (shard.order_cursor(id), (!is_in_memory).then(|| ArchiveView::of(shard)))
+            (shard.order_cursor(id), (!is_in_memory).then(|| ArchiveView::from_shard(shard)))
         });
         let (cursor, view) = inspection.await.ok_or_else(|| io::Error::other("the node is stopping"))?;
         let Some(view) = view else { return Ok(cursor) };
-        let found = self.archive.find(&view, &Key::Order(id), 1).await?;
+        let found = self.archive.find(&view, &OrderKey::Order(id), 1).await?;
         Ok(found.first().map_or(cursor, |found| ListCursor::of_order(&found.order.view())))
     }
 }

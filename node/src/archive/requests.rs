@@ -15,10 +15,10 @@ use futures_util::future::join_all;
 use tokio::time::{Instant, sleep, timeout_at};
 use tracing::debug;
 
-use super::index::Key;
+use super::index::OrderKey;
 use super::{ArchiveView, calls};
 use crate::Node;
-use crate::remote::Read;
+use crate::remote_reads::RemoteRead;
 use crate::route::Router;
 use crate::shard::request::ShardOp;
 
@@ -29,58 +29,58 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 /// unknown outcome.
 const DEADLINE_MARGIN: Duration = Duration::from_millis(50);
 /// Maximum orders that an erasure restores at once.
-const RESTORES_MAX: usize = 64;
+const CONCURRENT_RESTORES_MAX: usize = 64;
 /// Timeout for one lookup on another node. It leaves a command time to run after a failed lookup.
 const REMOTE_LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 const NOT_FOUND: CommandResult = CommandResult::Refused(Refusal::NotFound);
 
 /// The id by which an operation refers to its order.
 #[derive(Clone, Encode, Decode)]
-pub(crate) enum Target {
+pub(crate) enum OrderRef {
     Order(OrderId),
     Refund(RefundId),
     Payment(ReservationId, IntentId),
 }
 
-impl Target {
-    fn of(op: &ShardOp) -> Option<Target> {
+impl OrderRef {
+    fn from_op(op: &ShardOp) -> Option<OrderRef> {
         match op {
             ShardOp::Query(Query::Order(order, _) | Query::Refunds { order, .. })
-            | ShardOp::Command(Command::SyncOrder(order), _) => Some(Target::Order(*order)),
-            ShardOp::Query(Query::Refund(refund)) => Some(Target::Refund(*refund)),
-            ShardOp::Command(Command::Refund(refund), _) => Some(Target::Order(refund.order)),
-            ShardOp::Command(Command::ReturnUnits(units), _) => Some(Target::Order(units.order)),
-            ShardOp::Command(Command::ProviderEvent(event), _) => event.refund.map(Target::Refund),
+            | ShardOp::Command(Command::SyncOrder(order), _) => Some(OrderRef::Order(*order)),
+            ShardOp::Query(Query::Refund(refund)) => Some(OrderRef::Refund(*refund)),
+            ShardOp::Command(Command::Refund(refund), _) => Some(OrderRef::Order(refund.order)),
+            ShardOp::Command(Command::ReturnUnits(units), _) => Some(OrderRef::Order(units.order)),
+            ShardOp::Command(Command::ProviderEvent(event), _) => event.refund.map(OrderRef::Refund),
             ShardOp::Command(Command::PaymentChanged(event), _) => {
-                Some(Target::Payment(event.reservation, event.intent.clone()))
+                Some(OrderRef::Payment(event.reservation, event.intent.clone()))
             }
             _ => None,
         }
     }
 
-    fn key(&self) -> Key {
+    fn index_key(&self) -> OrderKey {
         match *self {
-            Target::Order(id) => Key::Order(id),
-            Target::Refund(id) => Key::Refund(id),
-            Target::Payment(reservation, _) => Key::Payment(reservation),
+            OrderRef::Order(id) => OrderKey::Order(id),
+            OrderRef::Refund(id) => OrderKey::Refund(id),
+            OrderRef::Payment(reservation, _) => OrderKey::Payment(reservation),
         }
     }
 
     fn is_in_memory(&self, shard: &Shard) -> bool {
         match self {
-            Target::Order(id) => shard.query(&Query::Order(*id, None)).is_ok(),
-            Target::Refund(id) => shard.query(&Query::Refund(*id)).is_ok(),
-            Target::Payment(reservation, intent) => shard.has_order_with_payment(*reservation, intent),
+            OrderRef::Order(id) => shard.query(&Query::Order(*id, None)).is_ok(),
+            OrderRef::Refund(id) => shard.query(&Query::Refund(*id)).is_ok(),
+            OrderRef::Payment(reservation, intent) => shard.has_order_with_payment(*reservation, intent),
         }
     }
 }
 
 /// Where an order is in one state of a replica.
 #[derive(Encode, Decode)]
-pub(crate) enum Location {
+pub(crate) enum OrderLocation {
     Memory,
     Archive(Box<RestoreOrder>),
-    Nowhere,
+    NotFound,
 }
 
 impl Node {
@@ -92,7 +92,7 @@ impl Node {
         op: ShardOp,
         deadline: Instant,
     ) -> Result<CommandResult, SubmitError> {
-        match Target::of(&op) {
+        match OrderRef::from_op(&op) {
             // Boxed so that this path does not enlarge the futures of other requests.
             Some(target) => Box::pin(self.request_for_order(shard, op, &target, deadline)).await,
             None => self.request(shard, op, deadline).await,
@@ -103,7 +103,7 @@ impl Node {
         &self,
         shard: ShardId,
         op: ShardOp,
-        target: &Target,
+        target: &OrderRef,
         deadline: Instant,
     ) -> Result<CommandResult, SubmitError> {
         // Create the request before the restore, because the router records its arrival time now. If a
@@ -111,29 +111,29 @@ impl Node {
         // request too.
         let request = self.router().request_without_timeout(shard, op.clone(), deadline);
         if matches!(op, ShardOp::Command(..))
-            && let Ok(Some((_, Location::Archive(order)))) =
-                timeout_at(deadline, self.locate(shard, target, 0)).await
+            && let Ok(Some((_, OrderLocation::Archive(order)))) =
+                timeout_at(deadline, self.locate_order(shard, target, 0)).await
         {
-            restore(self.router(), shard, *order, deadline).await.or(Err(SubmitError::Unavailable))?;
+            restore_order(self.router(), shard, *order, deadline).await.or(Err(SubmitError::Unavailable))?;
         }
         let mut result =
             timeout_at(deadline + DEADLINE_MARGIN, request).await.or(Err(SubmitError::OutcomeUnknown))??;
 
         let mut refused_in_memory_at = None;
         while result == NOT_FOUND {
-            let lookup = self.locate_linearizably(shard, target, deadline);
+            let lookup = self.locate_order_linearizably(shard, target, deadline);
             let located = timeout_at(deadline - DEADLINE_MARGIN, lookup).await;
             match (located.or(Err(SubmitError::Unavailable))??, &op) {
-                ((_, Location::Nowhere), _) => break,
-                ((_, Location::Archive(found)), ShardOp::Query(query)) => {
-                    return Ok(answer(query, &found.order));
+                ((_, OrderLocation::NotFound), _) => break,
+                ((_, OrderLocation::Archive(found)), ShardOp::Query(query)) => {
+                    return Ok(answer_from_archive(query, &found.order));
                 }
-                ((_, Location::Archive(order)), ShardOp::Command(..)) => {
-                    restore(self.router(), shard, *order, deadline)
+                ((_, OrderLocation::Archive(order)), ShardOp::Command(..)) => {
+                    restore_order(self.router(), shard, *order, deadline)
                         .await
                         .or(Err(SubmitError::Unavailable))?;
                 }
-                ((generation, Location::Memory), _) => {
+                ((generation, OrderLocation::Memory), _) => {
                     // The order stayed in memory during the last attempt, so the archive did not cause the
                     // refusal.
                     if refused_in_memory_at.replace(generation) == Some(generation) {
@@ -147,20 +147,20 @@ impl Node {
         Ok(result)
     }
 
-    /// Like [`Node::locate`], in a state that reflects all earlier changes of the archive. Retries until it
+    /// Like [`Node::locate_order`], in a state that reflects all earlier changes of the archive. Retries until it
     /// is cancelled.
-    async fn locate_linearizably(
+    async fn locate_order_linearizably(
         &self,
         shard: ShardId,
-        target: &Target,
+        target: &OrderRef,
         deadline: Instant,
-    ) -> Result<(u64, Location), SubmitError> {
+    ) -> Result<(u64, OrderLocation), SubmitError> {
         let generation = self.archive_generation(shard, deadline).await?;
         if generation == 0 {
-            return Ok((0, Location::Nowhere));
+            return Ok((0, OrderLocation::NotFound));
         }
         loop {
-            if let Some(located) = self.locate(shard, target, generation).await {
+            if let Some(located) = self.locate_order(shard, target, generation).await {
                 return Ok(located);
             }
             sleep(RETRY_INTERVAL).await;
@@ -169,31 +169,36 @@ impl Node {
 
     /// Returns a replica's generation and the order's location in it, or `None` if the replica has not
     /// reached `generation_min` or the archive is not readable.
-    pub(crate) async fn locate(
+    pub(crate) async fn locate_order(
         &self,
         shard: ShardId,
-        target: &Target,
+        target: &OrderRef,
         generation_min: u64,
-    ) -> Option<(u64, Location)> {
-        let wanted = target.clone();
+    ) -> Option<(u64, OrderLocation)> {
+        let owned_target = target.clone();
         if !self.serves_shard(shard) {
-            let read = Read::Locate { target: wanted, generation_min };
+            let read = RemoteRead::LocateOrder { target: owned_target, generation_min };
             return self.read_remote(shard, read, REMOTE_LOOKUP_TIMEOUT).await.ok();
         }
-        let inspection =
-            self.inspect(shard, move |shard| (ArchiveView::of(shard), wanted.is_in_memory(shard)));
+        let inspection = self
+            .inspect(shard, move |shard| (ArchiveView::from_shard(shard), owned_target.is_in_memory(shard)));
         let (view, is_in_memory) = inspection.await?;
         let generation = Some(view.manifest.generation()).filter(|&local| local >= generation_min)?;
         if is_in_memory {
-            return Some((generation, Location::Memory));
+            return Some((generation, OrderLocation::Memory));
         }
-        let found = self.archive.find(&view, &target.key(), 1).await;
+        let found = self.archive.find(&view, &target.index_key(), 1).await;
         let found = found.inspect_err(|error| debug!(%shard, %error, "archive lookup failed")).ok()?.pop();
         let is_target = |found: &RestoreOrder| match target {
-            Target::Payment(reservation, intent) => found.order.payment() == Some((*reservation, intent)),
-            Target::Order(_) | Target::Refund(_) => true,
+            OrderRef::Payment(reservation, intent) => {
+                found.order.provider_payment_ids() == Some((*reservation, intent))
+            }
+            OrderRef::Order(_) | OrderRef::Refund(_) => true,
         };
-        Some((generation, found.filter(is_target).map(Box::new).map_or(Location::Nowhere, Location::Archive)))
+        Some((
+            generation,
+            found.filter(is_target).map(Box::new).map_or(OrderLocation::NotFound, OrderLocation::Archive),
+        ))
     }
 
     /// Returns a generation that includes every change of the archive that completed before the call.
@@ -228,7 +233,7 @@ impl Node {
         buyer: &BuyerId,
         deadline: Instant,
     ) -> Result<Result<(), Refusal>, SubmitError> {
-        let shards = || (0..self.config.shards).map(ShardId);
+        let shards = || (0..self.config.shard_count).map(ShardId);
         // Check all shards first, so that a refusal normally changes nothing.
         let check = ShardOp::Query(Query::CanErase(buyer.clone()));
         for op in [check, ShardOp::Command(Command::EraseBuyer(buyer.clone()), None)] {
@@ -257,22 +262,24 @@ impl Node {
     ) -> Result<(), SubmitError> {
         if !self.serves_shard(shard) {
             // Later reads may use any replica, and must not show the buyer.
-            self.require_sequence(shard, self.newest_event_sequence(shard, deadline).await?);
+            self.require_event_sequence(shard, self.newest_event_sequence(shard, deadline).await?);
             let timeout = deadline.saturating_duration_since(Instant::now());
-            return self.read_remote(shard, Read::RestoreErasedOrders(buyer.clone()), timeout).await;
+            return self.read_remote(shard, RemoteRead::RestoreErasedOrders(buyer.clone()), timeout).await;
         }
-        let (generation, key) = (self.archive_generation(shard, deadline).await?, Key::Buyer(buyer.clone()));
+        let (generation, key) =
+            (self.archive_generation(shard, deadline).await?, OrderKey::Buyer(buyer.clone()));
         loop {
-            let view = self.inspect(shard, ArchiveView::of).await.ok_or(SubmitError::Unavailable)?;
+            let view = self.inspect(shard, ArchiveView::from_shard).await.ok_or(SubmitError::Unavailable)?;
             if view.manifest.generation() >= generation
-                && let Ok(mut orders) = self.archive.find(&view, &key, RESTORES_MAX).await
+                && let Ok(mut orders) = self.archive.find(&view, &key, CONCURRENT_RESTORES_MAX).await
             {
                 // Orders that are not redacted were placed with the same buyer id after the erasure.
                 orders.retain(|found| found.order.buyer().is_erased());
                 if orders.is_empty() {
                     return Ok(());
                 }
-                let restores = orders.into_iter().map(|order| restore(self.router(), shard, order, deadline));
+                let restores =
+                    orders.into_iter().map(|order| restore_order(self.router(), shard, order, deadline));
                 join_all(restores).await.into_iter().collect::<Result<(), _>>()?;
             }
             sleep(RETRY_INTERVAL).await;
@@ -282,7 +289,7 @@ impl Node {
 
 /// Submits the command that restores `order`. A refusal is ignored: it means that the archive has changed,
 /// which the caller's next lookup shows.
-pub(super) async fn restore(
+pub(super) async fn restore_order(
     router: &Router,
     shard: ShardId,
     order: RestoreOrder,
@@ -295,7 +302,7 @@ pub(super) async fn restore(
 }
 
 /// Answers a query about `order` as the shard would if the order were in memory.
-fn answer(query: &Query, order: &ArchivedOrder) -> CommandResult {
+fn answer_from_archive(query: &Query, order: &ArchivedOrder) -> CommandResult {
     let mut refunds = order.refund_views().into_iter();
     let response = match query {
         Query::Order(_, buyer) if buyer.as_ref().is_none_or(|buyer| buyer == order.buyer()) => {

@@ -12,18 +12,18 @@ use engine::archive::{ArchiveFile, ArchiveFileId, ArchivedOrder};
 use raft::disk::{Disk, File};
 use tracing::warn;
 
-use super::format::{self, Content, FILE_BYTES_MAX, file_name};
-use super::{DIRECTORY, lock};
+use super::format::{self, FILE_BYTES_MAX, FileOrders, file_name};
+use super::{ARCHIVE_DIR, lock};
 
 /// The name of the file that is being written.
-const UNFINISHED: &str = "unfinished";
+const TEMP_FILE_NAME: &str = "unfinished";
 
-pub(super) struct FileStore {
+pub(super) struct ArchiveFileStore {
     disk: Arc<dyn Disk>,
     dir: PathBuf,
     files: Mutex<BTreeMap<ArchiveFileId, StoredFile>>,
     /// Serializes changes of the directory.
-    writing: Mutex<()>,
+    write_lock: Mutex<()>,
     is_changed: AtomicBool,
 }
 
@@ -37,17 +37,23 @@ struct StoredFile {
 
 /// Reads single orders of an open file.
 pub(super) struct OrderReader<'a> {
-    store: &'a FileStore,
+    store: &'a ArchiveFileStore,
     id: ArchiveFileId,
     handle: Arc<dyn File>,
-    records: Vec<Range<usize>>,
+    record_ranges: Vec<Range<usize>>,
 }
 
-impl FileStore {
+impl ArchiveFileStore {
     /// Returns a store that knows no files yet.
-    pub(super) fn new(disk: Arc<dyn Disk>, data_dir: &Path, shard: ShardId) -> FileStore {
-        let dir = data_dir.join(DIRECTORY).join(shard.0.to_string());
-        FileStore { disk, dir, files: Mutex::default(), writing: Mutex::default(), is_changed: true.into() }
+    pub(super) fn new(disk: Arc<dyn Disk>, data_dir: &Path, shard: ShardId) -> ArchiveFileStore {
+        let dir = data_dir.join(ARCHIVE_DIR).join(shard.0.to_string());
+        ArchiveFileStore {
+            disk,
+            dir,
+            files: Mutex::default(),
+            write_lock: Mutex::default(),
+            is_changed: true.into(),
+        }
     }
 
     /// Finds the files of earlier runs.
@@ -56,8 +62,8 @@ impl FileStore {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
             names => names?,
         };
-        if names.iter().any(|name| name == UNFINISHED) {
-            self.disk.remove(&self.dir.join(UNFINISHED))?;
+        if names.iter().any(|name| name == TEMP_FILE_NAME) {
+            self.disk.remove(&self.dir.join(TEMP_FILE_NAME))?;
         }
         let ids = names.iter().filter_map(|name| format::parse_file_name(name));
         *lock(&self.files) = ids.map(|id| (id, StoredFile::default())).collect();
@@ -70,7 +76,7 @@ impl FileStore {
     }
 
     /// Returns whether the file is stored and not known to be damaged.
-    pub(super) fn has(&self, id: ArchiveFileId) -> bool {
+    pub(super) fn has_intact(&self, id: ArchiveFileId) -> bool {
         lock(&self.files).get(&id).is_some_and(|file| !file.is_damaged)
     }
 
@@ -79,12 +85,13 @@ impl FileStore {
         self.is_changed.swap(false, Ordering::AcqRel)
     }
 
-    /// Returns the size of all files. Blocks to measure the files that [`FileStore::load`] found.
+    /// Returns the size of all files. Blocks to measure the files that [`ArchiveFileStore::load`] found.
     pub(super) fn total_bytes(&self) -> u64 {
         let is_unmeasured =
             |id: &ArchiveFileId| lock(&self.files).get(id).is_some_and(|file| file.bytes.is_none());
         for id in self.ids().into_iter().filter(is_unmeasured) {
-            let bytes = self.note_damage(id, self.disk.open(&self.path(id)).and_then(|file| file.len()));
+            let bytes =
+                self.mark_damaged_on_error(id, self.disk.open(&self.path(id)).and_then(|file| file.len()));
             lock(&self.files).entry(id).and_modify(|file| file.bytes = Some(bytes.unwrap_or(0)));
         }
         lock(&self.files).values().filter_map(|file| file.bytes).sum()
@@ -92,15 +99,15 @@ impl FileStore {
 
     /// Verifies the checksum and stores the file durably.
     pub(super) fn write(&self, id: ArchiveFileId, bytes: &[u8]) -> io::Result<()> {
-        let _writing = lock(&self.writing);
-        let unfinished = self.dir.join(UNFINISHED);
+        let _writing = lock(&self.write_lock);
+        let temp_path = self.dir.join(TEMP_FILE_NAME);
         let write = || {
             format::verify_checksum(id, bytes)?;
             self.disk.create_dir(&self.dir)?;
-            let file = self.disk.create(&unfinished)?;
+            let file = self.disk.create(&temp_path)?;
             file.write_at(0, bytes)?;
             file.sync()?;
-            self.disk.rename(&unfinished, &self.path(id))?;
+            self.disk.rename(&temp_path, &self.path(id))?;
             // If the sync fails, the file must not count as stored, but must still be deleted when obsolete.
             self.insert(id, StoredFile { bytes: Some(bytes.len() as u64), is_damaged: true });
             self.disk.sync_dir(&self.dir)?;
@@ -108,18 +115,18 @@ impl FileStore {
             Ok(())
         };
         write().map_err(|error| {
-            drop(self.disk.remove(&unfinished));
-            self.describe("write", id, &error)
+            drop(self.disk.remove(&temp_path));
+            self.with_error_context("write", id, &error)
         })
     }
 
     pub(super) fn remove(&self, id: ArchiveFileId) -> io::Result<()> {
-        let _writing = lock(&self.writing);
+        let _writing = lock(&self.write_lock);
         let removed = match self.disk.remove(&self.path(id)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             removed => removed.and_then(|()| self.disk.sync_dir(&self.dir)),
         };
-        removed.map_err(|error| self.describe("delete", id, &error))?;
+        removed.map_err(|error| self.with_error_context("delete", id, &error))?;
         lock(&self.files).remove(&id);
         Ok(())
     }
@@ -127,12 +134,15 @@ impl FileStore {
     /// Reads a file's bytes and verifies its checksum.
     pub(super) fn read_bytes(&self, id: ArchiveFileId) -> io::Result<Vec<u8>> {
         let bytes = self.read_unverified(id);
-        self.note_damage(id, bytes.and_then(|bytes| format::verify_checksum(id, &bytes).map(|()| bytes)))
+        self.mark_damaged_on_error(
+            id,
+            bytes.and_then(|bytes| format::verify_checksum(id, &bytes).map(|()| bytes)),
+        )
     }
 
     /// Reads all orders, and verifies the file's checksum and totals.
-    pub(super) fn read_content(&self, file: &ArchiveFile) -> io::Result<Content> {
-        self.note_damage(
+    pub(super) fn read_orders(&self, file: &ArchiveFile) -> io::Result<FileOrders> {
+        self.mark_damaged_on_error(
             file.id,
             self.read_unverified(file.id).and_then(|bytes| format::decode(file, &bytes)),
         )
@@ -146,19 +156,19 @@ impl FileStore {
         self.write(file.id, &bytes)
     }
 
-    pub(super) fn reader(&self, file: &ArchiveFile) -> io::Result<OrderReader<'_>> {
+    pub(super) fn open_reader(&self, file: &ArchiveFile) -> io::Result<OrderReader<'_>> {
         let open = || {
             let handle = self.disk.open(&self.path(file.id))?;
-            let table = read_range(&*handle, 0..format::table_bytes(file.len.into()))?;
-            Ok(OrderReader { store: self, id: file.id, handle, records: format::decode_table(&table)? })
+            let table = read_range(&*handle, 0..format::table_bytes(file.position_count.into()))?;
+            Ok(OrderReader { store: self, id: file.id, handle, record_ranges: format::decode_table(&table)? })
         };
-        self.note_damage(file.id, open())
+        self.mark_damaged_on_error(file.id, open())
     }
 
     fn read_unverified(&self, id: ArchiveFileId) -> io::Result<Vec<u8>> {
         let file = self.disk.open(&self.path(id))?;
         let len = usize::try_from(file.len()?).ok().filter(|&len| len <= FILE_BYTES_MAX);
-        read_range(&*file, 0..len.ok_or_else(|| format::damaged("the file is too long"))?)
+        read_range(&*file, 0..len.ok_or_else(|| format::damage_error("the file is too long"))?)
     }
 
     fn insert(&self, id: ArchiveFileId, file: StoredFile) {
@@ -167,9 +177,9 @@ impl FileStore {
     }
 
     /// Marks the file as damaged if `read` failed, so that it is fetched again.
-    fn note_damage<T>(&self, id: ArchiveFileId, read: io::Result<T>) -> io::Result<T> {
+    fn mark_damaged_on_error<T>(&self, id: ArchiveFileId, read: io::Result<T>) -> io::Result<T> {
         read.map_err(|error| {
-            let error = self.describe("read", id, &error);
+            let error = self.with_error_context("read", id, &error);
             if let Some(file) = lock(&self.files).get_mut(&id).filter(|file| !file.is_damaged) {
                 file.is_damaged = true;
                 self.is_changed.store(true, Ordering::Release);
@@ -179,7 +189,7 @@ impl FileStore {
         })
     }
 
-    fn describe(&self, action: &str, id: ArchiveFileId, error: &io::Error) -> io::Error {
+    fn with_error_context(&self, action: &str, id: ArchiveFileId, error: &io::Error) -> io::Error {
         io::Error::new(error.kind(), format!("cannot {action} {}: {error}", self.path(id).display()))
     }
 
@@ -190,14 +200,14 @@ impl FileStore {
 
 impl OrderReader<'_> {
     /// Returns whether the position has a record.
-    pub(super) fn has(&self, position: u16) -> bool {
-        self.records.get(usize::from(position)).is_some_and(|record| !record.is_empty())
+    pub(super) fn has_record(&self, position: u16) -> bool {
+        self.record_ranges.get(usize::from(position)).is_some_and(|record| !record.is_empty())
     }
 
     /// Reads the order at a position that has a record.
     pub(super) fn read(&self, position: u16) -> io::Result<ArchivedOrder> {
-        let bytes = read_range(&*self.handle, self.records[usize::from(position)].clone());
-        self.store.note_damage(self.id, bytes.and_then(|bytes| format::decode_record(&bytes)))
+        let bytes = read_range(&*self.handle, self.record_ranges[usize::from(position)].clone());
+        self.store.mark_damaged_on_error(self.id, bytes.and_then(|bytes| format::decode_record(&bytes)))
     }
 }
 

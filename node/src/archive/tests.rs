@@ -6,11 +6,11 @@ use engine::{
 };
 use raft::disk::RealDisk;
 
-use super::index::{Key, Positions};
+use super::index::{OrderKey, PositionsByFile};
 use super::*;
 
 const SHARD: ShardId = ShardId(0);
-const BUILDER: EntryBuilder = EntryBuilder { shard: SHARD, secret: [7; 16] };
+const ENTRY_BUILDER: IndexEntryBuilder = IndexEntryBuilder { shard: SHARD, secret: [7; 16] };
 const TWO_DAYS: LogTime = LogTime(48 * 3_600_000);
 
 /// A shard with one archive file, which holds one order for each of `buyer-0` to `buyer-2`.
@@ -30,11 +30,11 @@ impl Fixture {
             stock: 10,
             max_per_buyer: 1,
             max_per_buyer_in_group: None,
-            hold: LogDuration::from_secs(600),
+            hold_duration: LogDuration::from_secs(600),
             opens_at: LogTime(0),
             closes_at: None,
-            payment: PaymentMode::None,
-            lanes: 1,
+            payment_mode: PaymentMode::None,
+            lane_count: 1,
         };
         let reserve = |number| {
             Command::Reserve(Reserve {
@@ -49,7 +49,7 @@ impl Fixture {
             })
         };
         let setup = [
-            Command::InitShard(InitShard { secret: BUILDER.secret }),
+            Command::InitShard(InitShard { secret: ENTRY_BUILDER.secret }),
             Command::ActivateRules(ActivateRules { version: MAX_RULES_VERSION }),
             Command::PutProduct(Box::new(PutProduct { product: product.clone(), terms, if_revision: None })),
         ];
@@ -66,12 +66,12 @@ impl Fixture {
     }
 
     fn file(&self) -> ArchiveFile {
-        ArchiveFile::clone(self.shard.archive().file(0).expect("the file is listed"))
+        ArchiveFile::clone(self.shard.archive_manifest().file(0).expect("the file is listed"))
     }
 }
 
 fn apply(shard: &mut Shard, now: LogTime, command: Command) {
-    let proposals = vec![Proposal { command, key: None, not_after: now }];
+    let proposals = vec![Proposal { command, key_fingerprint: None, not_after: now }];
     shard.apply_without_events(
         &Batch { now, rules_version: shard.rules_version(), proposals },
         &mut Vec::new(),
@@ -92,13 +92,13 @@ fn only_canonical_file_names_are_parsed() {
 fn every_changed_bit_and_truncation_is_detected() {
     let Fixture { orders, bytes, .. } = Fixture::new();
     let content: Vec<_> = orders.into_iter().map(Some).collect();
-    assert_eq!(format::decode_unlisted(&bytes).expect("intact"), content);
+    assert_eq!(format::decode_without_manifest(&bytes).expect("intact"), content);
     for offset in 0..bytes.len() {
-        assert!(format::decode_unlisted(&bytes[..offset]).is_err(), "truncated to {offset}");
+        assert!(format::decode_without_manifest(&bytes[..offset]).is_err(), "truncated to {offset}");
         for bit in 0..8 {
             let mut damaged = bytes.clone();
             damaged[offset] ^= 1 << bit;
-            assert!(format::decode_unlisted(&damaged).is_err(), "bit {bit} of byte {offset}");
+            assert!(format::decode_without_manifest(&damaged).is_err(), "bit {bit} of byte {offset}");
         }
     }
 }
@@ -115,7 +115,7 @@ fn random_tables_and_records_do_not_panic() {
         file[usize::from(offset) % table_end] = value;
         let crc = crc32c::crc32c(&file[..table_end]).to_le_bytes();
         file[table_end..table_end + 4].copy_from_slice(&crc);
-        drop(format::decode_unlisted(&file));
+        drop(format::decode_without_manifest(&file));
 
         let mut order = engine::codec::encode(&orders[0]);
         let offset = usize::from(offset) % order.len();
@@ -125,7 +125,7 @@ fn random_tables_and_records_do_not_panic() {
 }
 
 #[test]
-fn restore_accepts_only_the_listed_file() {
+fn restore_accepts_only_a_file_that_matches_the_manifest() {
     let (fixture, dir) = (Fixture::new(), tempfile::tempdir().expect("a directory"));
     let restore =
         |file: &ArchiveFile, bytes: &[u8]| restore_file(Arc::new(RealDisk), dir.path(), SHARD, file, bytes);
@@ -143,16 +143,26 @@ fn rewrite_removes_the_old_file_and_its_entries() {
     let (mut fixture, dir) = (Fixture::new(), tempfile::tempdir().expect("a directory"));
     let archive = Archive::open(Arc::new(RealDisk), dir.path(), 1, IndexStorage::Memory).expect("opens");
     let (shard, index) = (archive.shard(SHARD), &*archive.index);
-    let sync = |state: &Shard| maintenance::update_index_and_delete(shard, index, BUILDER, state.archive());
-    let [restored, kept] = [1, 2].map(|position| Key::Buyer(fixture.orders[position].buyer().clone()));
-    let (old_id, old_manifest) = (fixture.file().id, fixture.shard.archive().clone());
+    let sync = |state: &Shard| {
+        maintenance::update_index_and_delete_obsolete_files(
+            shard,
+            index,
+            ENTRY_BUILDER,
+            state.archive_manifest(),
+        )
+    };
+    let [restored, kept] = [1, 2].map(|position| OrderKey::Buyer(fixture.orders[position].buyer().clone()));
+    let (old_id, old_manifest) = (fixture.file().id, fixture.shard.archive_manifest().clone());
     shard.files.write(old_id, &fixture.bytes).expect("written");
     index.open().expect("opens");
-    assert!(index.find(BUILDER, &old_manifest, &restored).is_err(), "an incomplete index gives no answer");
+    assert!(
+        index.find(ENTRY_BUILDER, &old_manifest, &restored).is_err(),
+        "an incomplete index gives no answer"
+    );
     assert!(sync(&fixture.shard).expect("indexed"));
     assert_eq!(
-        index.find(BUILDER, &old_manifest, &restored).expect("covered"),
-        Positions::from([(0, vec![1])])
+        index.find(ENTRY_BUILDER, &old_manifest, &restored).expect("covered"),
+        PositionsByFile::from([(0, vec![1])])
     );
 
     let restore = RestoreOrder { file: old_id, position: 1, order: fixture.orders[1].clone() };
@@ -166,10 +176,13 @@ fn rewrite_removes_the_old_file_and_its_entries() {
     apply(&mut fixture.shard, TWO_DAYS, Command::RewriteArchiveFile(new_id));
     assert!(sync(&fixture.shard).expect("updated"));
     assert_eq!(shard.files.ids(), [new_id]);
-    let find = |key| index.find(BUILDER, fixture.shard.archive(), key).expect("covered");
-    assert_eq!((find(&restored), find(&kept)), (Positions::new(), Positions::from([(0, vec![2])])));
+    let find = |key| index.find(ENTRY_BUILDER, fixture.shard.archive_manifest(), key).expect("covered");
+    assert_eq!(
+        (find(&restored), find(&kept)),
+        (PositionsByFile::new(), PositionsByFile::from([(0, vec![2])]))
+    );
     assert!(
-        index.find(BUILDER, &old_manifest, &restored).is_err(),
+        index.find(ENTRY_BUILDER, &old_manifest, &restored).is_err(),
         "the old state has an order that is gone"
     );
 }
@@ -178,15 +191,16 @@ fn rewrite_removes_the_old_file_and_its_entries() {
 async fn removed_shard_leaves_no_files_or_entries() {
     let (fixture, dir) = (Fixture::new(), tempfile::tempdir().expect("a directory"));
     let archive = Archive::open(Arc::new(RealDisk), dir.path(), 2, IndexStorage::Memory).expect("opens");
-    let (index, manifest) = (&*archive.index, fixture.shard.archive());
-    let builders = [BUILDER, EntryBuilder { shard: ShardId(1), ..BUILDER }];
+    let (index, manifest) = (&*archive.index, fixture.shard.archive_manifest());
+    let builders = [ENTRY_BUILDER, IndexEntryBuilder { shard: ShardId(1), ..ENTRY_BUILDER }];
     for builder in builders {
         let shard = archive.shard(builder.shard);
         shard.files.write(fixture.file().id, &fixture.bytes).expect("written");
-        maintenance::update_index_and_delete(shard, index, builder, manifest).expect("indexed");
+        maintenance::update_index_and_delete_obsolete_files(shard, index, builder, manifest)
+            .expect("indexed");
     }
     archive.remove_shard(SHARD).await.expect("removed");
-    let key = Key::Buyer(fixture.orders[0].buyer().clone());
+    let key = OrderKey::Buyer(fixture.orders[0].buyer().clone());
     assert_eq!(builders.map(|builder| archive.shard(builder.shard).files.ids().len()), [0, 1]);
     assert_eq!(
         builders.map(|builder| index.find(builder, manifest, &key).is_ok()),
@@ -194,7 +208,7 @@ async fn removed_shard_leaves_no_files_or_entries() {
         "coverage"
     );
     let no_files = Shard::new(SHARD);
-    let entries =
-        builders.map(|builder| index.find(builder, no_files.archive(), &key).expect("covered").len());
+    let entries = builders
+        .map(|builder| index.find(builder, no_files.archive_manifest(), &key).expect("covered").len());
     assert_eq!(entries, [0, 1]);
 }

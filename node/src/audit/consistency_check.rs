@@ -8,14 +8,14 @@ use engine::{ShardId, codec};
 use futures_util::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver;
 use raft::data_dir::DivergenceMarker;
-use raft::peer::{Peers, Refusal};
+use raft::peer::{PeerPool, Refusal};
 use raft::process;
 use raft::types::NodeId;
 use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info};
 
-use crate::audit::hash_comparison::{self, Comparison, HashSamples, Verdict};
+use crate::audit::hash_comparison::{self, HashComparison, HashSamples, HashVerdict};
 use crate::call;
 use crate::replica::Replica;
 use crate::replicas::Replicas;
@@ -26,28 +26,34 @@ const REQUEST_TIMEOUT: Duration = Duration::from_millis(800);
 /// Interval between repeated log messages about an ongoing mismatch.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// Maximum number of hashes per request. A peer normally requests at most 24.
-const INDEXES_MAX: usize = 64;
+const HASHES_PER_REQUEST_MAX: usize = 64;
 
 /// Checks every shard until `stop` is cancelled, with one small call per shard and peer each second. Before a
 /// diverged node exits, it writes `marker`, which prevents it from starting again.
-pub(crate) async fn run(replicas: Replicas, peers: Peers, marker: DivergenceMarker, stop: CancellationToken) {
-    stop.run_until_cancelled(replicas.for_each(|replica| keep_comparing(replica, &peers, &marker))).await;
+pub(crate) async fn run(
+    replicas: Replicas,
+    peers: PeerPool,
+    marker: DivergenceMarker,
+    stop: CancellationToken,
+) {
+    stop.run_until_cancelled(replicas.run_for_each(|replica| run_comparison_loop(replica, &peers, &marker)))
+        .await;
 }
 
-async fn keep_comparing(replica: Arc<Replica>, peers: &Peers, marker: &DivergenceMarker) {
+async fn run_comparison_loop(replica: Arc<Replica>, peers: &PeerPool, marker: &DivergenceMarker) {
     let mut ticks = tokio::time::interval(CHECK_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut logged_at = None;
     loop {
         ticks.tick().await;
-        if let Some(comparison) = compare(&replica, peers).await {
+        if let Some(comparison) = compare_with_peers(&replica, peers).await {
             handle_comparison(&replica, &comparison, marker, &mut logged_at);
         }
     }
 }
 
 /// Compares one shard with its connected members. Returns `None` if they share too few hashes for a result.
-async fn compare(replica: &Replica, peers: &Peers) -> Option<Comparison> {
+async fn compare_with_peers(replica: &Replica, peers: &PeerPool) -> Option<HashComparison> {
     let (own_id, members, mut peer_ids) =
         (*replica.raft.node_id(), replica.membership.get(), peers.connected_nodes());
     peer_ids.retain(|&node| members.contains(node));
@@ -69,7 +75,7 @@ async fn compare(replica: &Replica, peers: &Peers) -> Option<Comparison> {
 }
 
 async fn fetch_hashes(
-    peers: &Peers,
+    peers: &PeerPool,
     node: NodeId,
     shard: ShardId,
     indexes: &Vec<u64>,
@@ -82,7 +88,7 @@ async fn fetch_hashes(
 
 pub(crate) async fn handle_request(replica: &Replica, body: &[u8]) -> Result<Bytes, Refusal> {
     let indexes: Vec<u64> = codec::decode(body).map_err(Refusal::failed)?;
-    if indexes.len() > INDEXES_MAX {
+    if indexes.len() > HASHES_PER_REQUEST_MAX {
         return Err(Refusal::failed("too many hashes requested"));
     }
     let hashes = replica.inbox.inspect(move |core| {
@@ -95,12 +101,12 @@ pub(crate) async fn handle_request(replica: &Replica, body: &[u8]) -> Result<Byt
 
 fn handle_comparison(
     replica: &Replica,
-    comparison: &Comparison,
+    comparison: &HashComparison,
     marker: &DivergenceMarker,
     logged_at: &mut Option<Instant>,
 ) {
     let (shard, own_id) = (replica.shard, *replica.raft.node_id());
-    if let Verdict::Diverged(quorum_hash) = comparison.verdict {
+    if let HashVerdict::Diverged(quorum_hash) = comparison.verdict {
         let own_hash = comparison.hashes.get(&own_id).copied().unwrap_or_default();
         let index = comparison.index;
         let message = format!(
@@ -108,7 +114,7 @@ fn handle_comparison(
              quorum has {quorum_hash:016x}"
         );
         marker.write(&message);
-        process::fail(&format!(
+        process::exit_with_error(&format!(
             "{message}; exiting, the cluster continues without this node: keep {} for investigation and \
              replace the node",
             marker.dir().display()
@@ -123,7 +129,7 @@ fn handle_comparison(
     } else if logged_at.is_none_or(|logged_at| logged_at.elapsed() >= LOG_INTERVAL) {
         *logged_at = Some(Instant::now());
         let remedy = match comparison.verdict {
-            Verdict::NoQuorum => {
+            HashVerdict::NoQuorum => {
                 "no hash has a quorum, so no node will exit: keep the data of all nodes and determine which \
                  is correct"
             }

@@ -11,16 +11,16 @@ pub(crate) type HashSamples = Vec<(u64, u64)>;
 
 /// Result of comparing state hashes at one log index.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Comparison {
+pub(crate) struct HashComparison {
     pub(crate) index: u64,
     /// Each node's state hash at `index`, including this node's. Nodes without a hash at `index` are omitted.
     pub(crate) hashes: BTreeMap<NodeId, u64>,
-    pub(crate) verdict: Verdict,
+    pub(crate) verdict: HashVerdict,
 }
 
 /// How this node's hash relates to the quorum's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Verdict {
+pub(crate) enum HashVerdict {
     /// A quorum has the same hash as this node.
     Consistent,
     /// A quorum has this different hash, so this node's state is wrong.
@@ -29,7 +29,7 @@ pub(crate) enum Verdict {
     NoQuorum,
 }
 
-impl Comparison {
+impl HashComparison {
     /// Returns the nodes whose hash differs from that of `node`.
     pub(crate) fn mismatched_nodes(&self, node: NodeId) -> impl Iterator<Item = NodeId> {
         let own_hash = self.hashes.get(&node);
@@ -37,7 +37,7 @@ impl Comparison {
     }
 }
 
-impl fmt::Display for Comparison {
+impl fmt::Display for HashComparison {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "at log index {}", self.index)?;
         for (position, (node, hash)) in self.hashes.iter().enumerate() {
@@ -58,16 +58,16 @@ pub(crate) fn compare(
     voters: &BTreeSet<NodeId>,
     own_samples: &HashSamples,
     peer_samples: &[(NodeId, HashSamples)],
-) -> Option<Comparison> {
-    let mut comparisons: Vec<Comparison> = own_samples
+) -> Option<HashComparison> {
+    let mut comparisons: Vec<HashComparison> = own_samples
         .iter()
         .filter_map(|&(index, hash)| compare_at(node, voters, index, hash, peer_samples))
         .filter(|comparison| {
-            comparison.verdict != Verdict::NoQuorum || comparison.mismatched_nodes(node).count() > 0
+            comparison.verdict != HashVerdict::NoQuorum || comparison.mismatched_nodes(node).count() > 0
         })
         .collect();
     comparisons
-        .sort_by_key(|comparison| (matches!(comparison.verdict, Verdict::Diverged(_)), comparison.index));
+        .sort_by_key(|comparison| (matches!(comparison.verdict, HashVerdict::Diverged(_)), comparison.index));
     comparisons.pop()
 }
 
@@ -77,7 +77,7 @@ fn compare_at(
     index: u64,
     own_hash: u64,
     peer_samples: &[(NodeId, HashSamples)],
-) -> Option<Comparison> {
+) -> Option<HashComparison> {
     let hash_of = |hashes: &HashSamples| {
         hashes.iter().find(|(sampled_index, _)| *sampled_index == index).map(|&(_, hash)| hash)
     };
@@ -87,11 +87,11 @@ fn compare_at(
         return None;
     }
     let verdict = match quorum_hash(voters, &hashes) {
-        Some(hash) if hash == own_hash => Verdict::Consistent,
-        Some(hash) => Verdict::Diverged(hash),
-        None => Verdict::NoQuorum,
+        Some(hash) if hash == own_hash => HashVerdict::Consistent,
+        Some(hash) => HashVerdict::Diverged(hash),
+        None => HashVerdict::NoQuorum,
     };
-    Some(Comparison { index, hashes, verdict })
+    Some(HashComparison { index, hashes, verdict })
 }
 
 /// Returns the hash shared by a quorum of `voters`. Other nodes do not count towards the quorum.
@@ -111,7 +111,7 @@ mod tests {
         node: u64,
         own_samples: &[(u64, u64)],
         others: &[(u64, &[(u64, u64)])],
-    ) -> Option<Comparison> {
+    ) -> Option<HashComparison> {
         let others: Vec<_> = others.iter().map(|&(node, hashes)| (node, hashes.to_vec())).collect();
         compare(node, &BTreeSet::from([1, 2, 3]), &own_samples.to_vec(), &others)
     }
@@ -120,26 +120,32 @@ mod tests {
         node: u64,
         own_samples: &[(u64, u64)],
         peer_samples: &[(u64, &[(u64, u64)])],
-    ) -> Option<(u64, Verdict)> {
+    ) -> Option<(u64, HashVerdict)> {
         compare_as(node, own_samples, peer_samples).map(|comparison| (comparison.index, comparison.verdict))
     }
 
     #[test]
     fn quorum_decides_verdict() {
-        assert_eq!(verdict(1, &[(9, 7)], &[(2, &[(9, 7)]), (3, &[(9, 8)])]), Some((9, Verdict::Consistent)));
-        assert_eq!(verdict(3, &[(9, 8)], &[(1, &[(9, 7)]), (2, &[(9, 7)])]), Some((9, Verdict::Diverged(7))));
+        assert_eq!(
+            verdict(1, &[(9, 7)], &[(2, &[(9, 7)]), (3, &[(9, 8)])]),
+            Some((9, HashVerdict::Consistent))
+        );
+        assert_eq!(
+            verdict(3, &[(9, 8)], &[(1, &[(9, 7)]), (2, &[(9, 7)])]),
+            Some((9, HashVerdict::Diverged(7)))
+        );
         assert_eq!(
             verdict(1, &[(9, 7)], &[(2, &[(9, 7)])]),
-            Some((9, Verdict::Consistent)),
+            Some((9, HashVerdict::Consistent)),
             "two of three are a quorum"
         );
     }
 
     #[test]
     fn mismatch_without_quorum_is_undecided() {
-        assert_eq!(verdict(1, &[(9, 7)], &[(2, &[(9, 8)])]), Some((9, Verdict::NoQuorum)));
+        assert_eq!(verdict(1, &[(9, 7)], &[(2, &[(9, 8)])]), Some((9, HashVerdict::NoQuorum)));
         let comparison = compare_as(1, &[(9, 7)], &[(2, &[(9, 8)]), (3, &[(9, 9)])]).expect("comparable");
-        assert_eq!(comparison.verdict, Verdict::NoQuorum);
+        assert_eq!(comparison.verdict, HashVerdict::NoQuorum);
         assert_eq!(comparison.mismatched_nodes(1).collect::<Vec<_>>(), [2, 3]);
         assert_eq!(
             comparison.to_string(),
@@ -154,21 +160,21 @@ mod tests {
         assert_eq!(verdict(1, &[(9, 7)], &[]), None);
         // The two peers differ from this node at different indexes, so they may not agree with each other.
         let result = verdict(1, &[(9, 7), (8, 6)], &[(2, &[(9, 1)]), (3, &[(8, 1)])]);
-        assert_eq!(result, Some((9, Verdict::NoQuorum)));
+        assert_eq!(result, Some((9, HashVerdict::NoQuorum)));
     }
 
     #[test]
     fn divergence_at_any_index_takes_precedence() {
         let result = verdict(3, &[(9, 7), (8, 2)], &[(1, &[(9, 7), (8, 6)]), (2, &[(9, 7), (8, 6)])]);
-        assert_eq!(result, Some((8, Verdict::Diverged(6))));
+        assert_eq!(result, Some((8, HashVerdict::Diverged(6))));
     }
 
     #[test]
     fn newest_informative_index_wins() {
         let result = verdict(1, &[(9, 7), (8, 6)], &[(2, &[(9, 1), (8, 6)])]);
-        assert_eq!(result, Some((9, Verdict::NoQuorum)), "an older match is ignored");
+        assert_eq!(result, Some((9, HashVerdict::NoQuorum)), "an older match is ignored");
         let result = verdict(1, &[(9, 7), (8, 1)], &[(2, &[(9, 7)]), (3, &[(8, 2)])]);
-        assert_eq!(result, Some((9, Verdict::Consistent)));
+        assert_eq!(result, Some((9, HashVerdict::Consistent)));
     }
 
     #[test]
@@ -176,8 +182,8 @@ mod tests {
         let voters = BTreeSet::from([1, 2, 3]);
         let sample = |node, hash: u64| (node, vec![(9, hash)]);
         let learner = compare(4, &voters, &vec![(9, 8)], &[sample(1, 7), sample(2, 7), sample(3, 8)]);
-        assert_eq!(learner.expect("comparable").verdict, Verdict::Diverged(7));
+        assert_eq!(learner.expect("comparable").verdict, HashVerdict::Diverged(7));
         let member = compare(1, &voters, &vec![(9, 7)], &[sample(4, 8), sample(5, 8)]);
-        assert_eq!(member.expect("comparable").verdict, Verdict::NoQuorum);
+        assert_eq!(member.expect("comparable").verdict, HashVerdict::NoQuorum);
     }
 }

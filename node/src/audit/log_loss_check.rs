@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use engine::codec;
 use raft::data_dir::DivergenceMarker;
-use raft::peer::Peers;
+use raft::peer::PeerPool;
 use raft::process;
 use raft::types::Vote;
 use tokio::time::{Instant, sleep};
@@ -44,15 +44,20 @@ impl LogLoss {
 
 /// Checks every shard led by another node until `stop` is cancelled, with one small call per shard each
 /// second. Before exiting, writes `marker`, which prevents the node from starting again.
-pub(crate) async fn run(replicas: Replicas, peers: Peers, marker: DivergenceMarker, stop: CancellationToken) {
-    stop.run_until_cancelled(replicas.for_each(|replica| keep_checking(replica, &peers, &marker))).await;
+pub(crate) async fn run(
+    replicas: Replicas,
+    peers: PeerPool,
+    marker: DivergenceMarker,
+    stop: CancellationToken,
+) {
+    stop.run_until_cancelled(replicas.run_for_each(|replica| run_check_loop(replica, &peers, &marker))).await;
 }
 
-async fn keep_checking(replica: Arc<Replica>, peers: &Peers, marker: &DivergenceMarker) {
+async fn run_check_loop(replica: Arc<Replica>, peers: &PeerPool, marker: &DivergenceMarker) {
     let mut previous = None;
     loop {
         sleep(CHECK_INTERVAL).await;
-        let loss = check(&replica, peers).await;
+        let loss = check_against_leader(&replica, peers).await;
         if let Some(loss) = loss.filter(|loss| previous.is_some_and(|previous| loss.persists_since(previous)))
         {
             exit_on_loss(&replica, loss, marker);
@@ -63,7 +68,7 @@ async fn keep_checking(replica: Arc<Replica>, peers: &Peers, marker: &Divergence
 
 /// Compares the leader's match index for this node with the local log. Reads the Raft state directly, because
 /// the metrics may lag.
-async fn check(replica: &Replica, peers: &Peers) -> Option<LogLoss> {
+async fn check_against_leader(replica: &Replica, peers: &PeerPool) -> Option<LogLoss> {
     let leader = (*replica.leader.borrow()).filter(|leader| leader != replica.raft.node_id())?;
     let deadline = Instant::now() + REQUEST_TIMEOUT;
     let response = peers.call(leader, replica.shard.0, call::MATCH_INDEX, Vec::new().into(), deadline);
@@ -86,7 +91,7 @@ pub(crate) fn find_loss(
 ) -> Option<LogLoss> {
     // A tombstone means that this node was removed from the shard and deleted its earlier replica on purpose.
     // A leader that missed the removal still reports what that replica acknowledged, which is not a loss.
-    if replica.tombstone.is_some_and(|tombstone| tombstone.covers(acked_index)) {
+    if replica.tombstone.is_some_and(|tombstone| tombstone.covers_index(acked_index)) {
         return None;
     }
     let is_same_term = vote.committed && LeaderTerm::from(vote.leader_id) == leader_term;
@@ -103,7 +108,9 @@ fn exit_on_loss(replica: &Replica, loss: LogLoss, marker: &DivergenceMarker) -> 
         leader_term.node
     );
     marker.write(&message);
-    process::fail(&format!("{message}; exiting, the cluster continues without this node: replace the node"));
+    process::exit_with_error(&format!(
+        "{message}; exiting, the cluster continues without this node: replace the node"
+    ));
 }
 
 #[cfg(test)]

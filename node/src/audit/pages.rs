@@ -16,7 +16,7 @@ use tokio::time::{Duration, Instant};
 const ROWS_PER_PAGE: usize = 12_288;
 /// Maximum cached audits per replica: one per requesting peer, plus a few audits that a peer stopped reading.
 /// The oldest is evicted first.
-const CACHED_MAX: usize = 4;
+const CACHED_AUDITS_MAX: usize = 4;
 /// Lifetime of a cached audit. Longer than a peer's deadline for reading it.
 const CACHE_TTL: Duration = Duration::from_secs(30);
 
@@ -29,7 +29,7 @@ pub(crate) struct AuditContinuation {
 
 /// Request for one page of a cached audit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct PageRequest {
+pub(crate) struct AuditPageRequest {
     pub(crate) audit_id: u64,
     /// Index of the first product to return.
     pub(crate) offset: u64,
@@ -38,11 +38,11 @@ pub(crate) struct PageRequest {
 /// A replica's cache of audit results.
 #[derive(Default)]
 pub(crate) struct AuditPageCache {
-    state: Mutex<State>,
+    state: Mutex<CacheState>,
 }
 
 #[derive(Default)]
-struct State {
+struct CacheState {
     next_id: u64,
     /// Oldest first.
     audits: VecDeque<CachedAudit>,
@@ -68,7 +68,7 @@ impl AuditPageCache {
         let total_products = all_products.len() as u64;
         products.truncate(first_page_len);
         let audit_id = self.with_unexpired_audits(|state| {
-            if state.audits.len() == CACHED_MAX {
+            if state.audits.len() == CACHED_AUDITS_MAX {
                 state.audits.pop_front();
             }
             let id = state.next_id;
@@ -84,7 +84,7 @@ impl AuditPageCache {
     }
 
     /// Returns the requested page, or `None` if the audit is no longer cached or the offset is out of range.
-    pub(crate) fn page(&self, request: PageRequest) -> Option<Vec<ProductAudit>> {
+    pub(crate) fn page(&self, request: AuditPageRequest) -> Option<Vec<ProductAudit>> {
         let products = self.with_unexpired_audits(|state| {
             let cached = state.audits.iter().find(|cached| cached.id == request.audit_id)?;
             Some(Arc::clone(&cached.products))
@@ -94,7 +94,7 @@ impl AuditPageCache {
         Some(remaining[..page_len(remaining)].to_vec())
     }
 
-    fn with_unexpired_audits<T>(&self, f: impl FnOnce(&mut State) -> T) -> T {
+    fn with_unexpired_audits<T>(&self, f: impl FnOnce(&mut CacheState) -> T) -> T {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         let now = Instant::now();
         state.audits.retain(|cached| cached.expires_at > now);
@@ -106,7 +106,7 @@ impl AuditPageCache {
 /// because the number of currencies is bounded.
 fn page_len(products: &[ProductAudit]) -> usize {
     let rows = products.iter().scan(0, |rows, product| {
-        let lanes = product.lane.0.as_ref().map_or(0, |lane| lane.neighbours.len());
+        let lanes = product.lane.0.as_ref().map_or(0, |lane| lane.links.len());
         *rows += 1 + product.payments.totals.len() + lanes.div_ceil(2);
         Some(*rows)
     });
@@ -115,9 +115,9 @@ fn page_len(products: &[ProductAudit]) -> usize {
 
 impl AuditContinuation {
     /// Returns the request for the page after `products`, or `None` if the list is complete.
-    pub(crate) fn next_page(self, products: &[ProductAudit]) -> Option<PageRequest> {
+    pub(crate) fn next_page(self, products: &[ProductAudit]) -> Option<AuditPageRequest> {
         let offset = products.len() as u64;
-        (offset < self.total_products).then_some(PageRequest { audit_id: self.audit_id, offset })
+        (offset < self.total_products).then_some(AuditPageRequest { audit_id: self.audit_id, offset })
     }
 
     /// Appends `page` to `products`. Returns `false` if the page is empty, or exceeds the announced total or
@@ -135,13 +135,13 @@ impl AuditContinuation {
 #[cfg(test)]
 mod tests {
     use engine::snapshot::PaymentStats;
-    use engine::view::Alarms;
+    use engine::view::AlarmCounts;
     use engine::{Currency, PaymentTotals, Stock, codec};
 
     use super::*;
 
     /// Returns a product audit with the largest possible encoding.
-    fn audit(number: usize) -> ProductAudit {
+    fn largest_product_audit(number: usize) -> ProductAudit {
         let max = u64::MAX;
         ProductAudit {
             product: format!("{number:064}").parse().expect("the longest id"),
@@ -149,22 +149,22 @@ mod tests {
             stock: Stock { total: max, available: max, held: max, sold: max, version: max },
             counted_held: max,
             counted_sold: max,
-            orders: max,
+            order_count: max,
             frozen: true,
-            payments: payments(),
+            payments: largest_payment_stats(),
         }
     }
 
-    fn payments() -> PaymentStats {
+    fn largest_payment_stats() -> PaymentStats {
         let max = u64::MAX;
         PaymentStats {
-            pending: max,
-            captured: max,
-            failed: max,
-            paying: max,
+            pending_captures: max,
+            captured_orders: max,
+            failed_captures: max,
+            paying_reservations: max,
             refunds_pending: max,
             refunds_failed: max,
-            alarms: Alarms {
+            alarms: AlarmCounts {
                 disputed: engine::Extension(max),
                 unsettled: max,
                 compensating: max,
@@ -175,7 +175,7 @@ mod tests {
         }
     }
 
-    fn totals(currency: Currency) -> PaymentTotals {
+    fn largest_payment_totals(currency: Currency) -> PaymentTotals {
         let max = u64::MAX;
         PaymentTotals { currency, pending: max, captured: max, refunded: max, refunding: max }
     }
@@ -184,7 +184,7 @@ mod tests {
     fn full_shard_fits_default_frames() {
         let frame_bytes_max = raft::peer::Options::new("test", 1).frame_bytes_max;
         let cache = AuditPageCache::default();
-        let all_products: Vec<ProductAudit> = (0..PRODUCTS_PER_SHARD).map(audit).collect();
+        let all_products: Vec<ProductAudit> = (0..PRODUCTS_PER_SHARD).map(largest_product_audit).collect();
         assert!(codec::encode(&all_products).len() > frame_bytes_max, "the audit exceeds one frame");
         let mut products = all_products.clone();
         let continuation = cache.truncate_to_first_page(&mut products).expect("paginated");
@@ -205,9 +205,9 @@ mod tests {
         let codes = letters().flat_map(|a| letters().flat_map(move |b| letters().map(move |c| [a, b, c])));
         let all_totals: Vec<PaymentTotals> = codes
             .map(|code| str::from_utf8(&code).expect("letters").parse().expect("valid currency"))
-            .map(totals)
+            .map(largest_payment_totals)
             .collect();
-        let mut products = vec![audit(0); 3];
+        let mut products = vec![largest_product_audit(0); 3];
         products.iter_mut().for_each(|product| product.payments.totals = all_totals.clone());
         let (cache, all_products) = (AuditPageCache::default(), products.clone());
         let continuation = cache.truncate_to_first_page(&mut products).expect("paginated");
@@ -222,42 +222,51 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn cache_is_bounded_by_count_and_ttl() {
         let cache = AuditPageCache::default();
-        let all_products: Vec<ProductAudit> = (0..=ROWS_PER_PAGE).map(audit).collect();
+        let all_products: Vec<ProductAudit> = (0..=ROWS_PER_PAGE).map(largest_product_audit).collect();
         assert_eq!(
             cache.truncate_to_first_page(&mut all_products[1..].to_vec()),
             None,
             "a single page is not cached"
         );
-        let continuations: Vec<AuditContinuation> = (0..=CACHED_MAX)
+        let continuations: Vec<AuditContinuation> = (0..=CACHED_AUDITS_MAX)
             .map(|_| cache.truncate_to_first_page(&mut all_products.clone()).expect("paginated"))
             .collect();
         let last_page = |continuation: &AuditContinuation| {
-            cache.page(PageRequest { audit_id: continuation.audit_id, offset: ROWS_PER_PAGE as u64 })
+            cache.page(AuditPageRequest { audit_id: continuation.audit_id, offset: ROWS_PER_PAGE as u64 })
         };
         assert_eq!(last_page(&continuations[0]), None, "the oldest audit was evicted");
-        assert_eq!(last_page(&continuations[CACHED_MAX]), Some(all_products[ROWS_PER_PAGE..].to_vec()));
         assert_eq!(
-            cache
-                .page(PageRequest { audit_id: continuations[1].audit_id, offset: all_products.len() as u64 }),
+            last_page(&continuations[CACHED_AUDITS_MAX]),
+            Some(all_products[ROWS_PER_PAGE..].to_vec())
+        );
+        assert_eq!(
+            cache.page(AuditPageRequest {
+                audit_id: continuations[1].audit_id,
+                offset: all_products.len() as u64
+            }),
             None
         );
         tokio::time::advance(CACHE_TTL).await;
-        assert_eq!(last_page(&continuations[CACHED_MAX]), None);
+        assert_eq!(last_page(&continuations[CACHED_AUDITS_MAX]), None);
     }
 
     #[test]
     fn empty_or_oversized_page_is_rejected() {
         let continuation = AuditContinuation { audit_id: 0, total_products: 2 };
-        let mut products = vec![audit(0)];
+        let mut products = vec![largest_product_audit(0)];
         assert!(
             !continuation.append_page(&mut products, Vec::new())
-                && !continuation.append_page(&mut products, vec![audit(1), audit(2)])
+                && !continuation
+                    .append_page(&mut products, vec![largest_product_audit(1), largest_product_audit(2)])
         );
         assert!(continuation.next_page(&products).is_some());
-        assert!(continuation.append_page(&mut products, vec![audit(1)]));
+        assert!(continuation.append_page(&mut products, vec![largest_product_audit(1)]));
         assert_eq!(continuation.next_page(&products), None);
         let endless = AuditContinuation { audit_id: 0, total_products: u64::MAX };
-        let mut products = vec![audit(0); PRODUCTS_PER_SHARD];
-        assert!(!endless.append_page(&mut products, vec![audit(1)]), "exceeds the per-shard product limit");
+        let mut products = vec![largest_product_audit(0); PRODUCTS_PER_SHARD];
+        assert!(
+            !endless.append_page(&mut products, vec![largest_product_audit(1)]),
+            "exceeds the per-shard product limit"
+        );
     }
 }

@@ -9,7 +9,7 @@ use engine::{ProductId, ShardId, codec};
 use futures_util::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver;
 use raft::blocking;
-use raft::peer::{CallKind, Peers, Refusal};
+use raft::peer::{CallKind, PeerPool, Refusal};
 use raft::types::{LogId, NodeId};
 use tokio::time::Instant;
 use tracing::debug;
@@ -72,27 +72,28 @@ pub(crate) struct ReportResponse {
 
 impl Node {
     /// Collects a status report from each reachable replica of `shard`, optionally with an audit of its state.
-    pub async fn reports(
+    pub async fn replica_reports(
         &self,
         shard: ShardId,
         include_audit: bool,
         product: Option<ProductId>,
     ) -> Vec<ReplicaReport> {
-        if shard.0 >= self.config.shards {
+        if shard.0 >= self.config.shard_count {
             return Vec::new();
         }
         let request = ReportRequest { include_audit, product };
         let deadline = Instant::now() + if include_audit { AUDIT_TIMEOUT } else { REPORT_TIMEOUT };
         let peer_ids: Vec<NodeId> =
-            self.directory.members(shard).nodes().filter(|&node| node != self.config.node).collect();
-        let requests = peer_ids.into_iter().map(|node| fetch(&self.peers, node, shard, &request, deadline));
-        let own = async { local(&*self.replicas.get(shard)?, request.clone()).await };
+            self.cluster_view.members(shard).nodes().filter(|&node| node != self.config.node).collect();
+        let requests =
+            peer_ids.into_iter().map(|node| fetch_report(&self.peers, node, shard, &request, deadline));
+        let own = async { local_report(&*self.replicas.get(shard)?, request.clone()).await };
         let (own_report, peer_reports) = tokio::join!(own, join_all(requests));
         own_report.into_iter().chain(peer_reports.into_iter().flatten()).collect()
     }
 }
 
-pub(crate) async fn local(replica: &Replica, request: ReportRequest) -> Option<ReplicaReport> {
+pub(crate) async fn local_report(replica: &Replica, request: ReportRequest) -> Option<ReplicaReport> {
     let metrics = replica.raft.metrics().borrow_watched().clone();
     let index = |log_id: Option<LogId>| log_id.map_or(0, |log_id| log_id.index);
     let audit = if request.include_audit { Some(run_audit(replica, request.product).await?) } else { None };
@@ -110,7 +111,7 @@ pub(crate) async fn local(replica: &Replica, request: ReportRequest) -> Option<R
 
 pub(crate) async fn handle_request(replica: &Replica, body: &[u8]) -> Result<Bytes, Refusal> {
     let request = codec::decode(body).map_err(Refusal::failed)?;
-    let mut report = local(replica, request).await.ok_or(Refusal::Stopping)?;
+    let mut report = local_report(replica, request).await.ok_or(Refusal::Stopping)?;
     let continuation = report
         .audit
         .as_mut()
@@ -126,21 +127,22 @@ pub(crate) fn handle_page_request(replica: &Replica, body: &[u8]) -> Result<Byte
 }
 
 /// Fetches the report of `shard` from `node`, with all audit pages. Returns `None` on error or timeout.
-pub(crate) async fn fetch(
-    peers: &Peers,
+pub(crate) async fn fetch_report(
+    peers: &PeerPool,
     node: NodeId,
     shard: ShardId,
     request: &ReportRequest,
     deadline: Instant,
 ) -> Option<ReplicaReport> {
-    let response = call(peers, node, shard, call::REPLICA_REPORT, codec::encode(request), deadline).await?;
+    let response =
+        call_peer(peers, node, shard, call::REPLICA_REPORT, codec::encode(request), deadline).await?;
     let ReportResponse { mut report, continuation } = codec::decode(&response).ok()?;
     let (Some(audit), Some(continuation)) = (&mut report.audit, continuation) else {
         return Some(report);
     };
     while let Some(page_request) = continuation.next_page(&audit.products) {
         let response =
-            call(peers, node, shard, call::REPLICA_REPORT_PAGE, codec::encode(&page_request), deadline)
+            call_peer(peers, node, shard, call::REPLICA_REPORT_PAGE, codec::encode(&page_request), deadline)
                 .await?;
         if !continuation.append_page(&mut audit.products, codec::decode(&response).ok()?) {
             debug!(%shard, node, "replica report failed: invalid audit page");
@@ -150,8 +152,8 @@ pub(crate) async fn fetch(
     Some(report)
 }
 
-async fn call(
-    peers: &Peers,
+async fn call_peer(
+    peers: &PeerPool,
     node: NodeId,
     shard: ShardId,
     kind: CallKind,
@@ -165,8 +167,8 @@ async fn call(
 async fn run_audit(replica: &Replica, product: Option<ProductId>) -> Option<AuditResult> {
     let (index, hashes, snapshot) = snapshot_state(replica).await?;
     let audit_task = blocking::run(move || {
-        let hash_matches = snapshot.hash() == snapshot.recomputed_hash();
-        (snapshot.audit(product.as_ref()), snapshot.audit_payments(product.as_ref()), hash_matches)
+        let hash_matches = snapshot.state_hash() == snapshot.recompute_state_hash();
+        (snapshot.audit_stock(product.as_ref()), snapshot.audit_payments(product.as_ref()), hash_matches)
     });
     let (products, payments, hash_matches) = audit_task.await.ok()?;
     Some(AuditResult { index, hashes, hash_matches, products, payments })

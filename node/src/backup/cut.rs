@@ -14,74 +14,75 @@ use raft::types::NodeId;
 use tokio::time::Instant;
 
 use super::BackupSnapshotError;
-use super::exports::{PAUSE_MAX, new_id};
+use super::exports::{LANE_PAUSE_MAX, new_export_id};
 use crate::Node;
-use crate::remote::ExportRequest;
+use crate::remote_reads::ExportRequest;
 
 /// Timeout for the request that ends a cut. A node that misses the request resumes transfers after
-/// [`PAUSE_MAX`].
-const END_TIMEOUT: Duration = Duration::from_secs(1);
+/// [`LANE_PAUSE_MAX`].
+const END_CUT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Names the snapshots that one node captured for one cut.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct CaptureId {
+pub struct CutSnapshotId {
     pub(super) node: NodeId,
     pub(super) id: u64,
 }
 
-impl CaptureId {
+impl CutSnapshotId {
     /// Parses the output of `Display`.
-    pub fn parse(text: &str) -> Option<CaptureId> {
+    pub fn parse(text: &str) -> Option<CutSnapshotId> {
         let (node, id) = text.split_once('-')?;
-        Some(CaptureId { node: node.parse().ok()?, id: u64::from_str_radix(id, 16).ok()? })
+        Some(CutSnapshotId { node: node.parse().ok()?, id: u64::from_str_radix(id, 16).ok()? })
     }
 }
 
-impl fmt::Display for CaptureId {
+impl fmt::Display for CutSnapshotId {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "{}-{:016x}", self.node, self.id)
     }
 }
 
 impl Node {
-    /// Makes the leader of each shard with a lane capture that shard, for [`Node::download_capture`]. The
+    /// Makes the leader of each shard with a lane capture that shard, for [`Node::download_cut_snapshot`]. The
     /// captures include every write acknowledged before the call.
     ///
     /// A command that an earlier leader proposed, or a product that this node has not cached yet, can still
-    /// make the cut inconsistent. The caller must check it with [`engine::lanes::check_cut`].
-    pub async fn cut_lanes(&self) -> Result<BTreeMap<ShardId, CaptureId>, BackupSnapshotError> {
-        let id = new_id();
-        let mut captures = BTreeMap::new();
+    /// make the cut inconsistent. The caller must check it with [`engine::lanes::check_consistent_cut`].
+    pub async fn take_consistent_cut(&self) -> Result<BTreeMap<ShardId, CutSnapshotId>, BackupSnapshotError> {
+        let id = new_export_id();
+        let mut snapshot_ids = BTreeMap::new();
         for product in self.product_cache().products_with_lanes() {
             for lane in 0..self.product_cache().lane_count(&product) {
-                let shard = lane_shard(&product, lane, self.config.shards);
+                let shard = lane_shard(&product, lane, self.config.shard_count);
                 let leader = self.replicas.slot(shard).and_then(|slot| *slot.leader.borrow());
-                captures.insert(shard, CaptureId { node: leader.ok_or(BackupSnapshotError::NoQuorum)?, id });
+                snapshot_ids
+                    .insert(shard, CutSnapshotId { node: leader.ok_or(BackupSnapshotError::NoQuorum)?, id });
             }
         }
         // The leader of a product's first lane sends all commands between its lanes, and is one of these
         // nodes.
-        let leaders: BTreeSet<NodeId> = captures.values().map(|capture| capture.node).collect();
+        let leaders: BTreeSet<NodeId> = snapshot_ids.values().map(|snapshot_id| snapshot_id.node).collect();
         let send = |node, shard, request, deadline| {
             let client = self.export_client(node);
             async move { client.call::<()>(shard, request, deadline).await }
         };
-        let deadline = Instant::now() + PAUSE_MAX;
+        let deadline = Instant::now() + LANE_PAUSE_MAX;
         let pause = |&node: &NodeId| send(node, ShardId(0), ExportRequest::PauseLanes { id }, deadline);
         let pauses: Vec<_> = leaders.iter().map(pause).collect();
         // Wait for every reply, even after a failure, so that no node starts its pause after `EndCut` was
         // sent.
         let mut result: Result<(), String> = join_all(pauses).await.into_iter().collect();
         if result.is_ok() {
-            let capture = |(&shard, capture): (&ShardId, &CaptureId)| {
-                send(capture.node, shard, ExportRequest::Capture { id }, deadline)
+            let request_snapshot = |(&shard, capture): (&ShardId, &CutSnapshotId)| {
+                send(capture.node, shard, ExportRequest::TakeCutSnapshot { id }, deadline)
             };
-            let requests: Vec<_> = captures.iter().map(capture).collect();
+            let requests: Vec<_> = snapshot_ids.iter().map(request_snapshot).collect();
             result = try_join_all(requests).await.map(drop);
         }
-        let (is_complete, deadline) = (result.is_ok(), Instant::now() + END_TIMEOUT);
+        let (is_complete, deadline) = (result.is_ok(), Instant::now() + END_CUT_TIMEOUT);
         let end = |node| send(node, ShardId(0), ExportRequest::EndCut { id, is_complete }, deadline);
         join_all(leaders.into_iter().map(end)).await;
-        result.map(|()| captures).map_err(BackupSnapshotError::Unreadable)
+        result.map(|()| snapshot_ids).map_err(BackupSnapshotError::Unreadable)
     }
 }

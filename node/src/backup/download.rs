@@ -12,10 +12,10 @@ use raft::snapshot::SnapshotFile;
 use tokio::time::Instant;
 
 use super::BackupSnapshotError;
-use super::cut::CaptureId;
-use super::exports::OpenSnapshot;
+use super::cut::CutSnapshotId;
+use super::exports::SnapshotHandle;
 use crate::Node;
-use crate::remote::{ExportRequest, Read};
+use crate::remote_reads::{ExportRequest, RemoteRead};
 
 const CHUNK_BYTES: usize = 1 << 20;
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(20);
@@ -39,39 +39,39 @@ impl Node {
         self.replicas.slot(shard).ok_or(BackupSnapshotError::UnknownShard)?;
         if !self.serves_shard(shard) {
             let timeout = deadline.saturating_duration_since(Instant::now());
-            let opened = self.read_remote(shard, Read::OpenSnapshot, timeout).await;
+            let opened = self.read_remote(shard, RemoteRead::OpenSnapshot, timeout).await;
             let opened = opened.map_err(|error| BackupSnapshotError::Unreadable(error.to_string()))?;
             return Ok(self.stream_from_node(shard, &opened));
         }
-        let file = self.snapshot(shard, deadline).await?;
+        let file = self.take_backup_snapshot(shard, deadline).await?;
         let (index, size_bytes) = (file.meta().last_log_id.map_or(0, |last| last.index), file.file_bytes());
-        Ok(stream(index, size_bytes, move |offset| read_chunk(file.clone(), offset)))
+        Ok(download_in_chunks(index, size_bytes, move |offset| read_chunk(file.clone(), offset)))
     }
 
-    /// Streams a capture: the snapshot of `shard` that [`Node::cut_lanes`] took together with those of other
+    /// Streams a capture: the snapshot of `shard` that [`Node::take_consistent_cut`] took together with those of other
     /// shards.
-    pub async fn download_capture(
+    pub async fn download_cut_snapshot(
         &self,
         shard: ShardId,
-        CaptureId { node, id }: CaptureId,
+        CutSnapshotId { node, id }: CutSnapshotId,
         deadline: Instant,
     ) -> Result<SnapshotDownload, BackupSnapshotError> {
-        if node != self.config.node && !self.directory.nodes().contains(&node) {
-            return Err(BackupSnapshotError::UnknownCapture);
+        if node != self.config.node && !self.cluster_view.nodes().contains(&node) {
+            return Err(BackupSnapshotError::UnknownCutSnapshot);
         }
-        let opened: Result<Option<OpenSnapshot>, _> =
-            self.export_client(node).call(shard, ExportRequest::OpenCapture { id }, deadline).await;
+        let opened: Result<Option<SnapshotHandle>, _> =
+            self.export_client(node).call(shard, ExportRequest::OpenCutSnapshot { id }, deadline).await;
         let opened = opened.map_err(BackupSnapshotError::Unreadable)?;
-        Ok(self.stream_from_node(shard, &opened.ok_or(BackupSnapshotError::UnknownCapture)?))
+        Ok(self.stream_from_node(shard, &opened.ok_or(BackupSnapshotError::UnknownCutSnapshot)?))
     }
 
-    fn stream_from_node(&self, shard: ShardId, opened: &OpenSnapshot) -> SnapshotDownload {
+    fn stream_from_node(&self, shard: ShardId, opened: &SnapshotHandle) -> SnapshotDownload {
         let (client, id) = (self.export_client(opened.node), opened.id);
-        stream(opened.index, opened.size_bytes, move |offset| {
+        download_in_chunks(opened.index, opened.size_bytes, move |offset| {
             let client = client.clone();
             async move {
                 let (request, deadline) =
-                    (ExportRequest::Chunk { id, offset }, Instant::now() + CHUNK_TIMEOUT);
+                    (ExportRequest::ReadChunk { id, offset }, Instant::now() + CHUNK_TIMEOUT);
                 client
                     .call::<Vec<u8>>(shard, request, deadline)
                     .await
@@ -83,7 +83,7 @@ impl Node {
 }
 
 /// Calls `read` with consecutive offsets until it has returned `size_bytes`.
-fn stream<F: Future<Output = io::Result<Bytes>> + Send + 'static>(
+fn download_in_chunks<F: Future<Output = io::Result<Bytes>> + Send + 'static>(
     index: u64,
     size_bytes: u64,
     read: impl Fn(u64) -> F + Send + 'static,

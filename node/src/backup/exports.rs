@@ -24,13 +24,13 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::download::read_chunk;
 use crate::Node;
-use crate::remote::ExportRequest;
+use crate::remote_reads::ExportRequest;
 use crate::shard::state_machine;
 
 /// Maximum time for which one cut pauses lane commands, even if the node that started the cut fails.
-pub(super) const PAUSE_MAX: Duration = Duration::from_secs(2);
+pub(super) const LANE_PAUSE_MAX: Duration = Duration::from_secs(2);
 /// How long a capture is kept until its download starts. The cut's other shards may be downloaded first.
-const CAPTURE_TTL: Duration = Duration::from_secs(3_600);
+const CUT_SNAPSHOT_TTL: Duration = Duration::from_secs(3_600);
 /// How long a snapshot is kept after the last request for it. It exceeds the time that a download waits for
 /// the file to be written.
 const IDLE_TTL: Duration = Duration::from_secs(180);
@@ -42,51 +42,51 @@ type PendingFile = Shared<BoxFuture<'static, Result<SnapshotFile, String>>>;
 
 /// A snapshot file that can be read in chunks from `node`.
 #[derive(Encode, Decode)]
-pub(crate) struct OpenSnapshot {
+pub(crate) struct SnapshotHandle {
     pub(super) node: NodeId,
     pub(super) id: u64,
     pub(super) index: u64,
     pub(super) size_bytes: u64,
 }
 
-impl OpenSnapshot {
-    fn new(node: NodeId, id: u64, file: &SnapshotFile) -> OpenSnapshot {
+impl SnapshotHandle {
+    fn new(node: NodeId, id: u64, file: &SnapshotFile) -> SnapshotHandle {
         let index = file.meta().last_log_id.map_or(0, |last| last.index);
-        OpenSnapshot { node, id, index, size_bytes: file.file_bytes() }
+        SnapshotHandle { node, id, index, size_bytes: file.file_bytes() }
     }
 }
 
-struct KeptSnapshot {
+struct RetainedSnapshot {
     file: PendingFile,
     expires_at: Instant,
 }
 
 #[derive(Default)]
-struct State {
+struct ExportState {
     /// The active pauses, by cut id. Each task holds the write lock that blocks lane commands.
     pauses: BTreeMap<u64, AbortOnDropHandle<()>>,
-    snapshots: BTreeMap<(ShardId, u64), KeptSnapshot>,
+    snapshots: BTreeMap<(ShardId, u64), RetainedSnapshot>,
 }
 
-pub(crate) struct Exports {
-    state: Mutex<State>,
+pub(crate) struct SnapshotExports {
+    state: Mutex<ExportState>,
     /// Has one permit, so that captures are written one at a time.
-    writer: Arc<Semaphore>,
+    write_permit: Arc<Semaphore>,
 }
 
-impl Default for Exports {
-    fn default() -> Exports {
-        Exports { state: Mutex::default(), writer: Arc::new(Semaphore::new(1)) }
+impl Default for SnapshotExports {
+    fn default() -> SnapshotExports {
+        SnapshotExports { state: Mutex::default(), write_permit: Arc::new(Semaphore::new(1)) }
     }
 }
 
-impl Exports {
-    fn state(&self) -> MutexGuard<'_, State> {
+impl SnapshotExports {
+    fn state(&self) -> MutexGuard<'_, ExportState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Drops what abandoned backups left behind. Never returns.
-    pub(crate) async fn expire(&self) {
+    pub(crate) async fn run_expiry_loop(&self) {
         loop {
             sleep(EXPIRY_INTERVAL).await;
             let (mut state, now) = (self.state(), Instant::now());
@@ -96,13 +96,13 @@ impl Exports {
     }
 
     /// Keeps `file` readable for a download, also after a newer snapshot replaces it.
-    pub(crate) fn open_file(&self, node: NodeId, shard: ShardId, file: SnapshotFile) -> OpenSnapshot {
-        let opened = OpenSnapshot::new(node, new_id(), &file);
-        self.keep(shard, opened.id, ready(Ok(file)).boxed().shared(), IDLE_TTL);
+    pub(crate) fn open_file(&self, node: NodeId, shard: ShardId, file: SnapshotFile) -> SnapshotHandle {
+        let opened = SnapshotHandle::new(node, new_export_id(), &file);
+        self.retain_snapshot(shard, opened.id, ready(Ok(file)).boxed().shared(), IDLE_TTL);
         opened
     }
 
-    pub(crate) async fn handle(
+    pub(crate) async fn handle_request(
         &self,
         node: &Node,
         shard: ShardId,
@@ -110,15 +110,23 @@ impl Exports {
         deadline: Instant,
     ) -> Result<Bytes, Refusal> {
         let response = match request {
-            ExportRequest::PauseLanes { id } => self.pause(node, id).await.map(|()| codec::encode(&()))?,
-            ExportRequest::Capture { id } => {
-                let (meta, state) = capture(node, shard, deadline).await?;
-                let write = write(node.snapshots.clone(), Arc::clone(&self.writer), shard, meta, state);
+            ExportRequest::PauseLanes { id } => {
+                self.pause_lanes(node, id).await.map(|()| codec::encode(&()))?
+            }
+            ExportRequest::TakeCutSnapshot { id } => {
+                let (meta, state) = snapshot_as_leader(node, shard, deadline).await?;
+                let write = write_snapshot(
+                    node.snapshots.clone(),
+                    Arc::clone(&self.write_permit),
+                    shard,
+                    meta,
+                    state,
+                );
                 // Write the file now, not at download time. `state` is a copy-on-write view, so its memory
                 // use grows with every page that the shard changes while the view exists.
                 let task = AbortOnDropHandle::new(tokio::spawn(write));
                 let file = task.map(|joined| joined.unwrap_or_else(|error| Err(error.to_string())));
-                self.keep(shard, id, file.boxed().shared(), CAPTURE_TTL);
+                self.retain_snapshot(shard, id, file.boxed().shared(), CUT_SNAPSHOT_TTL);
                 codec::encode(&())
             }
             ExportRequest::EndCut { id, is_complete } => {
@@ -127,13 +135,13 @@ impl Exports {
                 state.snapshots.retain(|&(_, kept_id), _| is_complete || kept_id != id);
                 codec::encode(&())
             }
-            ExportRequest::OpenCapture { id } => {
+            ExportRequest::OpenCutSnapshot { id } => {
                 let _bypass = node.snapshots.throttle_bypass().engage();
-                let file = self.file(shard, id).await?;
-                codec::encode(&file.map(|file| OpenSnapshot::new(node.config.node, id, &file)))
+                let file = self.wait_for_file(shard, id).await?;
+                codec::encode(&file.map(|file| SnapshotHandle::new(node.config.node, id, &file)))
             }
-            ExportRequest::Chunk { id, offset } => {
-                let file = self.file(shard, id).await?;
+            ExportRequest::ReadChunk { id, offset } => {
+                let file = self.wait_for_file(shard, id).await?;
                 let file =
                     file.ok_or_else(|| Refusal::failed("the snapshot has expired; download it again"))?;
                 codec::encode(&&read_chunk(file, offset).await.map_err(Refusal::failed)?[..])
@@ -143,31 +151,31 @@ impl Exports {
     }
 
     /// Waits for the lane commands in progress on this node, and holds back new ones.
-    async fn pause(&self, node: &Node, id: u64) -> Result<(), Refusal> {
-        let ends_at = Instant::now() + PAUSE_MAX;
-        let guard = timeout_at(ends_at, Arc::clone(&node.lanes.gate).write_owned()).await;
+    async fn pause_lanes(&self, node: &Node, id: u64) -> Result<(), Refusal> {
+        let ends_at = Instant::now() + LANE_PAUSE_MAX;
+        let guard = timeout_at(ends_at, Arc::clone(&node.lanes.backup_pause_lock).write_owned()).await;
         let guard = guard.map_err(|_| Refusal::failed("a command between lanes did not finish in time"))?;
-        let hold = tokio::spawn(async move {
+        let pause_task = tokio::spawn(async move {
             sleep_until(ends_at).await;
             drop(guard);
         });
-        self.state().pauses.insert(id, AbortOnDropHandle::new(hold));
+        self.state().pauses.insert(id, AbortOnDropHandle::new(pause_task));
         Ok(())
     }
 
-    fn keep(&self, shard: ShardId, id: u64, file: PendingFile, ttl: Duration) {
+    fn retain_snapshot(&self, shard: ShardId, id: u64, file: PendingFile, ttl: Duration) {
         let snapshots = &mut self.state().snapshots;
-        let of_shard = snapshots.range((shard, 0)..=(shard, u64::MAX));
-        if of_shard.clone().count() >= SNAPSHOTS_PER_SHARD_MAX
-            && let Some((&key, _)) = of_shard.min_by_key(|(_, kept)| kept.expires_at)
+        let shard_snapshots = snapshots.range((shard, 0)..=(shard, u64::MAX));
+        if shard_snapshots.clone().count() >= SNAPSHOTS_PER_SHARD_MAX
+            && let Some((&key, _)) = shard_snapshots.min_by_key(|(_, kept)| kept.expires_at)
         {
             snapshots.remove(&key);
         }
-        snapshots.insert((shard, id), KeptSnapshot { file, expires_at: Instant::now() + ttl });
+        snapshots.insert((shard, id), RetainedSnapshot { file, expires_at: Instant::now() + ttl });
     }
 
     /// Waits until the snapshot is written. Returns `None` if it is unknown or has expired.
-    async fn file(&self, shard: ShardId, id: u64) -> Result<Option<SnapshotFile>, Refusal> {
+    async fn wait_for_file(&self, shard: ShardId, id: u64) -> Result<Option<SnapshotFile>, Refusal> {
         let pending = self.state().snapshots.get_mut(&(shard, id)).map(|kept| {
             kept.expires_at = Instant::now() + IDLE_TTL;
             kept.file.clone()
@@ -177,18 +185,18 @@ impl Exports {
     }
 }
 
-pub(super) fn new_id() -> u64 {
+pub(super) fn new_export_id() -> u64 {
     uuid::Uuid::new_v4().as_u64_pair().1
 }
 
 /// Returns a copy-on-write view of a shard that this node leads. It has every write acknowledged before the
 /// call.
-async fn capture(
+async fn snapshot_as_leader(
     node: &Node,
     shard: ShardId,
     deadline: Instant,
 ) -> Result<(SnapshotMeta, StateSnapshot), Refusal> {
-    let replica = node.replicas.serving(shard).ok_or(Refusal::UnknownShard)?;
+    let replica = node.replicas.get_serving(shard).ok_or(Refusal::UnknownShard)?;
     let term = || replica.leader_info.borrow().as_ref().map(|info| info.leader_term);
     let term_before = term();
     // The query confirms the leadership with a quorum.
@@ -202,14 +210,14 @@ async fn capture(
     Ok((SnapshotMeta { last_log_id, ..SnapshotMeta::default() }, state))
 }
 
-async fn write(
+async fn write_snapshot(
     snapshots: SnapshotStore,
-    writer: Arc<Semaphore>,
+    write_permit: Arc<Semaphore>,
     shard: ShardId,
     meta: SnapshotMeta,
     state: StateSnapshot,
 ) -> Result<SnapshotFile, String> {
-    let _permit = writer.acquire().await;
+    let _permit = write_permit.acquire().await;
     let cancelled = CancellationToken::new();
     let _cancel_on_drop = cancelled.clone().drop_guard();
     let written = blocking::run(move || {

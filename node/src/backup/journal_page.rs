@@ -10,10 +10,10 @@ use engine::{EventBlock, codec};
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct JournalPage {
     /// The sequence number at which the page ends.
-    pub last: u64,
+    pub last_sequence: u64,
     /// The sequence number up to which every webhook and sink has acknowledged the events by now.
-    pub acknowledged: u64,
-    /// Empty if the events up to `last` are no longer retained.
+    pub acknowledged_sequence: u64,
+    /// Empty if the events up to `last_sequence` are no longer retained.
     pub blocks: Vec<EventBlock>,
 }
 
@@ -37,7 +37,10 @@ impl JournalPage {
         let end = page.blocks.iter().try_fold(after, |end, block| {
             (block.is_well_formed() && block.first_sequence - 1 == end).then(|| block.last_sequence())
         });
-        if after < page.last && page.last <= through && (page.blocks.is_empty() || end == Some(page.last)) {
+        if after < page.last_sequence
+            && page.last_sequence <= through
+            && (page.blocks.is_empty() || end == Some(page.last_sequence))
+        {
             Ok(page)
         } else {
             Err(invalid("a page has other events than the requested ones"))
@@ -55,11 +58,11 @@ mod tests {
     fn page() -> JournalPage {
         let block = |first_sequence| EventBlock {
             first_sequence,
-            count: 1,
+            event_count: 1,
             newest_at: LogTime(9),
             bytes: vec![1, 0, 0, 0, 7],
         };
-        JournalPage { last: 6, acknowledged: 2, blocks: vec![block(5), block(6)] }
+        JournalPage { last_sequence: 6, acknowledged_sequence: 2, blocks: vec![block(5), block(6)] }
     }
 
     #[test]
@@ -84,7 +87,9 @@ mod tests {
                 bytes.truncate(bytes.len() - 4);
                 bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
                 assert!(
-                    JournalPage::from_bytes(&bytes, 4, 6).ok().is_none_or(|page| matches!(page.last, 5 | 6))
+                    JournalPage::from_bytes(&bytes, 4, 6)
+                        .ok()
+                        .is_none_or(|page| matches!(page.last_sequence, 5 | 6))
                 );
             }
         }

@@ -2,9 +2,9 @@
 
 use engine::{Event, ShardId, codec};
 
-use super::destination::Destination;
+use super::destination::EventDestination;
 use crate::Node;
-use crate::journal::ReadError;
+use crate::journal::JournalReadError;
 
 /// The encoded size at which a batch ends. A hundred events with the largest metadata fit.
 const BATCH_BYTES_MAX: usize = 4 << 20;
@@ -15,25 +15,25 @@ const READ_EVENTS_MAX: usize = 512;
 
 /// A run of consecutive events that follows a cursor in the journal.
 #[derive(Debug, Default)]
-pub(super) struct Run {
+pub(super) struct PendingEvents {
     /// The number of dropped events between the cursor and `events`.
-    pub(super) missed: u64,
+    pub(super) missed_count: u64,
     /// Consecutive events of all types.
     pub(super) events: Vec<Event>,
     /// The number of `events` that the destination wants.
-    pub(super) wanted: usize,
+    pub(super) wanted_count: usize,
 }
 
 /// Reads the events after `cursor` and up to `last`, until the destination has a full batch. The run has no
 /// events if the next one is not readable yet.
-pub(super) async fn read(
+pub(super) async fn read_next(
     node: &Node,
     shard: ShardId,
     cursor: u64,
     last: u64,
-    destination: &impl Destination,
-) -> Run {
-    let (mut run, mut bytes) = (Run::default(), 0);
+    destination: &impl EventDestination,
+) -> PendingEvents {
+    let (mut run, mut bytes) = (PendingEvents::default(), 0);
     let wanted_max = destination.batch_events_max().max(1);
     loop {
         let limit = match run.events.len() {
@@ -41,24 +41,27 @@ pub(super) async fn read(
             // Doubling the read size skips unwanted events in few reads, and decodes at most twice as many
             // events as needed.
             count => {
-                let fitting = (BATCH_BYTES_MAX - bytes) / (bytes / count).max(1) + 1;
-                (wanted_max - run.wanted).max(count).min(fitting).min(READ_EVENTS_MAX)
+                let fitting_count = (BATCH_BYTES_MAX - bytes) / (bytes / count).max(1) + 1;
+                (wanted_max - run.wanted_count).max(count).min(fitting_count).min(READ_EVENTS_MAX)
             }
         };
-        let after = run.events.last().map_or(cursor + run.missed, |event| event.sequence);
+        let after = run.events.last().map_or(cursor + run.missed_count, |event| event.sequence);
         let events = match node.read_events(shard, after, limit).await {
             Ok(events) => events,
-            Err(ReadError::Missed { resume_after }) if run.events.is_empty() && resume_after > after => {
-                run.missed = resume_after - cursor;
+            Err(JournalReadError::Missed { resume_after })
+                if run.events.is_empty() && resume_after > after =>
+            {
+                run.missed_count = resume_after - cursor;
                 continue;
             }
-            Err(ReadError::Missed { .. } | ReadError::Unavailable) => return run,
+            Err(JournalReadError::Missed { .. } | JournalReadError::Unavailable) => return run,
         };
         let is_end = events.len() < limit;
         for event in events {
             bytes += codec::encoded_len(&event);
-            run.wanted += usize::from(destination.wants(&event));
-            let is_full = run.wanted == wanted_max || bytes >= BATCH_BYTES_MAX || event.sequence == last;
+            run.wanted_count += usize::from(destination.wants(&event));
+            let is_full =
+                run.wanted_count == wanted_max || bytes >= BATCH_BYTES_MAX || event.sequence == last;
             run.events.push(event);
             if is_full {
                 return run;

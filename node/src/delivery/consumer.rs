@@ -21,7 +21,7 @@ impl ConsumerKind {
     }
 
     /// Returns the name of the configuration section.
-    pub(super) fn section(self) -> &'static str {
+    pub(super) fn config_section(self) -> &'static str {
         if self == ConsumerKind::Webhook { "webhook" } else { "sink" }
     }
 }
@@ -42,7 +42,7 @@ impl Consumer {
     /// # Panics
     /// Panics if the name is not one that the configuration accepts.
     pub fn cursor_name(&self) -> ConsumerName {
-        let name = format!("{}-{}", self.kind.section(), self.name);
+        let name = format!("{}-{}", self.kind.config_section(), self.name);
         name.parse().expect("configuration validation accepts only valid consumer names")
     }
 }

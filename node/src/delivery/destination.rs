@@ -5,7 +5,7 @@ use engine::{Event, ShardId};
 
 /// A consumer's replicated position in one shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Position {
+pub struct ConsumerPosition {
     /// The sequence number of the last event that was delivered.
     pub cursor: u64,
     /// The number of replays: times that an operator has moved the cursor.
@@ -17,9 +17,9 @@ pub struct Position {
 pub struct EventBatch {
     pub shard: ShardId,
     /// The position before this batch and before any missed events.
-    pub after: Position,
+    pub start_position: ConsumerPosition,
     /// The number of events before the first one that were dropped without being delivered.
-    pub missed: u64,
+    pub missed_count: u64,
     /// Never empty.
     pub events: Vec<Event>,
 }
@@ -40,7 +40,7 @@ pub enum DeliveryError {
 }
 
 /// A receiver of events. Calls for different shards run concurrently, and any call may be cancelled.
-pub trait Destination: Send + Sync + 'static {
+pub trait EventDestination: Send + Sync + 'static {
     /// Returns the maximum number of wanted events in a batch. A batch also ends at about 4 MiB.
     fn batch_events_max(&self) -> usize;
 
@@ -57,17 +57,17 @@ pub trait Destination: Send + Sync + 'static {
     fn resume(
         &self,
         _shard: ShardId,
-        position: Position,
+        position: ConsumerPosition,
     ) -> impl Future<Output = Result<u64, DeliveryError>> + Send {
         async move { Ok(position.cursor) }
     }
 
     /// For a destination that stores its own cursor, checks that the cursor is still at `position`. It is
     /// called while the shard is idle, when no delivery would reveal that the destination has lost data.
-    fn verify(
+    fn verify_cursor(
         &self,
         _shard: ShardId,
-        _position: Position,
+        _position: ConsumerPosition,
     ) -> impl Future<Output = Result<(), DeliveryError>> + Send {
         async { Ok(()) }
     }
@@ -75,13 +75,13 @@ pub trait Destination: Send + Sync + 'static {
     /// Delivers `batch` durably, or fails within a bounded time.
     fn deliver(&self, batch: &EventBatch) -> impl Future<Output = Result<(), DeliveryError>> + Send;
 
-    /// Reports that the `missed` events after `after` were dropped. It is called when no later event is
+    /// Reports that the `missed_count` events after `start_position` were dropped. It is called when no later event is
     /// readable yet. Returns whether the cursor can advance past the dropped events. If not, the next batch
     /// reports them.
     fn report_missed(
         &self,
         _shard: ShardId,
-        _after: Position,
+        _after: ConsumerPosition,
         _missed: u64,
     ) -> impl Future<Output = Result<bool, DeliveryError>> + Send {
         async { Ok(false) }

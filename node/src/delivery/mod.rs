@@ -1,6 +1,6 @@
 //! Delivers each shard's events to webhooks and sinks: in order, and at least once.
 //!
-//! A shard's leader reads the events from its journal (event files) and passes them to a [`Destination`]. A
+//! A shard's leader reads the events from its journal (event files) and passes them to a [`EventDestination`]. A
 //! consumer is one configured webhook or sink (PostgreSQL or Kafka). Each consumer's cursor, the last event
 //! that it accepted, is replicated state. A new leader resumes from that cursor, so a failover can repeat
 //! events but never skips them.
@@ -15,7 +15,7 @@ mod status;
 mod subscriptions;
 
 pub use consumer::{Consumer, ConsumerKind, DeliveryPolicy};
-pub use destination::{DeliveryError, Destination, EventBatch, Position};
+pub use destination::{ConsumerPosition, DeliveryError, EventBatch, EventDestination};
 pub use progress::{DeliveryStats, ShardDeliveryStats};
 pub use replay::{ReplayError, ReplayStart};
 pub use shard_loop::deliver;

@@ -10,7 +10,7 @@ use engine::{LogTime, ShardId};
 use tracing::{info, warn};
 
 use super::consumer::{Consumer, ConsumerKind};
-use super::destination::{DeliveryError, Position};
+use super::destination::{ConsumerPosition, DeliveryError};
 use crate::Node;
 
 /// Maximum number of different errors that are logged during one outage.
@@ -42,26 +42,26 @@ pub struct ShardDeliveryStats {
 
 /// The part of a shard's progress that peers can fetch.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub(super) struct ShardReport {
+pub(super) struct ShardDeliveryReport {
     pub(super) failures: u32,
     pub(super) error: Option<String>,
     /// The number of missed events that this node has counted.
     pub(super) missed_events: u64,
-    /// The consumer's [`Position::replay_count`], and the sequence number up to which missed events have been
+    /// The consumer's [`ConsumerPosition::replay_count`], and the sequence number up to which missed events have been
     /// counted since the latest replay.
     pub(super) missed_until: (u32, u64),
 }
 
 #[derive(Clone, Default)]
 struct ShardProgress {
-    report: ShardReport,
+    report: ShardDeliveryReport,
     /// The last delivered event, while this node leads the shard.
     cursor: Option<u64>,
     oldest_pending_at: Option<LogTime>,
 }
 
 #[derive(Default)]
-struct State {
+struct ProgressState {
     shards: Vec<ShardProgress>,
     delivered: u64,
     refused: u64,
@@ -71,7 +71,7 @@ struct State {
     logged_errors: BTreeSet<String>,
 }
 
-impl State {
+impl ProgressState {
     fn shard(&mut self, shard: ShardId) -> &mut ShardProgress {
         &mut self.shards[usize::from(shard.0)]
     }
@@ -89,18 +89,18 @@ impl State {
     }
 }
 
-pub(super) struct Progress {
+pub(super) struct DeliveryProgress {
     consumer: Consumer,
-    state: Mutex<State>,
+    state: Mutex<ProgressState>,
 }
 
-impl Progress {
-    pub(super) fn new(consumer: Consumer, shard_count: u16) -> Progress {
+impl DeliveryProgress {
+    pub(super) fn new(consumer: Consumer, shard_count: u16) -> DeliveryProgress {
         let shards = vec![ShardProgress::default(); shard_count.into()];
-        Progress { consumer, state: Mutex::new(State { shards, ..State::default() }) }
+        DeliveryProgress { consumer, state: Mutex::new(ProgressState { shards, ..ProgressState::default() }) }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, ProgressState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -108,7 +108,7 @@ impl Progress {
     /// the field for this consumer's kind is set, to the consumer's name.
     fn log_fields(&self) -> (Option<&str>, Option<&str>, &'static str) {
         let (name, is_webhook) = (&*self.consumer.name, self.consumer.kind == ConsumerKind::Webhook);
-        (is_webhook.then_some(name), (!is_webhook).then_some(name), self.consumer.kind.section())
+        (is_webhook.then_some(name), (!is_webhook).then_some(name), self.consumer.kind.config_section())
     }
 
     pub(super) fn set_cursor(&self, shard: ShardId, cursor: u64) {
@@ -159,7 +159,13 @@ impl Progress {
 
     /// Counts the `missed` events after `after`. Skips the events up to `counted_until`, which this node or
     /// an earlier leader has already counted.
-    pub(super) fn record_missed(&self, shard: ShardId, after: Position, missed: u64, counted_until: u64) {
+    pub(super) fn record_missed(
+        &self,
+        shard: ShardId,
+        after: ConsumerPosition,
+        missed: u64,
+        counted_until: u64,
+    ) {
         let until = after.cursor + missed;
         let uncounted = until.saturating_sub(after.cursor.max(counted_until));
         let mut state = self.state();
@@ -173,7 +179,7 @@ impl Progress {
         }
     }
 
-    pub(super) fn report(&self, shard: ShardId) -> ShardReport {
+    pub(super) fn report(&self, shard: ShardId) -> ShardDeliveryReport {
         self.state().shard(shard).report.clone()
     }
 

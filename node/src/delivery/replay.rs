@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use engine::command::Replay;
+use engine::command::ReplayEvents;
 use engine::{Command, CommandResult, ConsumerName, LogTime, Refusal, ShardId, SubmitError};
 use futures_util::future::{try_join, try_join_all};
 use tokio::time::{Instant, sleep};
 
-use super::destination::Position;
+use super::destination::ConsumerPosition;
 use crate::Node;
 use crate::shard::request::ShardOp;
 
@@ -47,7 +47,7 @@ impl Node {
         deadline: Instant,
     ) -> Result<u64, ReplayError> {
         // Plan every shard first, so that no cursor moves if one shard is already unavailable.
-        let shards = (0..self.config.shards).map(ShardId);
+        let shards = (0..self.config.shard_count).map(ShardId);
         let plans =
             try_join_all(shards.map(|shard| self.plan_replay(shard, consumer, start, deadline))).await?;
         try_join_all(plans.iter().map(|plan| self.submit_replay(plan, consumer, deadline))).await?;
@@ -59,8 +59,8 @@ impl Node {
         &self,
         shard: ShardId,
         consumer: &ConsumerName,
-    ) -> Option<Position> {
-        self.consumers(shard).await?.1.remove(consumer)
+    ) -> Option<ConsumerPosition> {
+        self.consumer_positions(shard).await?.1.remove(consumer)
     }
 
     async fn plan_replay(
@@ -69,9 +69,9 @@ impl Node {
         consumer: &ConsumerName,
         start: ReplayStart,
         deadline: Instant,
-    ) -> Result<Plan, ReplayError> {
+    ) -> Result<ReplayPlan, ReplayError> {
         let newest = self.newest_event_sequence(shard, deadline).await.map_err(ReplayError::Submit)?;
-        let Position { cursor: current, replay_count } =
+        let ConsumerPosition { cursor: current, replay_count } =
             self.consumer_position(shard, consumer).await.ok_or(UNAVAILABLE)?;
         let cursor = match start {
             ReplayStart::Beginning => Ok(0),
@@ -86,23 +86,24 @@ impl Node {
             ReplayStart::Now => Ok(newest),
         };
         let cursor = cursor.map_err(|_| UNAVAILABLE)?;
-        Ok(Plan { shard, cursor, replay_count, event_count: newest.saturating_sub(cursor) })
+        Ok(ReplayPlan { shard, cursor, replay_count, event_count: newest.saturating_sub(cursor) })
     }
 
     async fn submit_replay(
         &self,
-        plan: &Plan,
+        plan: &ReplayPlan,
         consumer: &ConsumerName,
         deadline: Instant,
     ) -> Result<(), ReplayError> {
-        let replay = Command::Replay(Replay { consumer: consumer.clone(), sequence: plan.cursor });
+        let replay =
+            Command::ReplayEvents(ReplayEvents { consumer: consumer.clone(), sequence: plan.cursor });
         let result = self.request(plan.shard, ShardOp::Command(replay, None), deadline).await;
         if let CommandResult::Refused(refusal) = result.map_err(ReplayError::Submit)? {
             return Err(ReplayError::Refused(refusal));
         }
         // Wait for the replica that this node reads, so that a status request to this node shows the new
         // cursor.
-        let is_old = |position: Position| position.replay_count == plan.replay_count;
+        let is_old = |position: ConsumerPosition| position.replay_count == plan.replay_count;
         while Instant::now() + APPLY_POLL_INTERVAL < deadline
             && self.consumer_position(plan.shard, consumer).await.is_some_and(is_old)
         {
@@ -113,7 +114,7 @@ impl Node {
 }
 
 /// A replay on one shard.
-struct Plan {
+struct ReplayPlan {
     shard: ShardId,
     cursor: u64,
     /// The number of earlier replays of this consumer on the shard.

@@ -5,16 +5,16 @@
 
 use std::time::Duration;
 
-use engine::command::Acknowledge;
+use engine::command::AcknowledgeEvents;
 use engine::{Command, ConsumerName, Extension, ShardId};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{sleep, timeout};
 
-use super::batch::{self, Run};
+use super::batch::{self, PendingEvents};
 use super::consumer::{Consumer, DeliveryPolicy};
-use super::destination::{DeliveryError, Destination, EventBatch, Position};
-use super::progress::{Progress, ShardReport};
-use super::subscriptions::{propose, while_leader};
+use super::destination::{ConsumerPosition, DeliveryError, EventBatch, EventDestination};
+use super::progress::{DeliveryProgress, ShardDeliveryReport};
+use super::subscriptions::{propose_consumer_command, run_while_leader};
 use crate::Node;
 use crate::replica::Replica;
 
@@ -26,41 +26,50 @@ const SKIP_DELAY: Duration = Duration::from_millis(10);
 /// Interval between checks for a replay, and between updates of the lag in seconds.
 const MONITOR_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum batches of one consumer that are in memory at once.
-const BATCHES_MAX: usize = 64;
+const BATCHES_IN_MEMORY_MAX: usize = 64;
 
 /// Delivers to `destination` the events of the shards that this node leads, until the future is dropped.
 /// Delivery starts once [`super::sync_subscriptions`] has subscribed `consumer`.
 pub async fn deliver(
     node: &Node,
     consumer: &Consumer,
-    destination: &impl Destination,
+    destination: &impl EventDestination,
     policy: DeliveryPolicy,
 ) {
-    let progress = &*node.delivery_status.register(consumer, node.config.shards);
-    let (name, batches) = (&consumer.cursor_name(), &Semaphore::new(BATCHES_MAX));
-    let loops = node.replicas.for_each(|replica| async move {
+    let progress = &*node.delivery_status.register(consumer, node.config.shard_count);
+    let (name, batch_permits) = (&consumer.cursor_name(), &Semaphore::new(BATCHES_IN_MEMORY_MAX));
+    let loops = node.replicas.run_for_each(|replica| async move {
         let replica = &*replica;
-        ShardLoop { node, replica, shard: replica.shard, name, destination, policy, progress, batches }
-            .run()
-            .await;
+        ShardDeliveryLoop {
+            node,
+            replica,
+            shard: replica.shard,
+            name,
+            destination,
+            policy,
+            progress,
+            batch_permits,
+        }
+        .run()
+        .await;
     });
     loops.await;
 }
 
-struct ShardLoop<'a, D> {
+struct ShardDeliveryLoop<'a, D> {
     node: &'a Node,
     replica: &'a Replica,
     shard: ShardId,
     name: &'a ConsumerName,
     destination: &'a D,
     policy: DeliveryPolicy,
-    progress: &'a Progress,
-    /// Limits the consumer's batches in memory, across all shards, to [`BATCHES_MAX`].
-    batches: &'a Semaphore,
+    progress: &'a DeliveryProgress,
+    /// Limits the consumer's batches in memory, across all shards, to [`BATCHES_IN_MEMORY_MAX`].
+    batch_permits: &'a Semaphore,
 }
 
 /// The result of one attempt to deliver the events after the cursor.
-enum Attempt {
+enum DeliveryOutcome {
     /// The events up to this sequence number were delivered.
     Delivered(u64),
     /// The destination wants none of the events up to this sequence number.
@@ -71,13 +80,13 @@ enum Attempt {
     MissedUntil(u64),
     Failed {
         error: DeliveryError,
-        last: u64,
+        last_sequence: u64,
     },
 }
 
-impl<D: Destination> ShardLoop<'_, D> {
+impl<D: EventDestination> ShardDeliveryLoop<'_, D> {
     async fn run(self) {
-        while while_leader(self.replica, self.run_until_cursor_moves()).await {
+        while run_while_leader(self.replica, self.run_until_cursor_moves()).await {
             self.progress.reset(self.shard);
         }
     }
@@ -91,15 +100,15 @@ impl<D: Destination> ShardLoop<'_, D> {
         let delivered = watch::Sender::new(start.cursor);
         tokio::select! {
             biased;
-            () = self.monitor(start.replay_count, &delivered) => {}
-            () = self.acknowledge(start, delivered.subscribe()) => {}
+            () = self.monitor_lag_until_replay(start.replay_count, &delivered) => {}
+            () = self.commit_cursor_periodically(start, delivered.subscribe()) => {}
             () = self.deliver_from(start, &delivered) => sleep(RETRY_DELAY).await,
         }
     }
 
     /// Delivers batches in order, and publishes the cursor after each. Returns if the destination's cursor
     /// moves.
-    async fn deliver_from(&self, start: Position, delivered: &watch::Sender<u64>) {
+    async fn deliver_from(&self, start: ConsumerPosition, delivered: &watch::Sender<u64>) {
         let Some(mut cursor) = self.resume(start).await else { return };
         let mut newest = self.replica.stats.watch_event_sequence();
         // A retry rereads its batch, so that the data of a buyer who is erased during an outage is not sent
@@ -113,32 +122,36 @@ impl<D: Destination> ShardLoop<'_, D> {
             match timeout(self.policy.verify_interval, new_event).await {
                 Ok(true) => {}
                 Err(_idle)
-                    if self.destination.verify(self.shard, Position { cursor, ..start }).await.is_ok() =>
+                    if self
+                        .destination
+                        .verify_cursor(self.shard, ConsumerPosition { cursor, ..start })
+                        .await
+                        .is_ok() =>
                 {
                     continue;
                 }
                 // After a failed check, `resume` reports the cause and retries.
                 Ok(false) | Err(_) => return,
             }
-            match self.attempt(Position { cursor, ..start }, retry_until).await {
-                Attempt::Delivered(last) => {
+            match self.deliver_next_batch(ConsumerPosition { cursor, ..start }, retry_until).await {
+                DeliveryOutcome::Delivered(last) => {
                     self.progress.record_delivery(self.shard);
                     (cursor, retry_until) = (last, u64::MAX);
                 }
-                Attempt::Skipped(last) => {
+                DeliveryOutcome::Skipped(last) => {
                     cursor = last;
                     if *newest.borrow() <= last {
                         sleep(SKIP_DELAY).await;
                     }
                 }
-                Attempt::Unavailable => sleep(RETRY_DELAY).await,
-                Attempt::MissedUntil(last) => {
+                DeliveryOutcome::Unavailable => sleep(RETRY_DELAY).await,
+                DeliveryOutcome::MissedUntil(last) => {
                     missed_until = last;
                     sleep(RETRY_DELAY).await;
                 }
-                Attempt::Failed { error: DeliveryError::CursorMoved, .. } => return,
-                Attempt::Failed { error, last } => {
-                    retry_until = last;
+                DeliveryOutcome::Failed { error: DeliveryError::CursorMoved, .. } => return,
+                DeliveryOutcome::Failed { error, last_sequence } => {
+                    retry_until = last_sequence;
                     self.back_off(&error).await;
                 }
             }
@@ -146,7 +159,7 @@ impl<D: Destination> ShardLoop<'_, D> {
     }
 
     /// Returns the cursor after which the destination continues, or `None` if delivery must restart.
-    async fn resume(&self, start: Position) -> Option<u64> {
+    async fn resume(&self, start: ConsumerPosition) -> Option<u64> {
         loop {
             match self.destination.resume(self.shard, start).await {
                 Ok(cursor) => {
@@ -164,33 +177,34 @@ impl<D: Destination> ShardLoop<'_, D> {
     }
 
     /// Reads and delivers one batch, which ends at the event `until` or earlier.
-    async fn attempt(&self, after: Position, until: u64) -> Attempt {
-        let _permit = self.batches.acquire().await;
-        let Run { missed, events, wanted } =
-            batch::read(self.node, self.shard, after.cursor, until, self.destination).await;
-        if missed > 0 {
-            self.count_missed(after, missed).await;
+    async fn deliver_next_batch(&self, start_position: ConsumerPosition, until: u64) -> DeliveryOutcome {
+        let _permit = self.batch_permits.acquire().await;
+        let PendingEvents { missed_count, events, wanted_count } =
+            batch::read_next(self.node, self.shard, start_position.cursor, until, self.destination).await;
+        if missed_count > 0 {
+            self.count_missed(start_position, missed_count).await;
         }
-        let last = events.last().map_or(after.cursor + missed, |event| event.sequence);
-        let result = match (events.is_empty(), missed) {
-            (true, 0) => return Attempt::Unavailable,
-            (false, 0) if wanted == 0 => return Attempt::Skipped(last),
-            (true, _) => self.destination.report_missed(self.shard, after, missed).await,
+        let last_sequence =
+            events.last().map_or(start_position.cursor + missed_count, |event| event.sequence);
+        let result = match (events.is_empty(), missed_count) {
+            (true, 0) => return DeliveryOutcome::Unavailable,
+            (false, 0) if wanted_count == 0 => return DeliveryOutcome::Skipped(last_sequence),
+            (true, _) => self.destination.report_missed(self.shard, start_position, missed_count).await,
             (false, _) => {
-                let batch = EventBatch { shard: self.shard, after, missed, events };
+                let batch = EventBatch { shard: self.shard, start_position, missed_count, events };
                 self.destination.deliver(&batch).await.map(|()| true)
             }
         };
         match result {
-            Ok(true) => Attempt::Delivered(last),
-            Ok(false) => Attempt::MissedUntil(last),
-            Err(error) => Attempt::Failed { error, last },
+            Ok(true) => DeliveryOutcome::Delivered(last_sequence),
+            Ok(false) => DeliveryOutcome::MissedUntil(last_sequence),
+            Err(error) => DeliveryOutcome::Failed { error, last_sequence },
         }
     }
 
     /// Counts the missed events that neither this node nor an earlier leader has counted.
-    async fn count_missed(&self, after: Position, missed: u64) {
-        let counted_until = |report: &ShardReport| match report.missed_until {
+    async fn count_missed(&self, after: ConsumerPosition, missed: u64) {
+        let counted_until = |report: &ShardDeliveryReport| match report.missed_until {
             (replay_count, sequence) if replay_count == after.replay_count => sequence,
             _ => 0,
         };
@@ -203,14 +217,14 @@ impl<D: Destination> ShardLoop<'_, D> {
     }
 
     /// Commits the `delivered` cursor, at most once per [`DeliveryPolicy::acknowledge_interval`].
-    async fn acknowledge(&self, start: Position, mut delivered: watch::Receiver<u64>) {
+    async fn commit_cursor_periodically(&self, start: ConsumerPosition, mut delivered: watch::Receiver<u64>) {
         let mut acknowledged = start.cursor;
         while let Ok(sequence) =
             delivered.wait_for(|&cursor| cursor > acknowledged).await.map(|cursor| *cursor)
         {
             let (consumer, replay_count) = (self.name.clone(), Extension(start.replay_count));
-            let command = Command::Acknowledge(Acknowledge { consumer, replay_count, sequence });
-            if propose(self.node, self.shard, command).await {
+            let command = Command::AcknowledgeEvents(AcknowledgeEvents { consumer, replay_count, sequence });
+            if propose_consumer_command(self.node, self.shard, command).await {
                 acknowledged = sequence;
             }
             sleep(self.policy.acknowledge_interval).await;
@@ -219,7 +233,7 @@ impl<D: Destination> ShardLoop<'_, D> {
 
     /// Tracks the time of the oldest undelivered event, also while the destination is slow or down. Returns
     /// after a replay. On an idle shard it only reads counters.
-    async fn monitor(&self, replay_count: u32, delivered: &watch::Sender<u64>) {
+    async fn monitor_lag_until_replay(&self, replay_count: u32, delivered: &watch::Sender<u64>) {
         let (stats, mut checked_index, mut cursor_of_pending_time) = (&self.replica.stats, None, None);
         loop {
             sleep(MONITOR_INTERVAL).await;

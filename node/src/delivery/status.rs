@@ -12,10 +12,10 @@ use raft::types::NodeId;
 use tokio::time::Instant;
 
 use super::consumer::Consumer;
-use super::destination::Position;
-use super::progress::{DeliveryStats, Progress, ShardReport};
-use crate::journal::ReadError;
-use crate::remote::Read;
+use super::destination::ConsumerPosition;
+use super::progress::{DeliveryProgress, DeliveryStats, ShardDeliveryReport};
+use crate::journal::JournalReadError;
+use crate::remote_reads::RemoteRead;
 use crate::shard::request::ShardOp;
 use crate::{Node, call};
 
@@ -26,23 +26,23 @@ const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 const NO_REPLICA_ERROR: &str = "no replica reported the cursor; run `flashsale cluster status`";
 
 /// One node's response to [`call::DELIVERY_STATUS`]: an entry for each consumer in its configuration.
-pub(super) type NodeReport = BTreeMap<ConsumerName, ShardReport>;
+pub(super) type NodeDeliveryReport = BTreeMap<ConsumerName, ShardDeliveryReport>;
 
 /// The progress of each consumer that this node is configured with. Clones share it.
 #[derive(Clone, Default)]
-pub(crate) struct DeliveryStatus(Arc<Mutex<BTreeMap<ConsumerName, Arc<Progress>>>>);
+pub(crate) struct DeliveryStatus(Arc<Mutex<BTreeMap<ConsumerName, Arc<DeliveryProgress>>>>);
 
 impl DeliveryStatus {
-    fn consumers(&self) -> MutexGuard<'_, BTreeMap<ConsumerName, Arc<Progress>>> {
+    fn consumers(&self) -> MutexGuard<'_, BTreeMap<ConsumerName, Arc<DeliveryProgress>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn register(&self, consumer: &Consumer, shard_count: u16) -> Arc<Progress> {
-        let new = || Arc::new(Progress::new(consumer.clone(), shard_count));
+    pub(super) fn register(&self, consumer: &Consumer, shard_count: u16) -> Arc<DeliveryProgress> {
+        let new = || Arc::new(DeliveryProgress::new(consumer.clone(), shard_count));
         Arc::clone(self.consumers().entry(consumer.cursor_name()).or_insert_with(new))
     }
 
-    fn report(&self, shard: ShardId) -> NodeReport {
+    fn report(&self, shard: ShardId) -> NodeDeliveryReport {
         self.consumers().iter().map(|(name, progress)| (name.clone(), progress.report(shard))).collect()
     }
 
@@ -79,7 +79,7 @@ impl Node {
     pub async fn consumer_statuses(&self, shard: ShardId, consumers: &[Consumer]) -> Vec<ConsumerStatus> {
         let newest = self.newest_event_sequence(shard, Instant::now() + PEER_TIMEOUT);
         let (newest, reports, replica) =
-            tokio::join!(newest, self.delivery_reports(shard), self.consumers(shard));
+            tokio::join!(newest, self.delivery_reports(shard), self.consumer_positions(shard));
         let is_readable = replica.is_some();
         let (applied, positions) = replica.unwrap_or_default();
         let newest = newest.unwrap_or(applied);
@@ -91,13 +91,15 @@ impl Node {
             let pending_at = if newest > cursor { self.next_event_time(shard, cursor).await } else { None };
             let (failures, error) = failures_of_leader(&name, leader, &reports);
             let error = error.or_else(|| (!is_readable).then(|| NO_REPLICA_ERROR.to_owned()));
-            let of_all_nodes = reports.values().filter_map(|report| report.get(&name));
+            let consumer_reports = reports.values().filter_map(|report| report.get(&name));
             statuses.push(ConsumerStatus {
                 leader,
                 cursor,
                 lag_events: newest.saturating_sub(cursor),
                 lag: Duration::from_millis(pending_at.map_or(0, |at| self.log_time(shard).since(at).0)),
-                missed_events: of_all_nodes.map(|report| report.missed_events).fold(0, u64::saturating_add),
+                missed_events: consumer_reports
+                    .map(|report| report.missed_events)
+                    .fold(0, u64::saturating_add),
                 failures,
                 error,
             });
@@ -106,13 +108,16 @@ impl Node {
     }
 
     /// Returns the sequence number of a replica's newest event, and the position of each of its consumers.
-    pub(crate) async fn consumers(&self, shard: ShardId) -> Option<(u64, BTreeMap<ConsumerName, Position>)> {
+    pub(crate) async fn consumer_positions(
+        &self,
+        shard: ShardId,
+    ) -> Option<(u64, BTreeMap<ConsumerName, ConsumerPosition>)> {
         if !self.serves_shard(shard) {
-            return self.read_remote(shard, Read::Consumers, PEER_TIMEOUT).await.ok();
+            return self.read_remote(shard, RemoteRead::Consumers, PEER_TIMEOUT).await.ok();
         }
         let read = |engine: &engine::Shard| {
             let positions = engine.consumers().map(|(name, cursor)| {
-                (name.clone(), Position { cursor, replay_count: engine.replay_count(name) })
+                (name.clone(), ConsumerPosition { cursor, replay_count: engine.replay_count(name) })
             });
             (engine.event_sequence(), positions.collect::<BTreeMap<_, _>>())
         };
@@ -120,17 +125,17 @@ impl Node {
     }
 
     /// Collects the reports of this node and of the shard's members that respond.
-    pub(super) async fn delivery_reports(&self, shard: ShardId) -> BTreeMap<NodeId, NodeReport> {
+    pub(super) async fn delivery_reports(&self, shard: ShardId) -> BTreeMap<NodeId, NodeDeliveryReport> {
         let deadline = Instant::now() + PEER_TIMEOUT;
         let fetch = |peer| async move {
             let response = self.peers.call(peer, shard.0, call::DELIVERY_STATUS, Bytes::new(), deadline);
             Some((peer, codec::decode(&response.await.ok()?).ok()?))
         };
-        let (members, mut peers) = (self.directory.members(shard), self.peers.connected_nodes());
+        let (members, mut peers) = (self.cluster_view.members(shard), self.peers.connected_nodes());
         peers.retain(|&peer| members.contains(peer));
-        let of_peers = join_all(peers.into_iter().map(fetch)).await;
+        let peer_reports = join_all(peers.into_iter().map(fetch)).await;
         let own = (self.config.node, self.delivery_status.report(shard));
-        of_peers.into_iter().flatten().chain([own]).collect()
+        peer_reports.into_iter().flatten().chain([own]).collect()
     }
 
     /// Fetches the sequence number of the newest event from the shard's leader.
@@ -148,7 +153,7 @@ impl Node {
     /// Returns the time of the first retained event after `cursor`, if this node can read it.
     pub(super) async fn next_event_time(&self, shard: ShardId, cursor: u64) -> Option<LogTime> {
         let events = match self.read_events(shard, cursor, 1).await {
-            Err(ReadError::Missed { resume_after }) => self.read_events(shard, resume_after, 1).await,
+            Err(JournalReadError::Missed { resume_after }) => self.read_events(shard, resume_after, 1).await,
             result => result,
         };
         Some(events.ok()?.first()?.occurred_at)
@@ -159,7 +164,7 @@ impl Node {
 fn failures_of_leader(
     consumer: &ConsumerName,
     leader: Option<NodeId>,
-    reports: &BTreeMap<NodeId, NodeReport>,
+    reports: &BTreeMap<NodeId, NodeDeliveryReport>,
 ) -> (u32, Option<String>) {
     let Some(leader) = leader else {
         return (0, Some("the shard has no leader; run `flashsale cluster status`".to_owned()));

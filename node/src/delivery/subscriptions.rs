@@ -30,14 +30,14 @@ const REMOVAL_GRACE: Duration = Duration::from_secs(3_600);
 pub async fn sync_subscriptions(node: &Node, configured: &BTreeSet<ConsumerName>) {
     let sync = |replica: Arc<Replica>| async move {
         let mut sync = ConsumerSync::new(configured);
-        while while_leader(&replica, sync.run(node, &replica)).await {}
+        while run_while_leader(&replica, sync.run(node, &replica)).await {}
     };
-    node.replicas.for_each(sync).await;
+    node.replicas.run_for_each(sync).await;
 }
 
 /// Waits until this node leads the shard, then runs `task` until it completes or the term ends. Returns
 /// `false` if the node has stopped.
-pub(super) async fn while_leader(replica: &Replica, task: impl Future<Output = ()>) -> bool {
+pub(super) async fn run_while_leader(replica: &Replica, task: impl Future<Output = ()>) -> bool {
     let mut leader_info = replica.leader_info.clone();
     let term = match leader_info.wait_for(Option::is_some).await {
         Ok(info) => info.as_ref().map(|info| info.leader_term),
@@ -94,7 +94,7 @@ impl ConsumerSync<'_> {
         }
         for change in self.plan_changes(&current, Instant::now()) {
             info!(%shard, ?change, "updating the shard's event consumers");
-            if !propose(node, shard, change).await {
+            if !propose_consumer_command(node, shard, change).await {
                 return false;
             }
         }
@@ -132,7 +132,7 @@ impl ConsumerSync<'_> {
 }
 
 /// Proposes a consumer command, and returns whether it definitely took effect.
-pub(super) async fn propose(node: &Node, shard: ShardId, change: Command) -> bool {
+pub(super) async fn propose_consumer_command(node: &Node, shard: ShardId, change: Command) -> bool {
     let deadline = Instant::now() + COMMIT_TIMEOUT;
     match node.request(shard, ShardOp::Command(change, None), deadline).await {
         Ok(CommandResult::Done { .. }) => true,

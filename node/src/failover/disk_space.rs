@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use raft::peer::Peers;
+use raft::peer::PeerPool;
 use raft::types::NodeId;
 use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
@@ -34,7 +34,7 @@ pub(crate) struct DiskSpaceMonitor {
     /// Raw signal from the log.
     pub(crate) log_shortage: DiskShortage,
     /// Debounced signal, published to the rest of the node and to peers.
-    pub(crate) published: watch::Sender<Option<Arc<str>>>,
+    pub(crate) shortage_sender: watch::Sender<Option<Arc<str>>>,
 }
 
 impl DiskSpaceMonitor {
@@ -42,7 +42,7 @@ impl DiskSpaceMonitor {
     ///
     /// The node keeps leading if no caught-up peer has disk space. It also still takes part in elections,
     /// because it may be the only node with all acknowledged entries.
-    pub(crate) async fn run(mut self, replicas: Replicas, peers: Peers, stop: CancellationToken) {
+    pub(crate) async fn run(mut self, replicas: Replicas, peers: PeerPool, stop: CancellationToken) {
         tokio::select! {
             () = self.monitor(&replicas, &peers) => {}
             () = monitor_journals(&replicas, &peers) => {}
@@ -51,19 +51,19 @@ impl DiskSpaceMonitor {
     }
 
     /// Runs until the log is closed.
-    async fn monitor(&mut self, replicas: &Replicas, peers: &Peers) {
+    async fn monitor(&mut self, replicas: &Replicas, peers: &PeerPool) {
         while let Some(reason) = self.wait_for_shortage().await {
             error!(
                 "cannot allocate the next log segment: {reason}; if the disk is full, free some space; until \
                  allocation succeeds, this node transfers leadership where possible, and it will exit when \
                  the current segment is full"
             );
-            self.published.send_replace(Some(reason));
+            self.shortage_sender.send_replace(Some(reason));
             tokio::select! {
                 () = keep_transferring_leadership(replicas, peers) => {}
                 () = wait_for_recovery(&mut self.log_shortage) => {}
             }
-            self.published.send_replace(None);
+            self.shortage_sender.send_replace(None);
             info!("disk space for the log is available again; this node accepts leadership again");
         }
     }
@@ -90,7 +90,7 @@ async fn wait_for_recovery(log_shortage: &mut DiskShortage) {
     }
 }
 
-async fn keep_transferring_leadership(replicas: &Replicas, peers: &Peers) {
+async fn keep_transferring_leadership(replicas: &Replicas, peers: &PeerPool) {
     let mut ticks = tokio::time::interval(TRANSFER_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -99,7 +99,7 @@ async fn keep_transferring_leadership(replicas: &Replicas, peers: &Peers) {
     }
 }
 
-async fn monitor_journals(replicas: &Replicas, peers: &Peers) {
+async fn monitor_journals(replicas: &Replicas, peers: &PeerPool) {
     loop {
         tokio::time::sleep(JOURNAL_CHECK_INTERVAL).await;
         if is_journal_failing(replicas) {
@@ -114,7 +114,7 @@ pub(crate) fn is_journal_failing(replicas: &Replicas) -> bool {
 }
 
 /// Starts leadership transfers to the connected peers that report that they can lead.
-async fn transfer_leadership(replicas: &Replicas, peers: &Peers) {
+async fn transfer_leadership(replicas: &Replicas, peers: &PeerPool) {
     let connected = peers.connected_nodes().into_iter();
     let requests =
         connected.map(|node| async move { leadership::can_lead(peers, node).await.then_some(node) });

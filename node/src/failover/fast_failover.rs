@@ -15,8 +15,8 @@ use openraft::Instant as _;
 use openraft::alias::InstantOf;
 use openraft::errors::Fatal;
 use openraft::raft::TransferLeaderRequest;
-use raft::peer::{Peers, RefusedDialTimes};
-use raft::types::{NodeId, Types, Vote};
+use raft::peer::{PeerPool, RefusedDialTimes};
+use raft::types::{NodeId, RaftTypes, Vote};
 use tokio::sync::watch::Receiver;
 use tokio::time::{Instant, interval_at, sleep};
 use tokio_util::sync::CancellationToken;
@@ -37,14 +37,14 @@ const CANDIDATE_STAGGER: Duration = Duration::from_millis(50);
 /// node starts no elections. It still releases the lease, because the others need its vote.
 pub(crate) async fn run(
     replicas: Replicas,
-    peers: Peers,
+    peers: PeerPool,
     draining: CancellationToken,
     stop: CancellationToken,
 ) {
     let (replicas, peers, draining) = (&replicas, &peers, &draining);
-    let monitors = replicas.for_each(|replica| async move {
-        let may_elect = || !draining.is_cancelled() && replicas.serving(replica.shard).is_some();
-        if let Err(error) = monitor_leader(&replica, peers.refused_dials(), &may_elect).await {
+    let monitors = replicas.run_for_each(|replica| async move {
+        let may_elect = || !draining.is_cancelled() && replicas.get_serving(replica.shard).is_some();
+        if let Err(error) = monitor_leader(&replica, peers.watch_refused_dials(), &may_elect).await {
             tracing::debug!(shard = %replica.shard, %error, "fast failover stopped: the group is shutting down");
         }
     });
@@ -55,7 +55,7 @@ async fn monitor_leader(
     replica: &Replica,
     mut refused_dials: Receiver<RefusedDialTimes>,
     may_elect: &(dyn Fn() -> bool + Sync),
-) -> Result<(), Fatal<Types>> {
+) -> Result<(), Fatal<RaftTypes>> {
     let raft = &replica.raft;
     let heartbeat = Duration::from_millis(raft.config().heartbeat_interval);
     // The channel changes on every refused connection. Check whether the leader is the node that refused.
@@ -63,10 +63,12 @@ async fn monitor_leader(
         let refusal_times = refused_dials.borrow_and_update().clone();
         let Some(contact) = last_contact(raft).await? else { continue };
         let Some(&refused_at) = refusal_times.get(&contact.leader()) else { continue };
-        let Some(grace) = grace_period(contact.received_at.elapsed(), refused_at.elapsed(), heartbeat) else {
+        let Some(remaining_wait) =
+            grace_period(contact.received_at.elapsed(), refused_at.elapsed(), heartbeat)
+        else {
             continue;
         };
-        sleep(grace).await;
+        sleep(remaining_wait).await;
         if last_contact(raft).await? == Some(contact) {
             fail_over(replica, contact, may_elect).await?;
         }
@@ -79,7 +81,7 @@ async fn monitor_leader(
 struct LeaderContact {
     /// The leader's committed vote.
     vote: Vote,
-    received_at: InstantOf<Types>,
+    received_at: InstantOf<RaftTypes>,
 }
 
 impl LeaderContact {
@@ -89,7 +91,7 @@ impl LeaderContact {
 }
 
 /// Returns the last contact with the leader, or `None` without a leader or any contact since startup.
-async fn last_contact(raft: &Raft) -> Result<Option<LeaderContact>, Fatal<Types>> {
+async fn last_contact(raft: &Raft) -> Result<Option<LeaderContact>, Fatal<RaftTypes>> {
     let contact =
         raft.with_raft_state(|state| Some((*state.vote_ref(), state.vote_last_modified()?))).await?;
     Ok(contact
@@ -113,7 +115,7 @@ async fn fail_over(
     replica: &Replica,
     contact: LeaderContact,
     may_elect: &(dyn Fn() -> bool + Sync),
-) -> Result<(), Fatal<Types>> {
+) -> Result<(), Fatal<RaftTypes>> {
     let (raft, gone) = (&replica.raft, contact.leader());
     let election_timeout = Duration::from_millis(raft.config().election_timeout_max);
     // A node does not vote for others while the leader's lease lasts. End the lease by pretending that the

@@ -7,7 +7,7 @@ use std::time::Duration;
 use engine::codec;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{Instant as _, ServerState};
-use raft::peer::{Error, Peers, Refusal};
+use raft::peer::{Error, PeerPool, Refusal};
 use raft::process;
 use raft::types::NodeId;
 use tokio::time::{Instant, MissedTickBehavior};
@@ -15,12 +15,12 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, info};
 
 use crate::call;
-use crate::directory::Directory;
+use crate::cluster_view::ClusterView;
 use crate::membership::members;
 use crate::replica::Replica;
 use crate::replicas::Replicas;
-use crate::shard::inbox::Work;
-use crate::shard::message::Message;
+use crate::shard::inbox::InternalWork;
+use crate::shard::message::ShardMessage;
 use crate::shard::request::LeaderTerm;
 use crate::shard::state_machine::Raft;
 
@@ -37,7 +37,7 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Publishes each Raft group's leader and membership until `stop` is cancelled.
 pub(crate) async fn watch_groups(replicas: Replicas, stop: CancellationToken) {
-    stop.run_until_cancelled(replicas.for_each(|replica| watch_group(replica, &replicas))).await;
+    stop.run_until_cancelled(replicas.run_for_each(|replica| watch_group(replica, &replicas))).await;
 }
 
 /// Exits the process if the group stops while its replica is open. The replica would no longer vote or apply
@@ -53,8 +53,8 @@ async fn watch_group(replica: Arc<Replica>, replicas: &Replicas) {
             (leader_term, leader_term.filter(|_| is_leader), metrics.current_leader, membership)
         };
         let is_serving = members::publish(replicas, &replica, &membership);
-        replica.inbox.push_work(Work::Message(Message::LeaderChanged(leader_term)));
-        replica.inbox.push_work(Work::Message(Message::LocalLeaderChanged(own_term)));
+        replica.inbox.push_work(InternalWork::Message(ShardMessage::LeaderChanged(leader_term)));
+        replica.inbox.push_work(InternalWork::Message(ShardMessage::LocalLeaderChanged(own_term)));
         // A replica that is catching up may not know the leader, while the node knows it from its peers.
         if is_serving || (leader.is_some() && membership.log_id().is_some()) {
             replica.leader.send_if_modified(|current| std::mem::replace(current, leader) != leader);
@@ -62,7 +62,7 @@ async fn watch_group(replica: Arc<Replica>, replicas: &Replicas) {
         if metrics.changed().await.is_err() {
             let state = replica.raft.metrics().borrow_watched().running_state.clone();
             let shard = replica.shard;
-            process::fail(&format!(
+            process::exit_with_error(&format!(
                 "the Raft group of shard {shard} stopped unexpectedly, exiting: {state:?}"
             ));
         }
@@ -70,11 +70,17 @@ async fn watch_group(replica: Arc<Replica>, replicas: &Replicas) {
 }
 
 /// Transfers each shard to its preferred leader whenever that node is healthy, until `stop` is cancelled.
-pub(crate) async fn balance(replicas: Replicas, directory: Directory, peers: Peers, stop: CancellationToken) {
-    stop.run_until_cancelled(replicas.for_each(|replica| balance_shard(replica, &directory, &peers))).await;
+pub(crate) async fn balance_leaders(
+    replicas: Replicas,
+    cluster_view: ClusterView,
+    peers: PeerPool,
+    stop: CancellationToken,
+) {
+    stop.run_until_cancelled(replicas.run_for_each(|replica| balance_shard(replica, &cluster_view, &peers)))
+        .await;
 }
 
-async fn balance_shard(replica: Arc<Replica>, directory: &Directory, peers: &Peers) {
+async fn balance_shard(replica: Arc<Replica>, cluster_view: &ClusterView, peers: &PeerPool) {
     let raft = &replica.raft;
     let mut ticks = tokio::time::interval(BALANCE_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -82,7 +88,7 @@ async fn balance_shard(replica: Arc<Replica>, directory: &Directory, peers: &Pee
     loop {
         ticks.tick().await;
         let may_transfer = raft.is_leader() && !replica.membership.get().is_joint();
-        let preferred = if may_transfer { directory.preferred_leader(replica.shard) } else { None };
+        let preferred = if may_transfer { cluster_view.preferred_leader(replica.shard) } else { None };
         let healthy_target =
             preferred.filter(|&node| node != *raft.node_id() && is_healthy(raft, node, peers));
         healthy_checks = if healthy_target.is_some() { healthy_checks + 1 } else { 0 };
@@ -98,25 +104,25 @@ async fn balance_shard(replica: Arc<Replica>, directory: &Directory, peers: &Pee
 }
 
 /// Asks `node` whether it can accept leadership. Assumes that it can if its release predates this RPC.
-pub(crate) async fn can_lead(peers: &Peers, node: NodeId) -> bool {
+pub(crate) async fn can_lead(peers: &PeerPool, node: NodeId) -> bool {
     match peers.call(node, 0, call::CAN_LEAD, Vec::new().into(), Instant::now() + CAN_LEAD_TIMEOUT).await {
         Ok(response) => codec::decode(&response).unwrap_or(false),
         Err(error) => matches!(error, Error::Refused { refusal: Refusal::UnknownCallKind, .. }),
     }
 }
 
-fn is_healthy(raft: &Raft, node: NodeId, peers: &Peers) -> bool {
+fn is_healthy(raft: &Raft, node: NodeId, peers: &PeerPool) -> bool {
     is_caught_up(raft, node) && peers.connected_nodes().contains(&node)
 }
 
 /// Returns whether `node` is within `TRANSFER_LAG_MAX` entries of the leader.
 fn is_caught_up(raft: &Raft, node: NodeId) -> bool {
-    lag(raft, node).is_some_and(|lag| lag <= TRANSFER_LAG_MAX)
+    follower_lag(raft, node).is_some_and(|lag| lag <= TRANSFER_LAG_MAX)
 }
 
 /// This node's status in a shard's Raft group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct GroupStatus {
+pub struct RaftGroupStatus {
     pub term: u64,
     /// Whether this node is the leader and a quorum acknowledged it recently. A leader that has lost its
     /// quorum can stay in the leader state for a long time without being able to serve.
@@ -125,19 +131,20 @@ pub struct GroupStatus {
 
 /// Returns this node's status in a group. It counts as the leader only if a quorum acknowledged it within the
 /// last `ack_age_max`.
-pub(crate) fn group_status(raft: &Raft, ack_age_max: Duration) -> GroupStatus {
+pub(crate) fn group_status(raft: &Raft, ack_age_max: Duration) -> RaftGroupStatus {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
-    let acked = metrics.last_quorum_acked.as_ref().is_some_and(|acked| acked.elapsed() <= ack_age_max);
+    let is_recently_acked =
+        metrics.last_quorum_acked.as_ref().is_some_and(|acked| acked.elapsed() <= ack_age_max);
     // openraft records a quorum acknowledgement only when a follower responds, and a sole voter has no
     // followers.
     let is_sole_voter = metrics.membership_config.membership().voter_ids().eq([metrics.id]);
-    let is_leader = metrics.state == ServerState::Leader && (acked || is_sole_voter);
-    GroupStatus { term: metrics.current_term, is_leader }
+    let is_leader = metrics.state == ServerState::Leader && (is_recently_acked || is_sole_voter);
+    RaftGroupStatus { term: metrics.current_term, is_leader }
 }
 
 /// Returns the replication lag of `node` in entries, if this node is the leader and knows it.
-pub(crate) fn lag(raft: &Raft, node: NodeId) -> Option<u64> {
+pub(crate) fn follower_lag(raft: &Raft, node: NodeId) -> Option<u64> {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
     let match_index = metrics.replication.as_ref()?.get(&node)?.as_ref()?.index;
@@ -145,7 +152,7 @@ pub(crate) fn lag(raft: &Raft, node: NodeId) -> Option<u64> {
 }
 
 /// Returns every follower's lag in entries. Empty if this node is not the leader.
-pub(crate) fn lags(raft: &Raft) -> Vec<(NodeId, u64)> {
+pub(crate) fn follower_lags(raft: &Raft) -> Vec<(NodeId, u64)> {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
     let log_len = metrics.last_log_index.map_or(0, |last| last + 1);
@@ -168,7 +175,7 @@ pub(crate) async fn start_transfers(replicas: &Replicas, nodes: &BTreeSet<NodeId
 }
 
 pub(crate) fn least_lagging(raft: &Raft, nodes: impl IntoIterator<Item = NodeId>) -> Option<NodeId> {
-    nodes.into_iter().filter_map(|node| Some((lag(raft, node)?, node))).min().map(|(_, node)| node)
+    nodes.into_iter().filter_map(|node| Some((follower_lag(raft, node)?, node))).min().map(|(_, node)| node)
 }
 
 pub(crate) async fn transfer(raft: &Raft, to: NodeId) {
@@ -179,7 +186,7 @@ pub(crate) async fn transfer(raft: &Raft, to: NodeId) {
 
 /// Transfers every shard that this node leads to the most up-to-date connected voter, and waits until other
 /// nodes lead them or the timeout expires.
-pub(crate) async fn transfer_all(replicas: &Replicas, peers: &Peers) {
+pub(crate) async fn transfer_all(replicas: &Replicas, peers: &PeerPool) {
     let deadline = Instant::now() + TRANSFER_TIMEOUT;
     let mut replicas = replicas.all();
     // A sole voter has no successor to wait for.

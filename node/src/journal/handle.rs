@@ -11,10 +11,10 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::error;
 
-use super::ReadError;
-use super::contents::Progress;
-use super::ranges::Sequences;
-use super::store::Store;
+use super::JournalReadError;
+use super::index::EventWatermarks;
+use super::ranges::SequenceRange;
+use super::store::JournalStore;
 use crate::Config;
 
 pub(super) const SEGMENT_BYTES_MAX: u64 = 16 << 20;
@@ -37,21 +37,23 @@ const READ_BYTES: usize = 1 << 20;
 /// One shard's journal on this node. Clones share it.
 #[derive(Clone)]
 pub(crate) struct Journal {
-    pub(super) store: Arc<Store>,
+    pub(super) store: Arc<JournalStore>,
     flush_delay: Duration,
     closed: CancellationToken,
 }
 
 impl Journal {
     pub(crate) async fn open(disk: Arc<dyn Disk>, config: &Config, shard: ShardId) -> io::Result<Journal> {
-        let share = config.journal.max_bytes / u64::from(config.shards);
-        let segment_bytes = (share / SEGMENTS_PER_SHARD).clamp(SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX);
+        let shard_bytes_max = config.journal_retention.max_bytes / u64::from(config.shard_count);
+        let segment_bytes =
+            (shard_bytes_max / SEGMENTS_PER_SHARD).clamp(SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX);
         let data_dir = config.data_dir.clone();
-        let store = blocking::run(move || Store::open(disk, &data_dir, shard, segment_bytes)).await??;
-        Ok(Journal::new(store, config.shards))
+        let store =
+            blocking::run(move || JournalStore::open(disk, &data_dir, shard, segment_bytes)).await??;
+        Ok(Journal::new(store, config.shard_count))
     }
 
-    pub(super) fn new(store: Store, shards: u16) -> Journal {
+    pub(super) fn new(store: JournalStore, shards: u16) -> Journal {
         let flush_delay = FLUSH_DELAY_MIN.max(FLUSH_DELAY_PER_SHARD * u32::from(shards));
         Journal { store: Arc::new(store), flush_delay, closed: CancellationToken::new() }
     }
@@ -59,24 +61,24 @@ impl Journal {
     /// Moves the new events of `engine` to the write queue. Call it after every change to the state. Does not
     /// block.
     pub(crate) fn record(&self, engine: &mut engine::Shard) {
-        let (blocks, progress) = (engine.take_event_blocks(), Progress::of(engine));
-        let mut contents = self.store.contents();
-        let (bytes_before, applied_before) = (contents.queued_bytes(), contents.progress.applied);
-        blocks.into_iter().for_each(|block| contents.enqueue(block));
-        contents.progress = progress;
+        let (blocks, watermarks) = (engine.take_event_blocks(), EventWatermarks::from_shard(engine));
+        let mut index = self.store.index();
+        let (bytes_before, applied_before) = (index.queued_bytes(), index.watermarks.applied);
+        blocks.into_iter().for_each(|block| index.enqueue(block));
+        index.watermarks = watermarks;
         // After a restart, the journal already has the events of most entries that are replayed.
-        engine.set_journaled_through(contents.held_through(progress.applied));
-        if [1, FLUSH_BYTES].iter().any(|limit| (bytes_before + 1..=contents.queued_bytes()).contains(limit)) {
+        engine.set_journaled_through(index.stored_through(watermarks.applied));
+        if [1, FLUSH_BYTES].iter().any(|limit| (bytes_before + 1..=index.queued_bytes()).contains(limit)) {
             self.store.flush_needed.notify_one();
         }
-        if contents.gaps(applied_before).next().is_some() {
+        if index.gaps(applied_before).next().is_some() {
             self.store.repair_needed.notify_one();
         }
     }
 
-    pub(super) async fn blocking<T: Send + 'static>(
+    pub(super) async fn run_blocking<T: Send + 'static>(
         &self,
-        work: impl FnOnce(&Store) -> T + Send + 'static,
+        work: impl FnOnce(&JournalStore) -> T + Send + 'static,
     ) -> io::Result<T> {
         let store = Arc::clone(&self.store);
         Ok(blocking::run(move || work(&store)).await?)
@@ -84,11 +86,11 @@ impl Journal {
 
     /// Makes every recorded event durable. The journal logs a failure.
     pub(crate) async fn sync(&self) -> io::Result<()> {
-        self.blocking(Store::flush).await?
+        self.run_blocking(JournalStore::flush).await?
     }
 
     /// Waits until the queue is within its limit, or the journal is closed.
-    pub(crate) async fn wait_for_room(&self) {
+    pub(crate) async fn wait_for_queue_space(&self) {
         // Flush here, because the writer does not run yet while the log is replayed at startup.
         while self.queued_bytes() > QUEUED_BYTES_MAX && !self.closed.is_cancelled() {
             if self.sync().await.is_err() {
@@ -100,17 +102,17 @@ impl Journal {
     /// Syncs the queued events. No file changes after this returns.
     pub(crate) async fn close(&self) {
         self.closed.cancel();
-        if let Err(error) = self.blocking(Store::close).await {
+        if let Err(error) = self.run_blocking(JournalStore::close).await {
             error!(shard = %self.store.shard, %error, "cannot close the event journal");
         }
     }
 
     pub(crate) fn is_write_failing(&self) -> bool {
-        self.store.contents().is_write_failing
+        self.store.index().is_write_failing
     }
 
     fn queued_bytes(&self) -> usize {
-        self.store.contents().queued_bytes()
+        self.store.index().queued_bytes()
     }
 
     /// Flushes the queue whenever it is large or old enough. Never returns.
@@ -133,34 +135,37 @@ impl Journal {
 
     /// Returns the sequence numbers from `after + 1` to `last`, limited to the events that the replica has
     /// applied.
-    pub(super) fn applied_range(&self, after: u64, last: u64) -> Sequences {
-        after.saturating_add(1)..=last.min(self.store.contents().progress.applied)
+    pub(super) fn applied_range(&self, after: u64, last: u64) -> SequenceRange {
+        after.saturating_add(1)..=last.min(self.store.index().watermarks.applied)
     }
 
     /// Reads consecutive events from the start of `sequences`, about [`READ_BYTES`] at most.
-    pub(super) async fn read_blocks(&self, sequences: Sequences) -> Result<Vec<EventBlock>, ReadError> {
-        let read = move |store: &Store| {
+    pub(super) async fn read_blocks(
+        &self,
+        sequences: SequenceRange,
+    ) -> Result<Vec<EventBlock>, JournalReadError> {
+        let read = move |store: &JournalStore| {
             let blocks = store.read(&sequences, READ_BYTES)?;
             Ok(blocks.iter().filter_map(|block| block.slice(&sequences)).collect())
         };
-        self.blocking(read).await.map_err(|_| ReadError::Unavailable)?
+        self.run_blocking(read).await.map_err(|_| JournalReadError::Unavailable)?
     }
 
     /// Like [`crate::Node::read_events`], but does not redact erased buyers.
-    pub(super) async fn read_events(&self, after: u64, limit: usize) -> Result<Vec<Event>, ReadError> {
+    pub(super) async fn read_events(&self, after: u64, limit: usize) -> Result<Vec<Event>, JournalReadError> {
         let sequences = self.applied_range(after, after.saturating_add(limit as u64));
         if sequences.is_empty() {
             return Ok(Vec::new());
         }
-        let read = move |store: &Store| {
+        let read = move |store: &JournalStore| {
             let blocks = store.read(&sequences, usize::MAX)?;
             let events = blocks.iter().flat_map(|block| block.events_after(after));
             let events: Result<Vec<Event>, _> = sequences.zip(events).map(|(_, event)| event).collect();
             events.map_err(|error| {
                 error!(shard = %store.shard, after, %error, "cannot decode an event in the journal");
-                ReadError::Unavailable
+                JournalReadError::Unavailable
             })
         };
-        self.blocking(read).await.map_err(|_| ReadError::Unavailable)?
+        self.run_blocking(read).await.map_err(|_| JournalReadError::Unavailable)?
     }
 }

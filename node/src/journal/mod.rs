@@ -4,8 +4,8 @@
 //! are not synced yet can only be reproduced by replaying the Raft log, so a snapshot waits for the journal
 //! to sync before the log is purged. A replica that skipped or lost events fetches them from its peers.
 
-mod contents;
 mod handle;
+mod index;
 mod ranges;
 mod read;
 pub(crate) mod repair;
@@ -25,14 +25,14 @@ use bincode::{Decode, Encode};
 use engine::{EventBlock, ShardId};
 use futures_util::future::join;
 use raft::disk::Disk;
-use raft::peer::Peers;
+use raft::peer::PeerPool;
 use tokio::sync::Semaphore;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::handle::Journal;
 use self::handle::{FLUSH_BYTES, SEGMENT_BYTES_MAX};
-use self::store::Store;
+use self::store::JournalStore;
 use crate::Config;
 use crate::replicas::Replicas;
 
@@ -43,7 +43,7 @@ const SCRUB_INTERVAL: Duration = Duration::from_secs(60);
 
 /// How long the journal keeps events.
 #[derive(Clone, Copy, Debug)]
-pub struct Retention {
+pub struct JournalRetention {
     /// Age after which events are dropped, once every webhook and sink has acknowledged them.
     pub max_age: Duration,
     /// Maximum total size of all shards' journals. Above it, the oldest events are dropped, acknowledged or
@@ -51,18 +51,18 @@ pub struct Retention {
     pub max_bytes: u64,
 }
 
-impl Default for Retention {
-    fn default() -> Retention {
-        Retention { max_age: Duration::from_secs(7 * 86_400), max_bytes: 10 << 30 }
+impl Default for JournalRetention {
+    fn default() -> JournalRetention {
+        JournalRetention { max_age: Duration::from_secs(7 * 86_400), max_bytes: 10 << 30 }
     }
 }
 
 /// Name of a built-in consumer that never acknowledges events. Its subscription makes a shard write its
 /// events to the journal, for `GET /v1/events`.
-pub const READERS_CONSUMER: &str = "readers";
+pub const EVENT_FEED_CONSUMER: &str = "readers";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode, thiserror::Error)]
-pub enum ReadError {
+pub enum JournalReadError {
     /// The next event is not retained. Reading can continue after `resume_after`.
     #[error("the events up to {resume_after} are no longer retained")]
     Missed { resume_after: u64 },
@@ -97,7 +97,7 @@ pub fn restore(
     floor: u64,
     blocks: impl IntoIterator<Item = io::Result<EventBlock>>,
 ) -> io::Result<()> {
-    let store = Store::open(disk, data_dir, shard, SEGMENT_BYTES_MAX)?;
+    let store = JournalStore::open(disk, data_dir, shard, SEGMENT_BYTES_MAX)?;
     store.start_after(floor)?;
     for block in blocks {
         let block = block?;
@@ -105,8 +105,8 @@ pub fn restore(
             let reason = format!("the block at event {} of shard {shard} is malformed", block.first_sequence);
             return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
         }
-        store.contents().enqueue(block);
-        if store.contents().queued_bytes() >= 8 * FLUSH_BYTES {
+        store.index().enqueue(block);
+        if store.index().queued_bytes() >= 8 * FLUSH_BYTES {
             store.flush()?;
         }
     }
@@ -115,7 +115,7 @@ pub fn restore(
 
 /// Durably removes the files of a journal that is not open. Blocks the thread.
 pub(crate) fn remove(disk: &dyn Disk, data_dir: &Path, shard: ShardId) -> io::Result<()> {
-    let dir = store::directory(data_dir, shard);
+    let dir = store::journal_dir(data_dir, shard);
     let names = match disk.list(&dir) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         names => names?,
@@ -127,13 +127,13 @@ pub(crate) fn remove(disk: &dyn Disk, data_dir: &Path, shard: ShardId) -> io::Re
 /// Writes, repairs, trims and verifies the journals of the open replicas until `stop` is cancelled.
 pub(crate) async fn run(
     replicas: Replicas,
-    peers: Peers,
+    peers: PeerPool,
     disk: Arc<dyn Disk>,
     config: Config,
     stop: CancellationToken,
 ) {
     let (peers, permits) = (&peers, &Semaphore::new(FETCH_CONCURRENCY));
-    let shards = replicas.for_each(|replica| async move {
+    let shards = replicas.run_for_each(|replica| async move {
         join(replica.journal.write_continuously(), repair::run(&replica, peers, permits)).await;
     });
     let maintenance = join(retention::run(&replicas, &disk, &config), scrub(&replicas));
@@ -153,13 +153,13 @@ async fn scrub(replicas: &Replicas) {
 }
 
 async fn scrub_journal(journal: &Journal) {
-    if journal.store.contents().segments().next().is_none() {
+    if journal.store.index().segments().next().is_none() {
         return;
     }
     // Stop at the current end, or a busy shard would keep the others from being verified.
-    let (mut cursor, end) = (0, journal.store.contents().progress.applied);
+    let (mut cursor, end) = (0, journal.store.index().watermarks.applied);
     while cursor < end
-        && let Ok(Some(last)) = journal.blocking(move |store| store.scrub_after(cursor)).await
+        && let Ok(Some(last)) = journal.run_blocking(move |store| store.scrub_after(cursor)).await
     {
         cursor = last;
         sleep(SCRUB_INTERVAL).await;

@@ -2,15 +2,15 @@
 
 use std::ops::RangeInclusive;
 
-pub(super) type Sequences = RangeInclusive<u64>;
+pub(super) type SequenceRange = RangeInclusive<u64>;
 
 /// A set of sequence numbers, stored as sorted ranges that neither overlap nor touch. The events of a journal
 /// form one range, plus one more range for each gap.
 #[derive(Clone, Debug, Default)]
-pub(super) struct RangeSet(Vec<Sequences>);
+pub(super) struct RangeSet(Vec<SequenceRange>);
 
 impl RangeSet {
-    pub(super) fn insert(&mut self, range: Sequences) {
+    pub(super) fn insert(&mut self, range: SequenceRange) {
         if range.is_empty() {
             return;
         }
@@ -23,20 +23,20 @@ impl RangeSet {
         self.0.splice(start..end, [merged]);
     }
 
-    pub(super) fn remove(&mut self, removed: &Sequences) {
+    pub(super) fn remove(&mut self, removed: &SequenceRange) {
         let removed = RangeSet(vec![removed.clone()]);
         self.0 = self.0.iter().flat_map(|range| removed.gaps(range.clone())).collect();
     }
 
     /// Returns the first part of `within` that is in the set.
-    pub(super) fn first_in(&self, within: &Sequences) -> Option<Sequences> {
+    pub(super) fn first_overlap(&self, within: &SequenceRange) -> Option<SequenceRange> {
         let range = self.0.iter().find(|range| range.end() >= within.start())?;
         let common = *range.start().max(within.start())..=*range.end().min(within.end());
         (!common.is_empty()).then_some(common)
     }
 
     /// Iterates over the parts of `within` that are not in the set.
-    pub(super) fn gaps(&self, within: Sequences) -> impl Iterator<Item = Sequences> {
+    pub(super) fn gaps(&self, within: SequenceRange) -> impl Iterator<Item = SequenceRange> {
         let (first, last) = within.into_inner();
         let starts = std::iter::once(0).chain(self.0.iter().map(|range| range.end().saturating_add(1)));
         let ends = self.0.iter().map(|range| range.start().checked_sub(1)).chain([Some(u64::MAX)]);

@@ -6,19 +6,19 @@ use std::sync::Arc;
 use bincode::{Decode, Encode};
 use engine::{Event, EventBlock, LogTime, ShardId, codec};
 
-use super::contents::Progress;
-use super::{JournalStats, ReadError, repair, retention};
+use super::index::EventWatermarks;
+use super::{JournalReadError, JournalStats, repair, retention};
 use crate::Node;
-use crate::remote::{READ_TIMEOUT, Read};
+use crate::remote_reads::{REMOTE_READ_TIMEOUT, RemoteRead};
 use crate::replica::Replica;
 use crate::shard::clock::ClockReading;
 
 /// Encoded size at which a response takes no more events. It is half of the maximum peer frame size.
-const RUN_BYTES_MAX: usize = 4 << 20;
+const PAGE_BYTES_MAX: usize = 4 << 20;
 
 /// The events in one response to another node.
 #[derive(Encode, Decode)]
-pub(crate) struct EventRun {
+pub(crate) struct RemoteEventPage {
     events: Vec<Event>,
     /// Whether requested events were left out because of their size.
     is_truncated: bool,
@@ -33,14 +33,14 @@ impl Node {
         shard: ShardId,
         after: u64,
         limit: usize,
-    ) -> Result<Vec<Event>, ReadError> {
-        let Some(replica) = self.replicas.serving(shard) else {
+    ) -> Result<Vec<Event>, JournalReadError> {
+        let Some(replica) = self.replicas.get_serving(shard) else {
             return self.read_remote_events(shard, after, limit).await;
         };
         let mut events = replica.journal.read_events(after, limit).await?;
         if !events.is_empty() {
-            let erasures = replica.inbox.inspect(|core| core.engine().erasures()).await;
-            let erasures = erasures.ok_or(ReadError::Unavailable)?;
+            let erasures = replica.inbox.inspect(|core| core.engine().erased_buyers()).await;
+            let erasures = erasures.ok_or(JournalReadError::Unavailable)?;
             events.iter_mut().for_each(|event| erasures.redact_event(event));
         }
         Ok(events)
@@ -51,47 +51,50 @@ impl Node {
         shard: ShardId,
         mut after: u64,
         limit: usize,
-    ) -> Result<Vec<Event>, ReadError> {
+    ) -> Result<Vec<Event>, JournalReadError> {
         let mut events: Vec<Event> = Vec::new();
         loop {
-            let read = Read::Events { after, limit: limit.saturating_sub(events.len()) };
-            let run: EventRun = match self.read_remote_journal(shard, read).await {
-                Err(ReadError::Missed { .. }) if !events.is_empty() => return Ok(events),
+            let read = RemoteRead::Events { after, limit: limit.saturating_sub(events.len()) };
+            let page: RemoteEventPage = match self.read_remote_journal(shard, read).await {
+                Err(JournalReadError::Missed { .. }) if !events.is_empty() => return Ok(events),
                 result => result?,
             };
-            events.extend(run.events);
+            events.extend(page.events);
             match events.last() {
-                Some(last) if run.is_truncated && last.sequence > after => after = last.sequence,
+                Some(last) if page.is_truncated && last.sequence > after => after = last.sequence,
                 _ => return Ok(events),
             }
         }
     }
 
     /// Like [`Node::read_events`], but truncates the events to fit one response to another node.
-    pub(crate) async fn read_event_run(
+    pub(crate) async fn read_event_page(
         &self,
         shard: ShardId,
         after: u64,
         limit: usize,
-    ) -> Result<EventRun, ReadError> {
+    ) -> Result<RemoteEventPage, JournalReadError> {
         let (mut events, mut bytes) = (self.read_events(shard, after, limit).await?, 0);
         let last = events.iter().position(|event| {
             bytes += codec::encoded_len(event);
-            bytes >= RUN_BYTES_MAX
+            bytes >= PAGE_BYTES_MAX
         });
         let count = last.map_or(events.len(), |last| last + 1);
         let is_truncated = count < events.len();
         events.truncate(count);
-        Ok(EventRun { events, is_truncated })
+        Ok(RemoteEventPage { events, is_truncated })
     }
 
     /// Returns the sequence number of a replica's newest event. This node's later reads reflect that event.
-    pub async fn applied_event_sequence(&self, shard: ShardId) -> Result<u64, ReadError> {
+    pub async fn applied_event_sequence(&self, shard: ShardId) -> Result<u64, JournalReadError> {
         if self.serves_shard(shard) {
-            return self.inspect(shard, engine::Shard::event_sequence).await.ok_or(ReadError::Unavailable);
+            return self
+                .inspect(shard, engine::Shard::event_sequence)
+                .await
+                .ok_or(JournalReadError::Unavailable);
         }
-        let sequence = self.read_remote_journal(shard, Read::EventSequence).await?;
-        self.require_sequence(shard, sequence);
+        let sequence = self.read_remote_journal(shard, RemoteRead::EventSequence).await?;
+        self.require_event_sequence(shard, sequence);
         Ok(sequence)
     }
 
@@ -102,68 +105,72 @@ impl Node {
         shard: ShardId,
         after: u64,
         last: u64,
-    ) -> Result<Vec<EventBlock>, ReadError> {
+    ) -> Result<Vec<EventBlock>, JournalReadError> {
         let journal = &self.journal_replica(shard)?.journal;
         journal.read_blocks(journal.applied_range(after, last)).await
     }
 
     /// Returns the cursor before the local journal's oldest event that is not about to be dropped.
-    pub async fn oldest_event_cursor(&self, shard: ShardId) -> Result<u64, ReadError> {
+    pub async fn oldest_event_cursor(&self, shard: ShardId) -> Result<u64, JournalReadError> {
         let replica = self.journal_replica(shard)?;
-        let contents = replica.journal.store.contents();
+        let index = replica.journal.store.index();
         let now = LogTime(ClockReading::now().wall_ms);
-        Ok(contents.skip_missed(retention::expired_through(&contents, self.config.journal.max_age, now)))
+        Ok(index.skip_missed(retention::expired_through(&index, self.config.journal_retention.max_age, now)))
     }
 
     /// Like [`Node::oldest_event_cursor`], for a cursor that other nodes will read from. Nodes drop whole
     /// segments, whose boundaries differ, so this skips the events that a peer may have dropped.
-    pub async fn oldest_shared_event_cursor(&self, shard: ShardId) -> Result<u64, ReadError> {
-        let Some(replica) = self.replicas.serving(shard) else {
-            return self.read_remote_journal(shard, Read::OldestEventCursor).await;
+    pub async fn oldest_shared_event_cursor(&self, shard: ShardId) -> Result<u64, JournalReadError> {
+        let Some(replica) = self.replicas.get_serving(shard) else {
+            return self.read_remote_journal(shard, RemoteRead::OldestEventCursor).await;
         };
-        let max_age_ms = u64::try_from(self.config.journal.max_age.as_millis()).unwrap_or(u64::MAX);
+        let max_age_ms = u64::try_from(self.config.journal_retention.max_age.as_millis()).unwrap_or(u64::MAX);
         let expired_before = LogTime(ClockReading::now().wall_ms.saturating_sub(max_age_ms));
         let unexpired = self.event_cursor_at(shard, expired_before).await?;
-        let peer_floor = repair::highest_peer_floor(&replica, &self.peers).await;
-        let contents = replica.journal.store.contents();
-        let Progress { applied, oldest_cursor, acknowledged } = contents.progress;
+        let peer_floor = repair::highest_peer_retention_floor(&replica, &self.peers).await;
+        let index = replica.journal.store.index();
+        let EventWatermarks { applied, oldest_cursor, acknowledged } = index.watermarks;
         let cursor = unexpired.min(acknowledged).max(oldest_cursor).max(peer_floor.min(applied));
-        Ok(contents.skip_missed(cursor))
+        Ok(index.skip_missed(cursor))
     }
 
     /// Returns the cursor before the first retained event that occurred at or after `time`.
-    pub async fn event_cursor_at(&self, shard: ShardId, time: LogTime) -> Result<u64, ReadError> {
-        let Some(replica) = self.replicas.serving(shard) else {
-            return self.read_remote_journal(shard, Read::EventCursorAt(time)).await;
+    pub async fn event_cursor_at(&self, shard: ShardId, time: LogTime) -> Result<u64, JournalReadError> {
+        let Some(replica) = self.replicas.get_serving(shard) else {
+            return self.read_remote_journal(shard, RemoteRead::EventCursorAt(time)).await;
         };
         let journal = &replica.journal;
         let mut low = self.oldest_event_cursor(shard).await?;
-        let mut high = journal.store.contents().progress.applied;
+        let mut high = journal.store.index().watermarks.applied;
         // A binary search, since event times never decrease.
         while low < high {
             let middle = low.midpoint(high);
-            let cursor = journal.store.contents().skip_missed(middle);
-            match journal.read_events(cursor, 1).await.map_err(|_| ReadError::Unavailable)?.first() {
+            let cursor = journal.store.index().skip_missed(middle);
+            match journal.read_events(cursor, 1).await.map_err(|_| JournalReadError::Unavailable)?.first() {
                 Some(event) if event.occurred_at < time => low = event.sequence,
                 _ => high = middle,
             }
         }
-        Ok(journal.store.contents().skip_missed(low))
+        Ok(journal.store.index().skip_missed(low))
     }
 
     /// Returns the state of each open replica's journal.
     pub fn journal_stats(&self) -> impl Iterator<Item = (ShardId, JournalStats)> {
         self.replicas.all().into_iter().map(|replica| {
-            let stats = replica.journal.store.contents().stats();
+            let stats = replica.journal.store.index().stats();
             (replica.shard, stats)
         })
     }
 
-    fn journal_replica(&self, shard: ShardId) -> Result<Arc<Replica>, ReadError> {
-        self.replicas.get(shard).ok_or(ReadError::Unavailable)
+    fn journal_replica(&self, shard: ShardId) -> Result<Arc<Replica>, JournalReadError> {
+        self.replicas.get(shard).ok_or(JournalReadError::Unavailable)
     }
 
-    async fn read_remote_journal<T: Decode<()>>(&self, shard: ShardId, read: Read) -> Result<T, ReadError> {
-        self.read_remote(shard, read, READ_TIMEOUT).await.unwrap_or(Err(ReadError::Unavailable))
+    async fn read_remote_journal<T: Decode<()>>(
+        &self,
+        shard: ShardId,
+        read: RemoteRead,
+    ) -> Result<T, JournalReadError> {
+        self.read_remote(shard, read, REMOTE_READ_TIMEOUT).await.unwrap_or(Err(JournalReadError::Unavailable))
     }
 }

@@ -7,13 +7,13 @@ use bincode::{Decode, Encode};
 use bytes::Bytes;
 use engine::{EventBlock, codec};
 use futures_util::future::join_all;
-use raft::peer::{Error, Peers, Refusal};
+use raft::peer::{Error, PeerPool, Refusal};
 use raft::types::NodeId;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 use tracing::warn;
 
-use super::ranges::Sequences;
+use super::ranges::SequenceRange;
 use crate::call;
 use crate::replica::Replica;
 
@@ -26,16 +26,16 @@ const FLOOR_TIMEOUT: Duration = Duration::from_millis(250);
 /// Maximum number of gaps in a response.
 const GAPS_MAX: usize = 4_096;
 /// Initial backoff between attempts while a gap is neither filled nor known to be lost.
-const RETRY_MIN: Duration = Duration::from_millis(100);
-const RETRY_MAX: Duration = Duration::from_secs(2);
+const BACKOFF_MIN: Duration = Duration::from_millis(100);
+const BACKOFF_MAX: Duration = Duration::from_secs(2);
 /// Interval between requests for events that count as lost. A peer that was down may still have them.
 const LOST_RETRY_INTERVAL: Duration = Duration::from_secs(300);
 
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum JournalRequest {
     /// Requests a [`FetchResponse`] for these events.
-    Fetch(Sequences),
-    /// Requests the ranges of applied events that the replica lacks, as a `Vec<Sequences>`.
+    Fetch(SequenceRange),
+    /// Requests the ranges of applied events that the replica lacks, as a `Vec<SequenceRange>`.
     Gaps,
 }
 
@@ -46,27 +46,27 @@ pub(crate) struct FetchResponse {
     /// Sequence number of the newest event that the replica has applied.
     pub(crate) applied: u64,
     /// Sequence number up to which its retention has dropped the events.
-    pub(crate) floor: u64,
+    pub(crate) retention_floor: u64,
 }
 
 pub(crate) async fn handle_call(replica: &Replica, body: &[u8]) -> Result<Bytes, Refusal> {
     let (journal, store) = (&replica.journal, &replica.journal.store);
     match codec::decode(body).map_err(Refusal::failed)? {
         JournalRequest::Fetch(sequences) => {
-            let (first_held, applied, floor) = {
-                let contents = store.contents();
-                (contents.first_held(&sequences), contents.progress.applied, contents.floor)
+            let (first_stored, applied, retention_floor) = {
+                let index = store.index();
+                (index.first_stored(&sequences), index.watermarks.applied, index.retention_floor)
             };
-            let blocks = match first_held {
+            let blocks = match first_stored {
                 Some(first) => {
                     journal.read_blocks(first..=*sequences.end()).await.map_err(Refusal::failed)?
                 }
                 None => Vec::new(),
             };
-            Ok(codec::encode(&FetchResponse { blocks, applied, floor }).into())
+            Ok(codec::encode(&FetchResponse { blocks, applied, retention_floor }).into())
         }
         JournalRequest::Gaps => {
-            let gaps: Vec<Sequences> = store.contents().gaps(0).take(GAPS_MAX).collect();
+            let gaps: Vec<SequenceRange> = store.index().gaps(0).take(GAPS_MAX).collect();
             // The caller may hold events that this replica considers lost.
             store.repair_needed.notify_one();
             journal.sync().await.map_err(Refusal::failed)?;
@@ -77,22 +77,22 @@ pub(crate) async fn handle_call(replica: &Replica, body: &[u8]) -> Result<Bytes,
 
 /// Returns whether `node` has every event of the shard that this node holds. Also true if `node` runs a
 /// release without a journal, which keeps its events in the replicated state.
-pub(crate) async fn is_copied_to(replica: &Replica, peers: &Peers, node: NodeId) -> bool {
+pub(crate) async fn is_copied_to(replica: &Replica, peers: &PeerPool, node: NodeId) -> bool {
     let (body, deadline) = (codec::encode(&JournalRequest::Gaps).into(), Instant::now() + GAPS_TIMEOUT);
     match peers.call(node, replica.shard.0, call::JOURNAL, body, deadline).await {
-        Ok(response) => codec::decode::<Vec<Sequences>>(&response).is_ok_and(|gaps| {
-            let contents = replica.journal.store.contents();
-            gaps.iter().all(|gap| contents.first_held(gap).is_none())
+        Ok(response) => codec::decode::<Vec<SequenceRange>>(&response).is_ok_and(|gaps| {
+            let index = replica.journal.store.index();
+            gaps.iter().all(|gap| index.first_stored(gap).is_none())
         }),
         Err(error) => matches!(error, Error::Refused { refusal: Refusal::UnknownCallKind, .. }),
     }
 }
 
 /// Returns whether this node has every event of the shard that `node` can supply.
-pub(crate) async fn is_copied_from(replica: &Replica, peers: &Peers, node: NodeId) -> bool {
+pub(crate) async fn is_copied_from(replica: &Replica, peers: &PeerPool, node: NodeId) -> bool {
     let mut cursor = 0;
     while let Some(gap) = next_gap(replica, cursor) {
-        if let Ok(_) | Err(Absence::Failed) = fetch_from(replica, peers, node, &gap).await {
+        if let Ok(_) | Err(FetchFailure::Failed) = fetch_from(replica, peers, node, &gap).await {
             // The gap may count as lost, because `node` was down when it was last requested.
             replica.journal.store.repair_needed.notify_one();
             return false;
@@ -104,13 +104,13 @@ pub(crate) async fn is_copied_from(replica: &Replica, peers: &Peers, node: NodeI
 }
 
 /// Asks the connected members up to which sequence number they have dropped events, and returns the maximum.
-pub(super) async fn highest_peer_floor(replica: &Replica, peers: &Peers) -> u64 {
+pub(super) async fn highest_peer_retention_floor(replica: &Replica, peers: &PeerPool) -> u64 {
     let deadline = Instant::now() + FLOOR_TIMEOUT;
     let fetch_floor = |node| async move {
-        // No event has the sequence number 0, so the response has no blocks, only `applied` and `floor`.
+        // No event has the sequence number 0, so the response has no blocks, only `applied` and `retention_floor`.
         let body = codec::encode(&JournalRequest::Fetch(0..=0)).into();
         let response = peers.call(node, replica.shard.0, call::JOURNAL, body, deadline).await.ok()?;
-        Some(codec::decode::<FetchResponse>(&response).ok()?.floor)
+        Some(codec::decode::<FetchResponse>(&response).ok()?.retention_floor)
     };
     let (members, mut nodes) = (replica.membership.get(), peers.connected_nodes());
     nodes.retain(|&node| members.contains(node));
@@ -118,34 +118,34 @@ pub(super) async fn highest_peer_floor(replica: &Replica, peers: &Peers) -> u64 
 }
 
 /// Fills the replica's gaps as they appear. Each fetch takes one of `permits`. Never returns.
-pub(super) async fn run(replica: &Replica, peers: &Peers, permits: &Semaphore) {
-    let (store, mut backoff) = (&replica.journal.store, RETRY_MIN);
+pub(super) async fn run(replica: &Replica, peers: &PeerPool, permits: &Semaphore) {
+    let (store, mut backoff) = (&replica.journal.store, BACKOFF_MIN);
     loop {
         let mut cursor = 0;
         while let Some(gap) = next_gap(replica, cursor) {
             let _permit = permits.acquire().await;
-            if !fetch(replica, peers, &gap).await {
+            if !fill_gap(replica, peers, &gap).await {
                 cursor = *gap.end();
             }
         }
-        let is_pending = store.contents().pending_gaps().next().is_some();
+        let is_pending = store.index().pending_gaps().next().is_some();
         let delay = if is_pending { backoff } else { LOST_RETRY_INTERVAL };
-        backoff = if is_pending { (backoff * 2).min(RETRY_MAX) } else { RETRY_MIN };
+        backoff = if is_pending { (backoff * 2).min(BACKOFF_MAX) } else { BACKOFF_MIN };
         let _notified_or_due = timeout(delay, store.repair_needed.notified()).await;
     }
 }
 
-fn next_gap(replica: &Replica, cursor: u64) -> Option<Sequences> {
-    replica.journal.store.contents().gaps(cursor).next()
+fn next_gap(replica: &Replica, cursor: u64) -> Option<SequenceRange> {
+    replica.journal.store.index().gaps(cursor).next()
 }
 
 /// The reason why a member supplied none of the requested events.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Absence {
+pub(super) enum FetchFailure {
     /// The member holds none of the events.
-    Lacks {
+    NotStored {
         applied: u64,
-        floor: u64,
+        retention_floor: u64,
     },
     Unreachable,
     /// The request failed, but the member is running and may hold the events.
@@ -153,15 +153,16 @@ pub(super) enum Absence {
 }
 
 /// Returns the sequence number up to which the requested events are lost, given all other members' responses.
-pub(super) fn lost_through(absences: &[Absence]) -> u64 {
+pub(super) fn lost_through(failures: &[FetchFailure]) -> u64 {
     let (mut applied_by_all, mut dropped_by_any) = (u64::MAX, 0);
-    for absence in absences {
-        match *absence {
-            Absence::Lacks { applied, floor } => {
-                (applied_by_all, dropped_by_any) = (applied_by_all.min(applied), dropped_by_any.max(floor));
+    for failure in failures {
+        match *failure {
+            FetchFailure::NotStored { applied, retention_floor } => {
+                (applied_by_all, dropped_by_any) =
+                    (applied_by_all.min(applied), dropped_by_any.max(retention_floor));
             }
-            Absence::Unreachable => applied_by_all = 0,
-            Absence::Failed => return 0,
+            FetchFailure::Unreachable => applied_by_all = 0,
+            FetchFailure::Failed => return 0,
         }
     }
     applied_by_all.max(dropped_by_any)
@@ -169,33 +170,33 @@ pub(super) fn lost_through(absences: &[Absence]) -> u64 {
 
 /// Fetches and stores events of `gap` from the first member that has any, and returns whether that succeeded.
 /// If no member has any, records which part of `gap` is lost.
-async fn fetch(replica: &Replica, peers: &Peers, gap: &Sequences) -> bool {
+async fn fill_gap(replica: &Replica, peers: &PeerPool, gap: &SequenceRange) -> bool {
     let (journal, members) = (&replica.journal, replica.membership.get());
     // Fetched events would only add to a queue that cannot be written.
-    if journal.store.contents().is_write_failing {
+    if journal.store.index().is_write_failing {
         return false;
     }
     let mut nodes: Vec<NodeId> = members.nodes().filter(|node| node != replica.raft.node_id()).collect();
     let connected = peers.connected_nodes();
     nodes.sort_by_key(|node| !connected.contains(node));
-    let mut absences = Vec::new();
+    let mut failures = Vec::new();
     for node in nodes {
         match fetch_from(replica, peers, node, gap).await {
             Ok(blocks) => {
-                blocks.into_iter().for_each(|block| journal.store.contents().enqueue(block));
+                blocks.into_iter().for_each(|block| journal.store.index().enqueue(block));
                 journal.store.flush_needed.notify_one();
                 return journal.sync().await.is_ok();
             }
-            Err(absence) => absences.push(absence),
+            Err(failure) => failures.push(failure),
         }
     }
     // Until the log's membership is known, a member that has the events may not have been queried.
     if members.log_index.is_some() {
-        let (first, last) = (*gap.start(), lost_through(&absences).min(*gap.end()));
-        let mut contents = journal.store.contents();
-        if contents.lost.gaps(first..=last).next().is_some() {
+        let (first, last) = (*gap.start(), lost_through(&failures).min(*gap.end()));
+        let mut index = journal.store.index();
+        if index.lost_events.gaps(first..=last).next().is_some() {
             warn!(shard = %replica.shard, first, last, "no reachable node has these events; readers will miss them");
-            contents.lost.insert(first..=last);
+            index.lost_events.insert(first..=last);
         }
     }
     false
@@ -204,30 +205,31 @@ async fn fetch(replica: &Replica, peers: &Peers, gap: &Sequences) -> bool {
 /// Fetches events of `gap` from `node`. On success, the result has at least one block.
 async fn fetch_from(
     replica: &Replica,
-    peers: &Peers,
+    peers: &PeerPool,
     node: NodeId,
-    gap: &Sequences,
-) -> Result<Vec<EventBlock>, Absence> {
+    gap: &SequenceRange,
+) -> Result<Vec<EventBlock>, FetchFailure> {
     let body = codec::encode(&JournalRequest::Fetch(gap.clone())).into();
     let response =
         peers.call(node, replica.shard.0, call::JOURNAL, body, Instant::now() + FETCH_TIMEOUT).await;
     let response = response.map_err(|error| match error {
         // A release without a journal will never serve the events.
         Error::Refused { refusal: Refusal::UnknownCallKind, .. } => {
-            Absence::Lacks { applied: u64::MAX, floor: 0 }
+            FetchFailure::NotStored { applied: u64::MAX, retention_floor: 0 }
         }
-        Error::Unreachable { .. } | Error::NoAddress { .. } => Absence::Unreachable,
-        _ => Absence::Failed,
+        Error::Unreachable { .. } | Error::NoAddress { .. } => FetchFailure::Unreachable,
+        _ => FetchFailure::Failed,
     })?;
-    let FetchResponse { blocks, applied, floor } = codec::decode(&response).map_err(|_| Absence::Failed)?;
+    let FetchResponse { blocks, applied, retention_floor } =
+        codec::decode(&response).map_err(|_| FetchFailure::Failed)?;
     let is_valid = |block: &EventBlock| {
         block.is_well_formed() && gap.contains(&block.first_sequence) && gap.contains(&block.last_sequence())
     };
     if blocks.is_empty() {
-        Err(Absence::Lacks { applied, floor })
+        Err(FetchFailure::NotStored { applied, retention_floor })
     } else if blocks.iter().all(is_valid) {
         Ok(blocks)
     } else {
-        Err(Absence::Failed)
+        Err(FetchFailure::Failed)
     }
 }

@@ -11,15 +11,15 @@ use raft::disk::Disk;
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
-use super::contents::Contents;
-use super::{Journal, Retention};
+use super::index::JournalIndex;
+use super::{Journal, JournalRetention};
 use crate::Config;
 use crate::replicas::Replicas;
 use crate::shard::clock::ClockReading;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval between checks of the free disk space while the journals do not change.
-const IDLE_SPACE_INTERVAL: Duration = Duration::from_secs(15);
+const IDLE_SPACE_CHECK_INTERVAL: Duration = Duration::from_secs(15);
 /// Minimum interval between warnings that events were dropped early.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// Free disk space, in Raft log segments, below which acknowledged events are dropped early.
@@ -30,9 +30,9 @@ const NEWEST_SEGMENTS_KEPT: usize = 2;
 
 /// Returns the last sequence number of the leading segments that are both acknowledged and older than
 /// `max_age`, or 0 if there is no such segment.
-pub(super) fn expired_through(contents: &Contents, max_age: Duration, now: LogTime) -> u64 {
-    let expired = contents.segments().take_while(|segment| {
-        segment.last <= contents.progress.acknowledged
+pub(super) fn expired_through(index: &JournalIndex, max_age: Duration, now: LogTime) -> u64 {
+    let expired = index.segments().take_while(|segment| {
+        segment.last <= index.watermarks.acknowledged
             && Duration::from_millis(now.since(segment.newest_at).0) >= max_age
     });
     expired.last().map_or(0, |segment| segment.last)
@@ -40,44 +40,49 @@ pub(super) fn expired_through(contents: &Contents, max_age: Duration, now: LogTi
 
 /// A segment that has not expired. Candidates sort in the order in which they are dropped.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Candidate {
+struct DropCandidate {
     is_unacknowledged: bool,
     newest_at: LogTime,
-    journal: usize,
-    last: u64,
+    journal_position: usize,
+    last_sequence: u64,
     bytes: u64,
     is_among_newest: bool,
 }
 
 /// The segments to drop.
 #[derive(Debug, Default)]
-pub(super) struct Plan {
+pub(super) struct RetentionPlan {
     /// The last sequence number to drop from each journal, keyed by the journal's index in the planned slice.
     pub(super) drop_through: BTreeMap<usize, u64>,
     warning: Option<&'static str>,
 }
 
 /// Selects the segments to drop. `shortage_bytes` is the disk space that should be freed.
-pub(super) fn plan(journals: &[Journal], retention: Retention, now: LogTime, shortage_bytes: u64) -> Plan {
-    let (mut plan, mut candidates, mut freed_bytes) = (Plan::default(), Vec::new(), 0);
+pub(super) fn plan_retention(
+    journals: &[Journal],
+    retention: JournalRetention,
+    now: LogTime,
+    shortage_bytes: u64,
+) -> RetentionPlan {
+    let (mut plan, mut candidates, mut freed_bytes) = (RetentionPlan::default(), Vec::new(), 0);
     for (position, journal) in journals.iter().enumerate() {
-        let contents = journal.store.contents();
-        let expired_through = expired_through(&contents, retention.max_age, now);
+        let index = journal.store.index();
+        let expired_through = expired_through(&index, retention.max_age, now);
         // A journal must drop its segments in sequence order. Cap each segment's time at the times of the
         // later segments, so that sorting by time keeps that order.
         let mut newest_at = LogTime::NEVER;
-        for (rank, segment) in contents.segments().rev().enumerate() {
+        for (rank, segment) in index.segments().rev().enumerate() {
             newest_at = newest_at.min(segment.newest_at);
             if segment.last <= expired_through {
                 freed_bytes += segment.bytes;
                 plan.drop_through.insert(position, expired_through);
                 continue;
             }
-            candidates.push(Candidate {
-                is_unacknowledged: segment.last > contents.progress.acknowledged,
+            candidates.push(DropCandidate {
+                is_unacknowledged: segment.last > index.watermarks.acknowledged,
                 newest_at,
-                journal: position,
-                last: segment.last,
+                journal_position: position,
+                last_sequence: segment.last,
                 bytes: segment.bytes,
                 is_among_newest: rank < NEWEST_SEGMENTS_KEPT,
             });
@@ -88,7 +93,10 @@ pub(super) fn plan(journals: &[Journal], retention: Retention, now: LogTime, sho
         return plan;
     }
     candidates.sort_unstable();
-    for Candidate { is_unacknowledged, journal, last, bytes, is_among_newest, .. } in candidates {
+    for DropCandidate {
+        is_unacknowledged, journal_position, last_sequence, bytes, is_among_newest, ..
+    } in candidates
+    {
         if kept_bytes <= retention.max_bytes {
             if freed_bytes >= shortage_bytes || is_unacknowledged || is_among_newest {
                 continue;
@@ -103,7 +111,7 @@ pub(super) fn plan(journals: &[Journal], retention: Retention, now: LogTime, sho
                  events.retention_bytes; run `flashsale sink status` and repair the consumer, or raise the limit",
             );
         }
-        plan.drop_through.insert(journal, last);
+        plan.drop_through.insert(journal_position, last_sequence);
         (kept_bytes, freed_bytes) = (kept_bytes - bytes, freed_bytes + bytes);
     }
     plan
@@ -116,21 +124,26 @@ pub(super) async fn run(replicas: &Replicas, disk: &Arc<dyn Disk>, config: &Conf
     loop {
         sleep(CHECK_INTERVAL).await;
         let journals = Vec::from_iter(replicas.all().iter().map(|replica| replica.journal.clone()));
-        let bytes: u64 = journals.iter().map(|journal| journal.store.contents().stats().bytes).sum();
+        let bytes: u64 = journals.iter().map(|journal| journal.store.index().stats().bytes).sum();
         let mut shortage_bytes = 0;
         if bytes > 0 && (bytes != previous_bytes || Instant::now() >= next_space_check) {
             let free_bytes = available_space(Arc::clone(disk), config.data_dir.clone()).await;
             shortage_bytes = free_bytes.map_or(0, |free_bytes| free_bytes_min.saturating_sub(free_bytes));
-            (previous_bytes, next_space_check) = (bytes, Instant::now() + IDLE_SPACE_INTERVAL);
+            (previous_bytes, next_space_check) = (bytes, Instant::now() + IDLE_SPACE_CHECK_INTERVAL);
         }
-        let plan = plan(&journals, config.journal, LogTime(ClockReading::now().wall_ms), shortage_bytes);
+        let plan = plan_retention(
+            &journals,
+            config.journal_retention,
+            LogTime(ClockReading::now().wall_ms),
+            shortage_bytes,
+        );
         if let Some(warning) = plan.warning.filter(|_| Instant::now() >= next_warning) {
             warn!("{warning}");
             next_warning = Instant::now() + WARNING_INTERVAL;
         }
         for (position, last) in plan.drop_through {
             let journal = &journals[position];
-            if let Err(error) = journal.blocking(move |store| store.drop_through(last)).await.flatten() {
+            if let Err(error) = journal.run_blocking(move |store| store.drop_through(last)).await.flatten() {
                 warn!(shard = %journal.store.shard, %error, "cannot remove old journal segments");
             }
         }

@@ -21,7 +21,7 @@ use std::sync::Arc;
 use engine::{EventBlock, LogTime, ShardId};
 use raft::disk::File;
 
-use super::ranges::Sequences;
+use super::ranges::SequenceRange;
 
 /// The magic bytes and the format version.
 pub(super) const FILE_HEADER: &[u8; 12] = b"FLASHJNL\x01\0\0\0";
@@ -36,11 +36,11 @@ pub(super) struct Segment {
     pub(super) last: u64,
     pub(super) newest_at: LogTime,
     pub(super) bytes: u64,
-    pub(super) status: Status,
+    pub(super) status: SegmentStatus,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Status {
+pub(super) enum SegmentStatus {
     /// Events can be appended. The value is the time of the segment's first block.
     Open(LogTime),
     /// A write or sync failed, so the file must not be written again. It is not renamed yet.
@@ -49,15 +49,15 @@ pub(super) enum Status {
 }
 
 impl Segment {
-    pub(super) fn sequences(&self) -> Sequences {
+    pub(super) fn sequences(&self) -> SequenceRange {
         self.first..=self.last
     }
 
     pub(super) fn file_name(&self) -> String {
         let Segment { first, last, newest_at: LogTime(newest_at), .. } = self;
         match self.status {
-            Status::Sealed => format!("{first:020}-{last:020}-{newest_at}.events"),
-            Status::Open(_) | Status::Failed => format!("{first:020}.open"),
+            SegmentStatus::Sealed => format!("{first:020}-{last:020}-{newest_at}.events"),
+            SegmentStatus::Open(_) | SegmentStatus::Failed => format!("{first:020}.open"),
         }
     }
 
@@ -65,7 +65,7 @@ impl Segment {
     pub(super) fn from_sealed_name(name: &str) -> Option<Segment> {
         let mut numbers = name.strip_suffix(".events")?.split('-').map(|number| number.parse().ok());
         let (first, last, newest_at) = (numbers.next()??, numbers.next()??, LogTime(numbers.next()??));
-        let segment = Segment { first, last, newest_at, bytes: 0, status: Status::Sealed };
+        let segment = Segment { first, last, newest_at, bytes: 0, status: SegmentStatus::Sealed };
         (0 < first && first <= last && last < u64::MAX && segment.file_name() == name).then_some(segment)
     }
 }
@@ -79,7 +79,7 @@ pub(super) fn encode(shard: ShardId, mut blocks: &[Arc<EventBlock>], buffer: &mu
         merged.iter().for_each(|block| buffer.extend_from_slice(&block.bytes));
         let (header, body) = buffer[start..].split_at_mut(FRAME_HEADER_BYTES);
         let newest_at = merged.iter().map(|block| block.newest_at.0).fold(0, u64::max);
-        let count: u32 = merged.iter().map(|block| block.count).sum();
+        let count: u32 = merged.iter().map(|block| block.event_count).sum();
         let body_len = u32::try_from(body.len()).expect("blocks are about 64 KiB");
         header[..8].copy_from_slice(&first.first_sequence.to_le_bytes());
         header[8..16].copy_from_slice(&newest_at.to_le_bytes());
@@ -113,13 +113,13 @@ pub(super) fn is_damage(error: &io::Error) -> bool {
         || rustix::io::Errno::from_io_error(error) == Some(rustix::io::Errno::IO)
 }
 
-fn damage(reason: &str, offset: u64) -> io::Error {
+fn damage_error(reason: &str, offset: u64) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("{reason} at offset {offset}"))
 }
 
 /// A verified frame header.
 #[derive(Clone, Copy)]
-struct Frame {
+struct FrameHeader {
     first_sequence: u64,
     newest_at: LogTime,
     count: u32,
@@ -128,7 +128,7 @@ struct Frame {
     body_offset: u64,
 }
 
-impl Frame {
+impl FrameHeader {
     fn end_offset(&self) -> u64 {
         self.body_offset + u64::from(self.body_len)
     }
@@ -140,7 +140,7 @@ impl Frame {
 
 /// The headers of a segment's leading frames, as far as reads have scanned the file.
 #[derive(Default)]
-pub(super) struct FrameIndex(Vec<Frame>);
+pub(super) struct FrameIndex(Vec<FrameHeader>);
 
 pub(super) struct SegmentReader {
     shard: ShardId,
@@ -166,20 +166,20 @@ impl SegmentReader {
                 Some(frame) => (frame.end_offset(), frame.end_sequence()),
                 None => (self.check_file_header()?, segment.first),
             };
-            let frame = self.frame_at(offset)?;
+            let frame = self.read_frame_header(offset)?;
             if frame.first_sequence != expected {
-                return Err(damage("unexpected sequence number", offset));
+                return Err(damage_error("unexpected sequence number", offset));
             }
             frames.push(frame);
         }
-        self.block_of(&frames[frames.partition_point(|frame| frame.end_sequence() <= sequence)])
+        self.read_block(&frames[frames.partition_point(|frame| frame.end_sequence() <= sequence)])
     }
 
     /// Reads every intact block up to the first damaged frame header.
     pub(super) fn intact_blocks(&self) -> io::Result<Vec<EventBlock>> {
         let (mut blocks, mut offset) = (Vec::new(), FILE_HEADER.len() as u64);
-        while let Some(frame) = unless_damaged(self.frame_at(offset))? {
-            blocks.extend(unless_damaged(self.block_of(&frame))?);
+        while let Some(frame) = none_if_damaged(self.read_frame_header(offset))? {
+            blocks.extend(none_if_damaged(self.read_block(&frame))?);
             offset = frame.end_offset();
         }
         Ok(blocks)
@@ -189,15 +189,19 @@ impl SegmentReader {
     pub(super) fn check_file_header(&self) -> io::Result<u64> {
         let mut header = [0; FILE_HEADER.len()];
         self.file.read_at(0, &mut header)?;
-        if header == *FILE_HEADER { Ok(header.len() as u64) } else { Err(damage("invalid file header", 0)) }
+        if header == *FILE_HEADER {
+            Ok(header.len() as u64)
+        } else {
+            Err(damage_error("invalid file header", 0))
+        }
     }
 
-    fn frame_at(&self, offset: u64) -> io::Result<Frame> {
+    fn read_frame_header(&self, offset: u64) -> io::Result<FrameHeader> {
         let mut header = [0; FRAME_HEADER_BYTES];
         self.file.read_at(offset, &mut header)?;
         let u32_at = |at: usize| u32::from_le_bytes(std::array::from_fn(|byte| header[at + byte]));
         let u64_at = |at: usize| u64::from_le_bytes(std::array::from_fn(|byte| header[at + byte]));
-        let frame = Frame {
+        let frame = FrameHeader {
             first_sequence: u64_at(0),
             newest_at: LogTime(u64_at(8)),
             count: u32_at(16),
@@ -206,27 +210,29 @@ impl SegmentReader {
             body_offset: offset + FRAME_HEADER_BYTES as u64,
         };
         if u32_at(28) != header_crc(self.shard, &header) {
-            return Err(damage("frame header checksum mismatch", offset));
+            return Err(damage_error("frame header checksum mismatch", offset));
         }
         if frame.end_offset() > self.len {
-            return Err(damage("truncated frame", offset));
+            return Err(damage_error("truncated frame", offset));
         }
         Ok(frame)
     }
 
-    fn block_of(&self, frame: &Frame) -> io::Result<EventBlock> {
-        let Frame { first_sequence, newest_at, count, body_len, body_crc, body_offset } = *frame;
-        let mut block = EventBlock { first_sequence, count, newest_at, bytes: vec![0; body_len as usize] };
+    fn read_block(&self, frame: &FrameHeader) -> io::Result<EventBlock> {
+        let FrameHeader { first_sequence, newest_at, count: event_count, body_len, body_crc, body_offset } =
+            *frame;
+        let mut block =
+            EventBlock { first_sequence, event_count, newest_at, bytes: vec![0; body_len as usize] };
         self.file.read_at(body_offset, &mut block.bytes)?;
         if crc32c::crc32c(&block.bytes) != body_crc || !block.is_well_formed() {
-            return Err(damage("frame checksum mismatch", body_offset));
+            return Err(damage_error("frame checksum mismatch", body_offset));
         }
         Ok(block)
     }
 }
 
 /// Converts damage to `None`, and keeps the errors that may be temporary.
-pub(super) fn unless_damaged<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+pub(super) fn none_if_damaged<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result {
         Err(error) if is_damage(&error) => Ok(None),
         result => result.map(Some),

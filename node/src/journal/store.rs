@@ -14,10 +14,10 @@ use raft::disk::Disk;
 use tokio::sync::Notify;
 use tracing::{error, info, warn};
 
-use super::ReadError;
-use super::contents::{Contents, Location};
-use super::ranges::Sequences;
-use super::segment::{self, FILE_HEADER, FrameIndex, Segment, SegmentReader, Status};
+use super::JournalReadError;
+use super::index::{EventLocation, JournalIndex};
+use super::ranges::SequenceRange;
+use super::segment::{self, FILE_HEADER, FrameIndex, Segment, SegmentReader, SegmentStatus};
 
 const DAMAGED_SUFFIX: &str = ".damaged";
 const FLOOR_SUFFIX: &str = ".floor";
@@ -25,20 +25,20 @@ const FLOOR_SUFFIX: &str = ".floor";
 /// maximum age by this much.
 const SEGMENT_SPAN_MAX: LogDuration = LogDuration::from_secs(3_600);
 /// Number of segments whose frame index is cached: one for each consumer.
-const INDEXES_MAX: usize = engine::limits::CONSUMERS_MAX;
+const CACHED_FRAME_INDEXES_MAX: usize = engine::limits::CONSUMERS_MAX;
 
-pub(super) struct Store {
+pub(super) struct JournalStore {
     pub(super) shard: ShardId,
     disk: Arc<dyn Disk>,
     dir: PathBuf,
     /// Size at which a segment is sealed.
     segment_bytes: u64,
     /// Never locked during I/O, so the shard's actor can use it.
-    contents: Mutex<Contents>,
-    /// Locked for every change to the files. Lock it before `contents`.
-    files: Mutex<Files>,
+    index: Mutex<JournalIndex>,
+    /// Locked for every change to the files. Lock it before `index`.
+    files: Mutex<FileState>,
     /// Frame indexes by their segment's first sequence number, most recently used last.
-    indexes: Mutex<VecDeque<(u64, Arc<Mutex<FrameIndex>>)>>,
+    frame_indexes: Mutex<VecDeque<(u64, Arc<Mutex<FrameIndex>>)>>,
     /// Notified when the queue needs a flush.
     pub(super) flush_needed: Notify,
     /// Notified when events should be requested from peers.
@@ -46,29 +46,29 @@ pub(super) struct Store {
 }
 
 #[derive(Default)]
-struct Files {
-    floor: Option<PathBuf>,
+struct FileState {
+    floor_marker_path: Option<PathBuf>,
     /// Damaged segments to remove after the next flush.
-    damaged: Vec<PathBuf>,
+    damaged_paths: Vec<PathBuf>,
     is_closed: bool,
 }
 
-impl Store {
+impl JournalStore {
     /// Opens the journal of `shard`. Sealed segments are not read; their names describe them.
     pub(super) fn open(
         disk: Arc<dyn Disk>,
         data_dir: &Path,
         shard: ShardId,
         segment_bytes: u64,
-    ) -> io::Result<Store> {
-        let store = Store {
+    ) -> io::Result<JournalStore> {
+        let store = JournalStore {
             shard,
             disk,
-            dir: directory(data_dir, shard),
+            dir: journal_dir(data_dir, shard),
             segment_bytes,
-            contents: Mutex::default(),
+            index: Mutex::default(),
             files: Mutex::default(),
-            indexes: Mutex::default(),
+            frame_indexes: Mutex::default(),
             flush_needed: Notify::new(),
             repair_needed: Notify::new(),
         };
@@ -86,27 +86,30 @@ impl Store {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
             names => names?,
         };
-        let mut files = locked(&self.files);
+        let mut files = lock(&self.files);
         // Names are sorted, so the highest floor comes last.
         for name in &names {
             if let Some(Ok(floor)) = name.strip_suffix(FLOOR_SUFFIX).map(str::parse::<u64>) {
-                self.contents().floor = floor.min(u64::MAX - 1);
-                files.floor.replace(self.dir.join(name)).map_or(Ok(()), |older| self.disk.remove(&older))?;
+                self.index().retention_floor = floor.min(u64::MAX - 1);
+                files
+                    .floor_marker_path
+                    .replace(self.dir.join(name))
+                    .map_or(Ok(()), |older| self.disk.remove(&older))?;
             }
         }
         for name in &names {
             let path = self.dir.join(name);
             if let Some(segment) = Segment::from_sealed_name(name) {
                 let segment = Segment { bytes: self.disk.open(&path)?.len()?, ..segment };
-                self.adopt(&mut files, &path, Some(segment))?;
+                self.add_sealed_segment(&mut files, &path, Some(segment))?;
             } else if name.ends_with(".open") {
-                self.adopt(&mut files, &path, self.scan_unsealed(&path)?)?;
+                self.add_sealed_segment(&mut files, &path, self.scan_unsealed(&path)?)?;
             } else if name.ends_with(DAMAGED_SUFFIX) {
-                files.damaged.push(path);
+                files.damaged_paths.push(path);
             }
         }
-        for path in &files.damaged {
-            self.intact_blocks(path)?.into_iter().for_each(|block| self.contents().enqueue(block));
+        for path in &files.damaged_paths {
+            self.intact_blocks(path)?.into_iter().for_each(|block| self.index().enqueue(block));
         }
         self.disk.sync_dir(&self.dir)
     }
@@ -126,58 +129,63 @@ impl Store {
             last: last.last_sequence(),
             newest_at: blocks.iter().map(|block| block.newest_at).fold(last.newest_at, Ord::max),
             bytes,
-            status: Status::Sealed,
+            status: SegmentStatus::Sealed,
         };
         let is_consecutive =
             blocks.windows(2).all(|pair| pair[0].last_sequence() + 1 == pair[1].first_sequence);
         let first_block = reader.read(&segment, &mut FrameIndex::default(), segment.first);
-        Ok(segment::unless_damaged(first_block)?.filter(|_| is_consecutive).map(|_| segment))
+        Ok(segment::none_if_damaged(first_block)?.filter(|_| is_consecutive).map(|_| segment))
     }
 
     /// Adds the file at `path` as a sealed segment. If that is impossible, marks it as damaged.
-    fn adopt(&self, files: &mut Files, path: &Path, segment: Option<Segment>) -> io::Result<()> {
-        let floor = self.contents().floor;
+    fn add_sealed_segment(
+        &self,
+        files: &mut FileState,
+        path: &Path,
+        segment: Option<Segment>,
+    ) -> io::Result<()> {
+        let floor = self.index().retention_floor;
         match segment {
             Some(segment) if segment.last <= floor => self.disk.remove(path),
             Some(segment)
-                if segment.first > floor && self.contents().first_held(&segment.sequences()).is_none() =>
+                if segment.first > floor && self.index().first_stored(&segment.sequences()).is_none() =>
             {
                 if self.path_of(&segment) != path {
                     self.disk.rename(path, &self.path_of(&segment))?;
                 }
-                self.contents().put_segment(segment);
+                self.index().put_segment(segment);
                 Ok(())
             }
             _ => self.mark_damaged(files, path),
         }
     }
 
-    fn mark_damaged(&self, files: &mut Files, path: &Path) -> io::Result<()> {
+    fn mark_damaged(&self, files: &mut FileState, path: &Path) -> io::Result<()> {
         // An earlier damaged file with the same name may still be the only copy of some events.
         let mut target = path.as_os_str().to_owned();
         target.push(DAMAGED_SUFFIX);
         while self.disk.open(Path::new(&target)).is_ok() {
             target.push(DAMAGED_SUFFIX);
         }
-        if segment::unless_damaged(self.disk.rename(path, Path::new(&target)))?.is_some() {
-            files.damaged.push(target.into());
+        if segment::none_if_damaged(self.disk.rename(path, Path::new(&target)))?.is_some() {
+            files.damaged_paths.push(target.into());
         }
         Ok(())
     }
 
     fn intact_blocks(&self, path: &Path) -> io::Result<Vec<EventBlock>> {
-        let blocks = self.reader(path).and_then(|reader| reader.intact_blocks());
-        Ok(segment::unless_damaged(blocks)?.unwrap_or_default())
+        let blocks = self.open_reader(path).and_then(|reader| reader.intact_blocks());
+        Ok(segment::none_if_damaged(blocks)?.unwrap_or_default())
     }
 
-    pub(super) fn contents(&self) -> MutexGuard<'_, Contents> {
-        locked(&self.contents)
+    pub(super) fn index(&self) -> MutexGuard<'_, JournalIndex> {
+        lock(&self.index)
     }
 
-    /// Locks the files for a change. Fails after [`Store::close`], because another process may then own the
+    /// Locks the files for a change. Fails after [`JournalStore::close`], because another process may then own the
     /// directory.
-    fn files(&self) -> io::Result<MutexGuard<'_, Files>> {
-        let files = locked(&self.files);
+    fn lock_files(&self) -> io::Result<MutexGuard<'_, FileState>> {
+        let files = lock(&self.files);
         if files.is_closed { Err(io::Error::other("the event journal is closed")) } else { Ok(files) }
     }
 
@@ -185,15 +193,15 @@ impl Store {
         self.dir.join(segment.file_name())
     }
 
-    fn reader(&self, path: &Path) -> io::Result<SegmentReader> {
+    fn open_reader(&self, path: &Path) -> io::Result<SegmentReader> {
         SegmentReader::new(self.shard, self.disk.open(path)?)
     }
 
     /// Writes and syncs the queued events. After an error, the unsynced events are still queued.
     pub(super) fn flush(&self) -> io::Result<()> {
-        let mut files = self.files()?;
+        let mut files = self.lock_files()?;
         let result = self.write_queue(&mut files);
-        let was_failing = std::mem::replace(&mut self.contents().is_write_failing, result.is_err());
+        let was_failing = std::mem::replace(&mut self.index().is_write_failing, result.is_err());
         match &result {
             Err(error) if !was_failing => error!(
                 shard = %self.shard,
@@ -211,24 +219,24 @@ impl Store {
     pub(super) fn close(&self) {
         // `flush` logs a failure, and the Raft log still has the applied events.
         let _logged = self.flush();
-        locked(&self.files).is_closed = true;
+        lock(&self.files).is_closed = true;
     }
 
-    fn write_queue(&self, files: &mut Files) -> io::Result<()> {
-        let queue = self.contents().queue();
+    fn write_queue(&self, files: &mut FileState) -> io::Result<()> {
+        let queue = self.index().queue();
         let mut rest = queue.as_slice();
         while let Some(block) = rest.first() {
             let segment = self.segment_for(block);
-            let room =
+            let free_bytes =
                 usize::try_from(self.segment_bytes.saturating_sub(segment.bytes)).unwrap_or(usize::MAX);
-            let (blocks, later) = rest.split_at(segment::count_fitting(rest, room));
-            self.append(segment, blocks).inspect_err(|_| self.abandon(segment))?;
+            let (blocks, later) = rest.split_at(segment::count_fitting(rest, free_bytes));
+            self.append(segment, blocks).inspect_err(|_| self.abandon_segment(segment))?;
             rest = later;
         }
         self.seal_finished()?;
-        while let Some(path) = files.damaged.last() {
-            segment::unless_damaged(self.disk.remove(path))?;
-            files.damaged.pop();
+        while let Some(path) = files.damaged_paths.last() {
+            segment::none_if_damaged(self.disk.remove(path))?;
+            files.damaged_paths.pop();
         }
         Ok(())
     }
@@ -238,15 +246,15 @@ impl Store {
         let EventBlock { first_sequence: first, newest_at, .. } = *block;
         let has_room = |segment: &Segment| {
             segment.bytes + block.bytes.len() as u64 <= self.segment_bytes
-                && matches!(segment.status, Status::Open(since) if newest_at.since(since) < SEGMENT_SPAN_MAX)
+                && matches!(segment.status, SegmentStatus::Open(since) if newest_at.since(since) < SEGMENT_SPAN_MAX)
         };
-        let previous = self.contents().segment_with(first - 1).filter(has_room);
+        let previous = self.index().segment_containing(first - 1).filter(has_room);
         previous.unwrap_or(Segment {
             first,
             last: first,
             newest_at,
             bytes: 0,
-            status: Status::Open(newest_at),
+            status: SegmentStatus::Open(newest_at),
         })
     }
 
@@ -272,37 +280,37 @@ impl Store {
             (segment.last, segment.newest_at) =
                 (block.last_sequence(), segment.newest_at.max(block.newest_at));
         }
-        self.contents().put_segment(segment);
+        self.index().put_segment(segment);
         Ok(())
     }
 
     /// Stops writing to a segment after a failure, because a later sync could report success although the
     /// earlier data never reached the device.
-    fn abandon(&self, segment: Segment) {
+    fn abandon_segment(&self, segment: Segment) {
         if segment.bytes == 0 {
             // If the file remains, the next attempt truncates it.
             let _ignored = self.disk.remove(&self.path_of(&segment));
         } else {
-            self.contents().put_segment(Segment { status: Status::Failed, ..segment });
+            self.index().put_segment(Segment { status: SegmentStatus::Failed, ..segment });
         }
     }
 
     /// Seals the segments that failed, or whose next event is in another segment.
     fn seal_finished(&self) -> io::Result<()> {
-        let contents = self.contents();
+        let index = self.index();
         let is_finished = |segment: &&Segment| match segment.status {
-            Status::Open(_) => contents.segment_with(segment.last + 1).is_some(),
-            Status::Failed => true,
-            Status::Sealed => false,
+            SegmentStatus::Open(_) => index.segment_containing(segment.last + 1).is_some(),
+            SegmentStatus::Failed => true,
+            SegmentStatus::Sealed => false,
         };
-        let finished: Vec<Segment> = contents.segments().filter(is_finished).copied().collect();
-        drop(contents);
+        let finished: Vec<Segment> = index.segments().filter(is_finished).copied().collect();
+        drop(index);
         for segment in finished {
-            let sealed = Segment { status: Status::Sealed, ..segment };
+            let sealed = Segment { status: SegmentStatus::Sealed, ..segment };
             // If the file is missing, the next read or scrub reports that.
             match self.disk.rename(&self.path_of(&segment), &self.path_of(&sealed)) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-                _ => self.contents().put_segment(sealed),
+                _ => self.index().put_segment(sealed),
             }
             self.disk.sync_dir(&self.dir)?;
         }
@@ -311,31 +319,31 @@ impl Store {
 
     /// Removes the segments that end at or before `sequence`, and raises the floor to the last removed event.
     pub(super) fn drop_through(&self, sequence: u64) -> io::Result<()> {
-        let mut files = self.files()?;
-        let dropped = self.contents().drop_through(sequence);
+        let mut files = self.lock_files()?;
+        let dropped = self.index().drop_through(sequence);
         let Some(newest) = dropped.last() else { return Ok(()) };
         // Remove the segments even if the floor cannot be saved, because the disk may be full.
         let mut result = self.save_floor(&mut files, newest.last);
         for segment in &dropped {
-            result = result.and(segment::unless_damaged(self.disk.remove(&self.path_of(segment))).map(drop));
+            result = result.and(segment::none_if_damaged(self.disk.remove(&self.path_of(segment))).map(drop));
         }
         result.and(self.disk.sync_dir(&self.dir))
     }
 
     /// Sets the floor of an empty journal.
     pub(super) fn start_after(&self, floor: u64) -> io::Result<()> {
-        self.contents().floor = floor.min(u64::MAX - 1);
+        self.index().retention_floor = floor.min(u64::MAX - 1);
         self.disk.create_dir(&self.dir)?;
-        self.save_floor(&mut *self.files()?, floor)
+        self.save_floor(&mut *self.lock_files()?, floor)
     }
 
-    fn save_floor(&self, files: &mut Files, floor: u64) -> io::Result<()> {
+    fn save_floor(&self, files: &mut FileState, floor: u64) -> io::Result<()> {
         let path = self.dir.join(format!("{floor:020}{FLOOR_SUFFIX}"));
-        match files.floor.take() {
+        match files.floor_marker_path.take() {
             Some(previous) => self.disk.rename(&previous, &path)?,
             None => drop(self.disk.create(&path)?),
         }
-        files.floor = Some(path);
+        files.floor_marker_path = Some(path);
         self.disk.sync_dir(&self.dir)
     }
 
@@ -346,12 +354,12 @@ impl Store {
     /// Fails if the first event cannot be read.
     pub(super) fn read(
         &self,
-        sequences: &Sequences,
+        sequences: &SequenceRange,
         bytes_max: usize,
-    ) -> Result<Vec<Arc<EventBlock>>, ReadError> {
+    ) -> Result<Vec<Arc<EventBlock>>, JournalReadError> {
         let (mut blocks, mut bytes, mut next) = (Vec::new(), 0, *sequences.start());
         while next <= *sequences.end() && bytes < bytes_max {
-            let block = match self.block_with(next) {
+            let block = match self.read_block_containing(next) {
                 Ok(block) => block,
                 Err(error) if blocks.is_empty() => return Err(error),
                 Err(_) => break,
@@ -362,42 +370,43 @@ impl Store {
         Ok(blocks)
     }
 
-    fn block_with(&self, sequence: u64) -> Result<Arc<EventBlock>, ReadError> {
+    fn read_block_containing(&self, sequence: u64) -> Result<Arc<EventBlock>, JournalReadError> {
         let locate = || {
-            let contents = self.contents();
-            contents.locate(sequence).ok_or_else(|| contents.absence(sequence))
+            let index = self.index();
+            index.locate(sequence).ok_or_else(|| index.missing_event_error(sequence))
         };
         let mut files = None;
         loop {
             let segment = match locate()? {
-                Location::Queue(block) => return Ok(block),
-                Location::Disk(segment) => segment,
+                EventLocation::Queue(block) => return Ok(block),
+                EventLocation::Disk(segment) => segment,
             };
-            let index = if files.is_none() { self.index_of(&segment) } else { Arc::default() };
-            let reader = self.reader(&self.path_of(&segment));
-            let result = reader.and_then(|reader| reader.read(&segment, &mut locked(&index), sequence));
+            let frame_index =
+                if files.is_none() { self.cached_frame_index(&segment) } else { Arc::default() };
+            let reader = self.open_reader(&self.path_of(&segment));
+            let result = reader.and_then(|reader| reader.read(&segment, &mut lock(&frame_index), sequence));
             match (result, &mut files) {
                 (Ok(block), _) => return Ok(Arc::new(block)),
                 // The segment may have been sealed, dropped or replaced meanwhile. Retry with the files
                 // locked, which prevents such changes.
                 (Err(_), None) => {
-                    files = Some(self.files().map_err(|_| ReadError::Unavailable)?);
-                    locked(&self.indexes).retain(|(first, _)| *first != segment.first);
+                    files = Some(self.lock_files().map_err(|_| JournalReadError::Unavailable)?);
+                    lock(&self.frame_indexes).retain(|(first, _)| *first != segment.first);
                 }
                 (Err(error), Some(files)) => self.salvage(files, &segment, error).map_err(|error| {
                     warn!(shard = %self.shard, "cannot read {}: {error}", self.path_of(&segment).display());
-                    ReadError::Unavailable
+                    JournalReadError::Unavailable
                 })?,
             }
         }
     }
 
-    fn index_of(&self, segment: &Segment) -> Arc<Mutex<FrameIndex>> {
-        let mut indexes = locked(&self.indexes);
+    fn cached_frame_index(&self, segment: &Segment) -> Arc<Mutex<FrameIndex>> {
+        let mut indexes = lock(&self.frame_indexes);
         let position = indexes.iter().position(|(first, _)| *first == segment.first);
         let cached = position.and_then(|position| indexes.remove(position));
         let index = cached.map(|(_, index)| index).unwrap_or_default();
-        if indexes.len() == INDEXES_MAX {
+        if indexes.len() == CACHED_FRAME_INDEXES_MAX {
             indexes.pop_front();
         }
         indexes.push_back((segment.first, Arc::clone(&index)));
@@ -406,7 +415,7 @@ impl Store {
 
     /// If `error` means that `segment` is damaged, replaces the segment with its intact events. Otherwise,
     /// returns `error`.
-    fn salvage(&self, files: &mut Files, segment: &Segment, error: io::Error) -> io::Result<()> {
+    fn salvage(&self, files: &mut FileState, segment: &Segment, error: io::Error) -> io::Result<()> {
         if !segment::is_damage(&error) {
             return Err(error);
         }
@@ -419,10 +428,10 @@ impl Store {
              peers; check the disk",
             path.display()
         );
-        let mut contents = self.contents();
-        contents.remove_segment(segment);
-        contents.damaged_segments += 1;
-        blocks.into_iter().for_each(|block| contents.enqueue(block));
+        let mut index = self.index();
+        index.remove_segment(segment);
+        index.damaged_segments += 1;
+        blocks.into_iter().for_each(|block| index.enqueue(block));
         self.flush_needed.notify_one();
         self.repair_needed.notify_one();
         Ok(())
@@ -431,13 +440,13 @@ impl Store {
     /// Verifies the first segment after `cursor` on the device. Returns its last sequence number, or `None`
     /// if there is no such segment.
     pub(super) fn scrub_after(&self, cursor: u64) -> Option<u64> {
-        let segment = *self.contents().segments().find(|segment| segment.first > cursor)?;
+        let segment = *self.index().segments().find(|segment| segment.first > cursor)?;
         // The reads below report any problem with the file.
         let _ignored = self.disk.open(&self.path_of(&segment)).and_then(|file| file.drop_cache());
-        locked(&self.indexes).retain(|(first, _)| *first != segment.first);
+        lock(&self.frame_indexes).retain(|(first, _)| *first != segment.first);
         let mut next = segment.first;
         while next <= segment.last
-            && let Ok(block) = self.block_with(next)
+            && let Ok(block) = self.read_block_containing(next)
         {
             next = block.last_sequence() + 1;
         }
@@ -445,11 +454,11 @@ impl Store {
     }
 }
 
-pub(super) fn directory(data_dir: &Path, shard: ShardId) -> PathBuf {
+pub(super) fn journal_dir(data_dir: &Path, shard: ShardId) -> PathBuf {
     data_dir.join("journal").join(shard.0.to_string())
 }
 
 /// Ignores poisoning, since no code panics while it holds these locks.
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -7,10 +7,10 @@ use engine::{Event, EventPayload, LogTime, codec};
 use futures_util::FutureExt;
 use raft::disk::SimDisk;
 
-use super::contents::Progress;
 use super::handle::QUEUED_BYTES_MAX;
-use super::ranges::{RangeSet, Sequences};
-use super::repair::{Absence, FetchResponse, JournalRequest, lost_through};
+use super::index::EventWatermarks;
+use super::ranges::{RangeSet, SequenceRange};
+use super::repair::{FetchFailure, FetchResponse, JournalRequest, lost_through};
 use super::*;
 use crate::fuzzing::random::SeededRng;
 
@@ -30,33 +30,33 @@ fn block_of(events: impl IntoIterator<Item = Event>) -> EventBlock {
     blocks.remove(0)
 }
 
-fn try_open(disk: &SimDisk) -> io::Result<Store> {
-    Store::open(disk.process_handle(), Path::new("/data"), SHARD, SEGMENT_BYTES)
+fn try_open(disk: &SimDisk) -> io::Result<JournalStore> {
+    JournalStore::open(disk.process_handle(), Path::new("/data"), SHARD, SEGMENT_BYTES)
 }
 
-fn open(disk: &SimDisk) -> Store {
+fn open(disk: &SimDisk) -> JournalStore {
     try_open(disk).unwrap()
 }
 
 /// Queues `sequences` as one block, as if the replica had applied them.
-fn apply(store: &Store, sequences: Sequences) {
-    let mut contents = store.contents();
-    contents.progress.applied = contents.progress.applied.max(*sequences.end());
-    contents.enqueue(block_of(sequences.map(event)));
+fn enqueue_applied(store: &JournalStore, sequences: SequenceRange) {
+    let mut index = store.index();
+    index.watermarks.applied = index.watermarks.applied.max(*sequences.end());
+    index.enqueue(block_of(sequences.map(event)));
 }
 
 /// Returns a journal with the events 1 to `last`, in frames of ten.
-fn filled(disk: &SimDisk, last: u64) -> Store {
+fn store_with_events(disk: &SimDisk, last: u64) -> JournalStore {
     let store = open(disk);
     for first in (1..=last).step_by(10) {
-        apply(&store, first..=first + 9);
+        enqueue_applied(&store, first..=first + 9);
         store.flush().unwrap();
     }
     store
 }
 
 /// Returns which of `sequences` are readable, and checks their content.
-fn readable(store: &Store, sequences: Sequences) -> Vec<u64> {
+fn readable_sequences(store: &JournalStore, sequences: SequenceRange) -> Vec<u64> {
     let is_readable = |&sequence: &u64| {
         let Ok(blocks) = store.read(&(sequence..=sequence), 1) else { return false };
         assert_eq!(blocks[0].events_after(sequence - 1).next().unwrap().unwrap(), event(sequence));
@@ -66,22 +66,22 @@ fn readable(store: &Store, sequences: Sequences) -> Vec<u64> {
 }
 
 #[track_caller]
-fn assert_holds(store: &Store, sequences: Sequences) {
-    assert_eq!(readable(store, sequences.clone()), sequences.collect::<Vec<_>>());
+fn assert_all_readable(store: &JournalStore, sequences: SequenceRange) {
+    assert_eq!(readable_sequences(store, sequences.clone()), sequences.collect::<Vec<_>>());
 }
 
-fn files_ending(disk: &SimDisk, suffix: &str) -> Vec<PathBuf> {
+fn files_with_suffix(disk: &SimDisk, suffix: &str) -> Vec<PathBuf> {
     disk.files().into_iter().filter(|path| path.to_str().unwrap().ends_with(suffix)).collect()
 }
 
 #[test]
 fn replay_may_skip_events_only_up_to_the_first_gap() {
-    let store = filled(&SimDisk::new(), 200);
-    apply(&store, 211..=220);
-    let held_through = |cursor| store.contents().held_through(cursor);
-    assert_eq!([0, 199, 200, 205, 210, 300].map(held_through), [200, 200, 200, 205, 220, 300]);
+    let store = store_with_events(&SimDisk::new(), 200);
+    enqueue_applied(&store, 211..=220);
+    let stored_through = |cursor| store.index().stored_through(cursor);
+    assert_eq!([0, 199, 200, 205, 210, 300].map(stored_through), [200, 200, 200, 205, 220, 300]);
     store.drop_through(120).unwrap();
-    assert_eq!(held_through(0), 200, "dropped events are not needed either");
+    assert_eq!(stored_through(0), 200, "dropped events are not needed either");
 }
 
 #[test]
@@ -93,9 +93,9 @@ fn range_set_matches_a_set_of_numbers() {
             let range = first..=first + rng.next() % 8;
             let gaps: Vec<u64> = ranges.gaps(range.clone()).flatten().collect();
             assert!(range.clone().filter(|number| !model.contains(number)).eq(gaps), "seed {seed}");
-            let first_in = ranges.first_in(&range).map(|range| *range.start());
+            let first_in = ranges.first_overlap(&range).map(|range| *range.start());
             assert_eq!(first_in, model.range(range.clone()).next().copied(), "seed {seed}");
-            if rng.below(3) == 0 {
+            if rng.next_below(3) == 0 {
                 ranges.remove(&range);
                 model.retain(|number| !range.contains(number));
             } else {
@@ -113,7 +113,7 @@ fn stored_and_sent_bytes_are_stable() {
     let disk = SimDisk::new();
     restore(disk.process_handle(), Path::new("/data"), SHARD, 4, [Ok(block.clone())]).unwrap();
     disk.crash(0);
-    assert_eq!(open(&disk).contents().floor, 4);
+    assert_eq!(open(&disk).index().retention_floor, 4);
     let path = Path::new("/data/journal/3/00000000000000000005-00000000000000000005-9.events");
     assert_eq!(disk.files(), [Path::new("/data/journal/3/00000000000000000004.floor"), path]);
     let hex: String = disk.contents(path).iter().map(|byte| format!("{byte:02x}")).collect();
@@ -128,52 +128,55 @@ fn stored_and_sent_bytes_are_stable() {
     assert_eq!(codec::encode(&JournalRequest::Fetch(5..=7)), [1, 0, 5, 7]);
     assert_eq!(codec::encode(&JournalRequest::Gaps), [1, 1]);
     let expected = [&[1, 1, 5, 1, 9, 12], block.bytes.as_slice(), &[7, 4]].concat();
-    assert_eq!(codec::encode(&FetchResponse { blocks: vec![block], applied: 7, floor: 4 }), expected);
+    assert_eq!(
+        codec::encode(&FetchResponse { blocks: vec![block], applied: 7, retention_floor: 4 }),
+        expected
+    );
 }
 
 #[test]
-fn replay_stores_only_events_that_are_not_held() {
+fn replay_queues_only_events_that_are_not_already_stored() {
     let disk = SimDisk::new();
-    let store = filled(&disk, 100);
+    let store = store_with_events(&disk, 100);
     store.drop_through(50).unwrap();
-    let floor = store.contents().floor;
-    let bytes = store.contents().stats().bytes;
+    let floor = store.index().retention_floor;
+    let bytes = store.index().stats().bytes;
     assert!((1..=50).contains(&floor));
     let store = open(&disk);
-    apply(&store, 1..=101);
+    enqueue_applied(&store, 1..=101);
     let queued: Vec<_> =
-        store.contents().queue().iter().map(|block| (block.first_sequence, block.count)).collect();
-    assert_eq!((queued, store.contents().stats().bytes), (vec![(101, 1)], bytes));
-    assert_holds(&store, floor + 1..=101);
-    assert_eq!(store.read(&(1..=5), 1), Err(ReadError::Missed { resume_after: floor }));
+        store.index().queue().iter().map(|block| (block.first_sequence, block.event_count)).collect();
+    assert_eq!((queued, store.index().stats().bytes), (vec![(101, 1)], bytes));
+    assert_all_readable(&store, floor + 1..=101);
+    assert_eq!(store.read(&(1..=5), 1), Err(JournalReadError::Missed { resume_after: floor }));
 }
 
 #[test]
 fn gap_is_unavailable_until_it_is_filled_or_lost() {
-    let store = filled(&SimDisk::new(), 10);
-    apply(&store, 31..=40);
+    let store = store_with_events(&SimDisk::new(), 10);
+    enqueue_applied(&store, 31..=40);
     assert_eq!(store.read(&(5..=40), usize::MAX).unwrap().last().unwrap().last_sequence(), 10);
-    assert_eq!(store.read(&(11..=40), 1), Err(ReadError::Unavailable));
-    assert_eq!(store.contents().stats().missing_events, 20);
-    store.contents().lost.insert(11..=15);
-    assert_eq!(store.read(&(11..=40), 1), Err(ReadError::Missed { resume_after: 15 }));
+    assert_eq!(store.read(&(11..=40), 1), Err(JournalReadError::Unavailable));
+    assert_eq!(store.index().stats().missing_events, 20);
+    store.index().lost_events.insert(11..=15);
+    assert_eq!(store.read(&(11..=40), 1), Err(JournalReadError::Missed { resume_after: 15 }));
     // The shard had no consumer up to event 20.
-    store.contents().progress.oldest_cursor = 20;
-    assert_eq!(store.read(&(11..=40), 1), Err(ReadError::Missed { resume_after: 20 }));
-    apply(&store, 11..=30);
+    store.index().watermarks.oldest_cursor = 20;
+    assert_eq!(store.read(&(11..=40), 1), Err(JournalReadError::Missed { resume_after: 20 }));
+    enqueue_applied(&store, 11..=30);
     store.flush().unwrap();
-    assert_holds(&store, 1..=40);
-    assert_eq!(store.contents().stats().missing_events, 0);
+    assert_all_readable(&store, 1..=40);
+    assert_eq!(store.index().stats().missing_events, 0);
 }
 
 #[test]
 fn events_are_lost_only_if_dropped_or_absent_everywhere() {
-    let lacks = |applied, floor| Absence::Lacks { applied, floor };
+    let not_stored = |applied, retention_floor| FetchFailure::NotStored { applied, retention_floor };
     assert_eq!(lost_through(&[]), u64::MAX, "a single node");
-    assert_eq!(lost_through(&[lacks(90, 0), lacks(70, 0)]), 70);
-    assert_eq!(lost_through(&[lacks(90, 0), Absence::Unreachable]), 0);
-    assert_eq!(lost_through(&[lacks(90, 20), Absence::Unreachable]), 20);
-    assert_eq!(lost_through(&[lacks(90, 20), Absence::Failed]), 0);
+    assert_eq!(lost_through(&[not_stored(90, 0), not_stored(70, 0)]), 70);
+    assert_eq!(lost_through(&[not_stored(90, 0), FetchFailure::Unreachable]), 0);
+    assert_eq!(lost_through(&[not_stored(90, 20), FetchFailure::Unreachable]), 20);
+    assert_eq!(lost_through(&[not_stored(90, 20), FetchFailure::Failed]), 0);
 }
 
 /// Appends, seals, salvages and drops until an operation fails. Returns the last event that a flush
@@ -181,7 +184,7 @@ fn events_are_lost_only_if_dropped_or_absent_everywhere() {
 fn run_until_failure(disk: &SimDisk) -> u64 {
     let Ok(store) = try_open(disk) else { return 0 };
     for first in (1..=150).step_by(15) {
-        apply(&store, first..=first + 14);
+        enqueue_applied(&store, first..=first + 14);
         if store.flush().is_err() {
             return first - 1;
         }
@@ -189,7 +192,7 @@ fn run_until_failure(disk: &SimDisk) -> u64 {
             61 => store.drop_through(50),
             91 => {
                 // Damage only the file header, so that no event is lost.
-                disk.flip_bit(&files_ending(disk, ".events")[0], 0, 0);
+                disk.flip_bit(&files_with_suffix(disk, ".events")[0], 0, 0);
                 store.scrub_after(0);
                 Ok(())
             }
@@ -218,18 +221,18 @@ fn power_loss_at_any_step_keeps_synced_events() {
             drop(try_open(&disk));
             disk.crash(seed + 100);
             let store = open(&disk);
-            let floor = store.contents().floor;
+            let floor = store.index().retention_floor;
             assert!(floor <= 100, "{operations} operations, seed {seed}");
             let expected: Vec<u64> = (floor + 1..=synced).collect();
             assert_eq!(
-                readable(&store, floor + 1..=synced),
+                readable_sequences(&store, floor + 1..=synced),
                 expected,
                 "{operations} operations, seed {seed}"
             );
-            apply(&store, 1..=160);
+            enqueue_applied(&store, 1..=160);
             store.flush().unwrap();
             disk.crash(seed);
-            assert_holds(&open(&disk), floor + 1..=160);
+            assert_all_readable(&open(&disk), floor + 1..=160);
         }
         if is_finished {
             assert!(operations > 50, "{operations}");
@@ -245,41 +248,41 @@ fn failed_sync_loses_nothing() {
         let mut store = open(&disk);
         disk.fail_sync_after(syncs);
         for first in (1..=200).step_by(10) {
-            apply(&store, first..=first + 9);
+            enqueue_applied(&store, first..=first + 9);
             if store.flush().is_err() {
-                assert!(store.contents().stats().is_write_failing);
-                assert_holds(&store, 1..=first + 9);
+                assert!(store.index().stats().is_write_failing);
+                assert_all_readable(&store, 1..=first + 9);
                 if is_killed {
                     disk.kill();
                     store = open(&disk);
-                    apply(&store, first..=first + 9);
+                    enqueue_applied(&store, first..=first + 9);
                 }
                 store.flush().unwrap();
             }
         }
         assert_eq!(disk.failed_syncs(), 1);
-        assert!(!store.contents().stats().is_write_failing);
+        assert!(!store.index().stats().is_write_failing);
         disk.crash(syncs);
-        assert_holds(&open(&disk), 1..=200);
+        assert_all_readable(&open(&disk), 1..=200);
     }
 }
 
 #[test]
 fn full_disk_keeps_events_queued_and_allows_dropping() {
     let disk = SimDisk::new();
-    let store = filled(&disk, 90);
+    let store = store_with_events(&disk, 90);
     let file_count = disk.files().len();
-    disk.set_capacity(Some(usize::try_from(store.contents().stats().bytes).unwrap()));
-    apply(&store, 91..=100);
+    disk.set_capacity(Some(usize::try_from(store.index().stats().bytes).unwrap()));
+    enqueue_applied(&store, 91..=100);
     for _ in 0..3 {
         assert_eq!(store.flush().unwrap_err().kind(), io::ErrorKind::StorageFull);
     }
     assert_eq!(disk.files().len(), file_count);
-    assert_holds(&store, 1..=100);
+    assert_all_readable(&store, 1..=100);
     store.drop_through(50).unwrap();
     store.flush().unwrap();
     disk.crash(1);
-    assert_holds(&open(&disk), 51..=100);
+    assert_all_readable(&open(&disk), 51..=100);
 }
 
 #[tokio::test(start_paused = true)]
@@ -288,30 +291,30 @@ async fn apply_waits_while_the_queue_is_over_its_limit() {
     let journal = Journal::new(open(&disk), 1);
     let mut block = block_of([event(1)]);
     block.bytes.reserve(QUEUED_BYTES_MAX);
-    journal.store.contents().enqueue(block);
+    journal.store.index().enqueue(block);
     disk.set_capacity(Some(0));
-    assert!(tokio::time::timeout(Duration::from_secs(5), journal.wait_for_room()).await.is_err());
+    assert!(tokio::time::timeout(Duration::from_secs(5), journal.wait_for_queue_space()).await.is_err());
     disk.set_capacity(None);
-    journal.wait_for_room().await;
-    assert!(journal.wait_for_room().now_or_never().is_some());
+    journal.wait_for_queue_space().await;
+    assert!(journal.wait_for_queue_space().now_or_never().is_some());
     disk.crash(0);
-    assert_holds(&open(&disk), 1..=1);
+    assert_all_readable(&open(&disk), 1..=1);
 }
 
 #[test]
 fn damaged_frame_loses_only_its_own_events() {
     for suffix in [".events", ".open"] {
         let disk = SimDisk::new();
-        drop(filled(&disk, 60));
-        disk.flip_bit(&files_ending(&disk, suffix)[0], 50, 2);
+        drop(store_with_events(&disk, 60));
+        disk.flip_bit(&files_with_suffix(&disk, suffix)[0], 50, 2);
         let store = open(&disk);
-        store.contents().progress.applied = 60;
+        store.index().watermarks.applied = 60;
         assert!(store.scrub_after(0).is_some());
-        assert_eq!(store.contents().stats().missing_events, 10, "{suffix}");
+        assert_eq!(store.index().stats().missing_events, 10, "{suffix}");
         store.flush().unwrap();
-        assert_eq!(files_ending(&disk, ".damaged"), Vec::<PathBuf>::new());
+        assert_eq!(files_with_suffix(&disk, ".damaged"), Vec::<PathBuf>::new());
         disk.crash(0);
-        assert_eq!(readable(&open(&disk), 1..=60).len(), 50, "{suffix}");
+        assert_eq!(readable_sequences(&open(&disk), 1..=60).len(), 50, "{suffix}");
     }
 }
 
@@ -319,52 +322,59 @@ fn damaged_frame_loses_only_its_own_events() {
 fn mutated_segment_never_yields_a_wrong_event() {
     for seed in 0..1_500 {
         let (mut rng, disk) = (SeededRng(seed), SimDisk::new());
-        drop(filled(&disk, 60));
-        let path = disk.files().swap_remove(rng.below(disk.files().len()));
-        let offset = rng.below(disk.contents(&path).len());
-        match rng.below(8) {
+        drop(store_with_events(&disk, 60));
+        let path = disk.files().swap_remove(rng.next_below(disk.files().len()));
+        let offset = rng.next_below(disk.contents(&path).len());
+        match rng.next_below(8) {
             0 => disk.remove(&path).unwrap(),
             1 | 2 => disk.truncate(&path, offset),
-            3 | 4 => disk.open(&path).unwrap().write_at(offset as u64, &rng.bytes(100)).unwrap(),
+            3 | 4 => disk.open(&path).unwrap().write_at(offset as u64, &rng.next_bytes(100)).unwrap(),
             _ => disk.flip_bit(&path, offset, rng.next().to_le_bytes()[0]),
         }
         let store = open(&disk);
-        store.contents().progress.applied = 60;
-        let readable_count = readable(&store, 1..=60).len() as u64;
-        assert_eq!(store.contents().stats().missing_events, 60 - readable_count, "seed {seed}");
-        apply(&store, 1..=60);
+        store.index().watermarks.applied = 60;
+        let readable_count = readable_sequences(&store, 1..=60).len() as u64;
+        assert_eq!(store.index().stats().missing_events, 60 - readable_count, "seed {seed}");
+        enqueue_applied(&store, 1..=60);
         store.flush().unwrap();
         disk.crash(seed);
-        assert_holds(&open(&disk), 1..=60);
+        assert_all_readable(&open(&disk), 1..=60);
     }
 }
 
 #[test]
 fn segment_spans_at_most_an_hour() {
-    let store = filled(&SimDisk::new(), 10);
-    store.contents().enqueue(block_of([Event { occurred_at: LogTime(3_700_000), ..event(11) }]));
+    let store = store_with_events(&SimDisk::new(), 10);
+    store.index().enqueue(block_of([Event { occurred_at: LogTime(3_700_000), ..event(11) }]));
     store.flush().unwrap();
-    assert_eq!(store.contents().segments().map(|segment| segment.last).collect::<Vec<_>>(), [10, 11]);
+    assert_eq!(store.index().segments().map(|segment| segment.last).collect::<Vec<_>>(), [10, 11]);
 }
 
 #[test]
-fn retention_prefers_acknowledged_segments() {
+fn retention_drops_acknowledged_segments_first() {
     // Both journals have five segments of 30 events. Only the second has acknowledged events.
     let journals = [0, 130].map(|acknowledged| {
         let store = open(&SimDisk::new());
         for first in (101..=250).step_by(30) {
-            apply(&store, first..=first + 29);
+            enqueue_applied(&store, first..=first + 29);
         }
         store.flush().unwrap();
-        store.contents().progress =
-            Progress { applied: 250, oldest_cursor: 100, acknowledged: 100 + acknowledged };
+        store.index().watermarks =
+            EventWatermarks { applied: 250, oldest_cursor: 100, acknowledged: 100 + acknowledged };
         Journal::new(store, 2)
     });
-    let segment_bytes = journals[0].store.contents().stats().bytes / 5;
+    let segment_bytes = journals[0].store.index().stats().bytes / 5;
     let plan = |max_age_secs, segments_max: u64, shortage_segments: u64| {
-        let retention =
-            Retention { max_age: Duration::from_secs(max_age_secs), max_bytes: segments_max * segment_bytes };
-        let plan = retention::plan(&journals, retention, LogTime(300_000), shortage_segments * segment_bytes);
+        let retention = JournalRetention {
+            max_age: Duration::from_secs(max_age_secs),
+            max_bytes: segments_max * segment_bytes,
+        };
+        let plan = retention::plan_retention(
+            &journals,
+            retention,
+            LogTime(300_000),
+            shortage_segments * segment_bytes,
+        );
         plan.drop_through.into_iter().collect::<Vec<_>>()
     };
     assert_eq!(plan(999, 10, 0), []);
@@ -374,6 +384,6 @@ fn retention_prefers_acknowledged_segments() {
     assert_eq!(plan(999, 4, 0), [(0, 160), (1, 220)], "then the oldest unacknowledged segments");
     assert_eq!(plan(999, 10, 1), [(1, 130)], "by free space");
     assert_eq!(plan(999, 10, 9), [(1, 190)], "a shortage keeps the newest and unacknowledged segments");
-    let stats = journals[1].store.contents().stats();
+    let stats = journals[1].store.index().stats();
     assert_eq!(stats.unacknowledged_bytes, segment_bytes * 20 / 30);
 }

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::lane::{LaneTerms, LaneUsage, LaneView, SyncLane, Transfer};
+use engine::lane::{LaneTerms, LaneTransfer, LaneUsage, LaneView, SyncLane};
 use engine::lanes::lane_shard;
 use engine::{Command, CommandResult, ProductId, Query, Refusal, ShardResponse, SubmitError};
 use futures_util::future::join_all;
@@ -24,18 +24,22 @@ pub(super) const STEP_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) struct LaneClient {
     router: Router,
     shard_count: u16,
-    /// Lets a backup pause the commands; see [`super::Lanes::gate`].
-    gate: Arc<RwLock<()>>,
+    /// Lets a backup pause the commands; see [`super::Lanes::backup_pause_lock`].
+    backup_pause_lock: Arc<RwLock<()>>,
 }
 
 impl LaneClient {
     pub(super) fn new(node: &Node) -> LaneClient {
-        let gate = Arc::clone(&node.lanes.gate);
-        LaneClient { router: node.router().for_lane_control(), shard_count: node.config().shards, gate }
+        let backup_pause_lock = Arc::clone(&node.lanes.backup_pause_lock);
+        LaneClient {
+            router: node.router().for_lane_control(),
+            shard_count: node.config().shard_count,
+            backup_pause_lock,
+        }
     }
 
     /// Reads one lane linearizably. Returns `None` if it does not exist.
-    async fn read(
+    async fn read_lane(
         &self,
         product: &ProductId,
         lane: u16,
@@ -55,48 +59,60 @@ impl LaneClient {
         lane_count: u16,
         deadline: Instant,
     ) -> Vec<Result<Option<LaneView>, SubmitError>> {
-        join_all((0..lane_count).map(|lane| self.read(product, lane, deadline))).await
+        join_all((0..lane_count).map(|lane| self.read_lane(product, lane, deadline))).await
     }
 
     /// Copies lane 0's sale terms to each lane that is missing or has outdated terms.
-    pub(super) async fn sync(&self, product: &ProductId, deadline: Instant) -> Result<(), SubmitError> {
+    pub(super) async fn sync_terms(&self, product: &ProductId, deadline: Instant) -> Result<(), SubmitError> {
         let query = ShardOp::Query(Query::LaneTerms(product.clone()));
         let Some(ShardResponse::LaneTerms(source)) = self.request(product, 0, query, deadline).await? else {
             return Ok(());
         };
-        let syncs = (1..source.terms.lanes).map(|lane| self.sync_lane(&source, lane, deadline));
+        let syncs = (1..source.terms.lane_count).map(|lane| self.sync_lane(&source, lane, deadline));
         join_all(syncs).await.into_iter().collect()
     }
 
     async fn sync_lane(&self, source: &LaneTerms, lane: u16, deadline: Instant) -> Result<(), SubmitError> {
         // Many callers may sync at once, and a read costs no log entry.
-        let view = self.read(&source.product, lane, deadline).await?;
+        let view = self.read_lane(&source.product, lane, deadline).await?;
         if view.is_some_and(|view| view.terms_version >= source.version) {
             return Ok(());
         }
-        let command = Command::SyncLane(Box::new(SyncLane { lane, source: source.clone() }));
+        let command = Command::SyncLane(Box::new(SyncLane { lane, source_terms: source.clone() }));
         self.submit(&source.product, lane, command, deadline).await
     }
 
     /// Performs all steps of a transfer of units between lanes. If it stops halfway, a later read of the
     /// lanes finds the unfinished transfer.
-    pub(super) async fn start_transfer(&self, transfer: &Transfer) -> Result<(), SubmitError> {
-        self.step(&transfer.product, transfer.from, Command::SendUnits(transfer.clone())).await?;
+    pub(super) async fn run_transfer(&self, transfer: &LaneTransfer) -> Result<(), SubmitError> {
+        self.submit_with_timeout(&transfer.product, transfer.from, Command::SendUnits(transfer.clone()))
+            .await?;
         self.finish_transfer(transfer).await
     }
 
     /// Completes a transfer whose source lane is known to have sent the units.
-    pub(super) async fn finish_transfer(&self, transfer: &Transfer) -> Result<(), SubmitError> {
-        self.step(&transfer.product, transfer.to, Command::ReceiveUnits(transfer.clone())).await?;
-        self.step(&transfer.product, transfer.from, Command::SettleUnits(transfer.clone())).await
+    pub(super) async fn finish_transfer(&self, transfer: &LaneTransfer) -> Result<(), SubmitError> {
+        self.submit_with_timeout(&transfer.product, transfer.to, Command::ReceiveUnits(transfer.clone()))
+            .await?;
+        self.submit_with_timeout(&transfer.product, transfer.from, Command::SettleUnits(transfer.clone()))
+            .await
     }
 
     /// Records the other lanes' held and sold units in lane 0, which shows them in the product's events.
-    pub(super) async fn report(&self, product: &ProductId, usage: Vec<LaneUsage>) -> Result<(), SubmitError> {
-        self.step(product, 0, Command::ReportLanes(product.clone(), usage)).await
+    pub(super) async fn report_usage(
+        &self,
+        product: &ProductId,
+        usage: Vec<LaneUsage>,
+    ) -> Result<(), SubmitError> {
+        self.submit_with_timeout(product, 0, Command::ReportLanes(product.clone(), usage)).await
     }
 
-    async fn step(&self, product: &ProductId, lane: u16, command: Command) -> Result<(), SubmitError> {
+    async fn submit_with_timeout(
+        &self,
+        product: &ProductId,
+        lane: u16,
+        command: Command,
+    ) -> Result<(), SubmitError> {
         self.submit(product, lane, command, Instant::now() + STEP_TIMEOUT).await
     }
 
@@ -107,7 +123,9 @@ impl LaneClient {
         command: Command,
         deadline: Instant,
     ) -> Result<(), SubmitError> {
-        let _gate = timeout_at(deadline, self.gate.read()).await.map_err(|_| SubmitError::Unavailable)?;
+        let _gate = timeout_at(deadline, self.backup_pause_lock.read())
+            .await
+            .map_err(|_| SubmitError::Unavailable)?;
         let response = self.request(product, lane, ShardOp::Command(command, None), deadline).await?;
         response.map(drop).ok_or(SubmitError::Unavailable)
     }

@@ -7,14 +7,14 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use engine::ProductId;
-use engine::lane::{LaneUsage, LaneView, Transfer};
-use engine::lanes::{Demand, Plan, Rebalancer, StockBound};
+use engine::lane::{LaneTransfer, LaneUsage, LaneView};
+use engine::lanes::{LaneDemand, RebalancePlan, Rebalancer, StockBound};
 use futures_util::future::{join, join_all, join3};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::client::{LaneClient, STEP_TIMEOUT};
-use super::{LaneStats, PendingRequest};
+use super::{LaneStats, PendingUnitsRequest};
 
 /// Minimum time between the starts of rounds. Under load, one round therefore serves the requests of all
 /// lanes.
@@ -22,13 +22,13 @@ const ROUND_INTERVAL: Duration = Duration::from_millis(5);
 /// Maximum pause before unfinished work is tried again, if no request arrives.
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
 /// Time for which gathered units stay in lane 0 if no stock adjustment follows.
-const KEEP_DURATION: Duration = Duration::from_secs(1);
+const GATHERED_UNITS_TTL: Duration = Duration::from_secs(1);
 /// Maximum jobs in a coordinator's queue, and maximum requests in a round. A product has up to 64 lanes, and
 /// each lane sends one request at a time.
-pub(super) const JOBS_MAX: usize = 256;
+pub(super) const QUEUED_JOBS_MAX: usize = 256;
 
-pub(super) enum Job {
-    Request(PendingRequest),
+pub(super) enum CoordinatorJob {
+    Request(PendingUnitsRequest),
     /// Runs a round, because a lane may be missing, have outdated sale terms, or be low on units.
     Check,
     /// Like `Check`, and also reports the lanes' counts to lane 0.
@@ -37,58 +37,60 @@ pub(super) enum Job {
 
 /// Units that were gathered in lane 0 for a stock reduction.
 struct GatheredUnits {
-    demand: Demand,
-    until: Instant,
+    demand: LaneDemand,
+    expires_at: Instant,
     /// The product's total before the reduction.
-    total: u64,
+    total_stock: u64,
 }
 
-pub(super) struct Coordinator {
+pub(super) struct LaneCoordinator {
     product: ProductId,
     lane_count: u16,
     client: LaneClient,
     stats: Arc<LaneStats>,
     rebalancer: Rebalancer,
     /// The unanswered requests, in arrival order.
-    requests: Vec<PendingRequest>,
+    requests: Vec<PendingUnitsRequest>,
     /// The units kept in lane 0 for the newest stock reduction only, because a caller that repeats its
     /// request needs the units just once.
-    kept: Option<GatheredUnits>,
-    should_report: bool,
+    gathered_units: Option<GatheredUnits>,
+    should_report_usage: bool,
     /// The counts that this coordinator last reported to lane 0.
-    reported: Vec<LaneUsage>,
+    reported_usage: Vec<LaneUsage>,
 }
 
-impl Coordinator {
+impl LaneCoordinator {
     pub(super) fn new(
         product: ProductId,
         lane_count: u16,
         client: LaneClient,
         stats: Arc<LaneStats>,
-    ) -> Coordinator {
-        Coordinator {
+    ) -> LaneCoordinator {
+        LaneCoordinator {
             rebalancer: Rebalancer::new(product.clone()),
             product,
             lane_count,
             client,
             stats,
             requests: Vec::new(),
-            kept: None,
-            should_report: false,
-            reported: Vec::new(),
+            gathered_units: None,
+            should_report_usage: false,
+            reported_usage: Vec::new(),
         }
     }
 
     /// Runs until the sender of `jobs` is dropped.
-    pub(super) async fn run(mut self, mut jobs: mpsc::Receiver<Job>) {
+    pub(super) async fn run(mut self, mut jobs: mpsc::Receiver<CoordinatorJob>) {
         let (mut backoff, mut next_round_at, mut is_immediate) = (None, Instant::now(), false);
         loop {
             if self.requests.is_empty() {
                 let job = match backoff {
-                    Some(backoff) => timeout(backoff, jobs.recv()).await.unwrap_or(Some(Job::Check)),
+                    Some(backoff) => {
+                        timeout(backoff, jobs.recv()).await.unwrap_or(Some(CoordinatorJob::Check))
+                    }
                     None => jobs.recv().await,
                 };
-                job.into_iter().for_each(|job| self.accept(job));
+                job.into_iter().for_each(|job| self.accept_job(job));
             }
             if !is_immediate && Instant::now() < next_round_at {
                 sleep_until(next_round_at).await;
@@ -98,14 +100,14 @@ impl Coordinator {
             }
             // A round's upper bound on the stock is valid only for requests that arrived before the round, so
             // no request is accepted during a round.
-            while self.requests.len() < JOBS_MAX
+            while self.requests.len() < QUEUED_JOBS_MAX
                 && let Ok(job) = jobs.try_recv()
             {
-                self.accept(job);
+                self.accept_job(job);
             }
-            self.requests.retain(|pending| !pending.answer.is_closed());
+            self.requests.retain(|pending| !pending.reply_to.is_closed());
             next_round_at = Instant::now() + ROUND_INTERVAL;
-            let is_finished = self.round().await;
+            let is_finished = self.run_round().await;
             // A sold-out check compares two rounds, and fails if a lane gains units between them. The second
             // round therefore starts at once.
             is_immediate = !is_immediate && !self.requests.is_empty();
@@ -114,16 +116,16 @@ impl Coordinator {
         }
     }
 
-    fn accept(&mut self, job: Job) {
+    fn accept_job(&mut self, job: CoordinatorJob) {
         match job {
-            Job::Request(pending) => self.requests.push(pending),
-            Job::Check => {}
-            Job::Report => self.should_report = true,
+            CoordinatorJob::Request(pending) => self.requests.push(pending),
+            CoordinatorJob::Check => {}
+            CoordinatorJob::Report => self.should_report_usage = true,
         }
     }
 
     /// Runs one round. Returns whether every lane was read and no lane needed a change.
-    async fn round(&mut self) -> bool {
+    async fn run_round(&mut self) -> bool {
         let reads = self.client.read_all(&self.product, self.lane_count, Instant::now() + STEP_TIMEOUT).await;
         let is_any_missing = reads.iter().any(|read| matches!(read, Ok(None)));
         let views: Vec<Option<LaneView>> = reads.into_iter().map(|read| read.ok().flatten()).collect();
@@ -131,44 +133,53 @@ impl Coordinator {
         let should_sync = is_any_missing || versions().min() != versions().max();
 
         let now = Instant::now();
-        self.kept.take_if(|kept| now >= kept.until || total(&views).is_some_and(|total| total != kept.total));
-        self.kept.take_if(|_| self.requests.iter().any(|pending| pending.request.should_keep));
+        self.gathered_units.take_if(|kept| {
+            now >= kept.expires_at || total_stock(&views).is_some_and(|total| total != kept.total_stock)
+        });
+        self.gathered_units
+            .take_if(|_| self.requests.iter().any(|pending| pending.request.should_keep_units));
         let requested = self.requests.iter().map(|pending| pending.request.demand);
-        let demands: Vec<Demand> = self.kept.iter().map(|kept| kept.demand).chain(requested).collect();
-        let plan = self.rebalancer.on_round(&views, &demands);
+        let demands: Vec<LaneDemand> =
+            self.gathered_units.iter().map(|kept| kept.demand).chain(requested).collect();
+        let plan = self.rebalancer.plan_from_reads(&views, &demands);
         if !self.requests.is_empty() {
-            self.answer_sold_out(plan.bound);
+            self.answer_sold_out(plan.stock_bound);
         }
 
         let usage = self.usage_to_report(&views);
         let sync = async {
             if should_sync {
                 // If this fails to update a lane, the next round notices and retries.
-                let _result = self.client.sync(&self.product, now + STEP_TIMEOUT).await;
+                let _result = self.client.sync_terms(&self.product, now + STEP_TIMEOUT).await;
             }
         };
         let report = async {
             let usage = usage?;
-            self.client.report(&self.product, usage.clone()).await.ok().map(|()| usage)
+            self.client.report_usage(&self.product, usage.clone()).await.ok().map(|()| usage)
         };
-        let (completed, (), reported) = join3(self.transfer(&plan), sync, report).await;
+        let (completed, (), reported) = join3(self.run_transfers(&plan), sync, report).await;
         if let Some(reported) = reported {
-            (self.should_report, self.reported) = (false, reported);
+            (self.should_report_usage, self.reported_usage) = (false, reported);
         }
-        self.answer_served(&views, &completed);
+        self.answer_satisfied_requests(&views, &completed);
 
-        let is_balanced = plan.new.is_empty() && plan.unfinished.is_empty() && self.kept.is_none();
-        is_balanced && views.iter().all(Option::is_some) && !should_sync && !self.should_report
+        let is_balanced = plan.new_transfers.is_empty()
+            && plan.unfinished_transfers.is_empty()
+            && self.gathered_units.is_none();
+        is_balanced && views.iter().all(Option::is_some) && !should_sync && !self.should_report_usage
     }
 
     /// Performs the transfers of `plan`, and returns the new transfers that completed. Resumed transfers are
     /// left out: their destination may have received the units before this round's read, so only the next
     /// round can tell what it gained.
-    async fn transfer(&self, plan: &Plan) -> Vec<Transfer> {
-        let unfinished = plan.unfinished.iter().map(|transfer| self.client.finish_transfer(transfer));
-        let new = plan.new.iter().map(|transfer| self.client.start_transfer(transfer));
+    async fn run_transfers(&self, plan: &RebalancePlan) -> Vec<LaneTransfer> {
+        let unfinished =
+            plan.unfinished_transfers.iter().map(|transfer| self.client.finish_transfer(transfer));
+        let new = plan.new_transfers.iter().map(|transfer| self.client.run_transfer(transfer));
         let (resumed, results) = join(join_all(unfinished), join_all(new)).await;
-        for (transfer, result) in plan.unfinished.iter().zip(&resumed).chain(plan.new.iter().zip(&results)) {
+        for (transfer, result) in
+            plan.unfinished_transfers.iter().zip(&resumed).chain(plan.new_transfers.iter().zip(&results))
+        {
             if result.is_ok() {
                 self.stats.completed_transfers.fetch_add(1, Ordering::Relaxed);
                 self.stats.transferred_units.fetch_add(transfer.units, Ordering::Relaxed);
@@ -176,7 +187,7 @@ impl Coordinator {
                 self.stats.failed_transfers.fetch_add(1, Ordering::Relaxed);
             }
         }
-        let completed = plan.new.iter().zip(results).filter(|(_, result)| result.is_ok());
+        let completed = plan.new_transfers.iter().zip(results).filter(|(_, result)| result.is_ok());
         completed.map(|(transfer, _)| transfer.clone()).collect()
     }
 
@@ -185,36 +196,37 @@ impl Coordinator {
             self.stats.inconclusive_checks.fetch_add(1, Ordering::Relaxed);
             return;
         };
-        let mut checks = &self.stats.in_stock_checks;
-        let is_sold_out =
-            |pending: &mut PendingRequest| bound.refusal(pending.request.demand.quantity).is_some();
+        let mut outcome_counter = &self.stats.in_stock_checks;
+        let is_sold_out = |pending: &mut PendingUnitsRequest| {
+            bound.sold_out_refusal(pending.request.demand.first_request_units).is_some()
+        };
         for pending in self.requests.extract_if(.., is_sold_out) {
             // The sender may have stopped waiting.
-            let _ignored = pending.answer.send(Some(bound));
-            checks = &self.stats.sold_out_checks;
+            let _ignored = pending.reply_to.send(Some(bound));
+            outcome_counter = &self.stats.sold_out_checks;
         }
-        checks.fetch_add(1, Ordering::Relaxed);
+        outcome_counter.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Answers the requests whose lane has enough units, counting the `completed` transfers. Another read
     /// would not show those units, because buyers waiting in the lane take them as soon as they arrive.
-    fn answer_served(&mut self, views: &[Option<LaneView>], completed: &[Transfer]) {
-        let is_served = |pending: &mut PendingRequest| {
-            let Demand { lane, quantity, .. } = pending.request.demand;
+    fn answer_satisfied_requests(&mut self, views: &[Option<LaneView>], completed: &[LaneTransfer]) {
+        let is_satisfied = |pending: &mut PendingUnitsRequest| {
+            let LaneDemand { lane, first_request_units, .. } = pending.request.demand;
             let received =
                 completed.iter().filter(|transfer| transfer.to == lane).map(|transfer| transfer.units);
             let view = views.get(usize::from(lane)).and_then(Option::as_ref);
-            view.is_some_and(|view| view.stock.available + received.sum::<u64>() >= quantity)
+            view.is_some_and(|view| view.stock.available + received.sum::<u64>() >= first_request_units)
         };
-        for PendingRequest { request, answer, .. } in self.requests.extract_if(.., is_served) {
-            if let Some(total) = total(views).filter(|_| request.should_keep) {
-                self.kept = Some(GatheredUnits {
+        for PendingUnitsRequest { request, reply_to, .. } in self.requests.extract_if(.., is_satisfied) {
+            if let Some(total_stock) = total_stock(views).filter(|_| request.should_keep_units) {
+                self.gathered_units = Some(GatheredUnits {
                     demand: request.demand,
-                    until: Instant::now() + KEEP_DURATION,
-                    total,
+                    expires_at: Instant::now() + GATHERED_UNITS_TTL,
+                    total_stock,
                 });
             }
-            let _ignored = answer.send(None);
+            let _ignored = reply_to.send(None);
         }
     }
 
@@ -223,12 +235,12 @@ impl Coordinator {
         let usage: Vec<LaneUsage> = views.iter().skip(1).flatten().map(LaneUsage::from).collect();
         // The comparison includes the versions. Equal counts are not enough: a gateway may have reported
         // different counts in the meantime, and the counts may since have changed back.
-        self.should_report &= usage != self.reported;
-        self.should_report.then_some(usage)
+        self.should_report_usage &= usage != self.reported_usage;
+        self.should_report_usage.then_some(usage)
     }
 }
 
 /// Returns the product's total stock over all lanes, or `None` if lane 0 was not read.
-fn total(views: &[Option<LaneView>]) -> Option<u64> {
-    views.first()?.as_ref().map(|view| view.stock.total.saturating_add_signed(view.exported))
+fn total_stock(views: &[Option<LaneView>]) -> Option<u64> {
+    views.first()?.as_ref().map(|view| view.stock.total.saturating_add_signed(view.net_exported_units))
 }

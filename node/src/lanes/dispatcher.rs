@@ -6,23 +6,23 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::lanes::is_low;
+use engine::lanes::needs_refill;
 use engine::view::ProductView;
 use engine::{ProductId, codec};
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
-use raft::peer::Peers;
+use raft::peer::PeerPool;
 use raft::types::NodeId;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 
 use super::client::LaneClient;
-use super::coordinator::{Coordinator, JOBS_MAX, Job};
-use super::{LaneStats, PendingRequest, REQUEST_TIMEOUT};
+use super::coordinator::{CoordinatorJob, LaneCoordinator, QUEUED_JOBS_MAX};
+use super::{LaneStats, PendingUnitsRequest, REQUEST_TIMEOUT};
 use crate::product_cache::ProductCache;
-use crate::replicas::{Replicas, Slot};
+use crate::replicas::{ReplicaSlot, Replicas};
 use crate::{Node, call};
 
 /// Interval between scans of the product cache. A scan sends nothing for a product that has not changed.
@@ -33,49 +33,53 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum coordinators that one scan starts, so that a new leader does not read all its products at once.
 const STARTS_PER_SCAN_MAX: usize = 64;
 
-pub(crate) struct Dispatcher {
+pub(crate) struct LaneDispatcher {
     shard_count: u16,
     replicas: Replicas,
-    peers: Peers,
+    peers: PeerPool,
     product_cache: Arc<ProductCache>,
     client: LaneClient,
     stats: Arc<LaneStats>,
-    running: BTreeMap<ProductId, CoordinatorHandle>,
+    coordinators: BTreeMap<ProductId, CoordinatorHandle>,
     /// The coordinators, and the calls to other nodes.
     tasks: FuturesUnordered<BoxFuture<'static, ()>>,
 }
 
 /// The handle of a coordinator on this node. Dropping the handle stops the coordinator.
 struct CoordinatorHandle {
-    jobs: mpsc::Sender<Job>,
+    jobs: mpsc::Sender<CoordinatorJob>,
     /// The sum of the lanes' versions when the last report was requested.
     reported_version: Option<u64>,
     next_report_at: Instant,
 }
 
-impl Dispatcher {
-    pub(crate) fn new(node: &Node) -> Dispatcher {
-        Dispatcher {
-            shard_count: node.config().shards,
+impl LaneDispatcher {
+    pub(crate) fn new(node: &Node) -> LaneDispatcher {
+        LaneDispatcher {
+            shard_count: node.config().shard_count,
             replicas: node.replicas.clone(),
             peers: node.peers().clone(),
             product_cache: Arc::clone(&node.product_cache),
             client: LaneClient::new(node),
             stats: Arc::clone(&node.lanes.stats),
-            running: BTreeMap::new(),
+            coordinators: BTreeMap::new(),
             tasks: FuturesUnordered::new(),
         }
     }
 
     /// Runs until `stop` is cancelled.
-    pub(crate) async fn run(mut self, mut requests: mpsc::Receiver<PendingRequest>, stop: CancellationToken) {
+    pub(crate) async fn run(
+        mut self,
+        mut requests: mpsc::Receiver<PendingUnitsRequest>,
+        stop: CancellationToken,
+    ) {
         let mut scans = interval(SCAN_INTERVAL);
         scans.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
                 biased;
                 () = stop.cancelled() => return,
-                _ = scans.tick() => self.scan(),
+                _ = scans.tick() => self.scan_product_cache(),
                 Some(pending) = requests.recv() => self.dispatch(pending),
                 Some(()) = self.tasks.next() => {}
             }
@@ -83,33 +87,34 @@ impl Dispatcher {
     }
 
     /// Returns the slot of the shard that has the product's lane 0.
-    fn slot(&self, product: &ProductId) -> Option<&Slot> {
+    fn first_lane_slot(&self, product: &ProductId) -> Option<&ReplicaSlot> {
         self.replicas.slot(product.shard(self.shard_count))
     }
 
-    fn leads(&self, product: &ProductId) -> bool {
-        self.slot(product).is_some_and(|slot| slot.leader_info.borrow().is_some())
+    fn leads_first_lane(&self, product: &ProductId) -> bool {
+        self.first_lane_slot(product).is_some_and(|slot| slot.leader_info.borrow().is_some())
     }
 
     /// Returns the product's coordinator, and starts it if necessary.
-    fn coordinator(&mut self, product: &ProductId) -> &mut CoordinatorHandle {
-        self.running.entry(product.clone()).or_insert_with(|| {
-            let (jobs, queue) = mpsc::channel(JOBS_MAX);
+    fn get_or_start_coordinator(&mut self, product: &ProductId) -> &mut CoordinatorHandle {
+        self.coordinators.entry(product.clone()).or_insert_with(|| {
+            let (jobs, queue) = mpsc::channel(QUEUED_JOBS_MAX);
             let lane_count = self.product_cache.lane_count(product);
             let (client, stats) = (self.client.clone(), Arc::clone(&self.stats));
-            self.tasks.push(Coordinator::new(product.clone(), lane_count, client, stats).run(queue).boxed());
+            self.tasks
+                .push(LaneCoordinator::new(product.clone(), lane_count, client, stats).run(queue).boxed());
             CoordinatorHandle { jobs, reported_version: None, next_report_at: Instant::now() }
         })
     }
 
-    fn scan(&mut self) {
+    fn scan_product_cache(&mut self) {
         let (now, mut start_count) = (Instant::now(), 0);
         for product in self.product_cache.products_with_lanes() {
-            if !self.leads(&product) {
-                self.running.remove(&product);
+            if !self.leads_first_lane(&product) {
+                self.coordinators.remove(&product);
                 continue;
             }
-            if !self.running.contains_key(&product) {
+            if !self.coordinators.contains_key(&product) {
                 if start_count == STARTS_PER_SCAN_MAX {
                     continue;
                 }
@@ -117,27 +122,27 @@ impl Dispatcher {
             }
             let lanes = self.product_cache.lane_views(&product);
             let version = Some(lanes.iter().flatten().map(|lane| lane.stock.version).sum::<u64>());
-            let running = self.coordinator(&product);
-            if running.reported_version == version {
+            let handle = self.get_or_start_coordinator(&product);
+            if handle.reported_version == version {
                 continue;
             }
             // Every change is followed by a round, which also finds a transfer that an earlier leader
             // started.
-            if now >= running.next_report_at && running.jobs.try_send(Job::Report).is_ok() {
-                (running.reported_version, running.next_report_at) = (version, now + REPORT_INTERVAL);
+            if now >= handle.next_report_at && handle.jobs.try_send(CoordinatorJob::Report).is_ok() {
+                (handle.reported_version, handle.next_report_at) = (version, now + REPORT_INTERVAL);
             } else if needs_round(&lanes) {
                 // If the queue is full, the queued jobs cause a round anyway.
-                drop(running.jobs.try_send(Job::Check));
+                drop(handle.jobs.try_send(CoordinatorJob::Check));
             }
         }
     }
 
-    fn dispatch(&mut self, pending: PendingRequest) {
+    fn dispatch(&mut self, pending: PendingUnitsRequest) {
         let product = pending.request.product.clone();
-        if !self.leads(&product) {
-            if let Some(slot) = self.slot(&product).filter(|_| !pending.is_forwarded) {
+        if !self.leads_first_lane(&product) {
+            if let Some(slot) = self.first_lane_slot(&product).filter(|_| !pending.is_forwarded) {
                 let (shard, leader) = (slot.shard.0, slot.leader.subscribe());
-                self.tasks.push(forward(self.peers.clone(), shard, leader, pending).boxed());
+                self.tasks.push(forward_to_leader(self.peers.clone(), shard, leader, pending).boxed());
             }
             return;
         }
@@ -147,30 +152,31 @@ impl Dispatcher {
             return;
         }
         if lane_count == 1 {
-            let _ignored = pending.answer.send(None);
+            let _ignored = pending.reply_to.send(None);
         } else {
             // If the queue is full, the sender retries.
-            drop(self.coordinator(&product).jobs.try_send(Job::Request(pending)));
+            drop(self.get_or_start_coordinator(&product).jobs.try_send(CoordinatorJob::Request(pending)));
         }
     }
 }
 
 /// Returns whether a lane is missing, has outdated terms, or is low on units.
 fn needs_round(lanes: &[Option<Arc<ProductView>>]) -> bool {
-    let known = || lanes.iter().flatten();
-    let terms_versions = || known().map(|lane| lane.lane.0.map(|share| share.terms_version));
-    let share = known().map(|lane| lane.stock.available).sum::<u64>() / lanes.len().max(1) as u64;
-    known().count() < lanes.len()
+    let cached_lanes = || lanes.iter().flatten();
+    let terms_versions = || cached_lanes().map(|lane| lane.lane.0.map(|share| share.terms_version));
+    let average_available =
+        cached_lanes().map(|lane| lane.stock.available).sum::<u64>() / lanes.len().max(1) as u64;
+    cached_lanes().count() < lanes.len()
         || terms_versions().min() != terms_versions().max()
-        || known().any(|lane| is_low(lane.stock.available, share))
+        || cached_lanes().any(|lane| needs_refill(lane.stock.available, average_available))
 }
 
 /// Passes a request to the leader of `shard`. Drops it if the call fails or the leader changes.
-async fn forward(
-    peers: Peers,
+async fn forward_to_leader(
+    peers: PeerPool,
     shard: u16,
     mut leader: watch::Receiver<Option<NodeId>>,
-    PendingRequest { request, answer, .. }: PendingRequest,
+    PendingUnitsRequest { request, reply_to, .. }: PendingUnitsRequest,
 ) {
     let Some(node) = *leader.borrow() else { return };
     let deadline = Instant::now() + REQUEST_TIMEOUT;
@@ -184,6 +190,6 @@ async fn forward(
     };
     if let Some(Ok(bound)) = response.map(|response| codec::decode(&response)) {
         // The sender may have stopped waiting.
-        let _ignored = answer.send(bound);
+        let _ignored = reply_to.send(bound);
     }
 }

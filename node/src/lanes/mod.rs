@@ -15,18 +15,18 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use bytes::Bytes;
 use engine::lane::LaneView;
-use engine::lanes::{Demand, StockBound};
+use engine::lanes::{LaneDemand, StockBound};
 use engine::{ProductId, SubmitError, codec};
 use raft::peer::Refusal;
 use tokio::sync::{RwLock, mpsc, oneshot};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use self::client::LaneClient;
-pub(crate) use self::dispatcher::Dispatcher;
+pub(crate) use self::dispatcher::LaneDispatcher;
 use crate::Node;
 
 /// Maximum requests that wait for the dispatcher. Each lane sends one request at a time.
-const QUEUED_MAX: usize = 16_384;
+const QUEUED_REQUESTS_MAX: usize = 16_384;
 /// Time after which a request is sent again, with the lane's current demand.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// Pause after a request that reached no coordinator.
@@ -37,26 +37,26 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct UnitsRequest {
     product: ProductId,
-    demand: Demand,
+    demand: LaneDemand,
     /// Whether the units should stay in the lane for a stock reduction.
-    should_keep: bool,
+    should_keep_units: bool,
 }
 
 /// A request on its way to the coordinator. Dropping it tells the sender that it failed.
-pub(crate) struct PendingRequest {
+pub(crate) struct PendingUnitsRequest {
     request: UnitsRequest,
     /// Set if another node sent the request. It is then not forwarded again.
     is_forwarded: bool,
-    answer: oneshot::Sender<Option<StockBound>>,
+    reply_to: oneshot::Sender<Option<StockBound>>,
 }
 
 /// Handle for sending requests to coordinators, on this node or another.
 #[derive(Clone)]
-pub(crate) struct Lanes {
-    requests: mpsc::Sender<PendingRequest>,
+pub(crate) struct LanesHandle {
+    requests: mpsc::Sender<PendingUnitsRequest>,
     /// Lets a backup pause the commands that coordinate lanes. Each such command holds the read lock. A
     /// backup holds the write lock, so that its snapshots of different shards are likely to agree.
-    pub(crate) gate: Arc<RwLock<()>>,
+    pub(crate) backup_pause_lock: Arc<RwLock<()>>,
     stats: Arc<LaneStats>,
 }
 
@@ -77,17 +77,17 @@ pub struct LaneStats {
     pub inconclusive_checks: AtomicU64,
 }
 
-impl Lanes {
-    /// Creates a handle, and the queue that the caller must pass to [`Dispatcher::run`].
-    pub(crate) fn new() -> (Lanes, mpsc::Receiver<PendingRequest>) {
-        let (requests, queue) = mpsc::channel(QUEUED_MAX);
-        (Lanes { requests, gate: Arc::default(), stats: Arc::default() }, queue)
+impl LanesHandle {
+    /// Creates a handle, and the queue that the caller must pass to [`LaneDispatcher::run`].
+    pub(crate) fn new() -> (LanesHandle, mpsc::Receiver<PendingUnitsRequest>) {
+        let (requests, queue) = mpsc::channel(QUEUED_REQUESTS_MAX);
+        (LanesHandle { requests, backup_pause_lock: Arc::default(), stats: Arc::default() }, queue)
     }
 
     /// Requests units for a lane. Returns an upper bound on the stock if the whole product had too few units
     /// at some instant during the call. Returns `None` if units have arrived or the request failed.
-    pub(crate) async fn request_units(&self, product: ProductId, demand: Demand) -> Option<StockBound> {
-        let answer = self.send(UnitsRequest { product, demand, should_keep: false }, false).await;
+    pub(crate) async fn request_units(&self, product: ProductId, demand: LaneDemand) -> Option<StockBound> {
+        let answer = self.send(UnitsRequest { product, demand, should_keep_units: false }, false).await;
         if answer.is_err() {
             sleep(RETRY_INTERVAL).await;
         }
@@ -106,10 +106,10 @@ impl Lanes {
         request: UnitsRequest,
         is_forwarded: bool,
     ) -> Result<Option<StockBound>, SubmitError> {
-        let (answer, answered) = oneshot::channel();
-        let pending = PendingRequest { request, is_forwarded, answer };
+        let (reply_to, reply_receiver) = oneshot::channel();
+        let pending = PendingUnitsRequest { request, is_forwarded, reply_to };
         self.requests.try_send(pending).map_err(|_| SubmitError::Overloaded)?;
-        let answer = timeout_at(Instant::now() + REQUEST_TIMEOUT, answered).await;
+        let answer = timeout_at(Instant::now() + REQUEST_TIMEOUT, reply_receiver).await;
         answer.ok().and_then(Result::ok).ok_or(SubmitError::Unavailable)
     }
 }
@@ -125,7 +125,7 @@ impl Node {
     /// # Errors
     /// Fails if a lane is not known to be current by `deadline`. The coordinator then updates it later.
     pub async fn sync_lanes(&self, product: &ProductId, deadline: Instant) -> Result<(), SubmitError> {
-        LaneClient::new(self).sync(product, deadline).await
+        LaneClient::new(self).sync_terms(product, deadline).await
     }
 
     /// Moves units to lane 0 until it has `units` available, and keeps them there for a second or until the
@@ -140,8 +140,8 @@ impl Node {
         units: u64,
         deadline: Instant,
     ) -> Result<(), SubmitError> {
-        let demand = Demand { lane: 0, quantity: units, extra: 0 };
-        let request = UnitsRequest { product: product.clone(), demand, should_keep: true };
+        let demand = LaneDemand { lane: 0, first_request_units: units, other_request_units: 0 };
+        let request = UnitsRequest { product: product.clone(), demand, should_keep_units: true };
         let gather = async {
             while self.lanes.send(request.clone(), false).await.is_err() {
                 sleep(RETRY_INTERVAL).await;

@@ -11,15 +11,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::BasicNode;
-use raft::peer::Peers;
+use raft::peer::PeerPool;
 use raft::types::NodeId;
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
 use crate::Config;
+use crate::cluster_view::ClusterView;
 use crate::config::Role;
-use crate::directory::Directory;
 use crate::membership::placement::ShardPlacement;
 use crate::membership::status::{self, PeerStatus, StatusRequest};
 use crate::replica::Replica;
@@ -46,18 +46,18 @@ enum GroupState {
 pub(crate) async fn run(
     config: Config,
     replicas: Replicas,
-    directory: Directory,
-    peers: Peers,
+    cluster_view: ClusterView,
+    peers: PeerPool,
     stop: CancellationToken,
 ) {
     let bootstrap = async {
         let fallback_at = Instant::now() + FALLBACK_DELAY;
         let has_found_cluster = config.can_bootstrap()
-            && bootstrap_groups(&config, &replicas, &directory, &peers, fallback_at).await;
+            && bootstrap_groups(&config, &replicas, &cluster_view, &peers, fallback_at).await;
         // Log only after a delay: in a new cluster, this node soon joins groups bootstrapped by peers.
         sleep_until(fallback_at).await;
-        if !directory.is_member() {
-            let knows_cluster = replicas.slots().iter().any(|slot| directory.knows(slot.shard));
+        if !cluster_view.is_member() {
+            let knows_cluster = replicas.slots().iter().any(|slot| cluster_view.is_group_known(slot.shard));
             log_wait_reason(&config, has_found_cluster || knows_cluster);
         }
     };
@@ -69,20 +69,20 @@ pub(crate) async fn run(
 async fn bootstrap_groups(
     config: &Config,
     replicas: &Replicas,
-    directory: &Directory,
-    peers: &Peers,
+    cluster_view: &ClusterView,
+    peers: &PeerPool,
     fallback_at: Instant,
 ) -> bool {
-    let founding = config.initial_placement();
+    let initial_placement = config.initial_placement();
     let mut storage_peers = BTreeSet::from_iter(config.peer_ids());
     storage_peers.retain(|&node| config.attributes_of(node).role == Role::Storage);
     let mut has_logged = false;
     loop {
         let mut candidates: Vec<(Arc<Replica>, &ShardPlacement)> = Vec::new();
-        for (slot, placement) in replicas.slots().iter().zip(&founding) {
+        for (slot, placement) in replicas.slots().iter().zip(&initial_placement) {
             if placement.voters.contains(&config.node)
                 && !slot.has_tombstone()
-                && !directory.knows(slot.shard)
+                && !cluster_view.is_group_known(slot.shard)
                 && let Some(replica) = slot.replica()
                 && !replica.raft.is_initialized().await.unwrap_or(true)
             {
@@ -104,8 +104,8 @@ async fn bootstrap_groups(
         if all_exist {
             return true;
         }
-        let is_silent = |peer: &&NodeId| statuses.iter().all(|status| status.node != **peer);
-        let silent = Vec::from_iter(storage_peers.iter().filter(is_silent));
+        let is_unresponsive = |peer: &&NodeId| statuses.iter().all(|status| status.node != **peer);
+        let silent = Vec::from_iter(storage_peers.iter().filter(is_unresponsive));
         if is_fallback_due && !silent.is_empty() && !std::mem::replace(&mut has_logged, true) {
             let node = config.node;
             info!(
@@ -132,15 +132,16 @@ fn log_wait_reason(config: &Config, cluster_exists: bool) {
             node,
             "the configuration has too few storage nodes for {} replicas, so this node can only join a running \
              cluster; to start a new one, add nodes or lower cluster.replicas",
-            config.replicas
+            config.replica_count
         );
     }
 }
 
-async fn fetch_statuses(config: &Config, peers: &Peers) -> Vec<PeerStatus> {
+async fn fetch_statuses(config: &Config, peers: &PeerPool) -> Vec<PeerStatus> {
     let deadline = Instant::now() + STATUS_TIMEOUT;
     let request = StatusRequest { include_secrets: false };
-    let requests = config.peer_ids().into_iter().map(|peer| status::fetch(peers, peer, request, deadline));
+    let requests =
+        config.peer_ids().into_iter().map(|peer| status::fetch_status(peers, peer, request, deadline));
     futures_util::future::join_all(requests).await.into_iter().flatten().collect()
 }
 
@@ -155,8 +156,9 @@ fn group_state(statuses: &[PeerStatus], shard: usize, storage_peers: &BTreeSet<N
 }
 
 async fn initialize_group(config: &Config, replica: &Replica, voters: &BTreeSet<NodeId>) {
-    let founders = config.members.iter().filter(|(node, _)| voters.contains(node));
-    let nodes: BTreeMap<_, _> = founders.map(|(&node, address)| (node, BasicNode::new(address))).collect();
+    let initial_voters = config.members.iter().filter(|(node, _)| voters.contains(node));
+    let nodes: BTreeMap<_, _> =
+        initial_voters.map(|(&node, address)| (node, BasicNode::new(address))).collect();
     if let Err(error) = replica.raft.initialize(nodes).await {
         debug!(shard = %replica.shard, %error, "group is already initialized");
     }
@@ -174,7 +176,7 @@ mod tests {
         let shards = vec![PeerShardStatus { members, secret: None }];
         PeerStatus {
             node,
-            http: String::new(),
+            http_address: String::new(),
             connected: Default::default(),
             replacements: Default::default(),
             shards,

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bincode::{Decode, Encode};
 use openraft::{BasicNode, ChangeMembers};
 use raft::members::Members;
-use raft::peer::Peers;
+use raft::peer::PeerPool;
 use raft::types::NodeId;
 
 use crate::archive::Archive;
@@ -20,7 +20,7 @@ use crate::replica::Replica;
 
 /// The state that the new node already has for a shard before it joins the shard's Raft group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct PriorState {
+pub(crate) struct NewNodeState {
     /// Whether the new node's own log lists it as a voter.
     pub(crate) is_voter: bool,
     /// The shard's secret, which is unique to the cluster that created the shard. `None` if not initialized.
@@ -39,7 +39,7 @@ pub(crate) struct MembershipChangeRequest {
     /// a quorum of the remaining voters.
     pub(crate) connected_to_new: BTreeSet<NodeId>,
     /// The new node's existing state, if it was queried. Required to add it to the group.
-    pub(crate) prior_state: Option<PriorState>,
+    pub(crate) new_node_state: Option<NewNodeState>,
 }
 
 /// Progress, in one shard, of replacing a node or of moving a replica to another node.
@@ -62,41 +62,43 @@ pub enum ReplaceStage {
 }
 
 /// Takes the next step of `request` if possible and returns the resulting stage.
-pub(crate) async fn step(
+pub(crate) async fn take_replacement_step(
     replica: &Replica,
-    peers: &Peers,
+    peers: &PeerPool,
     archive: &Archive,
     request: &MembershipChangeRequest,
 ) -> ReplaceStage {
-    let view = match LeaderView::of(replica, peers) {
+    let view = match LeaderView::from_replica(replica, peers) {
         Ok(view) => view,
         Err(stage) => return stage,
     };
     let (LeaderView { leader, members, connected, .. }, new) = (&view, request.new);
     if !members.contains(new)
-        && let Some(stage) = check_prior_state(new, request.prior_state, status::shard_secret(replica).await)
+        && let Some(stage) =
+            check_new_node_state(new, request.new_node_state, status::shard_secret(replica).await)
     {
         return stage;
     }
-    let next_step = next_step(members, request, *leader, leadership::lag(&replica.raft, new), connected);
+    let next_step =
+        next_step(members, request, *leader, leadership::follower_lag(&replica.raft, new), connected);
     if next_step.is_promoting(members)
         && let Err(stage) = check_files_copied(replica, peers, archive, new).await
     {
         return stage;
     }
     let successors = Vec::from_iter(&(&members.all_voters() - &request.outgoing) & connected);
-    view.take(replica, next_step, successors).await
+    view.take_step(replica, next_step, successors).await
 }
 
 /// Checks that the new node has no data from another cluster, by comparing its shard secret with this
 /// cluster's `secret`. Returns the stage to report if the check does not pass. Data from this cluster is
 /// allowed, because the entry that added the node may have been lost in a leader change.
-pub(crate) fn check_prior_state(
+pub(crate) fn check_new_node_state(
     new: NodeId,
-    prior_state: Option<PriorState>,
+    new_node_state: Option<NewNodeState>,
     secret: Option<[u8; 16]>,
 ) -> Option<ReplaceStage> {
-    let Some(prior_state) = prior_state else {
+    let Some(new_node_state) = new_node_state else {
         return Some(ReplaceStage::Waiting(format!("the state of node {new} was not queried")));
     };
     let refuse_foreign = || {
@@ -105,8 +107,8 @@ pub(crate) fn check_prior_state(
              unused id"
         ))
     };
-    match (prior_state.secret, secret) {
-        _ if prior_state.is_voter => Some(refuse_foreign()),
+    match (new_node_state.secret, secret) {
+        _ if new_node_state.is_voter => Some(refuse_foreign()),
         (Some(theirs), Some(ours)) if theirs != ours => Some(refuse_foreign()),
         (Some(_), None) => Some(ReplaceStage::Waiting(format!(
             "node {new} has state for this shard, but the leader has none yet"
@@ -216,7 +218,7 @@ pub(super) mod tests {
             new: NEW,
             address: address(NEW),
             connected_to_new: [1, 2, 3].into(),
-            prior_state: None,
+            new_node_state: None,
         }
     }
 
@@ -242,10 +244,10 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn foreign_history_is_rejected() {
+    fn new_node_with_another_clusters_data_is_refused() {
         let check_prior_state =
-            |prior_state, leader_secret| check_prior_state(NEW, prior_state, leader_secret);
-        let prior = |is_voter, secret| Some(PriorState { is_voter, secret });
+            |prior_state, leader_secret| check_new_node_state(NEW, prior_state, leader_secret);
+        let prior = |is_voter, secret| Some(NewNodeState { is_voter, secret });
         let (ours, theirs) = (Some([1; 16]), Some([2; 16]));
         assert_eq!(check_prior_state(prior(false, None), ours), None, "empty node");
         assert_eq!(check_prior_state(prior(false, ours), ours), None, "same history");
@@ -299,7 +301,7 @@ pub(super) mod tests {
 
     /// Node 5 was lost while replacing node 2, so some shards have node 5 as a voter and others node 2.
     #[test]
-    fn replaces_whichever_outgoing_node_votes() {
+    fn new_node_replaces_whichever_outgoing_node_is_a_voter() {
         let request = MembershipChangeRequest { outgoing: [OLD, 5].into(), ..request() };
         let step_for = |members: &Members| next_step(members, &request, 1, Some(0), &[1, 3, 4].into());
         let voters = Change(ChangeMembers::ReplaceAllVoters([1, 3, NEW].into()), false, Done);

@@ -14,65 +14,65 @@ use engine::ShardId;
 use raft::types::NodeId;
 use tokio::time::{Instant, timeout_at};
 
-use crate::membership::coordinator::{Coordinator, StoredLayout};
-use crate::membership::layout::Layout;
+use crate::membership::coordinator::{MembershipCoordinator, StoredLayout};
+use crate::membership::layout::ClusterLayout;
 use crate::membership::replace::ReplaceError;
 use crate::membership::requests::ChangeError;
 use crate::shard::clock::ClockReading;
 
 /// Time after which a claim counts as abandoned. A wrong clock can end a claim early and let a change start.
 /// Releasing the claim then fails, so the replacement is refused before any membership has changed.
-const LIFETIME_MS: u64 = 10_000;
+const CLAIM_TTL_MS: u64 = 10_000;
 
 /// Marks that a replacement is recording its old and new node ids. Cluster changes are refused meanwhile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct Claim {
+pub(crate) struct ReplacementClaim {
     pub(crate) old: NodeId,
     pub(crate) new: NodeId,
     /// The claiming node's wall clock.
     pub(crate) claimed_at_ms: u64,
 }
 
-impl Claim {
-    pub(crate) fn new(old: NodeId, new: NodeId) -> Claim {
-        Claim { old, new, claimed_at_ms: ClockReading::now().wall_ms }
+impl ReplacementClaim {
+    pub(crate) fn new(old: NodeId, new: NodeId) -> ReplacementClaim {
+        ReplacementClaim { old, new, claimed_at_ms: ClockReading::now().wall_ms }
     }
 
     /// Returns the reason to refuse a cluster change, or `None` if the claim is abandoned.
-    pub(super) fn conflict(self) -> Option<String> {
-        let Claim { old, new, claimed_at_ms } = self;
-        (ClockReading::now().wall_ms.abs_diff(claimed_at_ms) < LIFETIME_MS).then(|| {
+    pub(super) fn conflict_reason(self) -> Option<String> {
+        let ReplacementClaim { old, new, claimed_at_ms } = self;
+        (ClockReading::now().wall_ms.abs_diff(claimed_at_ms) < CLAIM_TTL_MS).then(|| {
             format!("node {new} is starting to replace node {old}: retry when the replacement is complete")
         })
     }
 }
 
-impl Coordinator {
+impl MembershipCoordinator {
     /// Returns whether a cluster change could be recorded now. While shard 0 has no quorum, a replacement
     /// repairs the other shards without a claim.
     pub(super) fn can_record_change(&self) -> bool {
         let reachable = self.peers.connected_nodes().into_iter().chain([self.config.node]).collect();
-        !self.has_initial_rules() && self.directory.members(ShardId(0)).is_quorum(&reachable)
+        !self.has_initial_rules() && self.cluster_view.members(ShardId(0)).is_quorum(&reachable)
     }
 
-    /// Writes `claim` to the register, or releases the claim if `claim` is `None`. `validated` is the layout
+    /// Writes `claim` to the register, or releases the claim if `claim` is `None`. `validated_layout` is the layout
     /// against which the replacement was checked. Returns the reason to wait if the write is not known to
     /// have succeeded.
     pub(crate) async fn set_claim(
         &self,
-        claim: Option<Claim>,
-        validated: Option<&Layout>,
+        claim: Option<ReplacementClaim>,
+        validated_layout: Option<&ClusterLayout>,
         deadline: Instant,
     ) -> Result<Option<String>, ReplaceError> {
         let write = async {
             let StoredLayout { version, mut layout, .. } = self.read_layout().await?;
             if let Some(change) = layout.as_ref().and_then(|layout| layout.change.as_ref()) {
-                return Err(ChangeError::Refused(change.conflict()));
+                return Err(ChangeError::Refused(change.conflict_reason()));
             }
-            if layout.as_ref().map(|layout| &layout.nodes) != validated.map(|layout| &layout.nodes) {
+            if layout.as_ref().map(|layout| &layout.nodes) != validated_layout.map(|layout| &layout.nodes) {
                 return Ok(false);
             }
-            self.write_register(version, layout.as_mut(), claim).await
+            self.write_layout_and_claim(version, layout.as_mut(), claim).await
         };
         match timeout_at(deadline, Box::pin(write)).await {
             Ok(Ok(is_stored)) => Ok((!is_stored).then(|| "the layout changed concurrently".to_owned())),

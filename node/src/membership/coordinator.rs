@@ -11,10 +11,10 @@ use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use bytes::Bytes;
-use engine::command::Register;
+use engine::command::NodeRegister;
 use engine::{Command, CommandResult, Query, ShardId, ShardResponse, codec};
 use futures_util::{StreamExt, stream};
-use raft::peer::{CallKind, PeerRegistry, Peers, Refusal};
+use raft::peer::{CallKind, PeerPool, PeerRegistry, Refusal};
 use raft::replacement_history::{ReplacementHistory, ReplacementUpdate};
 use raft::types::NodeId;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -22,10 +22,10 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use crate::archive::Archive;
-use crate::directory::Directory;
+use crate::cluster_view::ClusterView;
 use crate::membership::change::ReplaceStage;
-use crate::membership::claim::Claim;
-use crate::membership::layout::{ActiveChange, Layout, PlannedMove};
+use crate::membership::claim::ReplacementClaim;
+use crate::membership::layout::{ActiveChange, ClusterLayout, PlannedMove};
 use crate::membership::replace::record_replacements;
 use crate::membership::requests::ChangeError;
 use crate::replicas::Replicas;
@@ -50,39 +50,39 @@ const STAGES_TIMEOUT: Duration = Duration::from_millis(500);
 const RETIRE_RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// The stage of each shard whose move the driving coordinator has started.
-pub(super) type Stages = BTreeMap<u16, ReplaceStage>;
+pub(super) type MoveStages = BTreeMap<u16, ReplaceStage>;
 
 /// Records and carries out cluster changes. Clones share their state.
 #[derive(Clone)]
-pub(crate) struct Coordinator {
+pub(crate) struct MembershipCoordinator {
     pub(crate) config: Arc<Config>,
     pub(crate) replicas: Replicas,
-    pub(crate) directory: Directory,
+    pub(crate) cluster_view: ClusterView,
     pub(crate) router: Router,
-    pub(crate) peers: Peers,
+    pub(crate) peers: PeerPool,
     pub(crate) registry: PeerRegistry,
     pub(crate) archive: Archive,
     /// The layout version whose change this node last drove, and the stages of that change. Initialize it
     /// with `Default`.
-    pub(crate) stages: Arc<Mutex<(u64, Stages)>>,
+    pub(crate) stages: Arc<Mutex<(u64, MoveStages)>>,
 }
 
 /// The value that is encoded in the register. If both fields are `None`, the register holds no bytes instead.
 #[derive(Default, Encode, Decode)]
-struct RegisterValue {
-    layout: Option<Layout>,
-    claim: Option<Claim>,
+struct LayoutAndClaim {
+    layout: Option<ClusterLayout>,
+    claim: Option<ReplacementClaim>,
 }
 
 /// The content of the register.
 pub(super) struct StoredLayout {
     pub(super) version: u64,
     /// `None` if this cluster has not stored a layout.
-    pub(super) layout: Option<Layout>,
-    pub(super) claim: Option<Claim>,
+    pub(super) layout: Option<ClusterLayout>,
+    pub(super) claim: Option<ReplacementClaim>,
 }
 
-impl Coordinator {
+impl MembershipCoordinator {
     pub(crate) async fn run(self, stop: CancellationToken) {
         stop.run_until_cancelled(async { tokio::join!(self.watch_layout(), self.drive_changes()) }).await;
     }
@@ -98,8 +98,10 @@ impl Coordinator {
 
     /// Reads the layout linearizably.
     pub(super) async fn read_layout(&self) -> Result<StoredLayout, ChangeError> {
-        match self.request(ShardOp::Query(Query::Register)).await? {
-            CommandResult::Done { response: ShardResponse::Register(register), .. } => self.adopt(&register),
+        match self.request(ShardOp::Query(Query::NodeRegister)).await? {
+            CommandResult::Done { response: ShardResponse::NodeRegister(register), .. } => {
+                self.decode_and_publish_layout(&register)
+            }
             _ if self.leader(LAYOUT_SHARD).is_none() => {
                 Err(ChangeError::Unavailable("shard 0, which stores the layout, has no leader".to_owned()))
             }
@@ -112,35 +114,39 @@ impl Coordinator {
 
     /// Stores `layout` if the register is still at `version`. Returns whether it is known to have been
     /// stored.
-    pub(super) async fn write_layout(&self, version: u64, layout: &mut Layout) -> Result<bool, ChangeError> {
-        self.write_register(version, Some(layout), None).await
-    }
-
-    /// Like [`Coordinator::write_layout`], but also sets the claim with which a node replacement blocks
-    /// changes.
-    pub(super) async fn write_register(
+    pub(super) async fn write_layout(
         &self,
         version: u64,
-        layout: Option<&mut Layout>,
-        claim: Option<Claim>,
+        layout: &mut ClusterLayout,
+    ) -> Result<bool, ChangeError> {
+        self.write_layout_and_claim(version, Some(layout), None).await
+    }
+
+    /// Like [`MembershipCoordinator::write_layout`], but also sets the claim with which a node replacement blocks
+    /// changes.
+    pub(super) async fn write_layout_and_claim(
+        &self,
+        version: u64,
+        layout: Option<&mut ClusterLayout>,
+        claim: Option<ReplacementClaim>,
     ) -> Result<bool, ChangeError> {
         let version = version + 1;
         let layout = layout.map(|layout| {
             layout.version = version;
             layout.clone()
         });
-        let content = RegisterValue { layout, claim };
+        let content = LayoutAndClaim { layout, claim };
         let is_empty = content.layout.is_none() && claim.is_none();
         let value = if is_empty { Vec::new() } else { codec::encode(&content) };
-        let is_stored = self.set_register(Register { version, value }).await?;
+        let is_stored = self.compare_and_set(NodeRegister { version, value }).await?;
         if is_stored && let Some(layout) = content.layout {
-            self.directory.set_layout(layout);
+            self.cluster_view.set_layout(layout);
         }
         Ok(is_stored)
     }
 
-    async fn set_register(&self, register: Register) -> Result<bool, ChangeError> {
-        match self.request(ShardOp::Command(Command::SetRegister(Box::new(register)), None)).await? {
+    async fn compare_and_set(&self, register: NodeRegister) -> Result<bool, ChangeError> {
+        match self.request(ShardOp::Command(Command::SetNodeRegister(Box::new(register)), None)).await? {
             CommandResult::Done { .. } => Ok(true),
             CommandResult::Refused(engine::Refusal::Invalid(_)) => Err(ChangeError::Refused(
                 "the layout would be too large: use shorter addresses and zone names".to_owned(),
@@ -155,21 +161,22 @@ impl Coordinator {
     }
 
     /// Decodes a committed register, and passes its layout to the directory, which sends it to all nodes.
-    fn adopt(&self, register: &Register) -> Result<StoredLayout, ChangeError> {
-        let content =
-            (!register.value.is_empty()).then(|| codec::decode::<RegisterValue>(&register.value)).transpose();
+    fn decode_and_publish_layout(&self, register: &NodeRegister) -> Result<StoredLayout, ChangeError> {
+        let content = (!register.value.is_empty())
+            .then(|| codec::decode::<LayoutAndClaim>(&register.value))
+            .transpose();
         let content = content.map_err(|error| {
             ChangeError::Refused(format!("the layout cannot be read ({error}): upgrade this node"))
         })?;
-        let RegisterValue { layout, claim } = content.unwrap_or_default();
+        let LayoutAndClaim { layout, claim } = content.unwrap_or_default();
         let layout = layout.filter(|layout| layout.cluster == self.config.cluster);
         if let Some(layout) = &layout {
-            self.directory.set_layout(layout.clone());
+            self.cluster_view.set_layout(layout.clone());
         }
         Ok(StoredLayout { version: register.version, layout, claim })
     }
 
-    fn stages(&self) -> MutexGuard<'_, (u64, Stages)> {
+    fn stages(&self) -> MutexGuard<'_, (u64, MoveStages)> {
         self.stages.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -177,7 +184,7 @@ impl Coordinator {
         *self.replicas.slot(shard)?.leader.borrow()
     }
 
-    fn is_driving(&self) -> bool {
+    fn leads_layout_shard(&self) -> bool {
         self.replicas.slot(LAYOUT_SHARD).is_some_and(|slot| slot.leader_info.borrow().is_some())
     }
 
@@ -186,13 +193,13 @@ impl Coordinator {
     async fn watch_layout(&self) {
         loop {
             sleep(WATCH_INTERVAL).await;
-            if self.is_driving() {
-                self.adopt_local_register().await;
+            if self.leads_layout_shard() {
+                self.publish_layout_from_local_replica().await;
             }
-            let Some(layout) = self.directory.layout() else { continue };
+            let Some(layout) = self.cluster_view.layout() else { continue };
             if layout.removed.contains(&self.config.node) {
                 self.registry.evict(&format!("node {} was removed from the cluster", self.config.node));
-            } else if !layout.removed.is_subset(&self.registry.retired()) {
+            } else if !layout.removed.is_subset(&self.registry.retired_nodes()) {
                 let history = ReplacementHistory::from_retired(layout.removed.clone());
                 let update = ReplacementUpdate { history, started_pair: None };
                 if let Err(error) =
@@ -205,21 +212,22 @@ impl Coordinator {
         }
     }
 
-    async fn adopt_local_register(&self) {
+    async fn publish_layout_from_local_replica(&self) {
         let Some(slot) = self.replicas.slot(LAYOUT_SHARD) else { return };
-        let known = self.directory.layout().map_or(0, |layout| layout.version);
+        let known_version = self.cluster_view.layout().map_or(0, |layout| layout.version);
         let newer = slot.inbox.inspect(move |core| {
-            let register = core.engine().register();
-            (register.version > known && !register.value.is_empty()).then(|| register.clone())
+            let register = core.engine().cas_value();
+            (register.version > known_version && !register.value.is_empty()).then(|| register.clone())
         });
         if let Some(register) = newer.await.flatten()
-            && let Ok(StoredLayout { version, layout: None, claim }) = self.adopt(&register)
-            && claim.and_then(Claim::conflict).is_none()
+            && let Ok(StoredLayout { version, layout: None, claim }) =
+                self.decode_and_publish_layout(&register)
+            && claim.and_then(ReplacementClaim::conflict_reason).is_none()
         {
             // Clear the register. It holds either an abandoned claim, or a layout restored from a backup.
             // That layout is ignored because it has the old cluster name, but it would take effect again if
             // the data were later restored under that name. A failure is retried at the next check.
-            drop(self.write_register(version, None, None).await);
+            drop(self.write_layout_and_claim(version, None, None).await);
         }
     }
 
@@ -227,26 +235,28 @@ impl Coordinator {
     async fn drive_changes(&self) {
         loop {
             sleep(WATCH_INTERVAL).await;
-            let Some(layout) = self.directory.layout().filter(|_| self.is_driving()) else { continue };
+            let Some(layout) = self.cluster_view.layout().filter(|_| self.leads_layout_shard()) else {
+                continue;
+            };
             let Some(change) = &layout.change else { continue };
             let interrupted = async {
-                while self.is_driving()
-                    && self.directory.layout().is_some_and(|newest| newest.version == layout.version)
+                while self.leads_layout_shard()
+                    && self.cluster_view.layout().is_some_and(|newest| newest.version == layout.version)
                 {
                     sleep(STEP_INTERVAL).await;
                 }
             };
             tokio::select! {
                 biased;
-                () = self.drive(&layout, change) => {}
+                () = self.drive_change(&layout, change) => {}
                 () = interrupted => {}
             }
         }
     }
 
-    async fn drive(&self, layout: &Layout, change: &ActiveChange) {
+    async fn drive_change(&self, layout: &ClusterLayout, change: &ActiveChange) {
         info!(change = %change.request, "driving a cluster change");
-        *self.stages() = (layout.version, Stages::new());
+        *self.stages() = (layout.version, MoveStages::new());
         let moves = (0..).zip(&change.moves).map(|(shard, planned)| self.move_shard(ShardId(shard), planned));
         let moves = Vec::from_iter(moves);
         stream::iter(moves).buffer_unordered(CONCURRENT_MOVES_MAX).count().await;
@@ -263,7 +273,7 @@ impl Coordinator {
         loop {
             #[cfg(feature = "injected-bugs")]
             if engine::injected_bugs::is_active(engine::injected_bugs::Bug::JointCountsAsDone)
-                && self.directory.members(shard).target_voters() == planned.to
+                && self.cluster_view.members(shard).target_voters() == planned.to
             {
                 return;
             }
@@ -271,7 +281,7 @@ impl Coordinator {
             if stage == ReplaceStage::Done {
                 // Confirm the result, because a deposed leader can report an outdated membership, and nodes
                 // are permanently retired once all shards are done.
-                let confirmed = self.directory.confirmed_members(shard).await;
+                let confirmed = self.cluster_view.confirmed_members(shard).await;
                 if !confirmed.is_some_and(|members| planned.is_complete(&members)) {
                     stage = ReplaceStage::Swapping;
                 }
@@ -304,8 +314,11 @@ impl Coordinator {
     async fn local_step(&self, shard: ShardId) -> ReplaceStage {
         let wait = |reason: &str| ReplaceStage::Waiting(format!("node {} {reason}", self.config.node));
         let Some(replica) = self.replicas.get(shard) else { return wait("no longer holds the shard") };
-        match timeout_at(Instant::now() + STEP_TIMEOUT, replica.while_open(Box::pin(self.step(&replica))))
-            .await
+        match timeout_at(
+            Instant::now() + STEP_TIMEOUT,
+            replica.while_open(Box::pin(self.take_move_step(&replica))),
+        )
+        .await
         {
             Ok(Some(Ok(stage) | Err(stage))) => stage,
             Ok(None) => wait("no longer holds the shard"),
@@ -314,15 +327,15 @@ impl Coordinator {
     }
 
     /// Returns the stages of the change in layout `version`, or `None` if no coordinator reports them.
-    pub(super) async fn fetch_stages(&self, version: u64) -> Option<Stages> {
+    pub(super) async fn fetch_stages(&self, version: u64) -> Option<MoveStages> {
         let leader = self.leader(LAYOUT_SHARD)?;
-        let (driven, stages): (u64, Stages) = if leader == self.config.node {
+        let (driven_version, stages): (u64, MoveStages) = if leader == self.config.node {
             self.stages().clone()
         } else {
             let deadline = Instant::now() + STAGES_TIMEOUT;
             codec::decode(&self.peers.call(leader, 0, call::MOVE_STAGES, Bytes::new(), deadline).await.ok()?)
                 .ok()?
         };
-        (driven == version).then_some(stages)
+        (driven_version == version).then_some(stages)
     }
 }

@@ -16,17 +16,17 @@ use crate::config::{Config, NodeAttributes, Role};
 use crate::membership::placement::{self, StorageNodes};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub struct Layout {
+pub struct ClusterLayout {
     /// The cluster's name. A restored cluster has a new name, so it ignores the layout in its backup.
     pub cluster: String,
-    /// The version of the register, or 0 if no layout is stored and this value comes from `Layout::derive`.
+    /// The version of the register, or 0 if no layout is stored and this value comes from `ClusterLayout::derive`.
     pub version: u64,
     /// Number of replicas of each shard, once the change in progress is complete.
-    pub replicas: u16,
+    pub replica_count: u16,
     /// All nodes, including those that are being added or removed.
     pub nodes: BTreeMap<NodeId, LayoutNode>,
     /// The preferred leader of each shard. Empty until the first change.
-    pub leaders: Vec<NodeId>,
+    pub preferred_leaders: Vec<NodeId>,
     pub change: Option<ActiveChange>,
     /// The nodes that were added by completed changes. A request to add such a node again is treated as a
     /// retry, not as reuse of its id.
@@ -38,9 +38,9 @@ pub struct Layout {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct LayoutNode {
-    pub peer: String,
+    pub peer_address: String,
     /// Empty if the node has not reported it.
-    pub http: String,
+    pub http_address: String,
     pub zone: Option<String>,
     pub role: Role,
 }
@@ -67,7 +67,7 @@ pub struct ActiveChange {
     /// The nodes that this change removes, including those of the changes that it superseded.
     pub leaving: BTreeSet<NodeId>,
     /// The replica count after the last completed change.
-    pub previous_replicas: u16,
+    pub previous_replica_count: u16,
 }
 
 /// A shard's voters before and after a change. They are equal if the shard stays where it is.
@@ -86,32 +86,38 @@ impl PlannedMove {
     }
 }
 
-impl Layout {
+impl ClusterLayout {
     /// Derives a layout from the `members` of each shard, for a cluster that has not stored a layout. Nodes
     /// without replicas come from the configuration, unless the `history` has retired them.
-    pub(crate) fn derive(config: &Config, members: &[Members], history: &ReplacementHistory) -> Layout {
+    pub(crate) fn derive(
+        config: &Config,
+        members: &[Members],
+        history: &ReplacementHistory,
+    ) -> ClusterLayout {
         let logged = members.iter().flat_map(|members| members.addresses.clone());
         let mut peers: BTreeMap<NodeId, String> = logged.collect();
         // Any other configured storage node that lacks replicas has yet to be added.
         let initially_empty =
-            initially_empty_nodes(&config.storage_nodes(), config.replicas, config.shards, history);
-        for (&node, address) in config.members.iter().filter(|(node, _)| !history.retired().contains(node)) {
+            initially_empty_nodes(&config.storage_nodes(), config.replica_count, config.shard_count, history);
+        for (&node, address) in
+            config.members.iter().filter(|(node, _)| !history.retired_nodes().contains(node))
+        {
             let is_gateway = config.attributes_of(node).role == Role::Gateway;
             if is_gateway || initially_empty.contains(&node) || peers.contains_key(&node) {
                 peers.insert(node, address.clone());
             }
         }
-        let nodes = peers.into_iter().map(|(node, peer)| {
+        let nodes = peers.into_iter().map(|(node, peer_address)| {
             let NodeAttributes { zone, role } = config.attributes_of(node);
-            (node, LayoutNode { peer, http: String::new(), zone, role })
+            (node, LayoutNode { peer_address, http_address: String::new(), zone, role })
         });
         let voter_count = members.iter().map(|members| members.target_voters().len()).max();
         let replicas = voter_count.and_then(|count| u16::try_from(count).ok()).filter(|&count| count > 0);
-        Layout {
+        ClusterLayout {
             cluster: config.cluster.clone(),
-            replicas: replicas.unwrap_or(config.replicas),
+            replica_count: replicas.unwrap_or(config.replica_count),
             nodes: nodes.collect(),
-            ..Layout::default()
+            ..ClusterLayout::default()
         }
     }
 
@@ -137,7 +143,10 @@ impl Layout {
         self.nodes.insert(new, node);
         self.added.retain(|id| !outgoing.contains(id));
         self.removed.extend(outgoing);
-        self.leaders.iter_mut().filter(|leader| outgoing.contains(leader)).for_each(|leader| *leader = new);
+        self.preferred_leaders
+            .iter_mut()
+            .filter(|leader| outgoing.contains(leader))
+            .for_each(|leader| *leader = new);
     }
 
     /// Returns whether `request` has been carried out. Always `false` for a rebalance, which is planned again
@@ -146,11 +155,12 @@ impl Layout {
         match request {
             ClusterChange::Add { nodes, replicas } => {
                 let is_added = |(id, peer): (&NodeId, &String)| {
-                    self.added.contains(id) && self.nodes.get(id).is_some_and(|node| node.peer == *peer)
+                    self.added.contains(id)
+                        && self.nodes.get(id).is_some_and(|node| node.peer_address == *peer)
                 };
                 !nodes.is_empty()
                     && nodes.iter().all(is_added)
-                    && replicas.is_none_or(|replicas| replicas == self.replicas)
+                    && replicas.is_none_or(|replicas| replicas == self.replica_count)
             }
             ClusterChange::Remove { node } => self.removed.contains(node),
             ClusterChange::Rebalance { .. } => false,
@@ -158,7 +168,7 @@ impl Layout {
     }
 
     /// Returns whether the change in progress carries out `request`.
-    pub(crate) fn is_carrying_out(&self, request: &ClusterChange) -> bool {
+    pub(crate) fn is_in_progress(&self, request: &ClusterChange) -> bool {
         self.change.as_ref().is_some_and(|change| match request {
             ClusterChange::Remove { node } => change.leaving.contains(node),
             _ => change.request == *request,
@@ -175,24 +185,27 @@ fn initially_empty_nodes(
     shards: u16,
     history: &ReplacementHistory,
 ) -> BTreeSet<NodeId> {
-    let founder_of = |node: NodeId| {
-        let mut retired = history.retired().iter().copied();
-        retired.find(|&old| !history.is_replacement(old) && history.same_lineage(old, node)).unwrap_or(node)
+    let original_id_of = |node: NodeId| {
+        let mut retired = history.retired_nodes().iter().copied();
+        retired
+            .find(|&old| !history.is_replacement(old) && history.is_same_lineage(old, node))
+            .unwrap_or(node)
     };
-    let founders: StorageNodes =
-        configured.iter().map(|(&node, zone)| (founder_of(node), zone.clone())).collect();
-    if founders.len() < usize::from(replicas) {
+    let original_nodes: StorageNodes =
+        configured.iter().map(|(&node, zone)| (original_id_of(node), zone.clone())).collect();
+    if original_nodes.len() < usize::from(replicas) {
         return BTreeSet::new();
     }
-    let founding = placement::founding(&founders, replicas, shards);
-    let is_empty = |node: &NodeId| founding.iter().all(|shard| !shard.voters.contains(&founder_of(*node)));
+    let initial_placement = placement::plan_initial(&original_nodes, replicas, shards);
+    let is_empty =
+        |node: &NodeId| initial_placement.iter().all(|shard| !shard.voters.contains(&original_id_of(*node)));
     configured.keys().copied().filter(is_empty).collect()
 }
 
 impl ActiveChange {
     /// Returns the message that refuses another change or a node replacement while this change is in
     /// progress.
-    pub(crate) fn conflict(&self) -> String {
+    pub(crate) fn conflict_reason(&self) -> String {
         format!(
             "another change is in progress: run `{}` to wait for it; if it waits for a node that is permanently \
              lost, remove that node with `flashsale cluster remove-node`",
@@ -225,7 +238,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn founder_without_replicas_is_recognized_after_a_replacement() {
+    fn initially_empty_node_is_recognized_after_a_replacement() {
         let empty = |nodes: [NodeId; 4], history: &ReplacementHistory| {
             Vec::from_iter(initially_empty_nodes(
                 &nodes.into_iter().map(|node| (node, None)).collect(),

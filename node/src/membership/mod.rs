@@ -3,17 +3,17 @@
 
 pub(crate) mod bootstrap;
 pub(crate) mod change;
+mod change_planner;
 pub(crate) mod claim;
 pub(crate) mod coordinator;
 pub(crate) mod layout;
 pub(crate) mod members;
 mod moves;
+pub(crate) mod node_reports;
 pub(crate) mod placement;
 pub(crate) mod preflight;
-mod proposal;
 pub(crate) mod replace;
 pub(crate) mod requests;
-pub(crate) mod rules;
+pub(crate) mod rules_upgrade;
 pub(crate) mod status;
 mod step;
-pub(crate) mod survey;

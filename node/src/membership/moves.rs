@@ -15,28 +15,29 @@ use raft::types::NodeId;
 
 use crate::failover::leadership;
 use crate::membership::change::ReplaceStage;
-use crate::membership::coordinator::Coordinator;
+use crate::membership::coordinator::MembershipCoordinator;
 use crate::membership::step::{
     ChangeStep, LeaderView, PROMOTION_LAG_MAX, check_files_copied, check_files_fetched,
 };
 use crate::replica::Replica;
 
-impl Coordinator {
+impl MembershipCoordinator {
     /// Takes the next step of the replica's shard, and returns the resulting stage.
     ///
     /// The leader reads the target from the layout itself, so a delayed request or a deposed coordinator
     /// cannot move the shard to the target of an earlier change.
-    pub(super) async fn step(&self, replica: &Replica) -> Result<ReplaceStage, ReplaceStage> {
-        let view = LeaderView::of(replica, &self.peers)?;
+    pub(super) async fn take_move_step(&self, replica: &Replica) -> Result<ReplaceStage, ReplaceStage> {
+        let view = LeaderView::from_replica(replica, &self.peers)?;
         let stored = self.read_layout().await.map_err(|error| ReplaceStage::Waiting(error.to_string()))?;
         let outdated = || ReplaceStage::Waiting("the change has ended or was superseded".to_owned());
         let (layout, shard) = (stored.layout.ok_or_else(outdated)?, usize::from(replica.shard.0));
         let planned =
             layout.change.as_ref().and_then(|change| change.moves.get(shard)).ok_or_else(outdated)?;
         let target = layout.nodes.iter().filter(|(id, _)| planned.to.contains(id));
-        let target: BTreeMap<NodeId, String> = target.map(|(&id, node)| (id, node.peer.clone())).collect();
+        let target: BTreeMap<NodeId, String> =
+            target.map(|(&id, node)| (id, node.peer_address.clone())).collect();
         let lags = planned.to.iter().filter(|node| view.connected.contains(node)).map(|&node| {
-            (node, if node == view.leader { Some(0) } else { leadership::lag(&replica.raft, node) })
+            (node, if node == view.leader { Some(0) } else { leadership::follower_lag(&replica.raft, node) })
         });
         let lags: BTreeMap<NodeId, Option<u64>> = lags.collect();
         let next_step = next_step(&view.members, &target, view.leader, &lags);
@@ -50,11 +51,11 @@ impl Coordinator {
             }
         }
         // The checks take time. A step of a newer change may have reported this shard as done meanwhile.
-        if self.directory.layout().is_some_and(|newest| newest.version > layout.version) {
+        if self.cluster_view.layout().is_some_and(|newest| newest.version > layout.version) {
             return Err(outdated());
         }
         let successors = Vec::from_iter(lags.into_keys().filter(|&node| view.members.is_voter(node)));
-        Ok(view.take(replica, next_step, successors).await)
+        Ok(view.take_step(replica, next_step, successors).await)
     }
 
     /// Checks that each `incoming` node and each other `target` voter have connected to each other. On
@@ -69,7 +70,7 @@ impl Coordinator {
         if incoming.is_empty() {
             return Ok(());
         }
-        let find_fault = |node: NodeId| async move {
+        let find_connection_problem = |node: NodeId| async move {
             let connected = match self.fetch_report(node).await {
                 Ok(report) => report.connected,
                 Err(reason) => return Some(format!("node {node} is not responding ({reason})")),
@@ -78,7 +79,8 @@ impl Coordinator {
             let missing = needed.iter().find(|&&other| other != node && !connected.contains(&other))?;
             Some(format!("node {node} cannot reach node {missing} yet"))
         };
-        let fault = join_all(target.iter().copied().map(find_fault)).await.into_iter().flatten().next();
+        let fault =
+            join_all(target.iter().copied().map(find_connection_problem)).await.into_iter().flatten().next();
         fault.map_or(Ok(()), |fault| Err(ReplaceStage::Waiting(fault)))
     }
 }
@@ -98,10 +100,11 @@ fn next_step(
         return set_voters(members.target_voters());
     }
     let (voters, mut target_voters) = (members.all_voters(), BTreeSet::from_iter(target.keys().copied()));
-    let strays = members.nodes().filter(|node| !voters.contains(node) && !target.contains_key(node));
-    let strays = BTreeSet::from_iter(strays);
-    if !strays.is_empty() {
-        return add(ChangeMembers::RemoveNodes(strays));
+    let unplanned_learners =
+        members.nodes().filter(|node| !voters.contains(node) && !target.contains_key(node));
+    let unplanned_learners = BTreeSet::from_iter(unplanned_learners);
+    if !unplanned_learners.is_empty() {
+        return add(ChangeMembers::RemoveNodes(unplanned_learners));
     }
     // A cluster that started as a single node may have logged no address, or an address that other nodes
     // cannot reach.
@@ -125,8 +128,8 @@ fn next_step(
     // Every incoming node must have caught up. Existing voters may lag, as long as a quorum of the target
     // voters has caught up.
     let has_quorum = is_quorum(std::slice::from_ref(&target_voters), &ready);
-    let awaited = target_voters.difference(&ready).find(|node| !has_quorum || !voters.contains(node));
-    if let Some(node) = awaited {
+    let lagging_node = target_voters.difference(&ready).find(|node| !has_quorum || !voters.contains(node));
+    if let Some(node) = lagging_node {
         return ChangeStep::Report(match lags.get(node) {
             Some(&lag) => ReplaceStage::CatchingUp(lag),
             None => ReplaceStage::Waiting(format!("node {node} is not connected to node {leader}")),
@@ -152,7 +155,11 @@ mod tests {
     }
 
     /// Runs steps until the move is done. Returns the voters and the leader after each change of either.
-    fn history(mut members: Members, target: &[NodeId], mut leader: NodeId) -> Vec<(Vec<NodeId>, NodeId)> {
+    fn simulate_move(
+        mut members: Members,
+        target: &[NodeId],
+        mut leader: NodeId,
+    ) -> Vec<(Vec<NodeId>, NodeId)> {
         let (lags, mut history) = (Vec::from_iter(target.iter().map(|&node| (node, 0))), Vec::new());
         for _ in 0..10 {
             match step(&members, target, leader, &lags) {
@@ -187,13 +194,16 @@ mod tests {
     fn every_move_ends_and_keeps_its_leader_among_the_voters() {
         let mut single = members(&[&[1]], &[]);
         single.addresses.insert(1, String::new());
-        assert_eq!(history(single.clone(), &[1], 1), []);
-        assert_eq!(history(single.clone(), &[1, 2, 3], 1), [(vec![1, 2, 3], 1)]);
-        assert_eq!(history(single, &[2], 1), [(vec![1, 2], 1), (vec![1, 2], 2), (vec![2], 2)]);
-        let with_stray = members(&[&[1, 2, 3]], &[9]);
-        assert_eq!(history(with_stray, &[3, 4, 5], 1), [(vec![1, 2, 3], 3), (vec![3, 4, 5], 3)]);
+        assert_eq!(simulate_move(single.clone(), &[1], 1), []);
+        assert_eq!(simulate_move(single.clone(), &[1, 2, 3], 1), [(vec![1, 2, 3], 1)]);
+        assert_eq!(simulate_move(single, &[2], 1), [(vec![1, 2], 1), (vec![1, 2], 2), (vec![2], 2)]);
+        let with_unplanned_learner = members(&[&[1, 2, 3]], &[9]);
+        assert_eq!(
+            simulate_move(with_unplanned_learner, &[3, 4, 5], 1),
+            [(vec![1, 2, 3], 3), (vec![3, 4, 5], 3)]
+        );
         let superseded = members(&[&[1, 2, 3], &[1, 2, 4]], &[]);
-        assert_eq!(history(superseded, &[1, 2, 3], 1), [(vec![1, 2, 4], 1), (vec![1, 2, 3], 1)]);
+        assert_eq!(simulate_move(superseded, &[1, 2, 3], 1), [(vec![1, 2, 4], 1), (vec![1, 2, 3], 1)]);
     }
 
     #[test]

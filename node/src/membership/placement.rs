@@ -20,7 +20,7 @@ pub(crate) struct ShardPlacement {
 
 /// Returns the initial placement of a new cluster. Every release must compute the same result, because each
 /// node computes it independently during bootstrap.
-pub(crate) fn founding(nodes: &StorageNodes, replicas: u16, shards: u16) -> Vec<ShardPlacement> {
+pub(crate) fn plan_initial(nodes: &StorageNodes, replicas: u16, shards: u16) -> Vec<ShardPlacement> {
     let leaders = nodes.keys().cycle().take(usize::from(shards));
     plan(&Vec::from_iter(leaders.map(|&leader| BTreeSet::from([leader]))), nodes, replicas)
 }
@@ -36,7 +36,7 @@ pub(crate) fn plan(current: &[BTreeSet<NodeId>], nodes: &StorageNodes, replicas:
         .values()
         .enumerate()
         .map(|(node, zone)| nodes.values().position(|other| zone.is_some() && other == zone).unwrap_or(node));
-    let planner = Planner { zones: zones.collect(), current: positions(current, &ids) };
+    let planner = Planner { zones: zones.collect(), current: voter_indexes(current, &ids) };
     let voters = planner.place_replicas(usize::from(replicas).clamp(1, ids.len()));
     let leaders = planner.place_leaders(&voters);
     let placement = |(voters, leader): (Vec<usize>, usize)| ShardPlacement {
@@ -50,14 +50,14 @@ pub(crate) fn plan(current: &[BTreeSet<NodeId>], nodes: &StorageNodes, replicas:
 ///
 /// # Panics
 /// Panics if a shard has no voter.
-pub(crate) fn leaders(voters: &[BTreeSet<NodeId>]) -> Vec<NodeId> {
+pub(crate) fn choose_leaders(voters: &[BTreeSet<NodeId>]) -> Vec<NodeId> {
     let ids = Vec::from_iter(BTreeSet::from_iter(voters.iter().flatten().copied()));
-    let planner = Planner { zones: (0..ids.len()).collect(), current: positions(voters, &ids) };
+    let planner = Planner { zones: (0..ids.len()).collect(), current: voter_indexes(voters, &ids) };
     planner.place_leaders(&planner.current).into_iter().map(|node| ids[node]).collect()
 }
 
 /// Converts each shard's `voters` to their indexes in `ids`. Leaves out the voters that are not in `ids`.
-fn positions(voters: &[BTreeSet<NodeId>], ids: &[NodeId]) -> Vec<Vec<usize>> {
+fn voter_indexes(voters: &[BTreeSet<NodeId>], ids: &[NodeId]) -> Vec<Vec<usize>> {
     voters.iter().map(|voters| voters.iter().filter_map(|id| ids.binary_search(id).ok()).collect()).collect()
 }
 
@@ -73,7 +73,7 @@ impl Planner {
     /// Returns the shard's leader in round-robin order. Where the planner has a choice, it places a replica
     /// on that node, so that consecutive shards get different leaders. This spreads the load of a product
     /// whose stock is split over consecutive shards (lanes).
-    fn round_robin(&self, shard: usize) -> usize {
+    fn round_robin_leader(&self, shard: usize) -> usize {
         shard % self.zones.len()
     }
 
@@ -93,7 +93,7 @@ impl Planner {
             keeps_spread.then(|| {
                 let is_new = |node: &usize| !self.current[shard].contains(node);
                 let copies = i8::from(is_new(&to)) - i8::from(is_new(&from));
-                let leader = self.round_robin(shard);
+                let leader = self.round_robin_leader(shard);
                 (copies, from == leader, to != leader, voters.iter().filter(|node| is_new(node)).count())
             })
         });
@@ -106,7 +106,7 @@ impl Planner {
         loop {
             let voters = &placed.shards[shard];
             let rank = |&node: &usize| {
-                let distance = (node + node_count - self.round_robin(shard)) % node_count;
+                let distance = (node + node_count - self.round_robin_leader(shard)) % node_count;
                 (self.voters_in_zone(voters, node), placed.loads[node], distance)
             };
             let worst = voters.iter().copied().max_by_key(rank);
@@ -124,7 +124,7 @@ impl Planner {
 
     fn place_leaders(&self, voters: &[Vec<usize>]) -> Vec<usize> {
         let preferred = |(shard, voters): (usize, &Vec<usize>)| {
-            Vec::from_iter(voters.iter().copied().filter(|&node| node == self.round_robin(shard)))
+            Vec::from_iter(voters.iter().copied().filter(|&node| node == self.round_robin_leader(shard)))
         };
         let mut placed =
             Assignment::new(voters.iter().enumerate().map(preferred).collect(), self.zones.len());
@@ -136,17 +136,17 @@ impl Planner {
             }
         }
         placed.balance(|shard, _, from, to| {
-            voters[shard].contains(&to).then(|| from == self.round_robin(shard))
+            voters[shard].contains(&to).then(|| from == self.round_robin_leader(shard))
         });
         let mut leaders = placed.shards.concat();
-        separate_neighbours(&mut leaders, voters);
+        separate_consecutive_leaders(&mut leaders, voters);
         leaders
     }
 }
 
 /// Swaps leaders between shards so that fewer consecutive shards have the same leader. A swap does not change
 /// how many shards each node leads.
-fn separate_neighbours(leaders: &mut [usize], voters: &[Vec<usize>]) {
+fn separate_consecutive_leaders(leaders: &mut [usize], voters: &[Vec<usize>]) {
     let repeats = |leaders: &[usize]| leaders.windows(2).filter(|pair| pair[0] == pair[1]).count();
     for second in 1..leaders.len() {
         if leaders[second] != leaders[second - 1] {
@@ -177,7 +177,7 @@ struct Assignment {
 
 /// Reassigns `shard` from one node to another.
 #[derive(Clone, Copy)]
-struct Handover {
+struct Reassignment {
     shard: usize,
     from: usize,
     to: usize,
@@ -204,13 +204,13 @@ impl Assignment {
     fn balance<C: Ord>(&mut self, cost: impl Fn(usize, &[usize], usize, usize) -> Option<C>) {
         // A node that cannot shed load now never can, because later chains start at nodes whose load is no
         // higher.
-        let mut unsettled = BTreeSet::from_iter(0..self.loads.len());
-        while let Some(&source) = unsettled.iter().min_by_key(|&&node| Reverse(self.loads[node])) {
+        let mut candidate_sources = BTreeSet::from_iter(0..self.loads.len());
+        while let Some(&source) = candidate_sources.iter().min_by_key(|&&node| Reverse(self.loads[node])) {
             let chain = self.find_chain(source, &cost);
             if chain.is_empty() {
-                unsettled.remove(&source);
+                candidate_sources.remove(&source);
             }
-            for Handover { shard, from, to } in chain {
+            for Reassignment { shard, from, to } in chain {
                 self.remove(shard, from);
                 self.add(shard, to);
             }
@@ -224,23 +224,23 @@ impl Assignment {
         &self,
         source: usize,
         cost: &impl Fn(usize, &[usize], usize, usize) -> Option<C>,
-    ) -> Vec<Handover> {
+    ) -> Vec<Reassignment> {
         let least_load = self.loads.iter().copied().min().unwrap_or(0);
-        let mut reached_by: Vec<Option<Handover>> = vec![None; self.loads.len()];
+        let mut reached_by: Vec<Option<Reassignment>> = vec![None; self.loads.len()];
         let (mut queue, mut end) = (VecDeque::from([source]), source);
         while let Some(from) = queue.pop_front().filter(|_| self.loads[end] > least_load) {
-            let held =
+            let source_shards =
                 Vec::from_iter(self.shards.iter().enumerate().filter(|(_, nodes)| nodes.contains(&from)));
-            let mut handovers = Vec::new();
+            let mut reassignments = Vec::new();
             for to in (0..self.loads.len()).filter(|&to| to != source && reached_by[to].is_none()) {
-                let candidates = held.iter().filter(|(_, nodes)| !nodes.contains(&to));
+                let candidates = source_shards.iter().filter(|(_, nodes)| !nodes.contains(&to));
                 let costs =
                     candidates.filter_map(|&(shard, nodes)| Some((cost(shard, nodes, from, to)?, shard)));
-                handovers.extend(costs.min().map(|(cost, shard)| (cost, shard, to)));
+                reassignments.extend(costs.min().map(|(cost, shard)| (cost, shard, to)));
             }
-            handovers.sort();
-            for (_, shard, to) in handovers {
-                reached_by[to] = Some(Handover { shard, from, to });
+            reassignments.sort();
+            for (_, shard, to) in reassignments {
+                reached_by[to] = Some(Reassignment { shard, from, to });
                 queue.push_back(to);
                 if self.loads[to] < self.loads[end] {
                     end = to;
@@ -250,7 +250,7 @@ impl Assignment {
         if self.loads[end] + 2 > self.loads[source] {
             return Vec::new();
         }
-        std::iter::successors(reached_by[end], |handover| reached_by[handover.from]).collect()
+        std::iter::successors(reached_by[end], |reassignment| reached_by[reassignment.from]).collect()
     }
 }
 

@@ -9,7 +9,7 @@ use raft::types::NodeId;
 use tokio::time::Instant;
 
 use crate::Node;
-use crate::membership::layout::Layout;
+use crate::membership::layout::ClusterLayout;
 use crate::membership::status::{self, PeerStatus, STATUS_TIMEOUT, StatusRequest};
 
 /// Merged view of the cluster before a replacement step.
@@ -32,7 +32,7 @@ struct MemberView {
 
 impl Node {
     /// Queries every voter except `new` and the nodes that it replaces.
-    pub(crate) async fn preflight(&self, old: NodeId, new: NodeId) -> ReplacementPreflight {
+    pub(crate) async fn run_replacement_preflight(&self, old: NodeId, new: NodeId) -> ReplacementPreflight {
         let replacements = self.registry.replacements();
         let mut skipped = replacements.nodes_to_remove(old, new).unwrap_or_default();
         skipped.extend([old, new]);
@@ -60,12 +60,19 @@ impl Node {
     async fn fetch_status(&self, node: NodeId, deadline: Instant) -> Result<PeerStatus, String> {
         let request = StatusRequest { include_secrets: false };
         if node == self.config.node {
-            let (http, peers, registry) = (&self.config.http, &self.peers, &self.registry);
-            return Ok(
-                status::local(node, http, peers, registry, &self.replicas, &self.directory, request).await
-            );
+            let (http, peers, registry) = (&self.config.http_address, &self.peers, &self.registry);
+            return Ok(status::local_status(
+                node,
+                http,
+                peers,
+                registry,
+                &self.replicas,
+                &self.cluster_view,
+                request,
+            )
+            .await);
         }
-        status::fetch(&self.peers, node, request, deadline).await.map_err(|error| error.to_string())
+        status::fetch_status(&self.peers, node, request, deadline).await.map_err(|error| error.to_string())
     }
 }
 
@@ -91,10 +98,10 @@ impl ReplacementPreflight {
     /// # Errors
     /// Fails if another replacement must finish first. Unless this replacement has already started, it also
     /// fails if `old` is not a member or `new` is already a member.
-    pub(crate) fn outgoing(&self, old: NodeId, new: NodeId) -> Result<BTreeSet<NodeId>, String> {
+    pub(crate) fn outgoing_nodes(&self, old: NodeId, new: NodeId) -> Result<BTreeSet<NodeId>, String> {
         let outgoing =
             self.replacements.nodes_to_remove(old, new).map_err(|conflict| conflict.to_string())?;
-        if self.replacements.same_lineage(old, new) {
+        if self.replacements.is_same_lineage(old, new) {
             return Ok(outgoing);
         }
         let voters = self.voters();
@@ -115,14 +122,14 @@ impl ReplacementPreflight {
     /// progress), or that no shard could complete.
     pub(crate) fn check_layout(
         &self,
-        layout: Option<&Layout>,
+        layout: Option<&ClusterLayout>,
         old: NodeId,
         new: NodeId,
     ) -> Result<(), String> {
         if let Some(change) = layout.and_then(|layout| layout.change.as_ref()) {
-            return Err(change.conflict());
+            return Err(change.conflict_reason());
         }
-        if !self.replacements.same_lineage(old, new)
+        if !self.replacements.is_same_lineage(old, new)
             && layout.is_some_and(|layout| layout.nodes.contains_key(&new))
         {
             return Err(format!("node {new} is already a member: the new node needs an unused id"));
@@ -145,7 +152,7 @@ impl ReplacementPreflight {
     ///
     /// A shard proceeds only if a quorum responds without counting the outgoing nodes or `new`. A shard that
     /// is already in joint consensus is always allowed to finish.
-    pub(crate) fn blockers(&self, outgoing: &BTreeSet<NodeId>, new: NodeId) -> Vec<Option<String>> {
+    pub(crate) fn wait_reasons(&self, outgoing: &BTreeSet<NodeId>, new: NodeId) -> Vec<Option<String>> {
         let blocker = |members: &Members| {
             if members.is_joint() || is_complete(members, outgoing, new) {
                 return None;
@@ -175,8 +182,12 @@ impl ReplacementPreflight {
     }
 
     /// Returns the first reason to wait if no unfinished shard can proceed.
-    pub(crate) fn global_blocker(&self, outgoing: &BTreeSet<NodeId>, new: NodeId) -> Option<String> {
-        let blockers = self.blockers(outgoing, new);
+    pub(crate) fn wait_reason_if_all_blocked(
+        &self,
+        outgoing: &BTreeSet<NodeId>,
+        new: NodeId,
+    ) -> Option<String> {
+        let blockers = self.wait_reasons(outgoing, new);
         let mut unfinished =
             self.members.iter().zip(&blockers).filter(|(members, _)| !is_complete(members, outgoing, new));
         let all_blocked = unfinished.clone().all(|(_, blocker)| blocker.is_some());
@@ -184,7 +195,7 @@ impl ReplacementPreflight {
     }
 
     /// Returns the nodes that report a connection to `new`.
-    pub(crate) fn connected_to(&self, new: NodeId) -> BTreeSet<NodeId> {
+    pub(crate) fn nodes_connected_to(&self, new: NodeId) -> BTreeSet<NodeId> {
         let responses =
             self.responses.iter().filter_map(|(&node, response)| Some((node, response.as_ref().ok()?)));
         responses.filter(|(_, response)| response.connected.contains(&new)).map(|(node, _)| node).collect()
@@ -246,39 +257,41 @@ mod tests {
         replacements: ReplacementHistory,
         shards: Vec<PeerShardStatus>,
     ) -> PeerStatus {
-        PeerStatus { node, http: String::new(), connected: [5].into(), replacements, shards }
+        PeerStatus { node, http_address: String::new(), connected: [5].into(), replacements, shards }
     }
 
     /// Node 4 has replaced node 3 in the first shard and is still a learner in the second.
-    fn halfway() -> Vec<Members> {
+    fn half_replaced_shards() -> Vec<Members> {
         vec![members(&[&[1, 2, 4]], &[]), members(&[&[1, 2, 3]], &[4])]
     }
 
     #[test]
     fn replacing_lost_new_node_also_removes_its_predecessor() {
-        let preflight = preflight(halfway(), ReplacementHistory::from_pair(3, 4), &[1, 2], &[]);
-        let outgoing = preflight.outgoing(4, 5).expect("valid replacement");
+        let preflight = preflight(half_replaced_shards(), ReplacementHistory::from_pair(3, 4), &[1, 2], &[]);
+        let outgoing = preflight.outgoing_nodes(4, 5).expect("valid replacement");
         assert_eq!(outgoing, [3, 4].into());
-        assert_eq!(preflight.blockers(&outgoing, 5), [None, None], "neither outgoing node is needed");
+        assert_eq!(preflight.wait_reasons(&outgoing, 5), [None, None], "neither outgoing node is needed");
         assert!(!preflight.is_complete(&outgoing, 5));
-        let reason = preflight.outgoing(3, 5).expect_err("refused");
+        let reason = preflight.outgoing_nodes(3, 5).expect_err("refused");
         assert!(reason.contains("node 4 is still replacing node 3"), "{reason}");
     }
 
     #[test]
     fn each_shard_uses_its_own_voters() {
         // Node 2 is lost while node 4 is replacing node 3.
-        let mut preflight = preflight(halfway(), ReplacementHistory::from_pair(3, 4), &[1, 4], &[2, 3]);
-        let outgoing = preflight.outgoing(2, 6).expect("independent replacement");
-        let blockers = preflight.blockers(&outgoing, 6);
+        let mut preflight =
+            preflight(half_replaced_shards(), ReplacementHistory::from_pair(3, 4), &[1, 4], &[2, 3]);
+        let outgoing = preflight.outgoing_nodes(2, 6).expect("independent replacement");
+        let blockers = preflight.wait_reasons(&outgoing, 6);
         assert_eq!(blockers[0], None, "nodes 1 and 4 are up");
         let reason = blockers[1].as_deref().expect("node 3 is down");
         assert!(reason.starts_with("node 3 is not responding") && reason.contains("and node 2"), "{reason}");
-        assert_eq!(preflight.global_blocker(&outgoing, 6), None, "one shard can proceed");
+        assert_eq!(preflight.wait_reason_if_all_blocked(&outgoing, 6), None, "one shard can proceed");
         preflight.members.reverse();
-        assert_eq!(preflight.global_blocker(&outgoing, 6), None, "the last shard can proceed");
-        let outgoing = preflight.outgoing(3, 4).expect("in progress");
-        let reason = preflight.global_blocker(&outgoing, 4).expect("all unfinished shards are blocked");
+        assert_eq!(preflight.wait_reason_if_all_blocked(&outgoing, 6), None, "the last shard can proceed");
+        let outgoing = preflight.outgoing_nodes(3, 4).expect("in progress");
+        let reason =
+            preflight.wait_reason_if_all_blocked(&outgoing, 4).expect("all unfinished shards are blocked");
         assert!(reason.starts_with("node 2 is not responding"), "{reason}");
     }
 
@@ -287,14 +300,14 @@ mod tests {
         let shards = vec![members(&[&[1, 2, 4]], &[]), members(&[&[5, 6, 7]], &[])];
         let preflight = preflight(shards, ReplacementHistory::from_pair(3, 4), &[1, 2], &[5, 6]);
         assert!(preflight.is_complete(&[3].into(), 4));
-        assert_eq!(preflight.blockers(&[3].into(), 4), [None, None]);
+        assert_eq!(preflight.wait_reasons(&[3].into(), 4), [None, None]);
     }
 
     #[test]
     fn joint_configuration_is_never_blocked() {
         let shards = vec![members(&[&[1, 2, 3], &[1, 2, 4]], &[]), members(&[&[1, 2, 3]], &[])];
         let preflight = preflight(shards, ReplacementHistory::from_pair(3, 4), &[1], &[2]);
-        let blockers = preflight.blockers(&[3].into(), 4);
+        let blockers = preflight.wait_reasons(&[3].into(), 4);
         assert!(blockers[0].is_none() && blockers[1].is_some(), "{blockers:?}");
     }
 
@@ -302,23 +315,23 @@ mod tests {
     fn invalid_unrecorded_replacement_is_refused() {
         let shards = vec![members(&[&[1, 2, 3]], &[])];
         let preflight = preflight(shards, ReplacementHistory::default(), &[1, 2, 3], &[]);
-        let reason = preflight.outgoing(9, 3).expect_err("refused");
+        let reason = preflight.outgoing_nodes(9, 3).expect_err("refused");
         assert!(reason.contains("node 9 is not a member") && reason.contains("`--old`"), "{reason}");
         assert!(
-            preflight.outgoing(4, 3).expect_err("refused").contains("node 4 is not a member"),
+            preflight.outgoing_nodes(4, 3).expect_err("refused").contains("node 4 is not a member"),
             "old and new are swapped"
         );
-        assert!(preflight.outgoing(2, 3).expect_err("refused").contains("node 3 is already a member"));
-        assert_eq!(preflight.outgoing(2, 4), Ok([2].into()));
+        assert!(preflight.outgoing_nodes(2, 3).expect_err("refused").contains("node 3 is already a member"));
+        assert_eq!(preflight.outgoing_nodes(2, 4), Ok([2].into()));
     }
 
     #[test]
     fn replacement_recorded_by_any_member_is_recognized() {
         let shards = vec![members(&[&[1, 2, 4]], &[])];
         let mut preflight = preflight(shards, ReplacementHistory::default(), &[1], &[]);
-        assert!(preflight.outgoing(3, 4).is_err(), "node 4 may have replaced a different node");
+        assert!(preflight.outgoing_nodes(3, 4).is_err(), "node 4 may have replaced a different node");
         preflight.record(2, Ok(peer_status(2, ReplacementHistory::from_pair(3, 4), Vec::new())));
-        let outgoing = preflight.outgoing(3, 4).expect("node 2 recorded the replacement");
+        let outgoing = preflight.outgoing_nodes(3, 4).expect("node 2 recorded the replacement");
         assert!(preflight.is_complete(&outgoing, 4));
         assert_eq!(preflight.outdated_nodes(&ReplacementHistory::from_pair(3, 4), &outgoing), [1]);
         assert_eq!(preflight.outdated_nodes(&ReplacementHistory::from_pair(3, 4), &[1].into()), [0; 0]);
@@ -332,15 +345,15 @@ mod tests {
         let shards = vec![PeerShardStatus { members: Some(newer.clone()), secret: None }];
         preflight.record(4, Ok(peer_status(4, ReplacementHistory::default(), shards)));
         assert_eq!(preflight.members, [newer]);
-        assert_eq!(preflight.connected_to(5), [1, 4].into());
-        assert_eq!(preflight.connected_to(6), [].into());
+        assert_eq!(preflight.nodes_connected_to(5), [1, 4].into());
+        assert_eq!(preflight.nodes_connected_to(6), [].into());
     }
 
     #[test]
     fn five_nodes_need_three_remaining_voters() {
         let global_blocker = |up: &[NodeId], down: &[NodeId]| {
             preflight(vec![members(&[&[1, 2, 3, 4, 5]], &[])], ReplacementHistory::default(), up, down)
-                .global_blocker(&[5].into(), 6)
+                .wait_reason_if_all_blocked(&[5].into(), 6)
         };
         assert_eq!(global_blocker(&[1, 2, 3], &[4]), None);
         assert!(global_blocker(&[1, 2, 5], &[3, 4]).is_some());

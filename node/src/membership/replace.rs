@@ -13,28 +13,28 @@ use engine::{ShardId, codec};
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use raft::members::Members;
-use raft::peer::{PeerRegistry, Peers, RecordError, Refusal};
+use raft::peer::{PeerPool, PeerRegistry, RecordReplacementError, Refusal};
 use raft::replacement_history::{ReplacementHistory, ReplacementUpdate};
 use raft::types::NodeId;
 use tokio::time::Instant;
 use tracing::info;
 
 use crate::archive::Archive;
-use crate::membership::change::{self, MembershipChangeRequest, PriorState, ReplaceStage};
-use crate::membership::claim::Claim;
-use crate::membership::layout::Layout;
+use crate::membership::change::{self, MembershipChangeRequest, NewNodeState, ReplaceStage};
+use crate::membership::claim::ReplacementClaim;
+use crate::membership::layout::ClusterLayout;
 use crate::membership::preflight::{self, ReplacementPreflight};
 use crate::membership::status::{self, PeerShardStatus, PeerStatus, STATUS_TIMEOUT, StatusRequest};
 use crate::replica::Replica;
 use crate::{Node, Role, call};
 
-/// Timeout of one call to [`Node::replace`]. Shorter than the client's timeout.
+/// Timeout of one call to [`Node::replace_node`]. Shorter than the client's timeout.
 const REPLACE_TIMEOUT: Duration = Duration::from_secs(4);
 /// Number of shards processed concurrently.
-const CONCURRENCY: usize = 16;
+const CONCURRENT_SHARDS_MAX: usize = 16;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Replacement {
+pub struct NodeReplacement {
     pub old: NodeId,
     /// The node to add. Its id must never have been used in this cluster.
     pub new: NodeId,
@@ -66,10 +66,10 @@ impl Node {
     ///
     /// # Errors
     /// Fails if the replacement cannot proceed. Completed steps are not rolled back.
-    pub async fn replace(&self, replacement: &Replacement) -> Result<ReplaceProgress, ReplaceError> {
+    pub async fn replace_node(&self, replacement: &NodeReplacement) -> Result<ReplaceProgress, ReplaceError> {
         let deadline = Instant::now() + REPLACE_TIMEOUT;
-        let Replacement { old, new, .. } = *replacement;
-        if self.directory.nodes().len() == 1 {
+        let NodeReplacement { old, new, .. } = *replacement;
+        if self.cluster_view.nodes().len() == 1 {
             return Err(ReplaceError::Refused(
                 "a single node cannot be replaced while it runs; stop it and move its data directory, or use \
                  `flashsale backup` and `flashsale restore`".to_owned(),
@@ -81,21 +81,21 @@ impl Node {
             )));
         }
         let (preflight, layout) =
-            tokio::join!(self.preflight(old, new), self.coordinator.layout_for_replacement());
-        let outgoing = preflight.outgoing(old, new).map_err(ReplaceError::Refused)?;
+            tokio::join!(self.run_replacement_preflight(old, new), self.coordinator.layout_for_replacement());
+        let outgoing = preflight.outgoing_nodes(old, new).map_err(ReplaceError::Refused)?;
         let is_complete = preflight.is_complete(&outgoing, new);
         let own_id = self.config.node;
         if outgoing.contains(&own_id) || (own_id == new && !is_complete) {
             return Err(ReplaceError::WrongNode);
         }
-        let (mut prior_states, mut blockers) = (Vec::new(), Vec::new());
+        let (mut new_node_states, mut blockers) = (Vec::new(), Vec::new());
         let involved = (0..).map(ShardId).zip(&preflight.members);
         let involved = involved.filter(|(_, members)| preflight::is_involved(members, &outgoing, new));
         let involved = Vec::from_iter(involved.map(|(shard, _)| shard));
         if !is_complete {
             preflight.check_layout(layout.as_ref(), old, new).map_err(ReplaceError::Refused)?;
-            prior_states = self.check_new_node(replacement, &preflight).await?;
-            if let Some(reason) = preflight.global_blocker(&outgoing, new) {
+            new_node_states = self.check_new_node(replacement, &preflight).await?;
+            if let Some(reason) = preflight.wait_reason_if_all_blocked(&outgoing, new) {
                 return Err(ReplaceError::Refused(reason));
             }
             let start = self.start_exclusively(replacement, &preflight, &outgoing, layout.as_ref(), deadline);
@@ -107,18 +107,19 @@ impl Node {
                 // Connecting fails only during shutdown.
                 drop(self.peers.connect_all());
             }
-            blockers = preflight.blockers(&outgoing, new);
+            blockers = preflight.wait_reasons(&outgoing, new);
         }
-        let connected_to_new = preflight.connected_to(new);
+        let connected_to_new = preflight.nodes_connected_to(new);
         let step = |shard: ShardId| {
             let index = usize::from(shard.0);
-            let (address, prior_state) = (replacement.address.clone(), prior_states.get(index).copied());
+            let (address, new_node_state) =
+                (replacement.address.clone(), new_node_states.get(index).copied());
             let request = MembershipChangeRequest {
                 outgoing: outgoing.clone(),
                 new,
                 address,
                 connected_to_new: connected_to_new.clone(),
-                prior_state,
+                new_node_state,
             };
             let blocker = blockers.get(index).cloned().flatten();
             async move {
@@ -130,7 +131,7 @@ impl Node {
         };
         let steps: Vec<_> = involved.iter().copied().map(step).collect();
         let stages: Vec<ReplaceStage> =
-            futures_util::stream::iter(steps).buffered(CONCURRENCY).collect().await;
+            futures_util::stream::iter(steps).buffered(CONCURRENT_SHARDS_MAX).collect().await;
         let shards: Vec<(ShardId, ReplaceStage)> = involved.into_iter().zip(stages).collect();
         let refusal = shards.iter().find_map(|(shard, stage)| match stage {
             ReplaceStage::Refused(reason) => Some(format!("{reason} (shard {shard})")),
@@ -145,7 +146,7 @@ impl Node {
             // Update the layout (the stored list of nodes) before retiring the old node. Other cluster
             // changes are refused only until that node is retired, and must not start from the old layout.
             wait_reason = match self.coordinator.record_replacement(replacement, &outgoing).await {
-                Ok(()) => self.retire(&preflight, outgoing, new, deadline).await,
+                Ok(()) => self.retire_nodes(&preflight, outgoing, new, deadline).await,
                 Err(error) => Some(error.to_string()),
             };
         }
@@ -156,11 +157,11 @@ impl Node {
     /// already has of each shard.
     async fn check_new_node(
         &self,
-        replacement: &Replacement,
+        replacement: &NodeReplacement,
         preflight: &ReplacementPreflight,
-    ) -> Result<Vec<PriorState>, ReplaceError> {
-        let Replacement { old, new, address } = replacement;
-        let is_started = preflight.replacements.same_lineage(*old, *new);
+    ) -> Result<Vec<NewNodeState>, ReplaceError> {
+        let NodeReplacement { old, new, address } = replacement;
+        let is_started = preflight.replacements.is_same_lineage(*old, *new);
         let refuse = |reason: String| {
             let hint = format!("; if it is permanently lost, replace it with another node: `--old {new}`");
             let hint = if is_started { hint.as_str() } else { "" };
@@ -168,12 +169,13 @@ impl Node {
         };
         let request = StatusRequest { include_secrets: true };
         let (body, deadline) = (Bytes::from(codec::encode(&request)), Instant::now() + STATUS_TIMEOUT);
-        let response = self.coordinator.call_newcomer(*new, address, call::NODE_STATUS, body, deadline).await;
+        let response =
+            self.coordinator.call_joining_node(*new, address, call::NODE_STATUS, body, deadline).await;
         let response = response.map_err(|error| refuse(error.to_string()))?;
         let status = codec::decode::<PeerStatus>(&response).map_err(|error| refuse(error.to_string()))?;
         // A configured address takes precedence, so it must work too.
         if self.config.members.get(new).is_some_and(|configured| configured != address) {
-            let fetched = status::fetch(&self.peers, *new, request, deadline).await;
+            let fetched = status::fetch_status(&self.peers, *new, request, deadline).await;
             fetched.map_err(|error| refuse(error.to_string()))?;
         }
         if status.shards.len() != preflight.members.len() {
@@ -183,36 +185,36 @@ impl Node {
                  empty directory"
             )));
         }
-        let prior_state = |shard: PeerShardStatus| PriorState {
+        let new_node_state = |shard: PeerShardStatus| NewNodeState {
             is_voter: shard.members.is_some_and(|members| members.is_voter(*new)),
             secret: shard.secret,
         };
-        let prior_states: Vec<PriorState> = status.shards.into_iter().map(prior_state).collect();
+        let new_node_states: Vec<NewNodeState> = status.shards.into_iter().map(new_node_state).collect();
         if !is_started {
-            let report = self.coordinator.visit_newcomer(*new, address).await;
+            let report = self.coordinator.fetch_joining_node_report(*new, address).await;
             if report.is_ok_and(|report| report.node.role == Role::Gateway) {
                 return Err(refuse(
                     "it is a gateway and holds no shards; give it the role \"storage\"".to_owned(),
                 ));
             }
-            self.check_prior_states(*new, &prior_states, preflight).await?;
+            self.check_new_node_states(*new, &new_node_states, preflight).await?;
         }
-        Ok(prior_states)
+        Ok(new_node_states)
     }
 
     /// Rejects a new node that has another cluster's data, before the replacement is recorded. Each shard's
     /// leader repeats the check, because the local replica may not be initialized yet.
-    async fn check_prior_states(
+    async fn check_new_node_states(
         &self,
         new: NodeId,
-        prior_states: &[PriorState],
+        new_node_states: &[NewNodeState],
         preflight: &ReplacementPreflight,
     ) -> Result<(), ReplaceError> {
-        for ((slot, prior_state), members) in
-            self.replicas.slots().iter().zip(prior_states).zip(&preflight.members)
+        for ((slot, new_node_state), members) in
+            self.replicas.slots().iter().zip(new_node_states).zip(&preflight.members)
         {
             let secret = slot.inbox.inspect(|core| core.engine().secret().copied()).await.flatten();
-            let rejection = change::check_prior_state(new, Some(*prior_state), secret);
+            let rejection = change::check_new_node_state(new, Some(*new_node_state), secret);
             if let Some(ReplaceStage::Refused(reason)) = rejection.filter(|_| !members.contains(new)) {
                 return Err(ReplaceError::Refused(reason));
             }
@@ -224,19 +226,20 @@ impl Node {
     /// [`super::claim`].
     async fn start_exclusively(
         &self,
-        replacement: &Replacement,
+        replacement: &NodeReplacement,
         preflight: &ReplacementPreflight,
         outgoing: &BTreeSet<NodeId>,
-        layout: Option<&Layout>,
+        layout: Option<&ClusterLayout>,
         deadline: Instant,
     ) -> Result<Option<String>, ReplaceError> {
-        let Replacement { old, new, .. } = *replacement;
+        let NodeReplacement { old, new, .. } = *replacement;
         let has_joined =
             preflight.members.iter().any(|members| members.log_index.is_some() && members.contains(new));
         if has_joined || !self.coordinator.can_record_change() {
             return self.record_start(replacement, preflight, outgoing, deadline).await;
         }
-        if let Some(reason) = self.coordinator.set_claim(Some(Claim::new(old, new)), layout, deadline).await?
+        if let Some(reason) =
+            self.coordinator.set_claim(Some(ReplacementClaim::new(old, new)), layout, deadline).await?
         {
             return Ok(Some(reason));
         }
@@ -252,14 +255,14 @@ impl Node {
     /// first to reach that node wins. Otherwise, the first to reach a member that both must update wins.
     async fn record_start(
         &self,
-        replacement: &Replacement,
+        replacement: &NodeReplacement,
         preflight: &ReplacementPreflight,
         outgoing: &BTreeSet<NodeId>,
         deadline: Instant,
     ) -> Result<Option<String>, ReplaceError> {
-        let Replacement { old, new, .. } = *replacement;
+        let NodeReplacement { old, new, .. } = *replacement;
         let mut history = preflight.replacements.clone();
-        if !history.same_lineage(old, new) {
+        if !history.is_same_lineage(old, new) {
             history = history.merge(&ReplacementHistory::from_pair(old, new));
             info!(old, new, ?outgoing, "starting node replacement");
         }
@@ -268,7 +271,7 @@ impl Node {
         let update = ReplacementUpdate { history, started_pair: Some((old, new)) };
         for node in outdated {
             let address = (node == new).then_some(replacement.address.as_str());
-            match self.send_update(node, address, &update, deadline).await {
+            match self.send_history_update(node, address, &update, deadline).await {
                 Ok(None) => {}
                 Ok(Some(conflict)) => return Err(ReplaceError::Refused(conflict)),
                 Err(reason) => {
@@ -284,7 +287,7 @@ impl Node {
     /// Sends a replacement update to `node`. Returns `Ok(Some(reason))` if it conflicts with that node's
     /// history, and `Err` if it was not persisted for another reason. `address` is needed only for the new
     /// node, and only until it has been accepted as a peer.
-    async fn send_update(
+    async fn send_history_update(
         &self,
         node: NodeId,
         address: Option<&str>,
@@ -298,7 +301,7 @@ impl Node {
         let body = Bytes::from(codec::encode(update));
         let kind = call::REPLACEMENT_HISTORY;
         let response = match address {
-            Some(address) => self.coordinator.call_newcomer(node, address, kind, body, deadline).await,
+            Some(address) => self.coordinator.call_joining_node(node, address, kind, body, deadline).await,
             None => self.peers.call(node, 0, kind, body, deadline).await,
         };
         let response = response.map_err(|error| error.to_string())?;
@@ -315,7 +318,12 @@ impl Node {
         match (self.coordinator.leader(shard), self.replicas.get(shard)) {
             (None, _) => ReplaceStage::Waiting("no leader is known".into()),
             (Some(leader), Some(replica)) if leader == self.config.node => {
-                let step = replica.while_open(change::step(&replica, &self.peers, &self.archive, &request));
+                let step = replica.while_open(change::take_replacement_step(
+                    &replica,
+                    &self.peers,
+                    &self.archive,
+                    &request,
+                ));
                 tokio::time::timeout_at(deadline, step).await.ok().flatten().unwrap_or_else(timed_out)
             }
             (Some(leader), _) => {
@@ -331,7 +339,7 @@ impl Node {
     /// Notifies every member that the `outgoing` nodes are retired (removed for good). Returns a reason to
     /// wait unless both the new node and a quorum of the other members have persisted the retirement. Waiting
     /// for all members could block forever, because some may be lost too.
-    async fn retire(
+    async fn retire_nodes(
         &self,
         preflight: &ReplacementPreflight,
         outgoing: BTreeSet<NodeId>,
@@ -348,9 +356,9 @@ impl Node {
             history: history.merge(&ReplacementHistory::from_retired(outgoing.clone())),
             started_pair: None,
         };
-        let mut without_replicas = &(&self.directory.nodes() - &other_members) - &outgoing;
+        let mut without_replicas = &(&self.cluster_view.nodes() - &other_members) - &outgoing;
         without_replicas.remove(&self.config.node);
-        let send = |node: NodeId| self.send_update(node, None, &update, deadline);
+        let send = |node: NodeId| self.send_history_update(node, None, &update, deadline);
         let (results, _) = tokio::join!(
             join_all(other_members.iter().copied().map(send)),
             join_all(without_replicas.into_iter().map(send))
@@ -360,7 +368,7 @@ impl Node {
         let mut persisted_on: BTreeSet<NodeId> = persisted_on.chain([self.config.node]).collect();
         let has_quorum = persisted_on.remove(&new) && persisted_on.len() * 2 > other_members.len() + 1;
         let error = results.into_iter().find_map(Result::err).filter(|_| !has_quorum);
-        let local_result = self.send_update(self.config.node, None, &update, deadline).await;
+        let local_result = self.send_history_update(self.config.node, None, &update, deadline).await;
         let error = error.or(local_result.err());
         error.map(|reason| {
             format!("not enough nodes have recorded that {} retired: {reason}", subject_phrase(&outgoing))
@@ -382,12 +390,12 @@ fn subject_phrase(nodes: &BTreeSet<NodeId>) -> String {
 /// Handles a peer's request to take the next membership change step in a shard.
 pub(crate) async fn handle_request(
     replica: &Replica,
-    peers: &Peers,
+    peers: &PeerPool,
     archive: &Archive,
     body: &[u8],
 ) -> Result<Bytes, Refusal> {
     let request: MembershipChangeRequest = codec::decode(body).map_err(Refusal::failed)?;
-    Ok(codec::encode(&change::step(replica, peers, archive, &request).await).into())
+    Ok(codec::encode(&change::take_replacement_step(replica, peers, archive, &request).await).into())
 }
 
 /// Persists a replacement update and disconnects from the nodes that it retires. If it retires this node,
@@ -395,17 +403,17 @@ pub(crate) async fn handle_request(
 pub(crate) async fn record_replacements(
     own_id: NodeId,
     registry: &PeerRegistry,
-    peers: &Peers,
+    peers: &PeerPool,
     update: ReplacementUpdate,
 ) -> Result<Option<String>, Refusal> {
-    let retired = update.history.retired().clone();
+    let retired = update.history.retired_nodes().clone();
     if retired.contains(&own_id) {
         registry.evict(&format!("node {own_id} was replaced by another node"));
         return Ok(None);
     }
-    match registry.record(update).await {
+    match registry.record_replacement(update).await {
         Ok(()) => {}
-        Err(RecordError::Conflict(conflict)) => return Ok(Some(conflict.to_string())),
+        Err(RecordReplacementError::Conflict(conflict)) => return Ok(Some(conflict.to_string())),
         Err(error) => return Err(Refusal::failed(error)),
     }
     retired.into_iter().for_each(|node| peers.remove(node));

@@ -13,11 +13,11 @@ use tracing::info;
 
 use crate::Node;
 use crate::membership::change::ReplaceStage;
-use crate::membership::claim::Claim;
-use crate::membership::coordinator::{Coordinator, Stages, StoredLayout};
-use crate::membership::layout::{ActiveChange, ClusterChange, Layout, LayoutNode};
-use crate::membership::proposal;
-use crate::membership::replace::Replacement;
+use crate::membership::change_planner;
+use crate::membership::claim::ReplacementClaim;
+use crate::membership::coordinator::{MembershipCoordinator, MoveStages, StoredLayout};
+use crate::membership::layout::{ActiveChange, ClusterChange, ClusterLayout, LayoutNode};
+use crate::membership::replace::NodeReplacement;
 
 /// Maximum attempts to plan a request while concurrent requests keep changing the layout.
 const ATTEMPTS_MAX: usize = 3;
@@ -64,7 +64,7 @@ impl Node {
         request: &ClusterChange,
         is_dry_run: bool,
     ) -> Result<ChangeProgress, ChangeError> {
-        Box::pin(self.coordinator.submit(request, is_dry_run)).await
+        Box::pin(self.coordinator.submit_change(request, is_dry_run)).await
     }
 
     /// Returns the newest layout that this node knows, and the progress of its change. Needs no quorum. For
@@ -73,10 +73,10 @@ impl Node {
     ///
     /// # Errors
     /// Fails if this node knows no node of the cluster.
-    pub async fn cluster_layout(&self) -> Result<(Layout, ChangeProgress), ChangeError> {
+    pub async fn cluster_layout(&self) -> Result<(ClusterLayout, ChangeProgress), ChangeError> {
         let coordinator = &self.coordinator;
-        let mut layout = match self.directory.layout() {
-            Some(layout) => Layout::clone(&layout),
+        let mut layout = match self.cluster_view.layout() {
+            Some(layout) => ClusterLayout::clone(&layout),
             None => coordinator.derive_layout(&coordinator.known_members()),
         };
         if layout.nodes.is_empty() {
@@ -93,34 +93,42 @@ impl Node {
     }
 }
 
-impl Coordinator {
-    async fn submit(&self, request: &ClusterChange, is_dry_run: bool) -> Result<ChangeProgress, ChangeError> {
+impl MembershipCoordinator {
+    async fn submit_change(
+        &self,
+        request: &ClusterChange,
+        is_dry_run: bool,
+    ) -> Result<ChangeProgress, ChangeError> {
         let done = || ChangeProgress { change: Some(request.clone()), ..idle_progress() };
         for _ in 0..ATTEMPTS_MAX {
             let stored = self.read_layout().await?;
             match &stored.layout {
-                Some(layout) if layout.is_carrying_out(request) => return Ok(self.progress(layout).await),
+                Some(layout) if layout.is_in_progress(request) => return Ok(self.progress(layout).await),
                 Some(layout) if layout.has_completed(request) => return Ok(done()),
                 _ => {}
             }
-            if let Some(reason) = stored.claim.and_then(Claim::conflict) {
+            if let Some(reason) = stored.claim.and_then(ReplacementClaim::conflict_reason) {
                 return Err(ChangeError::Refused(reason));
             }
-            let (mut layout, members) = match self.plan(stored.layout.as_ref(), request).await {
+            let (mut layout, members) = match self.query_nodes_and_plan(stored.layout.as_ref(), request).await
+            {
                 Ok(planned) => planned,
                 // The nodes' reports may already show the effects of a concurrent request.
                 Err(_) if self.read_layout().await?.version != stored.version => continue,
                 Err(error) => return Err(error),
             };
             let Some(change) = layout.change.clone() else { return Ok(done()) };
-            let is_in_place = stored.layout.as_ref().is_none_or(|stored| stored.change.is_none())
+            let needs_no_moves = stored.layout.as_ref().is_none_or(|stored| stored.change.is_none())
                 && change.leaving.is_empty()
                 && change.moves.iter().zip(&members).all(|(planned, members)| planned.is_complete(members));
             if is_dry_run {
-                let is_done = is_in_place && change.joining.is_empty();
-                return Ok(ChangeProgress { is_done, ..describe(&change, &members, &Stages::new()) });
+                let is_done = needs_no_moves && change.joining.is_empty();
+                return Ok(ChangeProgress {
+                    is_done,
+                    ..change_progress(&change, &members, &MoveStages::new())
+                });
             }
-            if is_in_place {
+            if needs_no_moves {
                 layout.complete_change();
             }
             if stored.layout.as_ref() == Some(&layout) {
@@ -128,19 +136,23 @@ impl Coordinator {
             }
             if self.write_layout(stored.version, &mut layout).await? {
                 info!(change = %request, "cluster change recorded");
-                return Ok(if is_in_place { done() } else { describe(&change, &members, &Stages::new()) });
+                return Ok(if needs_no_moves {
+                    done()
+                } else {
+                    change_progress(&change, &members, &MoveStages::new())
+                });
             }
         }
         Err(ChangeError::Unavailable("other requests keep changing the layout; retry".to_owned()))
     }
 
     /// Returns the layout that starts `request`, and the memberships that it was planned on.
-    async fn plan(
+    async fn query_nodes_and_plan(
         &self,
-        stored: Option<&Layout>,
+        stored: Option<&ClusterLayout>,
         request: &ClusterChange,
-    ) -> Result<(Layout, Vec<Members>), ChangeError> {
-        let mut newcomers = match request {
+    ) -> Result<(ClusterLayout, Vec<Members>), ChangeError> {
+        let mut joining_nodes = match request {
             ClusterChange::Add { nodes, .. } => nodes.clone(),
             _ => BTreeMap::new(),
         };
@@ -149,40 +161,41 @@ impl Coordinator {
             let mut derived = self.derive_layout(&members);
             // Without a stored layout, only this node's configuration says that an empty node is a member.
             let holds_replicas = |node| members.iter().any(|members| members.contains(node));
-            derived.nodes.retain(|&node, _| holds_replicas(node) || !newcomers.contains_key(&node));
+            derived.nodes.retain(|&node, _| holds_replicas(node) || !joining_nodes.contains_key(&node));
             derived
         });
-        newcomers.retain(|node, _| !current.nodes.contains_key(node) && !current.removed.contains(node));
-        let survey = self.survey(current.nodes.keys().copied(), &newcomers).await;
-        if let Some(shard) = survey.members.iter().position(|members| members.log_index.is_none()) {
+        joining_nodes.retain(|node, _| !current.nodes.contains_key(node) && !current.removed.contains(node));
+        let cluster_report = self.collect_cluster_report(current.nodes.keys().copied(), &joining_nodes).await;
+        if let Some(shard) = cluster_report.members.iter().position(|members| members.log_index.is_none()) {
             return Err(ChangeError::Unavailable(format!("no replica of shard {shard} has responded yet")));
         }
-        let layout = proposal::propose(&current, request, &survey).map_err(ChangeError::Refused)?;
-        let mut logged = survey.members.iter().flat_map(Members::all_voters);
+        let layout =
+            change_planner::plan_change(&current, request, &cluster_report).map_err(ChangeError::Refused)?;
+        let mut logged = cluster_report.members.iter().flat_map(Members::all_voters);
         match logged.find(|node| stored.is_none() && !current.nodes.contains_key(node)) {
             Some(node) => {
                 Err(ChangeError::Unavailable(format!("this node has not learned of node {node} yet")))
             }
-            None => Ok((layout, survey.members)),
+            None => Ok((layout, cluster_report.members)),
         }
     }
 
     /// Returns the stored layout. If shard 0 is unavailable, returns the newest layout that this node knows,
     /// because a replacement must still be able to repair the other shards.
-    pub(super) async fn layout_for_replacement(&self) -> Option<Layout> {
+    pub(super) async fn layout_for_replacement(&self) -> Option<ClusterLayout> {
         if self.has_initial_rules() {
             return None;
         }
         match timeout(REPLACEMENT_READ_TIMEOUT, self.read_layout()).await {
             Ok(Ok(stored)) => stored.layout,
-            _ => self.directory.layout().as_deref().cloned(),
+            _ => self.cluster_view.layout().as_deref().cloned(),
         }
     }
 
     /// Records a replacement that is complete in every shard, if the cluster has stored a layout.
     pub(super) async fn record_replacement(
         &self,
-        replacement: &Replacement,
+        replacement: &NodeReplacement,
         outgoing: &BTreeSet<NodeId>,
     ) -> Result<(), ChangeError> {
         if self.has_initial_rules() {
@@ -195,14 +208,14 @@ impl Coordinator {
             return Ok(());
         };
         if let Some(change) = &layout.change {
-            return Err(ChangeError::Refused(change.conflict()));
+            return Err(ChangeError::Refused(change.conflict_reason()));
         }
         // If the new node does not respond, use default attributes. The next cluster change fills them in.
         let reported = self.fetch_report(replacement.new).await.unwrap_or_default().node;
         layout.replace_nodes(
             outgoing,
             replacement.new,
-            LayoutNode { peer: replacement.address.clone(), ..reported },
+            LayoutNode { peer_address: replacement.address.clone(), ..reported },
         );
         let is_stored = self.write_layout(version, &mut layout).await?;
         is_stored
@@ -219,18 +232,18 @@ impl Coordinator {
             .is_none_or(|slot| slot.stats.active_rules_version() <= INITIAL_RULES_VERSION)
     }
 
-    fn derive_layout(&self, members: &[Members]) -> Layout {
-        Layout::derive(&self.config, members, &self.registry.replacements())
+    fn derive_layout(&self, members: &[Members]) -> ClusterLayout {
+        ClusterLayout::derive(&self.config, members, &self.registry.replacements())
     }
 
-    async fn progress(&self, layout: &Layout) -> ChangeProgress {
+    async fn progress(&self, layout: &ClusterLayout) -> ChangeProgress {
         let Some(change) = &layout.change else { return idle_progress() };
         let members = self.known_members();
         match self.fetch_stages(layout.version).await {
-            Some(stages) => describe(change, &members, &stages),
+            Some(stages) => change_progress(change, &members, &stages),
             None => ChangeProgress {
                 wait_reason: Some("the leader of shard 0 has not taken up the change yet".to_owned()),
-                ..describe(change, &members, &Stages::new())
+                ..change_progress(change, &members, &MoveStages::new())
             },
         }
     }
@@ -240,7 +253,7 @@ fn idle_progress() -> ChangeProgress {
     ChangeProgress { is_done: true, change: None, moves: Vec::new(), wait_reason: None }
 }
 
-fn describe(change: &ActiveChange, members: &[Members], stages: &Stages) -> ChangeProgress {
+fn change_progress(change: &ActiveChange, members: &[Members], stages: &MoveStages) -> ChangeProgress {
     let (mut moves, mut wait_reason) = (Vec::new(), None);
     for (shard, (planned, members)) in (0..).zip(change.moves.iter().zip(members)) {
         let stage = match stages.get(&shard) {

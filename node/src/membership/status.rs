@@ -7,14 +7,14 @@ use bincode::{Decode, Encode};
 use bytes::Bytes;
 use engine::{ShardId, codec};
 use raft::members::Members;
-use raft::peer::{Error, PeerRegistry, Peers, Refusal};
+use raft::peer::{Error, PeerPool, PeerRegistry, Refusal};
 use raft::replacement_history::ReplacementHistory;
 use raft::types::NodeId;
 use tokio::time::Instant;
 
-use crate::directory::Directory;
+use crate::cluster_view::ClusterView;
 use crate::replica::Replica;
-use crate::replicas::{Replicas, Slot};
+use crate::replicas::{ReplicaSlot, Replicas};
 use crate::{Node, call};
 
 pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -30,7 +30,7 @@ pub(crate) struct StatusRequest {
 pub(crate) struct PeerStatus {
     pub(crate) node: NodeId,
     /// HTTP address for clients.
-    pub(crate) http: String,
+    pub(crate) http_address: String,
     /// Currently connected peers.
     pub(crate) connected: BTreeSet<NodeId>,
     /// Replacements and retired ids known to the node.
@@ -62,7 +62,7 @@ pub struct ClusterTopology {
 impl Node {
     /// Returns the ids of all nodes of the cluster that this node knows of, including gateways.
     pub fn cluster_nodes(&self) -> BTreeSet<NodeId> {
-        self.directory.nodes()
+        self.cluster_view.nodes()
     }
 
     /// Queries all known nodes and merges their views of the cluster.
@@ -72,17 +72,17 @@ impl Node {
             .replicas
             .slots()
             .iter()
-            .map(|slot| (slot.shard, self.directory.members(slot.shard)))
+            .map(|slot| (slot.shard, self.cluster_view.members(slot.shard)))
             .collect();
-        let nodes = self.directory.nodes();
-        let mut http_addresses = BTreeMap::from([(own_id, self.config.http.clone())]);
+        let nodes = self.cluster_view.nodes();
+        let mut http_addresses = BTreeMap::from([(own_id, self.config.http_address.clone())]);
         let (request, deadline) = (StatusRequest { include_secrets: false }, Instant::now() + STATUS_TIMEOUT);
         let requests = nodes
             .into_iter()
             .filter(|&node| node != own_id)
-            .map(|node| fetch(&self.peers, node, request, deadline));
+            .map(|node| fetch_status(&self.peers, node, request, deadline));
         for status in futures_util::future::join_all(requests).await.into_iter().flatten() {
-            http_addresses.insert(status.node, status.http);
+            http_addresses.insert(status.node, status.http_address);
             for (newest, reported) in members.values_mut().zip(status.shards) {
                 *newest = std::mem::take(newest).newer(reported.members.unwrap_or_default());
             }
@@ -92,37 +92,44 @@ impl Node {
 }
 
 /// Returns this node's own status.
-pub(crate) async fn local(
+pub(crate) async fn local_status(
     node: NodeId,
-    http: &str,
-    peers: &Peers,
+    http_address: &str,
+    peers: &PeerPool,
     registry: &PeerRegistry,
     replicas: &Replicas,
-    directory: &Directory,
+    cluster_view: &ClusterView,
     request: StatusRequest,
 ) -> PeerStatus {
     let mut shards = Vec::new();
     for slot in replicas.slots() {
-        shards.push(shard_status(slot, directory, request).await);
+        shards.push(shard_status(slot, cluster_view, request).await);
     }
     let (connected, replacements) = (peers.connected_nodes().into_iter().collect(), registry.replacements());
-    PeerStatus { node, http: http.to_owned(), connected, replacements, shards }
+    PeerStatus { node, http_address: http_address.to_owned(), connected, replacements, shards }
 }
 
-async fn shard_status(slot: &Slot, directory: &Directory, request: StatusRequest) -> PeerShardStatus {
+async fn shard_status(
+    slot: &ReplicaSlot,
+    cluster_view: &ClusterView,
+    request: StatusRequest,
+) -> PeerShardStatus {
     // Report only a membership from the Raft log. The initial voters from the configuration may include a
     // node that has not joined yet.
     let is_logged = |members: &Members| members.log_index.is_some();
-    let known = Some(directory.members(slot.shard)).filter(is_logged);
-    let is_known = slot.has_tombstone() || directory.knows(slot.shard);
+    let known_members = Some(cluster_view.members(slot.shard)).filter(is_logged);
+    let is_known = slot.has_tombstone() || cluster_view.is_group_known(slot.shard);
     let Some(replica) = slot.replica() else {
-        return PeerShardStatus { members: is_known.then(|| known.unwrap_or_default()), secret: None };
+        return PeerShardStatus {
+            members: is_known.then(|| known_members.unwrap_or_default()),
+            secret: None,
+        };
     };
     // The membership is published after Raft has logged it, so ask Raft too. Wrongly reporting no group would
     // let other nodes bootstrap a second group for the shard. A group that has stopped counts as initialized.
     let has_group = is_known || replica.raft.is_initialized().await.unwrap_or(true);
-    let members =
-        has_group.then(|| Some(slot.membership.get()).filter(is_logged).or(known).unwrap_or_default());
+    let members = has_group
+        .then(|| Some(slot.membership.get()).filter(is_logged).or(known_members).unwrap_or_default());
     let secret = if request.include_secrets { shard_secret(&replica).await } else { None };
     PeerShardStatus { members, secret }
 }
@@ -136,8 +143,8 @@ pub(crate) async fn shard_secret(replica: &Replica) -> Option<[u8; 16]> {
 ///
 /// # Errors
 /// Fails if the call fails or the response cannot be decoded.
-pub(crate) async fn fetch(
-    peers: &Peers,
+pub(crate) async fn fetch_status(
+    peers: &PeerPool,
     node: NodeId,
     request: StatusRequest,
     deadline: Instant,

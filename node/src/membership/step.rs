@@ -6,8 +6,8 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::{BasicNode, ChangeMembers, Precondition, ServerState};
 use raft::members::Members;
-use raft::peer::Peers;
-use raft::types::{LogId, NodeId, Types};
+use raft::peer::PeerPool;
+use raft::types::{LogId, NodeId, RaftTypes};
 use tracing::info;
 
 use crate::archive::Archive;
@@ -51,10 +51,10 @@ pub(super) struct LeaderView {
 impl LeaderView {
     /// Reads the leader's state. If this node does not lead or a membership change is uncommitted, the error
     /// is the stage to report.
-    pub(super) fn of(replica: &Replica, peers: &Peers) -> Result<LeaderView, ReplaceStage> {
+    pub(super) fn from_replica(replica: &Replica, peers: &PeerPool) -> Result<LeaderView, ReplaceStage> {
         let metrics = replica.raft.metrics().borrow_watched().clone();
         if metrics.state != ServerState::Leader || !metrics.vote.committed {
-            return Err(ReplaceStage::Waiting(not_leader(metrics.id)));
+            return Err(ReplaceStage::Waiting(not_leader_reason(metrics.id)));
         }
         if metrics.membership_config.log_id() != metrics.committed_membership_config.log_id() {
             return Err(ReplaceStage::Swapping);
@@ -68,7 +68,7 @@ impl LeaderView {
     }
 
     /// Takes `step` and returns the resulting stage. A leadership transfer goes to one of `successors`.
-    pub(super) async fn take(
+    pub(super) async fn take_step(
         &self,
         replica: &Replica,
         step: ChangeStep,
@@ -100,7 +100,7 @@ impl LeaderView {
 /// Checks that `node` has copied the replica's journal and archive. If not, the error is the stage to report.
 pub(super) async fn check_files_copied(
     replica: &Replica,
-    peers: &Peers,
+    peers: &PeerPool,
     archive: &Archive,
     node: NodeId,
 ) -> Result<(), ReplaceStage> {
@@ -117,7 +117,7 @@ pub(super) async fn check_files_copied(
 /// is the stage to report.
 pub(super) async fn check_files_fetched(
     replica: &Replica,
-    peers: &Peers,
+    peers: &PeerPool,
     archive: &Archive,
     outgoing: BTreeSet<NodeId>,
 ) -> Result<(), ReplaceStage> {
@@ -133,9 +133,12 @@ pub(super) async fn check_files_fetched(
     Ok(())
 }
 
-fn describe_change_error(leader: NodeId, error: &RaftError<Types, ClientWriteError<Types>>) -> String {
+fn describe_change_error(
+    leader: NodeId,
+    error: &RaftError<RaftTypes, ClientWriteError<RaftTypes>>,
+) -> String {
     match error {
-        RaftError::APIError(ClientWriteError::ForwardToLeader(_)) => not_leader(leader),
+        RaftError::APIError(ClientWriteError::ForwardToLeader(_)) => not_leader_reason(leader),
         RaftError::APIError(ClientWriteError::LogEntryDiscarded(_)) => {
             format!("node {leader} lost leadership; the change may still be committed")
         }
@@ -153,6 +156,6 @@ fn describe_change_error(leader: NodeId, error: &RaftError<Types, ClientWriteErr
     }
 }
 
-fn not_leader(node: NodeId) -> String {
+fn not_leader_reason(node: NodeId) -> String {
     format!("node {node} is no longer the leader")
 }

@@ -9,47 +9,47 @@ use engine::{SalesStats, ShardId, lanes};
 use smallvec::SmallVec;
 
 #[derive(Default)]
-pub(super) struct Entry {
+pub(super) struct CachedProduct {
     /// The merged product. `None` until lane 0, which has the sale terms, has reached this cache.
-    pub(super) whole: Option<Arc<ProductView>>,
+    pub(super) merged: Option<Arc<ProductView>>,
     /// One per shard, in no particular order.
-    pub(super) parts: SmallVec<[Part; 1]>,
+    pub(super) shard_parts: SmallVec<[ShardProductPart; 1]>,
 }
 
 /// One lane of a product, or the whole of a product without lanes.
 #[derive(Clone, Encode, Decode)]
-pub(super) struct Part {
+pub(super) struct ShardProductPart {
     pub(super) shard: ShardId,
     /// A log index at which the shard had this state. It is at or after the index of the part's last change,
     /// and can differ between nodes.
-    pub(super) changed_at: u64,
+    pub(super) changed_at_index: u64,
     pub(super) view: Arc<ProductView>,
     pub(super) sales_stats: Option<SalesStats>,
 }
 
-impl Entry {
-    /// Recomputes `whole` after a part has changed, and returns its previous value.
+impl CachedProduct {
+    /// Recomputes `merged` after a part has changed, and returns its previous value.
     pub(super) fn merge(&mut self) -> Option<Arc<ProductView>> {
-        let whole = match self.parts.as_slice() {
+        let merged = match self.shard_parts.as_slice() {
             [part] if part.view.lane.is_none() => Some(Arc::clone(&part.view)),
-            parts => lanes::merge(parts.iter().map(|part| &*part.view)).map(Arc::new),
+            parts => lanes::merge_lane_views(parts.iter().map(|part| &*part.view)).map(Arc::new),
         };
-        std::mem::replace(&mut self.whole, whole)
+        std::mem::replace(&mut self.merged, merged)
     }
 
     pub(super) fn sales_stats(&self) -> Option<SalesStats> {
-        let mut of_parts = self.parts.iter().filter_map(|part| part.sales_stats.as_ref());
-        let mut sum = of_parts.next()?.clone();
-        of_parts.for_each(|sales_stats| sum.add(sales_stats));
+        let mut part_stats = self.shard_parts.iter().filter_map(|part| part.sales_stats.as_ref());
+        let mut sum = part_stats.next()?.clone();
+        part_stats.for_each(|sales_stats| sum.add(sales_stats));
         Some(sum)
     }
 
     pub(super) fn lane_count(&self) -> u16 {
-        self.parts.first().map_or(1, |part| part.view.terms.lanes.max(1))
+        self.shard_parts.first().map_or(1, |part| part.view.terms.lane_count.max(1))
     }
 
     pub(super) fn lane_views(&self) -> Vec<Option<Arc<ProductView>>> {
-        let find = |lane| self.parts.iter().find(|part| part.view.lane_index() == lane);
+        let find = |lane| self.shard_parts.iter().find(|part| part.view.lane_index() == lane);
         (0..self.lane_count()).map(|lane| find(lane).map(|part| Arc::clone(&part.view))).collect()
     }
 }

@@ -8,32 +8,32 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
-use engine::view::Alarms;
+use engine::view::AlarmCounts;
 use engine::{ProductId, ReservationId, ShardId, codec};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::entry::Part;
+use super::entry::ShardProductPart;
 use super::{ProductCache, range_after};
-use crate::changes::RESERVATIONS_MAX;
+use crate::changes::CHANGED_RESERVATIONS_MAX;
 
 /// Maximum recently changed products that are remembered per shard. For a reader that is further behind, the
 /// source scans all products.
 const RECENT_PRODUCTS_MAX: usize = 4_096;
 /// Maximum products examined for one page. This limits how long the cache's lock is held.
-const PAGE_VISITS_MAX: usize = 8_192;
+const PAGE_SCANNED_PRODUCTS_MAX: usize = 8_192;
 const PAGE_PRODUCTS_MAX: usize = 2_048;
 /// Approximate maximum size of a page. The product that reaches this size is the last on the page.
 const PAGE_BYTES: usize = 1 << 20;
 /// How long after a request for changed reservations the replica keeps collecting them.
-const COLLECT_FOR: Duration = Duration::from_secs(5);
+const RESERVATION_COLLECTION_PERIOD: Duration = Duration::from_secs(5);
 
 /// A shard's values that do not belong to any product, as of one log index.
 #[derive(Clone, Copy, Default, Encode, Decode)]
 pub(crate) struct ShardSummary {
     pub(crate) applied_index: u64,
     pub(crate) event_sequence: u64,
-    pub(crate) alarms: Alarms,
+    pub(crate) alarms: AlarmCounts,
     /// `None` until the shard is initialized.
     pub(crate) secret: Option<[u8; 16]>,
 }
@@ -41,9 +41,9 @@ pub(crate) struct ShardSummary {
 #[derive(Encode, Decode)]
 pub(crate) struct ChangesRequest {
     /// The reader has every change up to this log index.
-    pub(crate) since: u64,
+    pub(crate) since_index: u64,
     /// The cursor from the previous page.
-    pub(crate) after: Option<ProductId>,
+    pub(crate) after_product: Option<ProductId>,
     pub(crate) wants_reservations: bool,
 }
 
@@ -51,45 +51,47 @@ pub(crate) struct ChangesRequest {
 pub(crate) struct ChangesPage {
     /// The source's state when it read the page.
     pub(crate) summary: ShardSummary,
-    parts: Vec<Part>,
+    parts: Vec<ShardProductPart>,
     /// The cursor for the next page, or `None` on the last.
-    pub(crate) next: Option<ProductId>,
+    pub(crate) next_cursor: Option<ProductId>,
     /// The reservations that changed. `None` if they were not requested or the source does not know them all.
     pub(crate) reservations: Option<Vec<ReservationId>>,
 }
 
 /// How far the cache has followed a shard, and the shard's latest changes.
 #[derive(Default)]
-pub(super) struct Feed {
+pub(super) struct ShardChangeFeed {
     /// The cache has every change up to this summary's index.
     summary: watch::Sender<ShardSummary>,
-    /// The highest [`Part::changed_at`] of the shard.
-    last_changed_at: u64,
+    /// The highest [`ShardProductPart::changed_at`] of the shard.
+    last_changed_index: u64,
     /// `None` until another node first requests changes. If every node holds every shard, it is never
     /// maintained.
-    recent: Option<RecentProducts>,
+    recent_products: Option<RecentProducts>,
     /// Every reservation that changed after `reservations_since`, with the log index, oldest first.
     reservations: VecDeque<(u64, ReservationId)>,
     reservations_since: u64,
-    collect_until: Option<Instant>,
+    collect_reservations_until: Option<Instant>,
 }
 
-/// Every product whose [`Part::changed_at`] is after `since`.
+/// Every product whose [`ShardProductPart::changed_at`] is after `since`.
 struct RecentProducts {
-    since: u64,
+    since_index: u64,
     changed_at: BTreeMap<ProductId, u64>,
 }
 
-impl Feed {
+impl ShardChangeFeed {
     pub(super) fn record_product(&mut self, product: &ProductId, index: u64) {
-        self.last_changed_at = self.last_changed_at.max(index);
-        let Some(recent) = self.recent.as_mut().filter(|recent| index > recent.since) else { return };
+        self.last_changed_index = self.last_changed_index.max(index);
+        let Some(recent) = self.recent_products.as_mut().filter(|recent| index > recent.since_index) else {
+            return;
+        };
         recent.changed_at.insert(product.clone(), index);
         if recent.changed_at.len() > RECENT_PRODUCTS_MAX {
             let mut indexes: Vec<u64> = recent.changed_at.values().copied().collect();
             let median = *indexes.select_nth_unstable(RECENT_PRODUCTS_MAX / 2).1;
             recent.changed_at.retain(|_, changed_at| *changed_at > median);
-            recent.since = median;
+            recent.since_index = median;
         }
     }
 
@@ -102,7 +104,7 @@ impl Feed {
         match reservations {
             Some(reservations) => {
                 self.reservations.extend(reservations.into_iter().map(|id| (index, id)));
-                let excess = self.reservations.len().saturating_sub(RESERVATIONS_MAX);
+                let excess = self.reservations.len().saturating_sub(CHANGED_RESERVATIONS_MAX);
                 if let Some((dropped_at, _)) = self.reservations.drain(..excess).next_back() {
                     self.reservations_since = dropped_at;
                 }
@@ -119,8 +121,8 @@ impl Feed {
     }
 
     pub(super) fn wants_reservations(&mut self) -> bool {
-        self.collect_until.take_if(|until| *until <= Instant::now());
-        self.collect_until.is_some()
+        self.collect_reservations_until.take_if(|until| *until <= Instant::now());
+        self.collect_reservations_until.is_some()
     }
 
     fn reservations_after(&self, since: u64) -> Option<Vec<ReservationId>> {
@@ -147,13 +149,14 @@ impl ProductCache {
 
     /// Starts or continues to record the changes of `shard` that are needed to answer requests like
     /// `request`.
-    pub(crate) fn record_changes(&self, shard: ShardId, request: &ChangesRequest) {
+    pub(crate) fn start_recording_changes(&self, shard: ShardId, request: &ChangesRequest) {
         let mut state = self.write();
         let feed = state.feed(shard);
-        let since = feed.last_changed_at;
-        feed.recent.get_or_insert_with(|| RecentProducts { since, changed_at: BTreeMap::new() });
+        let since_index = feed.last_changed_index;
+        feed.recent_products
+            .get_or_insert_with(|| RecentProducts { since_index, changed_at: BTreeMap::new() });
         if request.wants_reservations {
-            feed.collect_until = Some(Instant::now() + COLLECT_FOR);
+            feed.collect_reservations_until = Some(Instant::now() + RESERVATION_COLLECTION_PERIOD);
         }
     }
 
@@ -161,12 +164,12 @@ impl ProductCache {
     pub(crate) fn read_changes(&self, shard: ShardId, request: &ChangesRequest) -> ChangesPage {
         let mut page = self.collect_changes(shard, request);
         let mut bytes = 0;
-        let fills_page = |part: &Part| {
+        let fills_page = |part: &ShardProductPart| {
             bytes += codec::encoded_len(part);
             bytes >= PAGE_BYTES
         };
         if let Some(last) = page.parts.iter().position(fills_page) {
-            page.next = Some(page.parts[last].view.id.clone());
+            page.next_cursor = Some(page.parts[last].view.id.clone());
             page.parts.truncate(last + 1);
         }
         page
@@ -176,29 +179,30 @@ impl ProductCache {
         let mut page = ChangesPage {
             summary: ShardSummary::default(),
             parts: Vec::new(),
-            next: None,
+            next_cursor: None,
             reservations: None,
         };
         let state = self.read();
         let Some(feed) = state.feeds.get(&shard) else { return page };
-        let (since, after) = (request.since, request.after.as_ref());
+        let (since, after) = (request.since_index, request.after_product.as_ref());
         page.summary = *feed.summary.borrow();
         if request.wants_reservations {
             page.reservations = feed.reservations_after(since);
         }
-        let candidates: Box<dyn Iterator<Item = _>> = match &feed.recent {
-            Some(recent) if recent.since <= since => Box::new(
+        let candidates: Box<dyn Iterator<Item = _>> = match &feed.recent_products {
+            Some(recent) if recent.since_index <= since => Box::new(
                 range_after(&recent.changed_at, after)
                     .filter(|(_, changed_at)| **changed_at > since)
                     .filter_map(|(id, _)| state.products.get_key_value(id)),
             ),
             _ => Box::new(range_after(&state.products, after)),
         };
-        for (visits, (id, entry)) in (1..).zip(candidates) {
-            let changed = entry.parts.iter().find(|part| part.shard == shard && part.changed_at > since);
+        for (scanned_count, (id, entry)) in (1..).zip(candidates) {
+            let changed =
+                entry.shard_parts.iter().find(|part| part.shard == shard && part.changed_at_index > since);
             page.parts.extend(changed.cloned());
-            if visits == PAGE_VISITS_MAX || page.parts.len() == PAGE_PRODUCTS_MAX {
-                page.next = Some(id.clone());
+            if scanned_count == PAGE_SCANNED_PRODUCTS_MAX || page.parts.len() == PAGE_PRODUCTS_MAX {
+                page.next_cursor = Some(id.clone());
                 break;
             }
         }

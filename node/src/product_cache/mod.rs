@@ -17,8 +17,8 @@ use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use engine::view::ProductView;
 use engine::{ProductFilter, ProductId, ProductStatus, ReservationId, SalesStats, ShardId, Sku};
 
-use self::entry::{Entry, Part};
-use self::feed::Feed;
+use self::entry::{CachedProduct, ShardProductPart};
+use self::feed::ShardChangeFeed;
 pub(crate) use self::feed::{ChangesPage, ChangesRequest, ShardSummary};
 use crate::changes::ChangeTracker;
 
@@ -26,19 +26,19 @@ use crate::changes::ChangeTracker;
 /// one lookup under a read lock.
 #[derive(Default)]
 pub struct ProductCache {
-    state: RwLock<State>,
+    state: RwLock<CacheState>,
     /// Whether any product has lanes. If none has, reservation and purchase requests need not take the lock.
     has_lanes: AtomicBool,
     changes: ChangeTracker,
 }
 
 #[derive(Default)]
-struct State {
-    products: BTreeMap<ProductId, Entry>,
+struct CacheState {
+    products: BTreeMap<ProductId, CachedProduct>,
     /// Index of `products` by SKU. Stored ids are always `Some`; `None` is a lower bound in range queries.
     by_sku: BTreeSet<(Sku, Option<ProductId>)>,
-    with_lanes: BTreeSet<ProductId>,
-    feeds: BTreeMap<ShardId, Feed>,
+    products_with_lanes: BTreeSet<ProductId>,
+    feeds: BTreeMap<ShardId, ShardChangeFeed>,
 }
 
 /// What a local replica changed since its previous update.
@@ -61,13 +61,16 @@ pub(crate) struct UpdateResult {
 
 impl ProductCache {
     pub fn product(&self, product: &ProductId) -> Option<Arc<ProductView>> {
-        self.read().products.get(product)?.whole.clone()
+        self.read().products.get(product)?.merged.clone()
     }
 
     /// Returns up to `limit` products with ids greater than `after`, in id order.
     pub fn products(&self, after: Option<&ProductId>, limit: usize) -> Vec<Arc<ProductView>> {
         let state = self.read();
-        range_after(&state.products, after).filter_map(|(_, entry)| entry.whole.clone()).take(limit).collect()
+        range_after(&state.products, after)
+            .filter_map(|(_, entry)| entry.merged.clone())
+            .take(limit)
+            .collect()
     }
 
     /// Like [`ProductCache::products`], but returns only products that match `filter`.
@@ -82,7 +85,7 @@ impl ProductCache {
             (None, Some(group)) => {
                 let state = self.read();
                 let members = group.members(&state.products, after);
-                members.filter_map(|entry| entry.whole.clone()).take(limit).collect()
+                members.filter_map(|entry| entry.merged.clone()).take(limit).collect()
             }
             (Some(sku), _) => {
                 let state = self.read();
@@ -90,7 +93,7 @@ impl ProductCache {
                     .by_sku
                     .range((Bound::Excluded((sku.clone(), after.cloned())), Bound::Unbounded))
                     .take_while(|(entry_sku, _)| entry_sku == sku)
-                    .filter_map(|(_, id)| state.products.get(id.as_ref()?)?.whole.clone())
+                    .filter_map(|(_, id)| state.products.get(id.as_ref()?)?.merged.clone())
                     .filter(|view| filter.matches(&view.id, &view.details))
                     .take(limit)
                     .collect()
@@ -102,7 +105,7 @@ impl ProductCache {
     pub fn frozen_counts(&self) -> BTreeMap<ShardId, u64> {
         let mut counts = BTreeMap::new();
         let state = self.read();
-        let parts = state.products.values().flat_map(|entry| &entry.parts);
+        let parts = state.products.values().flat_map(|entry| &entry.shard_parts);
         for part in parts.filter(|part| part.view.status == ProductStatus::Frozen) {
             *counts.entry(part.shard).or_default() += 1;
         }
@@ -125,17 +128,17 @@ impl ProductCache {
         if !self.has_lanes.load(Ordering::Relaxed) {
             return 1;
         }
-        self.read().products.get(product).map_or(1, Entry::lane_count)
+        self.read().products.get(product).map_or(1, CachedProduct::lane_count)
     }
 
     /// Returns the products that have more than one lane, in id order.
     pub fn products_with_lanes(&self) -> Vec<ProductId> {
-        self.read().with_lanes.iter().cloned().collect()
+        self.read().products_with_lanes.iter().cloned().collect()
     }
 
     /// Returns the view of each lane, by index. A lane is `None` until it exists and has reached this cache.
     pub fn lane_views(&self, product: &ProductId) -> Vec<Option<Arc<ProductView>>> {
-        self.read().products.get(product).map(Entry::lane_views).unwrap_or_default()
+        self.read().products.get(product).map(CachedProduct::lane_views).unwrap_or_default()
     }
 
     /// Stores the changes of the local replica of `shard`.
@@ -148,7 +151,7 @@ impl ProductCache {
         let mut newly_frozen = Vec::new();
         let mut state = self.write();
         for view in views {
-            let part = Part { shard, changed_at: index, view, sales_stats: None };
+            let part = ShardProductPart { shard, changed_at_index: index, view, sales_stats: None };
             newly_frozen.extend(state.insert(part, !is_snapshot));
         }
         for (product, sales_stats) in sales_stats {
@@ -164,10 +167,10 @@ impl ProductCache {
         UpdateResult { newly_frozen, wants_reservations }
     }
 
-    fn finish_write(&self, state: RwLockWriteGuard<'_, State>, has_changed_products: bool) {
+    fn finish_write(&self, state: RwLockWriteGuard<'_, CacheState>, has_changed_products: bool) {
         // Every reservation and purchase request reads the flag, so write it only once to avoid cache line
         // contention.
-        if !state.with_lanes.is_empty() && !self.has_lanes.load(Ordering::Relaxed) {
+        if !state.products_with_lanes.is_empty() && !self.has_lanes.load(Ordering::Relaxed) {
             self.has_lanes.store(true, Ordering::Relaxed);
         }
         drop(state);
@@ -176,29 +179,29 @@ impl ProductCache {
         }
     }
 
-    fn read(&self) -> RwLockReadGuard<'_, State> {
+    fn read(&self) -> RwLockReadGuard<'_, CacheState> {
         self.state.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn write(&self) -> RwLockWriteGuard<'_, State> {
+    fn write(&self) -> RwLockWriteGuard<'_, CacheState> {
         self.state.write().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl State {
-    fn feed(&mut self, shard: ShardId) -> &mut Feed {
+impl CacheState {
+    fn feed(&mut self, shard: ShardId) -> &mut ShardChangeFeed {
         self.feeds.entry(shard).or_default()
     }
 
     /// Stores `part` unless the shard's stored part is newer. Returns the product's id if the part just
     /// became frozen.
-    fn insert(&mut self, mut part: Part, should_keep_stats: bool) -> Option<ProductId> {
-        let (shard, changed_at, view) = (part.shard, part.changed_at, Arc::clone(&part.view));
+    fn insert(&mut self, mut part: ShardProductPart, should_keep_stats: bool) -> Option<ProductId> {
+        let (shard, changed_at, view) = (part.shard, part.changed_at_index, Arc::clone(&part.view));
         let id = &view.id;
         let entry = self.products.entry(id.clone()).or_default();
         let mut was_frozen = false;
-        match entry.parts.iter_mut().find(|stored| stored.shard == shard) {
-            Some(stored) if stored.changed_at > changed_at => return None,
+        match entry.shard_parts.iter_mut().find(|stored| stored.shard == shard) {
+            Some(stored) if stored.changed_at_index > changed_at => return None,
             Some(stored) => {
                 was_frozen = stored.view.status == ProductStatus::Frozen;
                 if should_keep_stats {
@@ -206,10 +209,10 @@ impl State {
                 }
                 *stored = part;
             }
-            None => entry.parts.push(part),
+            None => entry.shard_parts.push(part),
         }
         let previous = entry.merge();
-        let (old_sku, new_sku) = (sku(previous.as_deref()), sku(entry.whole.as_deref()));
+        let (old_sku, new_sku) = (sku(previous.as_deref()), sku(entry.merged.as_deref()));
         if old_sku != new_sku {
             let key = |sku: &Sku| (sku.clone(), Some(id.clone()));
             if let Some(old_sku) = old_sku {
@@ -217,8 +220,8 @@ impl State {
             }
             self.by_sku.extend(new_sku.map(key));
         }
-        if view.terms.lanes > 1 && !self.with_lanes.contains(id) {
-            self.with_lanes.insert(id.clone());
+        if view.terms.lane_count > 1 && !self.products_with_lanes.contains(id) {
+            self.products_with_lanes.insert(id.clone());
         }
         self.feed(shard).record_product(id, changed_at);
         (view.status == ProductStatus::Frozen && !was_frozen).then(|| id.clone())
@@ -227,9 +230,9 @@ impl State {
     fn set_sales_stats(&mut self, shard: ShardId, index: u64, product: &ProductId, sales_stats: SalesStats) {
         let Some(entry) = self.products.get_mut(product) else { return };
         if let Some(part) =
-            entry.parts.iter_mut().find(|part| part.shard == shard && part.changed_at <= index)
+            entry.shard_parts.iter_mut().find(|part| part.shard == shard && part.changed_at_index <= index)
         {
-            (part.sales_stats, part.changed_at) = (Some(sales_stats), index);
+            (part.sales_stats, part.changed_at_index) = (Some(sales_stats), index);
             self.feed(shard).record_product(product, index);
         }
     }

@@ -1,8 +1,8 @@
-use engine::lane::LaneShare;
+use engine::lane::LaneInfo;
 use engine::{Extension, LogDuration, LogTime, Money, PaymentMode, SaleTerms, Stock, codec};
 
 use super::*;
-use crate::changes::RESERVATIONS_MAX;
+use crate::changes::CHANGED_RESERVATIONS_MAX;
 use crate::fuzzing::random::SeededRng;
 
 const SHARD: ShardId = ShardId(0);
@@ -14,11 +14,11 @@ fn product(id: &str, status: ProductStatus) -> ProductView {
         stock: 0,
         max_per_buyer: 1,
         max_per_buyer_in_group: None,
-        hold: LogDuration::from_secs(60),
+        hold_duration: LogDuration::from_secs(60),
         opens_at: LogTime(0),
         closes_at: None,
-        payment: PaymentMode::None,
-        lanes: 1,
+        payment_mode: PaymentMode::None,
+        lane_count: 1,
     };
     ProductView {
         id: id.parse().expect("valid id"),
@@ -40,12 +40,12 @@ fn update(index: u64, views: impl IntoIterator<Item = ProductView>) -> ReplicaUp
 }
 
 fn read_page(source: &ProductCache, request: &ChangesRequest) -> ChangesPage {
-    source.record_changes(SHARD, request);
+    source.start_recording_changes(SHARD, request);
     codec::decode(&codec::encode(&source.read_changes(SHARD, request))).expect("a page round-trips")
 }
 
 #[test]
-fn search_follows_edits() {
+fn search_results_reflect_product_edits() {
     let cache = ProductCache::default();
     let view = |(id, sku): (&str, &str)| {
         let mut view = product(id, ProductStatus::Open);
@@ -89,10 +89,10 @@ fn newly_frozen_product_is_reported_once() {
 #[test]
 fn lanes_appear_as_one_product() {
     let cache = ProductCache::default();
-    let lane = |index, exported, total, sold| {
+    let lane = |index, net_exported_units, total, sold| {
         let mut view = product("a", ProductStatus::Open);
-        view.terms.lanes = 3;
-        view.lane = Extension(Some(LaneShare { index, exported, terms_version: 1 }));
+        view.terms.lane_count = 3;
+        view.lane = Extension(Some(LaneInfo { index, net_exported_units, terms_version: 1 }));
         view.stock = Stock { total, available: total - sold, held: 0, sold, version: 1 };
         view
     };
@@ -130,15 +130,16 @@ fn changed_reservations_are_complete_or_absent() {
     let apply = |index, reservations| {
         cache.update(SHARD, ReplicaUpdate { reservations, ..update(index, []) }).wants_reservations
     };
-    let after = |since| {
-        read_page(&cache, &ChangesRequest { since, after: None, wants_reservations: true }).reservations
+    let after = |since_index| {
+        read_page(&cache, &ChangesRequest { since_index, after_product: None, wants_reservations: true })
+            .reservations
     };
     assert!(!apply(1, None));
     assert_eq!((after(0), after(1)), (None, ids(0..0)));
     assert!(apply(2, ids(0..2)) && apply(3, ids(2..3)));
     assert_eq!((after(1), after(2)), (ids(0..3), ids(2..3)));
-    apply(4, ids(3..RESERVATIONS_MAX as u64 + 1));
-    assert_eq!((after(1), after(2)), (None, ids(2..RESERVATIONS_MAX as u64 + 1)));
+    apply(4, ids(3..CHANGED_RESERVATIONS_MAX as u64 + 1));
+    assert_eq!((after(1), after(2)), (None, ids(2..CHANGED_RESERVATIONS_MAX as u64 + 1)));
 }
 
 /// Three replicas apply one log at different speeds. The first replica's cache also copies pages from the
@@ -156,13 +157,13 @@ fn copy_is_complete_and_never_moves_backwards() {
         // The products that each log entry changes. Entry 1 creates all products.
         let mut log = vec![Vec::new(), Vec::from_iter(0..PRODUCTS)];
         for _ in 2..=ENTRIES {
-            let count = [1, 50, 3_000][rng.below(3)];
-            log.push(Vec::from_iter((0..count).map(|_| rng.below(PRODUCTS))));
+            let count = [1, 50, 3_000][rng.next_below(3)];
+            log.push(Vec::from_iter((0..count).map(|_| rng.next_below(PRODUCTS))));
         }
         let caches: [ProductCache; 3] = Default::default();
         let mut applied = [0; 3];
         let mut advance = |rng: &mut SeededRng, replica: usize| {
-            let (from, to) = (applied[replica], ENTRIES.min(applied[replica] + rng.below(4)));
+            let (from, to) = (applied[replica], ENTRIES.min(applied[replica] + rng.next_below(4)));
             let changes =
                 (from + 1..=to).flat_map(|index| log[index].iter().map(move |&number| (number, index)));
             let views = BTreeMap::from_iter(changes).into_iter().map(|(number, index)| view(number, index));
@@ -171,18 +172,18 @@ fn copy_is_complete_and_never_moves_backwards() {
         };
         let (copy, mut versions) = (&caches[0], vec![0; PRODUCTS]);
         while copy.summary(SHARD).applied_index < ENTRIES as u64 {
-            let since = copy.summary(SHARD).applied_index;
-            let mut request = ChangesRequest { since, after: None, wants_reservations: false };
+            let since_index = copy.summary(SHARD).applied_index;
+            let mut request = ChangesRequest { since_index, after_product: None, wants_reservations: false };
             let mut summaries = Vec::new();
             loop {
-                let replica = [0, 1, 1, 2, 2][rng.below(5)];
+                let replica = [0, 1, 1, 2, 2][rng.next_below(5)];
                 advance(&mut rng, replica);
-                let page = read_page(&caches[1 + rng.below(2)], &request);
+                let page = read_page(&caches[1 + rng.next_below(2)], &request);
                 summaries.push(page.summary);
-                request.after.clone_from(&page.next);
+                request.after_product.clone_from(&page.next_cursor);
                 let oldest = summaries.iter().copied().min_by_key(|summary| summary.applied_index);
-                copy.apply_changes(SHARD, page, oldest.filter(|_| request.after.is_none()));
-                if request.after.is_none() {
+                copy.apply_changes(SHARD, page, oldest.filter(|_| request.after_product.is_none()));
+                if request.after_product.is_none() {
                     break;
                 }
             }

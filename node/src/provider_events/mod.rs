@@ -8,7 +8,7 @@ mod poller;
 use engine::command::{PaymentChanged, ProviderEvent};
 use engine::{AccountName, Command, CommandResult, IntentId, ReservationId};
 use payment::Provider;
-use payment::client::{Call, CallOutcome, Object};
+use payment::client::{CallOutcome, ProviderCall, ProviderObject};
 use payment::webhook::{ProviderEventKind, VerifiedEvent};
 pub use poller::{EventPoller, PollerStats};
 use tokio::time::{Instant, timeout_at};
@@ -42,7 +42,7 @@ pub enum RecordError {
 ///
 /// # Errors
 /// Returns a [`RecordError`] if the event is not known to be committed by `deadline`.
-pub async fn record(
+pub async fn record_event(
     node: &Node,
     provider: &Provider,
     event: &VerifiedEvent,
@@ -61,7 +61,7 @@ pub async fn record(
         }
         (reservation, _) => reservation,
     };
-    let Some(reservation) = reservation.filter(|id| id.shard().0 < node.config().shards) else {
+    let Some(reservation) = reservation.filter(|id| id.shard().0 < node.config().shard_count) else {
         debug!(event = %event.id, "provider event does not reference a reservation of this cluster");
         return Ok(EventOutcome::UnknownPayment);
     };
@@ -113,15 +113,15 @@ async fn find_reservation(
     intent: &IntentId,
 ) -> Result<Option<ReservationId>, RecordError> {
     let names = provider.accounts().iter().map(|account| &account.name);
-    let mut not_found = Ok(None);
+    let mut fallback_result = Ok(None);
     for name in names.filter(|name| account.is_none_or(|account| account == *name)) {
-        match provider.call(&Call::get_intent(name, intent), None, &CancellationToken::new()).await {
-            CallOutcome::Success(Object::Intent(intent)) => {
+        match provider.call(&ProviderCall::get_intent(name, intent), None, &CancellationToken::new()).await {
+            CallOutcome::Success(ProviderObject::Intent(intent)) => {
                 return Ok(intent.metadata("reservation").and_then(|id| id.parse().ok()));
             }
             CallOutcome::Refused(refused) if refused.status == 404 => {}
-            _ => not_found = Err(RecordError::Provider),
+            _ => fallback_result = Err(RecordError::Provider),
         }
     }
-    not_found
+    fallback_result
 }

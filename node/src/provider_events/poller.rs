@@ -4,7 +4,7 @@
 //! The leader of shard 0 polls for the whole cluster. A poll lists 100 events per call, and reads the intent
 //! for each new event that does not name its reservation. The cost does not depend on the number of orders.
 //! Each account's cursor (the time up to which its events are recorded) is replicated. A new leader starts
-//! listing at the cursor minus [`OVERLAP`].
+//! listing at the cursor minus [`CURSOR_OVERLAP`].
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -13,7 +13,7 @@ use std::time::Duration;
 use engine::{AccountName, Command, LogDuration, LogTime, ProviderEventId, ShardId};
 use futures_util::future::join_all;
 use payment::Provider;
-use payment::client::{Call, CallOutcome, Event, Object, Page};
+use payment::client::{CallOutcome, Event, Page, ProviderCall, ProviderObject};
 use payment::webhook::VerifiedEvent;
 use raft::process::abort_on_panic;
 use tokio::sync::watch;
@@ -22,23 +22,23 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::warn;
 
-use super::{EventOutcome, record};
+use super::{EventOutcome, record_event};
 use crate::Node;
 use crate::shard::request::ShardOp;
 
 /// The shard whose leader polls, and which stores the cursors.
-const SHARD: ShardId = ShardId(0);
+const CURSOR_SHARD: ShardId = ShardId(0);
 
 /// How long the provider retains events. An account without a cursor is listed from this far back.
-const RETENTION: LogDuration = LogDuration::from_secs(30 * 24 * 3_600);
+const PROVIDER_EVENT_RETENTION: LogDuration = LogDuration::from_secs(30 * 24 * 3_600);
 
 /// How far before the cursor a poll starts. Events can appear in the list late, and the provider's clock can
 /// differ from the cluster's.
-const OVERLAP: LogDuration = LogDuration::from_secs(600);
+const CURSOR_OVERLAP: LogDuration = LogDuration::from_secs(600);
 
 /// Maximum number of events per account that are remembered as already recorded. Events beyond this limit are
 /// recorded again by each poll that lists them.
-const HANDLED_MAX: usize = 100_000;
+const RECORDED_EVENTS_MAX: usize = 100_000;
 
 /// Timeout for recording one event or cursor.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(30);
@@ -92,7 +92,7 @@ async fn run(
     interval: Duration,
     stats: watch::Sender<PollerStats>,
 ) -> Option<()> {
-    let mut leader_info = node.upgrade()?.leader_info(SHARD)?;
+    let mut leader_info = node.upgrade()?.leader_info(CURSOR_SHARD)?;
     let mut feeds: Vec<_> =
         provider.accounts().iter().map(|account| AccountFeed::new(account.name.clone())).collect();
     loop {
@@ -123,30 +123,31 @@ struct AccountFeed {
     /// an idle cluster writes nothing.
     cursor: Option<LogTime>,
     /// The recorded events that the next poll will list again, with their creation time in Unix seconds.
-    handled: BTreeMap<ProviderEventId, u64>,
+    recorded_events: BTreeMap<ProviderEventId, u64>,
 }
 
 impl AccountFeed {
     fn new(account: AccountName) -> AccountFeed {
-        AccountFeed { account, cursor: None, handled: BTreeMap::new() }
+        AccountFeed { account, cursor: None, recorded_events: BTreeMap::new() }
     }
 
     /// Records all events since the cursor, then advances the cursor. Returns the cause of a failure.
     async fn poll(&mut self, node: &Node, provider: &Provider) -> Result<(), String> {
-        let (started_at, account) = (node.log_time(SHARD), self.account.clone());
-        let replicated = node.inspect(SHARD, move |shard| shard.provider_cursor(&account)).await.flatten();
+        let (started_at, account) = (node.log_time(CURSOR_SHARD), self.account.clone());
+        let replicated =
+            node.inspect(CURSOR_SHARD, move |shard| shard.provider_cursor(&account)).await.flatten();
         let since_ms = match self.cursor.max(replicated) {
-            Some(cursor) => cursor.0.saturating_sub(OVERLAP.0),
-            None => started_at.0.saturating_sub(RETENTION.0),
+            Some(cursor) => cursor.0.saturating_sub(CURSOR_OVERLAP.0),
+            None => started_at.0.saturating_sub(PROVIDER_EVENT_RETENTION.0),
         };
         let since = since_ms / 1_000;
-        self.handled.retain(|_, created| *created >= since);
+        self.recorded_events.retain(|_, created| *created >= since);
         let (mut after, mut has_new_events, mut result) = (None, false, Ok(()));
         loop {
-            let page = self.list(provider, since, after.as_deref()).await?;
+            let page = self.list_events(provider, since, after.as_deref()).await?;
             for event in &page.data {
                 // Continue after a failure, so that one unavailable shard does not delay the others.
-                match self.handle(node, provider, event).await {
+                match self.record_if_new(node, provider, event).await {
                     Ok(is_new) => has_new_events |= is_new,
                     Err(cause) => result = Err(cause),
                 }
@@ -162,22 +163,25 @@ impl AccountFeed {
         if has_new_events {
             let advance = Command::AdvanceProviderCursor(self.account.clone(), started_at);
             // If this fails, the next leader only repeats some work.
-            drop(node.request(SHARD, ShardOp::Command(advance, None), Instant::now() + RECORD_TIMEOUT).await);
+            drop(
+                node.request(CURSOR_SHARD, ShardOp::Command(advance, None), Instant::now() + RECORD_TIMEOUT)
+                    .await,
+            );
         }
         Ok(())
     }
 
-    async fn list(
+    async fn list_events(
         &self,
         provider: &Provider,
         since: u64,
         after: Option<&str>,
     ) -> Result<Page<Event>, String> {
         match provider
-            .call(&Call::list_events(&self.account, since, after), None, &CancellationToken::new())
+            .call(&ProviderCall::list_events(&self.account, since, after), None, &CancellationToken::new())
             .await
         {
-            CallOutcome::Success(Object::Events(page)) => Ok(page),
+            CallOutcome::Success(ProviderObject::Events(page)) => Ok(page),
             CallOutcome::Retry(retry) if retry.reason.needs_operator() => {
                 Err(format!("{}; check that the account's key may read events", retry.reason.name()))
             }
@@ -188,17 +192,22 @@ impl AccountFeed {
     }
 
     /// Records `listed` unless an earlier poll did. Returns whether it was new.
-    async fn handle(&mut self, node: &Node, provider: &Provider, listed: &Event) -> Result<bool, String> {
-        let event = VerifiedEvent::from_list(&self.account, listed);
-        let Some(event) = event.filter(|event| !self.handled.contains_key(&event.id)) else {
+    async fn record_if_new(
+        &mut self,
+        node: &Node,
+        provider: &Provider,
+        listed: &Event,
+    ) -> Result<bool, String> {
+        let event = VerifiedEvent::from_listed_event(&self.account, listed);
+        let Some(event) = event.filter(|event| !self.recorded_events.contains_key(&event.id)) else {
             return Ok(false);
         };
-        let outcome = record(node, provider, &event, Instant::now() + RECORD_TIMEOUT)
+        let outcome = record_event(node, provider, &event, Instant::now() + RECORD_TIMEOUT)
             .await
             .map_err(|error| error.to_string())?;
         // The order may be created a moment later, so the next poll tries again.
-        if outcome != EventOutcome::RecordedWithoutOrder && self.handled.len() < HANDLED_MAX {
-            self.handled.insert(event.id, listed.created.as_u64().unwrap_or(0));
+        if outcome != EventOutcome::RecordedWithoutOrder && self.recorded_events.len() < RECORDED_EVENTS_MAX {
+            self.recorded_events.insert(event.id, listed.created.as_u64().unwrap_or(0));
         }
         Ok(true)
     }

@@ -11,12 +11,12 @@ use tokio_util::sync::CancellationToken;
 use tracing::{error, info};
 
 use crate::Error;
+use crate::cluster_view::ClusterView;
 use crate::config::Role;
-use crate::directory::Directory;
 use crate::membership::members;
 use crate::replica::{Replica, ReplicaDeps, SavedState};
 use crate::replicas::store::ReplicaStore;
-use crate::replicas::{Replicas, Slot};
+use crate::replicas::{ReplicaSlot, Replicas};
 
 /// Interval between checks for whether a replica is still a member. For a voter, the check normally needs no
 /// call to a peer.
@@ -24,25 +24,28 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Pause after a replica has failed to open or to be deleted.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
-pub(crate) struct Lifecycle {
+pub(crate) struct ReplicaLifecycle {
     pub(crate) deps: ReplicaDeps,
     pub(crate) store: ReplicaStore,
     pub(crate) replicas: Replicas,
-    pub(crate) directory: Directory,
+    pub(crate) cluster_view: ClusterView,
 }
 
-impl Lifecycle {
+impl ReplicaLifecycle {
     /// Opens the replicas that have data, and the replicas whose Raft group this node may have to bootstrap.
     /// `states` is in shard order.
     pub(crate) async fn open_at_startup(&self, states: Vec<SavedState>) -> Result<(), Error> {
         let config = &self.deps.config;
-        let founding = config.initial_placement();
+        let initial_placement = config.initial_placement();
         for (slot, state) in self.replicas.slots().iter().zip(states).filter(|(slot, _)| !slot.is_deleted()) {
-            let is_founder = config.can_bootstrap()
-                && founding
+            let is_initial_voter = config.can_bootstrap()
+                && initial_placement
                     .get(usize::from(slot.shard.0))
                     .is_some_and(|shard| shard.voters.contains(&config.node));
-            if state.has_snapshot() || !is_unused(slot) || (is_founder && !self.directory.knows(slot.shard)) {
+            if state.has_snapshot()
+                || !is_unused(slot)
+                || (is_initial_voter && !self.cluster_view.is_group_known(slot.shard))
+            {
                 self.start(slot, state).await?;
             }
         }
@@ -55,7 +58,7 @@ impl Lifecycle {
         join_all(self.replicas.slots().iter().map(|slot| self.run_slot(slot, &stop))).await;
     }
 
-    async fn run_slot(&self, slot: &Slot, stop: &CancellationToken) {
+    async fn run_slot(&self, slot: &ReplicaSlot, stop: &CancellationToken) {
         while let Some(mut result) = self.next_transition(slot, stop).await {
             while let Err(error) = result {
                 error!(shard = %slot.shard, "cannot move the shard to or from this node, retrying: {error}");
@@ -68,7 +71,11 @@ impl Lifecycle {
     }
 
     /// Waits for a reason to open or close the replica, and does so. Returns `None` once `stop` is cancelled.
-    async fn next_transition(&self, slot: &Slot, stop: &CancellationToken) -> Option<Result<(), Error>> {
+    async fn next_transition(
+        &self,
+        slot: &ReplicaSlot,
+        stop: &CancellationToken,
+    ) -> Option<Result<(), Error>> {
         let Some(replica) = slot.replica() else {
             stop.run_until_cancelled(slot.open_requests.notified()).await?;
             return Some(if self.deps.config.role() == Role::Storage {
@@ -78,11 +85,11 @@ impl Lifecycle {
             });
         };
         stop.run_until_cancelled(self.wait_for_removal(slot)).await?;
-        self.replicas.set(slot, None);
+        self.replicas.set_replica(slot, None);
         replica.stop().await;
         // Clear the flag only after the stop, when the replica's tasks can no longer set it again.
         self.replicas.set_serving(slot, false);
-        stop.run_until_cancelled(replica.wait_for_release()).await?;
+        stop.run_until_cancelled(replica.wait_for_state_machine_drop()).await?;
         drop(replica);
         // Confirm the removal again now that the replica has stopped. Before the stop, the leader could have
         // added the replica back and relied on the entries that it acknowledged.
@@ -102,13 +109,14 @@ impl Lifecycle {
         Some(result)
     }
 
-    async fn wait_for_removal(&self, slot: &Slot) {
+    async fn wait_for_removal(&self, slot: &ReplicaSlot) {
         loop {
             sleep(CHECK_INTERVAL).await;
             // The leader may stop replicating to a removed voter before that voter has the entry that removes
             // it.
-            let is_in_doubt = !slot.is_serving() || self.directory.may_be_removed(slot.shard);
-            if is_in_doubt && !self.may_be_downgraded() && self.confirm_removal(slot.shard).await.is_some() {
+            let may_be_removed = !slot.is_serving() || self.cluster_view.may_be_removed(slot.shard);
+            if may_be_removed && !self.may_be_downgraded() && self.confirm_removal(slot.shard).await.is_some()
+            {
                 return;
             }
         }
@@ -123,11 +131,11 @@ impl Lifecycle {
     /// Returns the log index of the shard's current membership, if the shard's leader confirms that this node
     /// is not a member.
     async fn confirm_removal(&self, shard: ShardId) -> Option<u64> {
-        let members = self.directory.confirmed_members(shard).await?;
+        let members = self.cluster_view.confirmed_members(shard).await?;
         members.log_index.filter(|_| !members.contains(self.deps.config.node))
     }
 
-    async fn open(&self, slot: &Slot, stop: &CancellationToken) -> Result<(), Error> {
+    async fn open(&self, slot: &ReplicaSlot, stop: &CancellationToken) -> Result<(), Error> {
         // The wait that led here may have ended only because of the shutdown.
         if stop.is_cancelled() {
             return Ok(());
@@ -139,7 +147,7 @@ impl Lifecycle {
         Ok(())
     }
 
-    async fn start(&self, slot: &Slot, state: SavedState) -> Result<(), Error> {
+    async fn start(&self, slot: &ReplicaSlot, state: SavedState) -> Result<(), Error> {
         let replica = Arc::new(Replica::start(&self.deps, slot, state).await?);
         // Read the membership from the Raft state, because the metrics do not show it yet. An error means
         // that the group has failed, which the task that watches the group handles.
@@ -148,12 +156,12 @@ impl Lifecycle {
         if let Ok(stored) = stored {
             members::publish(&self.replicas, &replica, &stored);
         }
-        self.replicas.set(slot, Some(replica));
+        self.replicas.set_replica(slot, Some(replica));
         Ok(())
     }
 }
 
 /// Returns whether this node has never voted or stored an entry in the shard's group.
-fn is_unused(slot: &Slot) -> bool {
+fn is_unused(slot: &ReplicaSlot) -> bool {
     slot.log.vote().is_none() && slot.log.last_log_id().is_none() && !slot.has_tombstone()
 }

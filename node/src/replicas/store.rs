@@ -12,7 +12,7 @@ use raft::tombstone::{Tombstone, TombstoneStore};
 
 use crate::archive::Archive;
 use crate::journal;
-use crate::replicas::Slot;
+use crate::replicas::ReplicaSlot;
 
 /// The data of all replicas in a data directory. Every method requires that the replica is closed.
 pub(crate) struct ReplicaStore {
@@ -24,7 +24,7 @@ pub(crate) struct ReplicaStore {
 
 impl ReplicaStore {
     /// Loads the tombstones into `slots`, and completes the deletions that a crash interrupted.
-    pub(crate) async fn recover(&self, slots: &[Slot]) -> io::Result<()> {
+    pub(crate) async fn recover(&self, slots: &[ReplicaSlot]) -> io::Result<()> {
         let tombstones = self.tombstones().load()?;
         for slot in slots {
             slot.tombstone.send_replace(tombstones.get(&slot.shard).copied());
@@ -37,7 +37,7 @@ impl ReplicaStore {
 
     /// Deletes the replica, which the committed membership at `removal_index` excludes. After an error, the
     /// data must not be used; [`ReplicaStore::finish_deletion`] tries again.
-    pub(crate) async fn delete(&self, slot: &Slot, removal_index: u64) -> io::Result<()> {
+    pub(crate) async fn delete(&self, slot: &ReplicaSlot, removal_index: u64) -> io::Result<()> {
         let earlier = slot.tombstone.borrow().and_then(|earlier| earlier.last_log_id);
         // A replica that has just installed a snapshot may not have purged its log up to it yet.
         let (snapshots, shard) = (self.snapshots.clone(), slot.shard);
@@ -45,40 +45,40 @@ impl ReplicaStore {
         let snapshot_end = snapshot.and_then(|file| file.meta().last_log_id);
         let last_log_id = slot.log.last_log_id().max(snapshot_end).max(earlier);
         #[cfg(feature = "simulation")]
-        crate::simulation::on_deleted(shard);
+        crate::simulation::on_replica_deleted(shard);
         // Set before the write, because a failed write may still have reached the disk.
         slot.tombstone.send_replace(Some(Tombstone { last_log_id, removal_index, is_reopened: false }));
         self.finish_deletion(slot).await
     }
 
     /// Saves the tombstone and removes the data. Does nothing unless the replica is deleted.
-    pub(crate) async fn finish_deletion(&self, slot: &Slot) -> io::Result<()> {
+    pub(crate) async fn finish_deletion(&self, slot: &ReplicaSlot) -> io::Result<()> {
         let Some(tombstone) = slot.tombstone().filter(|tombstone| !tombstone.is_reopened) else {
             return Ok(());
         };
-        self.save(slot, tombstone).await?;
+        self.save_tombstone(slot, tombstone).await?;
         self.remove_data(slot).await
     }
 
     /// Finishes any deletion and marks the tombstone as reopened, so that a restart does not remove the new
     /// replica's data.
-    pub(crate) async fn prepare_to_open(&self, slot: &Slot) -> io::Result<()> {
+    pub(crate) async fn prepare_to_open(&self, slot: &ReplicaSlot) -> io::Result<()> {
         let Some(tombstone) = slot.tombstone().filter(|tombstone| !tombstone.is_reopened) else {
             return Ok(());
         };
         self.finish_deletion(slot).await?;
         let reopened = Tombstone { is_reopened: true, ..tombstone };
-        self.save(slot, reopened).await?;
+        self.save_tombstone(slot, reopened).await?;
         slot.tombstone.send_replace(Some(reopened));
         Ok(())
     }
 
-    async fn save(&self, slot: &Slot, tombstone: Tombstone) -> io::Result<()> {
+    async fn save_tombstone(&self, slot: &ReplicaSlot, tombstone: Tombstone) -> io::Result<()> {
         let (tombstones, shard) = (self.tombstones(), slot.shard);
         blocking::run(move || tombstones.save(shard, tombstone)).await?
     }
 
-    async fn remove_data(&self, slot: &Slot) -> io::Result<()> {
+    async fn remove_data(&self, slot: &ReplicaSlot) -> io::Result<()> {
         slot.log.reset().await?;
         let (disk, data_dir, shard) = (Arc::clone(&self.disk), self.data_dir.clone(), slot.shard);
         let snapshots = self.snapshots.clone();

@@ -8,21 +8,21 @@ use std::time::Duration;
 use engine::ShardId;
 use raft::types::{LeaderId, LogId, NodeId};
 
-use crate::{Config, Timing};
+use crate::{Config, RaftTiming};
 
 const SHARD: ShardId = ShardId(0);
 
-fn config(node: NodeId, members: BTreeMap<NodeId, String>, replicas: u16, data_dir: &Path) -> Config {
+fn config(node: NodeId, members: BTreeMap<NodeId, String>, replica_count: u16, data_dir: &Path) -> Config {
     Config {
         cluster: "test".to_owned(),
         node,
-        http: String::new(),
+        http_address: String::new(),
         members,
         attributes: BTreeMap::new(),
-        replicas,
-        shards: 1,
+        replica_count,
+        shard_count: 1,
         data_dir: data_dir.to_owned(),
-        timing: Timing {
+        timing: RaftTiming {
             heartbeat: Duration::from_millis(100),
             election_min: Duration::from_secs(1),
             election_max: Duration::from_secs(2),
@@ -31,7 +31,7 @@ fn config(node: NodeId, members: BTreeMap<NodeId, String>, replicas: u16, data_d
         cache_bytes: 1 << 20,
         snapshot_log_bytes: 64 << 20,
         retained_entries: Config::RETAINED_ENTRIES,
-        journal: crate::journal::Retention::default(),
+        journal_retention: crate::journal::JournalRetention::default(),
         archive_after: None,
         max_rules_version: engine::MAX_RULES_VERSION,
     }

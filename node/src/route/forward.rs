@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use bytes::Bytes;
-use engine::access::AccessCommand;
+use engine::waiting_lists::WaitingListCommand;
 use engine::{Command, ShardId, codec};
 use raft::log::ShardLog;
-use raft::peer::Peers;
+use raft::peer::PeerPool;
 use raft::types::NodeId;
 use telemetry::traces::TraceParent;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
@@ -17,9 +17,9 @@ use tokio::time::Instant;
 
 use super::leader_cache::LeaderCache;
 use crate::shard::leader_info::LeaderInfoResponse;
-use crate::shard::request::{LeaderTerm, Reply, Request, ShardOp};
+use crate::shard::request::{LeaderReply, LeaderRequest, LeaderTerm, ShardOp};
 use crate::shard::stats::ShardStats;
-use crate::{call, entry};
+use crate::{call, log_entry};
 
 /// Capacity of each shard's forwarding queue. By default a node admits 20,000 attempts (reservation or
 /// purchase requests) sent individually, and 20,000 sent in batches. The remaining capacity is for payments.
@@ -37,14 +37,14 @@ const JOIN_BYTES_MAX: usize = 5 << 10;
 const TYPICAL_REQUEST_BYTES: usize = 128;
 /// Maximum number of concurrent calls. With only one call at a time, a request that the leader can refuse at
 /// once would wait for an unrelated request's fsync.
-const CALLS_MAX: usize = 8;
+const CONCURRENT_CALLS_MAX: usize = 8;
 /// Time allowed for the leader's response after the latest deadline in a call.
 const RESPONSE_GRACE: Duration = Duration::from_millis(200);
 
 /// A batch of forwarded requests, all addressed to the same leader term.
 #[derive(Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ForwardRequest {
-    pub requests: Vec<Request>,
+    pub requests: Vec<LeaderRequest>,
     /// Trace contexts of the sampled requests.
     pub traces: Vec<[u8; 24]>,
     /// Whether the forwarding node's Raft vote was still for the addressed leader and term after these
@@ -58,7 +58,7 @@ pub struct ForwardResponse {
     /// The responder's leader info, if it leads the shard.
     pub leader_info: Option<LeaderInfoResponse>,
     /// One reply per request, in request order.
-    pub replies: Vec<Reply>,
+    pub replies: Vec<LeaderReply>,
 }
 
 impl ForwardRequest {
@@ -75,7 +75,7 @@ impl ForwardResponse {
 
 #[derive(Debug)]
 pub enum ForwardOutcome {
-    Replied(Reply),
+    Replied(LeaderReply),
     /// The request did not reach the leader.
     NotSent,
     /// The request may have reached the leader, but no reply will arrive.
@@ -84,7 +84,7 @@ pub enum ForwardOutcome {
 
 #[derive(Debug)]
 struct QueuedRequest {
-    request: Request,
+    request: LeaderRequest,
     trace: Option<TraceParent>,
     deadline: Instant,
     reply_tx: oneshot::Sender<ForwardOutcome>,
@@ -106,7 +106,7 @@ impl Forwarder {
     /// unknown outcome.
     pub fn new(
         shard: ShardId,
-        peers: Peers,
+        peers: PeerPool,
         leader_cache: Arc<LeaderCache>,
         log: ShardLog,
         leader: watch::Receiver<Option<NodeId>>,
@@ -118,7 +118,11 @@ impl Forwarder {
     }
 
     /// Queues `request` for the leader that it is addressed to. Returns `None` if the queue is full.
-    pub fn send(&self, request: Request, deadline: Instant) -> Option<oneshot::Receiver<ForwardOutcome>> {
+    pub fn send(
+        &self,
+        request: LeaderRequest,
+        deadline: Instant,
+    ) -> Option<oneshot::Receiver<ForwardOutcome>> {
         let (reply_tx, receiver) = oneshot::channel();
         let trace = TraceParent::current();
         self.0.try_send(QueuedRequest { request, trace, deadline, reply_tx }).ok()?;
@@ -129,7 +133,7 @@ impl Forwarder {
 impl ForwarderTask {
     /// Forwards requests until every [`Forwarder`] is dropped.
     pub async fn run(mut self) {
-        let permits = Arc::new(Semaphore::new(CALLS_MAX));
+        let permits = Arc::new(Semaphore::new(CONCURRENT_CALLS_MAX));
         let mut calls = JoinSet::new();
         let mut received = Vec::new();
         loop {
@@ -170,9 +174,9 @@ fn group_by_leader_term(received: Vec<QueuedRequest>) -> Vec<Vec<QueuedRequest>>
 /// Splits a batch so that each call and its reply fit into a frame.
 fn split_by_size(mut batch: Vec<QueuedRequest>) -> impl Iterator<Item = Vec<QueuedRequest>> {
     std::iter::from_fn(move || {
-        let mut bytes = bytes_max(&batch.first()?.request);
+        let mut bytes = encoded_bytes_max(&batch.first()?.request);
         let fitting = batch[1..].iter().take_while(|queued| {
-            bytes += bytes_max(&queued.request);
+            bytes += encoded_bytes_max(&queued.request);
             bytes <= CALL_BYTES_MAX
         });
         let rest = batch.split_off(1 + fitting.count());
@@ -181,13 +185,15 @@ fn split_by_size(mut batch: Vec<QueuedRequest>) -> impl Iterator<Item = Vec<Queu
 }
 
 /// Returns an upper bound on the encoded size of `request` or of its reply.
-fn bytes_max(request: &Request) -> usize {
+fn encoded_bytes_max(request: &LeaderRequest) -> usize {
     match &request.op {
         // The reply to a reservation request repeats its long fields, so it has a similar size.
-        ShardOp::Command(command, _) if command.attempt().is_some() => {
-            (entry::weight(command) + 1) * entry::COMMAND_BYTES_MAX
+        ShardOp::Command(command, _) if command.reservation_attempt().is_some() => {
+            (log_entry::command_weight(command) + 1) * log_entry::COMMAND_BYTES_MAX
         }
-        ShardOp::Command(Command::Access(command), _) if matches!(**command, AccessCommand::Join(..)) => {
+        ShardOp::Command(Command::WaitingList(command), _)
+            if matches!(**command, WaitingListCommand::Join(..)) =>
+        {
             JOIN_BYTES_MAX
         }
         _ => REPLY_BYTES_MAX,
@@ -198,7 +204,7 @@ fn bytes_max(request: &Request) -> usize {
 #[derive(Clone)]
 struct LeaderClient {
     shard: ShardId,
-    peers: Peers,
+    peers: PeerPool,
     leader_cache: Arc<LeaderCache>,
     /// Source of this node's vote.
     log: ShardLog,
@@ -211,7 +217,7 @@ impl LeaderClient {
         let mut traces: Vec<[u8; 24]> = batch.iter().filter_map(|queued| Some(queued.trace?.0)).collect();
         // The attempts of one batch request share a trace, which needs only one span on the leader.
         traces.dedup();
-        let (requests, waiters): (Vec<Request>, Vec<_>) =
+        let (requests, waiters): (Vec<LeaderRequest>, Vec<_>) =
             batch.into_iter().map(|queued| (queued.request, (queued.deadline, queued.reply_tx))).unzip();
         let Some(leader_term) = requests.first().map(|request| request.leader_term) else { return };
         let latest_deadline =
@@ -250,7 +256,7 @@ impl LeaderClient {
     }
 
     /// Returns the replies. The error is `true` if the requests may have taken effect.
-    fn decode_response(&self, response: &[u8], count: usize) -> Result<Vec<Reply>, bool> {
+    fn decode_response(&self, response: &[u8], count: usize) -> Result<Vec<LeaderReply>, bool> {
         let response = codec::decode::<ForwardResponse>(response).map_err(|_| true)?;
         if let Some(leader_info) = response.leader_info {
             self.leader_cache.update(leader_info);
@@ -279,7 +285,8 @@ mod tests {
         let queued = |number| {
             let op = ShardOp::Query(Query::Product("shoe".parse().expect("valid id")));
             let leader_term = LeaderTerm { term: 1, node: 1 };
-            let request = Request { op, leader_term, sent_at: LogTime(number), not_after: LogTime::NEVER };
+            let request =
+                LeaderRequest { op, leader_term, sent_at: LogTime(number), not_after: LogTime::NEVER };
             QueuedRequest { request, trace: None, deadline: Instant::now(), reply_tx: oneshot::channel().0 }
         };
         let calls: Vec<_> = split_by_size((0..120).map(queued).collect()).collect();

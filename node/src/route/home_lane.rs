@@ -11,7 +11,7 @@ use engine::{Command, CommandResult, OrderId, Refusal, ReservationId, ShardId, S
 use crate::shard::request::ShardOp;
 
 /// What the router does after one send of an operation.
-pub(super) enum Next {
+pub(super) enum NextStep {
     Reply(Result<CommandResult, SubmitError>),
     /// Send the operation again, to this shard. Its reservation and order ids already refer to the shard.
     Resend(ShardId),
@@ -20,37 +20,37 @@ pub(super) enum Next {
 /// Decides whether to return `result` or to resend `op` to the buyer's home lane. For a resend, rewrites the
 /// reservation and order ids in `op`, because they contain the shard.
 #[inline]
-pub(super) fn after(
+pub(super) fn redirect_or_reply(
     op: &mut ShardOp,
     result: Result<CommandResult, SubmitError>,
     shard_count: usize,
-) -> Next {
+) -> NextStep {
     let Ok(CommandResult::Refused(refusal @ (Refusal::WrongLane { .. } | Refusal::NotFound))) = &result
     else {
-        return Next::Reply(result);
+        return NextStep::Reply(result);
     };
     let reserve = match op {
         ShardOp::Command(Command::Reserve(reserve), _) => reserve,
         ShardOp::Command(Command::Purchase(purchase), _) => &mut purchase.reserve,
-        _ => return Next::Reply(result),
+        _ => return NextStep::Reply(result),
     };
     let (product, reservation, order) = (&reserve.product, reserve.reservation, reserve.order);
     let shard_count = u16::try_from(shard_count).unwrap_or(u16::MAX);
     let shard = match *refusal {
-        Refusal::WrongLane { lanes } => {
-            lane_shard(product, home_lane(product, &reserve.buyer, lanes), shard_count)
+        Refusal::WrongLane { lane_count } => {
+            lane_shard(product, home_lane(product, &reserve.buyer, lane_count), shard_count)
         }
-        _ if reservation.shard() == product.shard(shard_count) => return Next::Reply(result),
+        _ if reservation.shard() == product.shard(shard_count) => return NextStep::Reply(result),
         // The request went to a lane other than lane 0, which happens only if the product exists. `NotFound`
         // therefore means that this lane is still being created.
         _ => reservation.shard(),
     };
     if shard == reservation.shard() {
-        return Next::Reply(Err(SubmitError::Unavailable));
+        return NextStep::Reply(Err(SubmitError::Unavailable));
     }
-    reserve.reservation = ReservationId::new(shard, reservation.millis(), reservation.random());
-    reserve.order = OrderId::new(shard, order.millis(), order.random());
-    Next::Resend(shard)
+    reserve.reservation = ReservationId::new(shard, reservation.timestamp_ms(), reservation.random_bits());
+    reserve.order = OrderId::new(shard, order.timestamp_ms(), order.random_bits());
+    NextStep::Resend(shard)
 }
 
 #[cfg(test)]
@@ -77,11 +77,13 @@ mod tests {
             order_immediately: false,
         };
         let mut op = ShardOp::Command(Command::Reserve(reserve), None);
-        let mut refuse = |refusal| after(&mut op, Ok(CommandResult::Refused(refusal)), 16);
+        let mut refuse = |refusal| redirect_or_reply(&mut op, Ok(CommandResult::Refused(refusal)), 16);
 
-        assert!(matches!(refuse(Refusal::NotFound), Next::Reply(Ok(_))));
-        assert!(matches!(refuse(Refusal::WrongLane { lanes: 16 }), Next::Resend(shard) if shard == home));
-        assert!(matches!(refuse(Refusal::NotFound), Next::Reply(Err(SubmitError::Unavailable))));
+        assert!(matches!(refuse(Refusal::NotFound), NextStep::Reply(Ok(_))));
+        assert!(
+            matches!(refuse(Refusal::WrongLane { lane_count: 16 }), NextStep::Resend(shard) if shard == home)
+        );
+        assert!(matches!(refuse(Refusal::NotFound), NextStep::Reply(Err(SubmitError::Unavailable))));
         let ShardOp::Command(Command::Reserve(moved), _) = op else { panic!("the command is a reserve") };
         assert_eq!(
             (moved.reservation, moved.order),

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use engine::{LogDuration, LogTime, ShardId, codec};
-use raft::peer::Peers;
+use raft::peer::PeerPool;
 use raft::types::NodeId;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -61,12 +61,12 @@ pub struct LeaderCache {
     remote: Mutex<Option<CachedLeader>>,
     /// Target and time of the last failed fetch. Locked during a fetch, so callers share its result.
     last_failure: tokio::sync::Mutex<Option<(NodeId, Instant)>>,
-    peers: Peers,
+    peers: PeerPool,
 }
 
 impl LeaderCache {
     /// Creates an empty cache. `local` is published by the shard's actor on this node.
-    pub fn new(shard: ShardId, local: watch::Receiver<Option<LeaderInfo>>, peers: Peers) -> LeaderCache {
+    pub fn new(shard: ShardId, local: watch::Receiver<Option<LeaderInfo>>, peers: PeerPool) -> LeaderCache {
         LeaderCache {
             shard,
             local,
@@ -77,7 +77,7 @@ impl LeaderCache {
     }
 
     /// Returns this node's leader info if it leads the shard and is ready to serve.
-    pub fn local(&self, reading: ClockReading) -> Option<CachedLeader> {
+    pub fn local_leader(&self, reading: ClockReading) -> Option<CachedLeader> {
         let info = self.local.borrow();
         let info = info.as_ref()?;
         let reading = ClockReading { boot_ms: reading.boot_ms.max(info.clock.anchored_at_ms()), ..reading };

@@ -11,4 +11,4 @@ pub use forward::{ForwardRequest, ForwardResponse, Forwarder};
 pub use leader_cache::LeaderCache;
 pub use pause_detector::PauseDetector;
 pub use router::Router;
-pub use send::Route;
+pub use send::ShardRoute;

@@ -22,7 +22,7 @@ const TICK_INTERVAL_MS: u64 = 25;
 /// they retry.
 const PAUSE_MIN_MS: u64 = 100;
 /// Time that the process must run after a pause until all buffered requests are assumed to have been read.
-const DRAIN_MS: u64 = 1_000;
+const BUFFER_DRAIN_MS: u64 = 1_000;
 
 /// Tracker of recent process pauses. All times are [`ClockReading::boot_ms`] values.
 #[derive(Debug)]
@@ -76,8 +76,9 @@ impl PauseDetector {
             // Count some running time, or a process whose ticks are all late would stay paused forever.
             *run_ms += TICK_INTERVAL_MS;
         }
-        // Every tick adds running time, so the queue is bounded by the number of ticks in `DRAIN_MS`.
-        while pauses.pop_front_if(|(_, run_ms_before)| *run_ms - *run_ms_before > DRAIN_MS).is_some() {}
+        // Every tick adds running time, so the queue is bounded by the number of ticks in `BUFFER_DRAIN_MS`.
+        while pauses.pop_front_if(|(_, run_ms_before)| *run_ms - *run_ms_before > BUFFER_DRAIN_MS).is_some() {
+        }
         self.pause_start_ms
             .store(pauses.front().map_or(0, |(pause_start_ms, _)| *pause_start_ms), Ordering::Relaxed);
         // Release ordering: a reader that sees this tick also sees the pause that it detected.
@@ -106,52 +107,52 @@ impl PauseDetector {
 mod tests {
     use super::*;
 
-    fn at(boot_ms: u64) -> ClockReading {
+    fn reading_at(boot_ms: u64) -> ClockReading {
         ClockReading { boot_ms, ..ClockReading::default() }
     }
 
     fn earliest_arrival(detector: &PauseDetector, boot_ms: u64) -> u64 {
-        detector.earliest_arrival(at(boot_ms)).boot_ms
+        detector.earliest_arrival(reading_at(boot_ms)).boot_ms
     }
 
     /// Simulates running without a pause from `from` to `to`.
     fn run_between(detector: &PauseDetector, from: u64, to: u64) {
-        (from..=to).step_by(50).for_each(|boot_ms| detector.tick(at(boot_ms)));
+        (from..=to).step_by(50).for_each(|boot_ms| detector.tick(reading_at(boot_ms)));
     }
 
     #[test]
     fn request_after_pause_is_backdated() {
-        let detector = PauseDetector::new(at(10_000));
-        detector.tick(at(10_050));
-        assert!(!detector.is_backdating(at(10_060)) && detector.is_backdating(at(15_000)));
+        let detector = PauseDetector::new(reading_at(10_000));
+        detector.tick(reading_at(10_050));
+        assert!(!detector.is_backdating(reading_at(10_060)) && detector.is_backdating(reading_at(15_000)));
         assert_eq!(earliest_arrival(&detector, 10_060), 10_060);
         assert_eq!(earliest_arrival(&detector, 15_000), 10_050, "before the next tick");
-        detector.tick(at(15_000));
+        detector.tick(reading_at(15_000));
         assert_eq!(earliest_arrival(&detector, 15_002), 10_050);
         run_between(&detector, 15_050, 15_950);
         assert_eq!(earliest_arrival(&detector, 15_960), 10_050);
-        detector.tick(at(16_000));
+        detector.tick(reading_at(16_000));
         assert_eq!(earliest_arrival(&detector, 16_010), 16_010, "buffers are drained by then");
     }
 
     #[test]
     fn consecutive_pauses_backdate_to_first() {
-        let detector = PauseDetector::new(at(10_000));
-        [15_000, 15_050, 17_000].into_iter().for_each(|boot_ms| detector.tick(at(boot_ms)));
+        let detector = PauseDetector::new(reading_at(10_000));
+        [15_000, 15_050, 17_000].into_iter().for_each(|boot_ms| detector.tick(reading_at(boot_ms)));
         assert_eq!(earliest_arrival(&detector, 17_050), 10_000, "the process barely ran between the pauses");
         run_between(&detector, 17_050, 18_100);
-        detector.tick(at(20_000));
+        detector.tick(reading_at(20_000));
         assert_eq!(earliest_arrival(&detector, 20_001), 18_100, "buffers were drained between the pauses");
     }
 
     #[test]
     fn repeated_pauses_expire() {
-        let detector = PauseDetector::new(at(10_000));
+        let detector = PauseDetector::new(reading_at(10_000));
         let mut boot_ms = 10_000;
         for _ in 0..100 {
             run_between(&detector, boot_ms + 50, boot_ms + 500);
             boot_ms += 700;
-            detector.tick(at(boot_ms));
+            detector.tick(reading_at(boot_ms));
             let arrival = earliest_arrival(&detector, boot_ms);
             assert!(
                 boot_ms - arrival <= 200 + 3 * 700,
@@ -163,9 +164,9 @@ mod tests {
 
     #[test]
     fn backdating_is_bounded_when_every_tick_is_late() {
-        let detector = PauseDetector::new(at(10_000));
+        let detector = PauseDetector::new(reading_at(10_000));
         for boot_ms in (10_120..100_000).step_by(120) {
-            detector.tick(at(boot_ms));
+            detector.tick(reading_at(boot_ms));
             let arrival = earliest_arrival(&detector, boot_ms);
             assert!(boot_ms - arrival <= 42 * 120, "request read at {boot_ms} was backdated to {arrival}");
         }

@@ -6,18 +6,18 @@ use std::time::Duration;
 use engine::{CommandResult, Refusal, ShardId, SubmitError};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use raft::peer::Peers;
+use raft::peer::PeerPool;
 use raft::process::abort_on_panic;
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::forward::Forwarder;
-use super::home_lane::{self, Next};
+use super::home_lane::{self, NextStep};
 use super::leader_cache::LeaderCache;
 use super::pause_detector::PauseDetector;
-use super::send::{PendingSend, Route, SendOutcome, time_left};
-use crate::replicas::{Replicas, Slot};
+use super::send::{PendingSend, SendOutcome, ShardRoute, time_left};
+use crate::replicas::{ReplicaSlot, Replicas};
 use crate::shard::clock::ClockReading;
 use crate::shard::request::ShardOp;
 
@@ -30,13 +30,13 @@ const RESPONSE_GRACE: Duration = Duration::from_millis(200);
 const FIRST_SEND_WAIT_MAX: Duration = Duration::from_millis(250);
 /// Maximum wait for the shard to activate the rules version (version of the state machine's logic) that a
 /// request needs. A new or restored shard activates the newest version just after it elects a leader.
-const ACTIVATION_WAIT_MS: u64 = 1_000;
+const RULES_ACTIVATION_WAIT_MS: u64 = 1_000;
 
 #[derive(Clone)]
 pub struct Router {
-    routes: Arc<[Route]>,
+    routes: Arc<[ShardRoute]>,
     /// The same routes with forwarders of their own; see [`Router::for_lane_control`].
-    lane_control_routes: Arc<[Route]>,
+    lane_control_routes: Arc<[ShardRoute]>,
     pause_detector: Arc<PauseDetector>,
 }
 
@@ -44,14 +44,14 @@ impl Router {
     /// Creates a router to all shards. Its tasks finish once `stop` is cancelled and the router is dropped.
     pub(crate) fn start(
         replicas: &Replicas,
-        peers: &Peers,
+        peers: &PeerPool,
         tasks: &TaskTracker,
         stop: &CancellationToken,
     ) -> Router {
         let pause_detector = Arc::new(PauseDetector::new(ClockReading::now()));
         let (detector, stop) = (Arc::clone(&pause_detector), stop.clone());
         tasks.spawn(abort_on_panic(async move { detector.run(stop).await }));
-        let route = |slot: &Slot, leader_cache: Arc<LeaderCache>| {
+        let route = |slot: &ReplicaSlot, leader_cache: Arc<LeaderCache>| {
             let (leader, stats) = (slot.leader.subscribe(), Arc::clone(&slot.stats));
             let (forwarder, forward_task) = Forwarder::new(
                 slot.shard,
@@ -62,14 +62,14 @@ impl Router {
                 Arc::clone(&stats),
             );
             tasks.spawn(abort_on_panic(forward_task.run()));
-            Route { inbox: Arc::clone(&slot.inbox), leader, leader_cache, forwarder, stats }
+            ShardRoute { inbox: Arc::clone(&slot.inbox), leader, leader_cache, forwarder, stats }
         };
-        let both_routes = |slot: &Slot| {
+        let both_routes = |slot: &ReplicaSlot| {
             let leader_cache =
                 Arc::new(LeaderCache::new(slot.shard, slot.leader_info.clone(), peers.clone()));
             (route(slot, Arc::clone(&leader_cache)), route(slot, leader_cache))
         };
-        let (routes, lane_control_routes): (Vec<Route>, Vec<Route>) =
+        let (routes, lane_control_routes): (Vec<ShardRoute>, Vec<ShardRoute>) =
             replicas.slots().iter().map(both_routes).unzip();
         Router { routes: routes.into(), lane_control_routes: lane_control_routes.into(), pause_detector }
     }
@@ -147,40 +147,42 @@ impl Router {
         let target =
             route.and_then(|route| Some((route, route.cached_target(send_time)?, time_left(deadline)?)));
         let sends = Vec::from_iter(ops.iter().map(|op| match target {
-            Some((route, target, timeout)) if route.has_rules_for(op) => {
+            Some((route, target, timeout)) if route.rules_support(op) => {
                 route.start_send(op, target, (arrived_at, send_time), (deadline, timeout))
             }
             _ => PendingSend::NotStarted,
         }));
         let now = Instant::now();
         let slow_at = now + FIRST_SEND_WAIT_MAX.min(deadline.saturating_duration_since(now) / 4);
-        let (mut results, mut unsettled) = (Vec::with_capacity(ops.len()), FuturesUnordered::new());
+        let (mut results, mut pending_retries) = (Vec::with_capacity(ops.len()), FuturesUnordered::new());
         for (mut op, mut send) in ops.into_iter().zip(sends) {
             let outcome = timeout_at(slow_at, &mut send).await.ok();
             let mut may_have_executed = false;
             let next =
                 outcome.map(|outcome| self.after_send(shard, &mut op, outcome, &mut may_have_executed));
-            if let Some(Next::Reply(result)) = next {
+            if let Some(NextStep::Reply(result)) = next {
                 results.push(result);
                 continue;
             }
             let index = results.len();
             results.push(Err(SubmitError::OutcomeUnknown));
-            unsettled.push(async move {
+            pending_retries.push(async move {
                 let next = match next {
                     Some(next) => next,
                     None => self.after_send(shard, &mut op, send.await, &mut may_have_executed),
                 };
                 let shard = match next {
-                    Next::Reply(result) => return (index, result),
-                    Next::Resend(shard) => shard,
+                    NextStep::Reply(result) => return (index, result),
+                    NextStep::Resend(shard) => shard,
                 };
                 let times = (arrived_at, ClockReading::now());
                 (index, self.send_with_retries(shard, op, times, may_have_executed, deadline).await)
             });
         }
         // At the timeout, still return the results that are known. The others remain `OutcomeUnknown`.
-        while let Ok(Some((index, result))) = timeout_at(deadline + RESPONSE_GRACE, unsettled.next()).await {
+        while let Ok(Some((index, result))) =
+            timeout_at(deadline + RESPONSE_GRACE, pending_retries.next()).await
+        {
             results[index] = result;
         }
         results
@@ -194,10 +196,10 @@ impl Router {
         op: &mut ShardOp,
         outcome: SendOutcome,
         may_have_executed: &mut bool,
-    ) -> Next {
-        match outcome.settle(op, may_have_executed) {
-            Some(result) => home_lane::after(op, result, self.routes.len()),
-            None => Next::Resend(shard),
+    ) -> NextStep {
+        match outcome.into_final_result(op, may_have_executed) {
+            Some(result) => home_lane::redirect_or_reply(op, result, self.routes.len()),
+            None => NextStep::Resend(shard),
         }
     }
 
@@ -218,8 +220,8 @@ impl Router {
         async move {
             let mut route = self.routes.get(usize::from(shard.0)).ok_or(SubmitError::Unavailable)?;
             // `arrived_at` is backdated after a process pause, which would shorten the wait.
-            let wait_until_ms = send_time.boot_ms + ACTIVATION_WAIT_MS;
-            while !route.has_rules_for(&op) {
+            let wait_until_ms = send_time.boot_ms + RULES_ACTIVATION_WAIT_MS;
+            while !route.rules_support(&op) {
                 if send_time.boot_ms >= wait_until_ms || Instant::now() >= deadline {
                     return Ok(CommandResult::Refused(Refusal::NotReady));
                 }
@@ -229,10 +231,10 @@ impl Router {
             let mut backoff = BACKOFF_MIN;
             while let Some(timeout) = time_left(deadline) {
                 let outcome = route.send(&op, (arrived_at, send_time), (deadline, timeout)).await;
-                if let Some(result) = outcome.settle(&op, &mut may_have_executed) {
-                    match home_lane::after(&mut op, result, self.routes.len()) {
-                        Next::Reply(result) => return result,
-                        Next::Resend(shard) => route = &self.routes[usize::from(shard.0)],
+                if let Some(result) = outcome.into_final_result(&op, &mut may_have_executed) {
+                    match home_lane::redirect_or_reply(&mut op, result, self.routes.len()) {
+                        NextStep::Reply(result) => return result,
+                        NextStep::Resend(shard) => route = &self.routes[usize::from(shard.0)],
                     }
                 }
                 sleep(backoff.min(deadline.saturating_duration_since(Instant::now()))).await;

@@ -14,17 +14,17 @@ use tokio::time::{Instant, timeout_at};
 use super::forward::{ForwardOutcome, Forwarder};
 use super::leader_cache::{CachedLeader, LeaderCache};
 use crate::shard::clock::ClockReading;
-use crate::shard::inbox::Inbox;
-use crate::shard::key_fence::SEND_LIFETIME;
+use crate::shard::inbox::ShardInbox;
+use crate::shard::key_fence::SENT_REQUEST_TTL;
 use crate::shard::reply::ReplyTo;
-use crate::shard::request::{LeaderTerm, NotExecutedReason, Reply, Request, ShardOp};
+use crate::shard::request::{LeaderReply, LeaderRequest, LeaderTerm, NotExecutedReason, ShardOp};
 use crate::shard::stats::ShardStats;
 
 /// Handles needed to reach one shard.
 #[derive(Clone)]
-pub struct Route {
+pub struct ShardRoute {
     /// Inbox of the shard's local actor.
-    pub inbox: Arc<Inbox>,
+    pub inbox: Arc<ShardInbox>,
     /// The leader as known to this node.
     pub leader: watch::Receiver<Option<NodeId>>,
     /// The leader's term and clock, and the shard's secret for fingerprinting idempotency keys.
@@ -37,7 +37,7 @@ pub struct Route {
 
 /// The leader that a send is addressed to.
 #[derive(Clone, Copy)]
-pub(super) struct Target {
+pub(super) struct SendTarget {
     leader: CachedLeader,
     is_local: bool,
 }
@@ -45,7 +45,7 @@ pub(super) struct Target {
 /// A send whose outcome has not been read yet. Awaiting it cannot hang, because the receiver always either
 /// replies or drops the request.
 pub(super) enum PendingSend<'r> {
-    Local(oneshot::Receiver<Reply>),
+    Local(oneshot::Receiver<LeaderReply>),
     Forwarded(oneshot::Receiver<ForwardOutcome>, &'r LeaderCache, LeaderTerm),
     QueueFull,
     NotStarted,
@@ -62,20 +62,20 @@ pub(super) enum SendOutcome {
     Unknown,
 }
 
-impl Route {
+impl ShardRoute {
     /// Returns whether the shard's rules version (version of the state machine's logic) supports `op`. If
     /// `op` were sent anyway, a leader on an older release would fail to decode the whole forwarded batch.
-    pub(super) fn has_rules_for(&self, op: &ShardOp) -> bool {
+    pub(super) fn rules_support(&self, op: &ShardOp) -> bool {
         op.required_rules() <= self.stats.active_rules_version()
     }
 
     /// Returns the leader, or `None` if it is unknown or its term and clock must first be fetched.
-    pub(super) fn cached_target(&self, now: ClockReading) -> Option<Target> {
-        if let Some(leader) = self.leader_cache.local(now) {
-            return Some(Target { leader, is_local: true });
+    pub(super) fn cached_target(&self, now: ClockReading) -> Option<SendTarget> {
+        if let Some(leader) = self.leader_cache.local_leader(now) {
+            return Some(SendTarget { leader, is_local: true });
         }
         let node = (*self.leader.borrow())?;
-        Some(Target { leader: self.leader_cache.get(node, now)?, is_local: false })
+        Some(SendTarget { leader: self.leader_cache.get(node, now)?, is_local: false })
     }
 
     /// Sends `op` once.
@@ -94,7 +94,7 @@ impl Route {
                 let Ok(Some(leader)) = fetched else { return SendOutcome::NotExecuted };
                 send_time = ClockReading::now();
                 timeout = time_left(deadline).unwrap_or_default();
-                Target { leader, is_local: false }
+                SendTarget { leader, is_local: false }
             }
         };
         self.start_send(op, target, (arrived_at, send_time), (deadline, timeout)).await
@@ -104,14 +104,14 @@ impl Route {
     pub(super) fn start_send(
         &self,
         op: &ShardOp,
-        Target { leader, is_local }: Target,
+        SendTarget { leader, is_local }: SendTarget,
         times: (ClockReading, ClockReading),
         (deadline, timeout): (Instant, Duration),
     ) -> PendingSend<'_> {
         let request = build_request(op, leader, times, timeout);
         let pending = if is_local {
             let (reply_to, receiver) = ReplyTo::local();
-            self.inbox.request(request, reply_to).ok().map(|()| PendingSend::Local(receiver))
+            self.inbox.push_request(request, reply_to).ok().map(|()| PendingSend::Local(receiver))
         } else {
             let receiver = self.forwarder.send(request, deadline);
             receiver.map(|receiver| PendingSend::Forwarded(receiver, &self.leader_cache, leader.leader_term))
@@ -131,7 +131,7 @@ impl Future for PendingSend<'_> {
             PendingSend::Forwarded(outcome, leader_cache, leader_term) => {
                 match ready!(outcome.poll_unpin(context)) {
                     Ok(ForwardOutcome::Replied(reply)) => {
-                        if reply == Reply::NotExecuted(NotExecutedReason::NotLeader) {
+                        if reply == LeaderReply::NotExecuted(NotExecutedReason::NotLeader) {
                             leader_cache.invalidate(*leader_term);
                         }
                         classify_reply(reply)
@@ -149,7 +149,7 @@ impl Future for PendingSend<'_> {
 impl SendOutcome {
     /// Returns the result of `op`, or `None` if it should be sent again. `may_have_executed` records whether
     /// any of its sends had an unknown outcome.
-    pub(super) fn settle(
+    pub(super) fn into_final_result(
         self,
         op: &ShardOp,
         may_have_executed: &mut bool,
@@ -170,7 +170,7 @@ pub(super) fn time_left(deadline: Instant) -> Option<Duration> {
     deadline.checked_duration_since(Instant::now()).filter(|left| !left.is_zero())
 }
 
-/// Builds the request for one send. It expires after `timeout` or [`SEND_LIFETIME`], whichever is shorter.
+/// Builds the request for one send. It expires after `timeout` or [`SENT_REQUEST_TTL`], whichever is shorter.
 ///
 /// `sent_at` is the original arrival time even on a retry. The client may have been refused through another
 /// node meanwhile, and the leader must then reject this request as older than that refusal.
@@ -179,32 +179,32 @@ fn build_request(
     cached: CachedLeader,
     (arrived_at, send_time): (ClockReading, ClockReading),
     timeout: Duration,
-) -> Request {
+) -> LeaderRequest {
     let now = cached.now(send_time);
     // If the leader's clock reading arrived after `send_time` was read, `now` is the time of that reading, so
     // measure the request's age up to then.
     let age_ms = send_time.boot_ms.max(cached.received_at_ms).saturating_sub(arrived_at.boot_ms);
     // The leader's clock may run up to 0.1% fast, so backdate by an extra 0.2%.
     let sent_at = LogTime(now.0.saturating_sub(age_ms + age_ms / 500));
-    let timeout = LogDuration(u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX)).min(SEND_LIFETIME);
+    let timeout = LogDuration(u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX)).min(SENT_REQUEST_TTL);
     let (op, leader_term) = (op.fingerprinted(cached.secret), cached.leader_term);
-    Request { op, leader_term, sent_at, not_after: now.after(timeout) }
+    LeaderRequest { op, leader_term, sent_at, not_after: now.after(timeout) }
 }
 
-fn classify_reply(reply: Reply) -> SendOutcome {
+fn classify_reply(reply: LeaderReply) -> SendOutcome {
     match reply {
-        Reply::Done { response, replayed } => {
+        LeaderReply::Done { response, replayed } => {
             SendOutcome::Definite(CommandResult::Done { response, replayed })
         }
-        Reply::Refused(refusal) => SendOutcome::Definite(CommandResult::Refused(refusal)),
-        Reply::NotExecuted(NotExecutedReason::Overloaded) => SendOutcome::Overloaded,
+        LeaderReply::Refused(refusal) => SendOutcome::Definite(CommandResult::Refused(refusal)),
+        LeaderReply::NotExecuted(NotExecutedReason::Overloaded) => SendOutcome::Overloaded,
         // A stale estimate of the leader's clock can make a request look expired. The response refreshes the
         // estimate, so retry.
-        Reply::NotExecuted(NotExecutedReason::NotLeader | NotExecutedReason::Expired) => {
+        LeaderReply::NotExecuted(NotExecutedReason::NotLeader | NotExecutedReason::Expired) => {
             SendOutcome::NotExecuted
         }
-        Reply::NotExecuted(NotExecutedReason::Superseded) => SendOutcome::Superseded,
-        Reply::Unknown => SendOutcome::Unknown,
+        LeaderReply::NotExecuted(NotExecutedReason::Superseded) => SendOutcome::Superseded,
+        LeaderReply::Unknown => SendOutcome::Unknown,
     }
 }
 
@@ -218,17 +218,18 @@ mod tests {
 
     #[tokio::test]
     async fn retry_keeps_original_send_time() {
-        let at = |boot_ms| ClockReading { boot_ms, ..ClockReading::default() };
+        let reading_at = |boot_ms| ClockReading { boot_ms, ..ClockReading::default() };
         let leader_term = LeaderTerm { term: 2, node: 1 };
         let info = LeaderInfoResponse { leader_term, now: LogTime(1_000_000), secret: ShardSecret([7; 16]) };
-        let cached = CachedLeader::new(info, at(50_000));
+        let cached = CachedLeader::new(info, reading_at(50_000));
         let op = ShardOp::Query(Query::Product("shoe".parse().expect("valid id")));
         let timeout = Duration::from_secs(5);
-        let build = |arrived_at| build_request(&op, cached, (at(arrived_at), at(50_000)), timeout);
+        let build =
+            |arrived_at| build_request(&op, cached, (reading_at(arrived_at), reading_at(50_000)), timeout);
         assert_eq!(build(50_000).sent_at, LogTime(1_000_000));
         assert_eq!(build(49_000).sent_at, LogTime(1_000_000 - 1_002));
         assert!(build(49_000).not_after >= LogTime(1_004_000), "backdating does not shorten the deadline");
-        let before_report = build_request(&op, cached, (at(49_000), at(49_100)), timeout);
+        let before_report = build_request(&op, cached, (reading_at(49_000), reading_at(49_100)), timeout);
         assert_eq!(before_report.sent_at, LogTime(1_000_000 - 1_002), "a later report does not postdate it");
     }
 }

@@ -1,8 +1,8 @@
 //! Samples of non-Raft RPCs, such as request forwarding, clock estimates and reports.
 
 use engine::command::Reserve;
-use engine::snapshot::{CappedList, Mismatch, MismatchKind, OpenAlarm, OpenAlarms, PaymentStats};
-use engine::view::Alarms;
+use engine::snapshot::{CappedList, MismatchKind, OpenAlarm, OpenAlarms, PaymentMismatch, PaymentStats};
+use engine::view::AlarmCounts;
 use engine::{
     Command, IdempotencyScope, LogTime, OrderId, PaymentAudit, PaymentTotals, ProductAudit, Query, Refusal,
     ReservationId, ShardId, ShardResponse, Stock,
@@ -10,17 +10,19 @@ use engine::{
 use raft::members::Members;
 use raft::peer::FrameKind;
 use raft::replacement_history::{ReplacementHistory, ReplacementUpdate};
-use raft::samples::Sample;
+use raft::samples::FrameSample;
 
 use crate::attempt_counts::AttemptCounts;
-use crate::audit::pages::{AuditContinuation, PageRequest};
+use crate::audit::pages::{AuditContinuation, AuditPageRequest};
 use crate::audit::report::{ReportRequest, ReportResponse};
-use crate::membership::change::{MembershipChangeRequest, PriorState};
+use crate::membership::change::{MembershipChangeRequest, NewNodeState};
 use crate::membership::status::{PeerShardStatus, PeerStatus, StatusRequest};
 use crate::route::{ForwardRequest, ForwardResponse};
 use crate::shard::clock::{LogTimeEstimate, NodeTime};
 use crate::shard::leader_info::LeaderInfoResponse;
-use crate::shard::request::{LeaderTerm, NotExecutedReason, Reply, Request, ShardOp, ShardSecret};
+use crate::shard::request::{
+    LeaderReply, LeaderRequest, LeaderTerm, NotExecutedReason, ShardOp, ShardSecret,
+};
 use crate::{AuditResult, ReplaceStage, ReplicaReport, call};
 
 const NOW: LogTime = LogTime(1_795_737_600_000);
@@ -29,60 +31,63 @@ const LEADER_TERM: LeaderTerm = LeaderTerm { term: 4, node: 300 };
 const SECRET: ShardSecret = ShardSecret(*b"a secret of 16 b");
 const LEADER_TIME: LogTimeEstimate = LogTimeEstimate { term: 7, log_time: NOW };
 
-pub(super) fn samples() -> Vec<Sample> {
+pub(super) fn samples() -> Vec<FrameSample> {
     let leader_info = Some(LeaderInfoResponse { leader_term: LEADER_TERM, now: NOW, secret: SECRET });
     vec![
-        Sample::call(
+        FrameSample::call(
             call::FORWARD,
             "call: forward",
             ForwardRequest { requests: requests(), traces: vec![[7; 24]], sender_votes_for_leader: true },
         ),
-        Sample::response("answer to forwarding", forward_response(leader_info)),
-        Sample::response("answer to forwarding: leads no more", forward_response(None)),
-        Sample::response("answer to forwarding: settled", superseded_response()),
-        Sample::raw(FrameKind::Call, "call: standing", &[call::LEADER_INFO.0]),
-        Sample::response("answer about standing: leads", leader_info),
-        Sample::response("answer about standing: does not", None::<LeaderInfoResponse>),
-        Sample::call(call::REPLICA_REPORT, "call: report", report_request()),
-        Sample::response("answer with a report", report_response(None)),
-        Sample::response("answer with a recount", report_response(Some(audit_result()))),
-        Sample::call(
+        FrameSample::response("answer to forwarding", forward_response(leader_info)),
+        FrameSample::response("answer to forwarding: leads no more", forward_response(None)),
+        FrameSample::response("answer to forwarding: settled", superseded_response()),
+        FrameSample::raw(FrameKind::Call, "call: standing", &[call::LEADER_INFO.0]),
+        FrameSample::response("answer about standing: leads", leader_info),
+        FrameSample::response("answer about standing: does not", None::<LeaderInfoResponse>),
+        FrameSample::call(call::REPLICA_REPORT, "call: report", report_request()),
+        FrameSample::response("answer with a report", report_response(None)),
+        FrameSample::response("answer with a recount", report_response(Some(audit_result()))),
+        FrameSample::call(
             call::REPLICA_REPORT_PAGE,
             "call: page of a recount",
-            PageRequest { audit_id: 7, offset: 16_384 },
+            AuditPageRequest { audit_id: 7, offset: 16_384 },
         ),
-        Sample::response("answer with a page of a recount", audit_result().products),
-        Sample::call(call::STATE_HASHES, "call: hashes", vec![90_001_u64, 90_000, 89_984]),
-        Sample::response("answer with hashes", vec![(90_000_u64, u64::MAX), (89_984, 7)]),
-        Sample::raw(FrameKind::Call, "call: room", &[call::CAN_LEAD.0]),
-        Sample::response("answer about room", true),
-        Sample::raw(FrameKind::Call, "call: rules", &[call::RULES_VERSION.0]),
-        Sample::response("answer about rules", 300_u16),
-        Sample::call(call::NODE_STATUS, "call: about", StatusRequest { include_secrets: true }),
-        Sample::response("answer about a node", node_status()),
-        Sample::call(call::REPLACEMENT_STEP, "call: swap", membership_change_request()),
-        Sample::response("answer to a swap", ReplaceStage::CatchingUp(Some(90_000))),
-        Sample::response("answer to a swap: waits", ReplaceStage::Waiting("node 3 is not connected".into())),
-        Sample::call(
+        FrameSample::response("answer with a page of a recount", audit_result().products),
+        FrameSample::call(call::STATE_HASHES, "call: hashes", vec![90_001_u64, 90_000, 89_984]),
+        FrameSample::response("answer with hashes", vec![(90_000_u64, u64::MAX), (89_984, 7)]),
+        FrameSample::raw(FrameKind::Call, "call: room", &[call::CAN_LEAD.0]),
+        FrameSample::response("answer about room", true),
+        FrameSample::raw(FrameKind::Call, "call: rules", &[call::RULES_VERSION.0]),
+        FrameSample::response("answer about rules", 300_u16),
+        FrameSample::call(call::NODE_STATUS, "call: about", StatusRequest { include_secrets: true }),
+        FrameSample::response("answer about a node", node_status()),
+        FrameSample::call(call::REPLACEMENT_STEP, "call: swap", membership_change_request()),
+        FrameSample::response("answer to a swap", ReplaceStage::CatchingUp(Some(90_000))),
+        FrameSample::response(
+            "answer to a swap: waits",
+            ReplaceStage::Waiting("node 3 is not connected".into()),
+        ),
+        FrameSample::call(
             call::REPLACEMENT_HISTORY,
             "call: turnover",
             ReplacementUpdate { history: replacement_history(), started_pair: Some((300, 4)) },
         ),
-        Sample::response("answer to a turnover", None::<String>),
-        Sample::response(
+        FrameSample::response("answer to a turnover", None::<String>),
+        FrameSample::response(
             "answer to a turnover: not now",
             Some("node 5 is taking the place of node 3".to_owned()),
         ),
-        Sample::raw(FrameKind::Call, "call: acknowledged", &[call::MATCH_INDEX.0]),
-        Sample::response("answer about what was acknowledged", Some((LEADER_TERM, 90_001_u64))),
-        Sample::raw(FrameKind::Call, "call: estimate", &[call::NODE_TIME.0]),
-        Sample::response(
+        FrameSample::raw(FrameKind::Call, "call: acknowledged", &[call::MATCH_INDEX.0]),
+        FrameSample::response("answer about what was acknowledged", Some((LEADER_TERM, 90_001_u64))),
+        FrameSample::raw(FrameKind::Call, "call: estimate", &[call::NODE_TIME.0]),
+        FrameSample::response(
             "answer to an estimate",
             NodeTime { estimate: Some(LEADER_TIME), wall: LogTime(NOW.0 + 3) },
         ),
-        Sample::response("answer to an estimate: unled", NodeTime { estimate: None, wall: NOW }),
-        Sample::raw(FrameKind::Call, "call: attempt counts", &[call::ATTEMPT_COUNTS.0]),
-        Sample::response("answer with attempt counts", attempt_counts()),
+        FrameSample::response("answer to an estimate: unled", NodeTime { estimate: None, wall: NOW }),
+        FrameSample::raw(FrameKind::Call, "call: attempt counts", &[call::ATTEMPT_COUNTS.0]),
+        FrameSample::response("answer with attempt counts", attempt_counts()),
     ]
 }
 
@@ -104,7 +109,7 @@ fn node_status() -> PeerStatus {
     ];
     PeerStatus {
         node: 300,
-        http: "shop-3.example.net:8080".into(),
+        http_address: "shop-3.example.net:8080".into(),
         connected: [1, 4].into(),
         replacements: replacement_history(),
         shards,
@@ -122,11 +127,11 @@ fn membership_change_request() -> MembershipChangeRequest {
         new: 4,
         address: "node-4.example.net:9080".into(),
         connected_to_new: [1, 3].into(),
-        prior_state: Some(PriorState { is_voter: false, secret: Some(*b"a secret of 16 b") }),
+        new_node_state: Some(NewNodeState { is_voter: false, secret: Some(*b"a secret of 16 b") }),
     }
 }
 
-fn requests() -> Vec<Request> {
+fn requests() -> Vec<LeaderRequest> {
     let shard = ShardId(513);
     let reserve = Reserve {
         reservation: ReservationId::new(shard, NOW.0, 5),
@@ -148,7 +153,7 @@ fn requests() -> Vec<Request> {
         ShardOp::Command(Command::PauseProduct("shoe.42".parse().unwrap()), None),
         ShardOp::Query(Query::Product("shoe.42".parse().unwrap())),
     ];
-    let request = |operation: ShardOp| Request {
+    let request = |operation: ShardOp| LeaderRequest {
         op: operation.fingerprinted(SECRET),
         leader_term: LEADER_TERM,
         sent_at: NOW,
@@ -184,9 +189,9 @@ fn audit_result() -> AuditResult {
         stock,
         counted_held: 2,
         counted_sold: 1,
-        orders: 1,
+        order_count: 1,
         frozen: false,
-        payments: payments(),
+        payments: payment_stats(),
     };
     AuditResult {
         index: 90_001,
@@ -197,7 +202,7 @@ fn audit_result() -> AuditResult {
     }
 }
 
-fn payments() -> PaymentStats {
+fn payment_stats() -> PaymentStats {
     let totals = PaymentTotals {
         currency: "usd".parse().expect("valid currency"),
         pending: 1,
@@ -206,18 +211,18 @@ fn payments() -> PaymentStats {
         refunding: 2,
     };
     PaymentStats {
-        pending: 1,
-        captured: 2,
-        failed: 3,
-        paying: 4,
+        pending_captures: 1,
+        captured_orders: 2,
+        failed_captures: 3,
+        paying_reservations: 4,
         refunds_pending: 5,
         refunds_failed: 6,
-        alarms: Alarms {
+        alarms: AlarmCounts {
             unsettled: 7,
             compensating: 8,
             capture_failed: 9,
             refund_returned: 10,
-            ..Alarms::default()
+            ..AlarmCounts::default()
         },
         totals: vec![totals],
     }
@@ -250,7 +255,7 @@ fn payment_audit() -> PaymentAudit {
         MismatchKind::RefundedBeforeCapture,
         MismatchKind::RefundSum,
     ];
-    let mismatches = (0..).zip(kinds).map(|(number, kind)| Mismatch {
+    let mismatches = (0..).zip(kinds).map(|(number, kind)| PaymentMismatch {
         reservation: ReservationId::new(ShardId(513), NOW.0, number),
         order: (number > 0).then(|| OrderId::new(ShardId(513), NOW.0, number)),
         kind,
@@ -260,19 +265,22 @@ fn payment_audit() -> PaymentAudit {
 
 /// Returns a `Superseded` reply. It has its own sample because [`forward_response`]'s bytes must not change.
 fn superseded_response() -> ForwardResponse {
-    ForwardResponse { leader_info: None, replies: vec![Reply::NotExecuted(NotExecutedReason::Superseded)] }
+    ForwardResponse {
+        leader_info: None,
+        replies: vec![LeaderReply::NotExecuted(NotExecutedReason::Superseded)],
+    }
 }
 
 /// Returns a response that contains every kind of reply except `Superseded`.
 fn forward_response(leader_info: Option<LeaderInfoResponse>) -> ForwardResponse {
     let replies = vec![
-        Reply::Done { response: ShardResponse::Empty, replayed: false },
-        Reply::Done { response: ShardResponse::Empty, replayed: true },
-        Reply::Refused(Refusal::SoldOut { available: 0, may_return: true }),
-        Reply::NotExecuted(NotExecutedReason::NotLeader),
-        Reply::NotExecuted(NotExecutedReason::Expired),
-        Reply::NotExecuted(NotExecutedReason::Overloaded),
-        Reply::Unknown,
+        LeaderReply::Done { response: ShardResponse::Empty, replayed: false },
+        LeaderReply::Done { response: ShardResponse::Empty, replayed: true },
+        LeaderReply::Refused(Refusal::SoldOut { available: 0, may_become_available: true }),
+        LeaderReply::NotExecuted(NotExecutedReason::NotLeader),
+        LeaderReply::NotExecuted(NotExecutedReason::Expired),
+        LeaderReply::NotExecuted(NotExecutedReason::Overloaded),
+        LeaderReply::Unknown,
     ];
     ForwardResponse { leader_info, replies }
 }

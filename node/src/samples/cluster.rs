@@ -8,33 +8,36 @@ use engine::ShardId;
 use raft::members::Members;
 use raft::peer::FrameKind;
 use raft::replacement_history::ReplacementHistory;
-use raft::samples::Sample;
+use raft::samples::FrameSample;
 
-use crate::directory::feed::{Cursor, GroupReport, Update, UpdateRequest};
-use crate::membership::layout::{ActiveChange, ClusterChange, Layout, LayoutNode, PlannedMove};
-use crate::membership::survey::NodeReport;
+use crate::cluster_view::feed::{FeedCursor, FeedRequest, FeedUpdate, RaftGroupReport};
+use crate::membership::layout::{ActiveChange, ClusterChange, ClusterLayout, LayoutNode, PlannedMove};
+use crate::membership::node_reports::NodeReport;
 use crate::shard::request::LeaderTerm;
 use crate::{ReplaceStage, Role, call};
 
-const CURSOR: Cursor = Cursor { epoch: 90_000, number: 7 };
+const CURSOR: FeedCursor = FeedCursor { epoch: 90_000, number: 7 };
 
-pub(super) fn samples() -> Vec<Sample> {
-    let request = UpdateRequest { cursor: CURSOR, layout_version: Some(300) };
+pub(super) fn samples() -> Vec<FrameSample> {
+    let request = FeedRequest { cursor: CURSOR, layout_version: Some(300) };
     let add = ClusterChange::Add { nodes: [(300, "c:9080".to_owned())].into(), replicas: Some(3) };
     let stages = BTreeMap::from([(0_u16, ReplaceStage::Done), (513, ReplaceStage::Swapping)]);
     vec![
-        Sample::call(call::POLL_DIRECTORY, "call: directory", request),
-        Sample::response("directory update: add", update(add)),
-        Sample::response("directory update: remove", update(ClusterChange::Remove { node: 2 })),
-        Sample::response("directory update: rebalance", update(ClusterChange::Rebalance { replicas: None })),
-        Sample::raw(FrameKind::Call, "call: confirmed members", &[call::CONFIRMED_MEMBERS.0]),
-        Sample::response("confirmed members", Some(members())),
-        Sample::raw(FrameKind::Call, "call: node report", &[call::NODE_REPORT.0]),
-        Sample::response("node report", node_report()),
-        Sample::raw(FrameKind::Call, "call: move step", &[call::MOVE_STEP.0]),
-        Sample::response("move step", ReplaceStage::TransferringLeadership),
-        Sample::raw(FrameKind::Call, "call: move stages", &[call::MOVE_STAGES.0]),
-        Sample::response("move stages", (300_u64, stages)),
+        FrameSample::call(call::POLL_CLUSTER_VIEW, "call: directory", request),
+        FrameSample::response("directory update: add", feed_update(add)),
+        FrameSample::response("directory update: remove", feed_update(ClusterChange::Remove { node: 2 })),
+        FrameSample::response(
+            "directory update: rebalance",
+            feed_update(ClusterChange::Rebalance { replicas: None }),
+        ),
+        FrameSample::raw(FrameKind::Call, "call: confirmed members", &[call::CONFIRMED_MEMBERS.0]),
+        FrameSample::response("confirmed members", Some(members())),
+        FrameSample::raw(FrameKind::Call, "call: node report", &[call::NODE_REPORT.0]),
+        FrameSample::response("node report", node_report()),
+        FrameSample::raw(FrameKind::Call, "call: move step", &[call::MOVE_STEP.0]),
+        FrameSample::response("move step", ReplaceStage::TransferringLeadership),
+        FrameSample::raw(FrameKind::Call, "call: move stages", &[call::MOVE_STAGES.0]),
+        FrameSample::response("move stages", (300_u64, stages)),
     ]
 }
 
@@ -43,37 +46,42 @@ fn members() -> Members {
     Members { log_index: Some(90_001), voter_sets: vec![[1].into()], addresses }
 }
 
-fn node(zone: Option<&str>, role: Role) -> LayoutNode {
-    LayoutNode { peer: "a:9080".to_owned(), http: "a:8080".to_owned(), zone: zone.map(str::to_owned), role }
+fn layout_node(zone: Option<&str>, role: Role) -> LayoutNode {
+    LayoutNode {
+        peer_address: "a:9080".to_owned(),
+        http_address: "a:8080".to_owned(),
+        zone: zone.map(str::to_owned),
+        role,
+    }
 }
 
-fn update(request: ClusterChange) -> Update {
+fn feed_update(request: ClusterChange) -> FeedUpdate {
     let moves = vec![PlannedMove { from: [1].into(), to: [1, 300].into() }];
     let (joining, leaving) = ([300].into(), [2].into());
-    let layout = Layout {
+    let layout = ClusterLayout {
         cluster: "shop".to_owned(),
         version: 301,
-        replicas: 3,
-        nodes: [(1, node(Some("west"), Role::Storage)), (2, node(None, Role::Gateway))].into(),
-        leaders: vec![1, 300],
-        change: Some(ActiveChange { request, moves, joining, leaving, previous_replicas: 1 }),
+        replica_count: 3,
+        nodes: [(1, layout_node(Some("west"), Role::Storage)), (2, layout_node(None, Role::Gateway))].into(),
+        preferred_leaders: vec![1, 300],
+        change: Some(ActiveChange { request, moves, joining, leaving, previous_replica_count: 1 }),
         added: [4].into(),
         removed: [5].into(),
     };
     let leader = Some(LeaderTerm { term: 4, node: 1 });
-    let report = GroupReport {
+    let report = RaftGroupReport {
         shard: ShardId(513),
         leader,
         is_leader: true,
         members: members(),
         active_rules_version: 2,
     };
-    Update { cursor: CURSOR, reports: vec![report], layout: Some(layout), is_caller_configured: false }
+    FeedUpdate { cursor: CURSOR, reports: vec![report], layout: Some(layout), is_caller_configured: false }
 }
 
 fn node_report() -> NodeReport {
     NodeReport {
-        node: node(None, Role::Gateway),
+        node: layout_node(None, Role::Gateway),
         connected: [1, 300].into(),
         replacements: ReplacementHistory::from_retired([5].into()),
         members: vec![members()],

@@ -11,14 +11,14 @@ use std::fmt::Write;
 use std::path::{Path, PathBuf};
 
 use raft::peer::FrameKind;
-use raft::samples::Sample;
+use raft::samples::FrameSample;
 
 pub(crate) fn frames() -> Vec<Vec<u8>> {
-    samples().iter().map(Sample::encode).collect()
+    samples().iter().map(FrameSample::encode).collect()
 }
 
-fn samples() -> Vec<Sample> {
-    raft::samples::all().into_iter().chain(calls::samples()).chain(cluster::samples()).collect()
+fn samples() -> Vec<FrameSample> {
+    raft::samples::all_samples().into_iter().chain(calls::samples()).chain(cluster::samples()).collect()
 }
 
 #[tokio::test]
@@ -50,25 +50,25 @@ fn golden_path() -> PathBuf {
 
 /// Returns the stored frames by name. With `WRITE_SAMPLES=1`, first appends any of `samples` that are
 /// missing. Existing frames are never overwritten.
-fn load_golden(samples: &[Sample]) -> BTreeMap<String, Vec<u8>> {
+fn load_golden(samples: &[FrameSample]) -> BTreeMap<String, Vec<u8>> {
     let mut text = std::fs::read_to_string(golden_path()).unwrap_or_default();
     if std::env::var_os("WRITE_SAMPLES").is_some() {
-        let stored = parse(&text);
+        let stored = parse_golden(&text);
         for sample in samples.iter().filter(|sample| !stored.contains_key(sample.name)) {
             let digits: String = sample.encode().iter().map(|byte| format!("{byte:02x}")).collect();
             writeln!(text, "{} = {digits}", sample.name).unwrap();
         }
         std::fs::write(golden_path(), &text).unwrap();
     }
-    parse(&text)
+    parse_golden(&text)
 }
 
-fn parse(text: &str) -> BTreeMap<String, Vec<u8>> {
-    let line = |line: &str| {
+fn parse_golden(text: &str) -> BTreeMap<String, Vec<u8>> {
+    let parse_line = |line: &str| {
         let (name, digits) = line.split_once(" = ").expect("line has the form `name = hex`");
         (name.to_owned(), decode_hex(digits))
     };
-    text.lines().map(line).collect()
+    text.lines().map(parse_line).collect()
 }
 
 fn decode_hex(digits: &str) -> Vec<u8> {

@@ -3,96 +3,112 @@
 //!
 //! A queued reservation request claims (sets aside) its units until it commits ([`super::claims`]). A request
 //! that needs claimed units is parked until the claim commits or fails ([`super::parked`]). A request is also
-//! parked if its lane (this shard's share of the product's stock) has too few units ([`super::shortage`]).
+//! parked if its lane (this shard's share of the product's stock) has too few units ([`super::lane_shortage`]).
 //!
 //! The key fence rejects delayed duplicates of refused requests ([`super::key_fence`]). A payment slot is
 //! capacity reserved at the payment provider for one payment.
 
-use engine::access::AccessCommand;
-use engine::{Command, Fingerprint, LogTime, PREFETCH_WINDOW, Proposal, Refusal, Shard, ShardResponse};
+use engine::waiting_lists::WaitingListCommand;
+use engine::{
+    Command, IdempotencyFingerprint, LogTime, PREFETCH_WINDOW, Proposal, Refusal, Shard, ShardResponse,
+};
 use smallvec::{SmallVec, smallvec};
 
 use super::clock::ClockReading;
 use super::inflight::{PendingProposal, ProposalMeta};
 use super::inflight_keys::{JoinResult, Waiter};
+use super::lane_shortage::{is_lane_short, outgoing_claim};
 use super::leader_state::LeaderState;
-use super::message::Context;
-use super::request::{NotExecutedReason, Reply, Request, ShardOp};
-use super::shortage::{is_lane_short, outgoing_claim};
-use super::stats::Stage;
+use super::message::CoreContext;
+use super::request::{LeaderReply, LeaderRequest, NotExecutedReason, ShardOp};
+use super::stats::RequestStage;
 
 /// Maximum number of commands waiting to be proposed.
-const QUEUED_MAX: usize = 100_000;
+const QUEUED_COMMANDS_MAX: usize = 100_000;
 
 impl<R> LeaderState<R> {
-    /// Admits `requests`, the first of which arrived at `arrived_at`.
+    /// Admits `requests`, the first of which arrived at `arrived_at_us`.
     ///
-    /// `is_confirmed` means that a quorum confirmed this node as leader after the requests were made. The
+    /// `is_leadership_confirmed` means that a quorum confirmed this node as leader after the requests were made. The
     /// state then includes every write acknowledged before them, so refusals and reads can be sent at once.
     pub(super) fn admit_all(
         &mut self,
         engine: &Shard,
-        ctx: &mut Context<'_, R>,
-        (arrived_at, is_confirmed): (u64, bool),
-        requests: Vec<(Request, R)>,
+        ctx: &mut CoreContext<'_, R>,
+        (arrived_at_us, is_leadership_confirmed): (u64, bool),
+        requests: Vec<(LeaderRequest, R)>,
     ) {
-        let (request_count, backlog_before) = (requests.len(), self.backlog());
-        self.current_arrived_at = arrived_at;
+        let (request_count, backlog_before) = (requests.len(), self.backlog_len());
+        self.current_arrived_at_us = arrived_at_us;
         // Ignore the confirmation just after a batch was lost. This node may have been deposed without
         // knowing it. The batch may also still commit, although its idempotency keys are no longer tracked.
-        self.is_confirmed = is_confirmed && !self.is_backing_off;
+        self.is_leadership_confirmed = is_leadership_confirmed && !self.is_backing_off;
         self.queued.reserve(request_count);
         let mut rest = requests.into_iter();
         while !rest.as_slice().is_empty() {
             let window = &rest.as_slice()[..rest.len().min(PREFETCH_WINDOW)];
             // Check the term and deadline first, so that rejected requests skip the prefetch.
             let validated: SmallVec<[Result<LogTime, NotExecutedReason>; PREFETCH_WINDOW]> =
-                window.iter().map(|(request, _)| self.validate(ctx.reading, request)).collect();
+                window.iter().map(|(request, _)| self.validate(ctx.clock_reading, request)).collect();
             prefetch(engine, window, &validated);
             for (validated, (request, reply)) in validated.into_iter().zip(rest.by_ref()) {
                 match validated {
                     Ok(now) => self.admit(engine, ctx, request, now, reply),
-                    Err(reason) => ctx.reply(reply, Reply::NotExecuted(reason)),
+                    Err(reason) => ctx.reply(reply, LeaderReply::NotExecuted(reason)),
                 }
             }
         }
-        self.is_confirmed = false;
+        self.is_leadership_confirmed = false;
         // Requests that did not join the backlog were decided or share the result of an in-flight duplicate.
-        let decided_count = request_count - (self.backlog() - backlog_before);
-        ctx.record_stage(Stage::Queue, arrived_at, decided_count);
+        let decided_count = request_count - (self.backlog_len() - backlog_before);
+        ctx.record_stage(RequestStage::Queue, arrived_at_us, decided_count);
     }
 
     /// Checks that this leader is ready, and that `request` is addressed to its term and has not expired.
     /// Returns the current log time (see [`super::clock`]).
-    fn validate(&self, reading: ClockReading, request: &Request) -> Result<LogTime, NotExecutedReason> {
+    fn validate(&self, reading: ClockReading, request: &LeaderRequest) -> Result<LogTime, NotExecutedReason> {
         let now = self.now(reading).filter(|_| request.leader_term == self.leader_term);
         let now = now.ok_or(NotExecutedReason::NotLeader)?;
         if request.not_after < now { Err(NotExecutedReason::Expired) } else { Ok(now) }
     }
 
     /// Answers, refuses, queues or parks `request`.
-    fn admit(&mut self, engine: &Shard, ctx: &mut Context<'_, R>, request: Request, now: LogTime, reply: R) {
+    fn admit(
+        &mut self,
+        engine: &Shard,
+        ctx: &mut CoreContext<'_, R>,
+        request: LeaderRequest,
+        now: LogTime,
+        reply: R,
+    ) {
         let waiter = Waiter { reply_to: reply, not_after: request.not_after };
         match request.op {
-            ShardOp::Query(query) => self.reply_when_confirmed(ctx, waiter, read_reply(engine.query(&query))),
-            ShardOp::Command(..) if engine.secret().is_none() => {
-                ctx.reply(waiter.reply_to, Reply::NotExecuted(NotExecutedReason::NotLeader));
+            ShardOp::Query(query) => {
+                self.reply_when_confirmed(ctx, waiter, query_reply(engine.query(&query)))
             }
-            ShardOp::Command(command, key) if command.required_rules() > engine.rules_version() => {
+            ShardOp::Command(..) if engine.secret().is_none() => {
+                ctx.reply(waiter.reply_to, LeaderReply::NotExecuted(NotExecutedReason::NotLeader));
+            }
+            ShardOp::Command(command, key) if command.required_rules_version() > engine.rules_version() => {
                 self.refuse(ctx, key.as_ref(), smallvec![waiter], &Refusal::NotReady);
             }
-            ShardOp::Command(command, key) => {
+            ShardOp::Command(command, key_fingerprint) => {
                 // A buyer's command on a waiting list may change nothing, as a repeated or refused join does.
                 // In that case, it is answered like a query.
-                if let (Command::Access(access), None) = (&command, &key)
-                    && let Some(result) = engine.answer_access(access)
+                if let (Command::WaitingList(access), None) = (&command, &key_fingerprint)
+                    && let Some(result) = engine.answer_without_log_entry(access)
                 {
-                    return self.reply_when_confirmed(ctx, waiter, read_reply(result));
+                    return self.reply_when_confirmed(ctx, waiter, query_reply(result));
                 }
-                if let Some((waiter, has_payment_slot)) =
-                    self.screen(engine, ctx, &command, key.as_ref(), (now, request.sent_at), waiter)
-                {
-                    let proposal = Proposal { command, key, not_after: waiter.not_after };
+                if let Some((waiter, has_payment_slot)) = self.deduplicate_fence_and_shed(
+                    engine,
+                    ctx,
+                    &command,
+                    key_fingerprint.as_ref(),
+                    (now, request.sent_at),
+                    waiter,
+                ) {
+                    let proposal = Proposal { command, key_fingerprint, not_after: waiter.not_after };
                     self.enqueue_or_park(engine, ctx, proposal, waiter, has_payment_slot);
                 }
             }
@@ -101,19 +117,19 @@ impl<R> LeaderState<R> {
 
     /// Applies deduplication, the key fence and load shedding. If the command passes, returns the waiter and
     /// whether a payment slot was reserved for it.
-    fn screen(
+    fn deduplicate_fence_and_shed(
         &mut self,
         engine: &Shard,
-        ctx: &mut Context<'_, R>,
+        ctx: &mut CoreContext<'_, R>,
         command: &Command,
-        key: Option<&Fingerprint>,
+        key: Option<&IdempotencyFingerprint>,
         (now, sent_at): (LogTime, LogTime),
         waiter: Waiter<R>,
     ) -> Option<(Waiter<R>, bool)> {
         let waiter = match key {
             Some(key) => {
                 let waiter = self.deduplicate(engine, ctx, command, key, waiter)?;
-                if self.key_fence.is_fenced(&key.scope, sent_at) {
+                if self.key_fence.is_fenced(&key.scope_hash, sent_at) {
                     self.reject_superseded(engine, ctx, command, key, waiter);
                     return None;
                 }
@@ -123,16 +139,17 @@ impl<R> LeaderState<R> {
         };
         // During a memory shortage, shed only the reservation requests that would succeed. A refused request
         // uses no memory, so it gets its usual refusal.
-        let would_hold = |attempt| engine.check_attempt(attempt, key.is_some()).is_ok();
-        let is_full = self.queued.len() >= QUEUED_MAX
-            || (self.parked.is_full() && command.attempt().is_some())
-            || (self.is_short_of_memory && (command.attempt().is_some_and(would_hold) || is_join(command)));
+        let would_succeed = |attempt| engine.check_attempt(attempt, key.is_some()).is_ok();
+        let is_full = self.queued.len() >= QUEUED_COMMANDS_MAX
+            || (self.parked.is_full() && command.reservation_attempt().is_some())
+            || (self.is_short_of_memory
+                && (command.reservation_attempt().is_some_and(would_succeed) || is_join(command)));
         let payment_window = engine.payment_time_left(command, key.is_some(), now);
         if is_full
             || payment_window
                 .is_some_and(|(account, timeout)| !self.payment_admission.try_admit(account, timeout))
         {
-            ctx.reply(waiter.reply_to, Reply::NotExecuted(NotExecutedReason::Overloaded));
+            ctx.reply(waiter.reply_to, LeaderReply::NotExecuted(NotExecutedReason::Overloaded));
             return None;
         }
         Some((waiter, payment_window.is_some()))
@@ -146,34 +163,39 @@ impl<R> LeaderState<R> {
     fn enqueue_or_park(
         &mut self,
         engine: &Shard,
-        ctx: &mut Context<'_, R>,
+        ctx: &mut CoreContext<'_, R>,
         proposal: Proposal,
         waiter: Waiter<R>,
         has_payment_slot: bool,
     ) {
-        let Some(attempt) = proposal.command.attempt() else {
+        let Some(attempt) = proposal.command.reservation_attempt() else {
             if engine.is_target_missing(&proposal.command) {
-                return self.refuse(ctx, proposal.key.as_ref(), smallvec![waiter], &Refusal::NotFound);
+                return self.refuse(
+                    ctx,
+                    proposal.key_fingerprint.as_ref(),
+                    smallvec![waiter],
+                    &Refusal::NotFound,
+                );
             }
             let claim = outgoing_claim(engine, &proposal.command);
-            let pending = self.register(proposal, waiter, has_payment_slot);
+            let pending = self.register_waiter(proposal, waiter, has_payment_slot);
             return self.enqueue(pending, claim);
         };
         let product = &attempt.reserve.product;
-        match engine.check_attempt(attempt, proposal.key.is_some()) {
+        match engine.check_attempt(attempt, proposal.key_fingerprint.is_some()) {
             // The request is decided by the buyer's home lane (the one lane that serves this buyer), so do
             // not fence its key here.
             Err(refusal @ Refusal::WrongLane { .. }) => self.refuse(ctx, None, smallvec![waiter], &refusal),
             Err(refusal) if !is_lane_short(engine, product, &refusal) => {
-                self.refuse(ctx, proposal.key.as_ref(), smallvec![waiter], &refusal);
+                self.refuse(ctx, proposal.key_fingerprint.as_ref(), smallvec![waiter], &refusal);
             }
             Ok(availability) if !self.parked.has_product(product) && self.claims.allows(&availability) => {
-                let pending = self.register(proposal, waiter, has_payment_slot);
+                let pending = self.register_waiter(proposal, waiter, has_payment_slot);
                 self.enqueue(pending, Some(availability.claim));
             }
             Ok(_) | Err(_) => {
                 let product = product.clone();
-                let pending = self.register(proposal, waiter, has_payment_slot);
+                let pending = self.register_waiter(proposal, waiter, has_payment_slot);
                 self.parked.park(product, pending);
             }
         }
@@ -183,21 +205,21 @@ impl<R> LeaderState<R> {
     fn deduplicate(
         &mut self,
         engine: &Shard,
-        ctx: &mut Context<'_, R>,
+        ctx: &mut CoreContext<'_, R>,
         command: &Command,
-        key: &Fingerprint,
+        key: &IdempotencyFingerprint,
         waiter: Waiter<R>,
     ) -> Option<Waiter<R>> {
-        match engine.lookup_key(key) {
+        match engine.lookup_idempotency_key(key) {
             Some(Ok(result)) => {
                 ctx.reply(
                     waiter.reply_to,
-                    Reply::Done { response: engine.response(&result), replayed: true },
+                    LeaderReply::Done { response: engine.response(&result), replayed: true },
                 );
                 return None;
             }
             Some(Err(refusal)) => {
-                self.reply_when_confirmed(ctx, waiter, Reply::Refused(refusal));
+                self.reply_when_confirmed(ctx, waiter, LeaderReply::Refused(refusal));
                 return None;
             }
             None => {}
@@ -208,10 +230,10 @@ impl<R> LeaderState<R> {
         match self.inflight_keys.join(key, waiter) {
             JoinResult::First | JoinResult::Joined => self.record_duplicate(engine, command, key),
             JoinResult::KeyReused(waiter) => {
-                self.reply_when_confirmed(ctx, waiter, Reply::Refused(Refusal::KeyReused));
+                self.reply_when_confirmed(ctx, waiter, LeaderReply::Refused(Refusal::KeyReused));
             }
             JoinResult::Full(waiter) => {
-                ctx.reply(waiter.reply_to, Reply::NotExecuted(NotExecutedReason::Overloaded))
+                ctx.reply(waiter.reply_to, LeaderReply::NotExecuted(NotExecutedReason::Overloaded))
             }
         }
         None
@@ -228,12 +250,15 @@ impl<R> LeaderState<R> {
     fn reject_superseded(
         &mut self,
         engine: &Shard,
-        ctx: &mut Context<'_, R>,
+        ctx: &mut CoreContext<'_, R>,
         command: &Command,
-        key: &Fingerprint,
+        key: &IdempotencyFingerprint,
         waiter: Waiter<R>,
     ) {
-        match command.attempt().map(|attempt| (attempt.reserve, engine.check_attempt(attempt, true))) {
+        match command
+            .reservation_attempt()
+            .map(|attempt| (attempt.reserve, engine.check_attempt(attempt, true)))
+        {
             Some((reserve, Err(refusal)))
                 if !is_lane_short(engine, &reserve.product, &refusal)
                     && !matches!(refusal, Refusal::WrongLane { .. }) =>
@@ -244,21 +269,25 @@ impl<R> LeaderState<R> {
                 ctx,
                 Some(key),
                 smallvec![waiter],
-                &Reply::NotExecuted(NotExecutedReason::Superseded),
+                &LeaderReply::NotExecuted(NotExecutedReason::Superseded),
             ),
         }
     }
 
     /// Registers the waiter: under the proposal's key if it has one, otherwise in the proposal's metadata.
-    fn register(
+    fn register_waiter(
         &mut self,
         proposal: Proposal,
         waiter: Waiter<R>,
         has_payment_slot: bool,
     ) -> PendingProposal<R> {
-        let mut meta =
-            ProposalMeta { waiter: None, claim: None, arrived_at: self.current_arrived_at, has_payment_slot };
-        match &proposal.key {
+        let mut meta = ProposalMeta {
+            waiter: None,
+            claim: None,
+            arrived_at_us: self.current_arrived_at_us,
+            has_payment_slot,
+        };
+        match &proposal.key_fingerprint {
             Some(key) => {
                 let join_result = self.inflight_keys.join(key, waiter);
                 debug_assert!(
@@ -272,17 +301,21 @@ impl<R> LeaderState<R> {
     }
 }
 
-fn read_reply(result: Result<ShardResponse, Refusal>) -> Reply {
-    result.map_or_else(Reply::Refused, |response| Reply::Done { response, replayed: false })
+fn query_reply(result: Result<ShardResponse, Refusal>) -> LeaderReply {
+    result.map_or_else(LeaderReply::Refused, |response| LeaderReply::Done { response, replayed: false })
 }
 
 /// Returns whether `command` adds a buyer to a waiting room, waitlist or draw (lottery).
 fn is_join(command: &Command) -> bool {
-    matches!(command, Command::Access(access) if matches!(**access, AccessCommand::Join(..)))
+    matches!(command, Command::WaitingList(access) if matches!(**access, WaitingListCommand::Join(..)))
 }
 
 /// Prefetches the state that the valid commands in `requests` will access.
-fn prefetch<R>(engine: &Shard, requests: &[(Request, R)], validated: &[Result<LogTime, NotExecutedReason>]) {
+fn prefetch<R>(
+    engine: &Shard,
+    requests: &[(LeaderRequest, R)],
+    validated: &[Result<LogTime, NotExecutedReason>],
+) {
     let commands = requests.iter().zip(validated).filter_map(|((request, _), validated)| {
         match (&request.op, validated) {
             (ShardOp::Command(command, key), Ok(_)) => Some((command, key.as_ref())),

@@ -3,7 +3,7 @@
 
 use std::collections::hash_map::Entry;
 
-use engine::{Availability, Claim};
+use engine::{Availability, StockClaim};
 
 use super::prehashed::PrehashedMap;
 
@@ -11,7 +11,7 @@ use super::prehashed::PrehashedMap;
 /// for a product or product group. A hash collision only makes a request wait unnecessarily.
 #[derive(Debug, Default)]
 pub(super) struct PendingClaims {
-    claimed: PrehashedMap<u64, u64>,
+    claimed_units: PrehashedMap<u64, u64>,
 }
 
 impl PendingClaims {
@@ -19,26 +19,26 @@ impl PendingClaims {
     pub(super) fn allows(&self, availability: &Availability) -> bool {
         let claim = &availability.claim;
         let fits = |key: u64, free_units: u64| {
-            let claimed = self.claimed.get(&key).copied().unwrap_or(0);
+            let claimed = self.claimed_units.get(&key).copied().unwrap_or(0);
             claimed.saturating_add(u64::from(claim.units)) <= free_units
         };
-        fits(claim.product, availability.available)
-            && fits(claim.buyer, availability.allowance)
+        fits(claim.product_hash, availability.available)
+            && fits(claim.product_buyer_hash, availability.allowance)
             && claim
-                .group
+                .group_buyer_hash
                 .zip(availability.group_allowance)
                 .is_none_or(|(group, free_units)| fits(group, free_units))
     }
 
-    pub(super) fn acquire(&mut self, claim: &Claim) {
-        for key in keys(claim) {
-            *self.claimed.entry(key).or_default() += u64::from(claim.units);
+    pub(super) fn acquire(&mut self, claim: &StockClaim) {
+        for key in limit_keys(claim) {
+            *self.claimed_units.entry(key).or_default() += u64::from(claim.units);
         }
     }
 
-    pub(super) fn release(&mut self, claim: &Claim) {
-        for key in keys(claim) {
-            let Entry::Occupied(mut entry) = self.claimed.entry(key) else {
+    pub(super) fn release(&mut self, claim: &StockClaim) {
+        for key in limit_keys(claim) {
+            let Entry::Occupied(mut entry) = self.claimed_units.entry(key) else {
                 panic!("claim released without being acquired");
             };
             *entry.get_mut() -= u64::from(claim.units);
@@ -49,6 +49,6 @@ impl PendingClaims {
     }
 }
 
-fn keys(claim: &Claim) -> impl Iterator<Item = u64> {
-    [claim.product, claim.buyer].into_iter().chain(claim.group)
+fn limit_keys(claim: &StockClaim) -> impl Iterator<Item = u64> {
+    [claim.product_hash, claim.product_buyer_hash].into_iter().chain(claim.group_buyer_hash)
 }

@@ -10,7 +10,7 @@ use engine::{LogDuration, LogTime};
 /// A reading of this machine's monotonic and wall clocks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ClockReading {
-    /// [`platform::boot_micros`] in milliseconds. Monotonic, and advances during suspend.
+    /// [`platform::micros_since_boot`] in milliseconds. Monotonic, and advances during suspend.
     pub boot_ms: u64,
     /// Wall clock in milliseconds since the Unix epoch. May jump.
     pub wall_ms: u64,
@@ -22,8 +22,12 @@ impl ClockReading {
     /// Reads both clocks. Costs two vDSO calls.
     pub fn now() -> ClockReading {
         #[cfg(feature = "simulation")]
-        if let Some(host) = raft::simulation::host() {
-            return ClockReading { boot_ms: host.boot_ms(), wall_ms: host.wall_ms(), boot_us: boot_us() };
+        if let Some(host) = raft::simulation::current_host() {
+            return ClockReading {
+                boot_ms: host.ms_since_boot(),
+                wall_ms: host.wall_clock_ms(),
+                boot_us: boot_us(),
+            };
         }
         let boot_us = boot_us();
         let wall_ms = u64::try_from(telemetry::wall_clock::now().as_millis()).unwrap_or(u64::MAX);
@@ -34,10 +38,10 @@ impl ClockReading {
 /// Returns the current [`ClockReading::boot_us`]. Costs one vDSO call.
 pub(super) fn boot_us() -> u64 {
     #[cfg(feature = "simulation")]
-    if let Some(host) = raft::simulation::host() {
-        return host.boot_ms() * 1_000;
+    if let Some(host) = raft::simulation::current_host() {
+        return host.ms_since_boot() * 1_000;
     }
-    platform::boot_micros()
+    platform::micros_since_boot()
 }
 
 /// The times that a node reports to its peers.
@@ -83,7 +87,7 @@ const SLEW_MAX_PPM: i64 = 1_000;
 /// Period over which an offset is corrected, subject to the slew limit.
 const CORRECTION_PERIOD_MS: i64 = 10_000;
 /// Maximum plausible gap between log time and a wall clock. Beyond it, the wall clock is assumed to be wrong.
-const LAG_MAX: LogDuration = LogDuration(5_000);
+const WALL_CLOCK_GAP_MAX: LogDuration = LogDuration(5_000);
 
 /// A leader's clock. It never goes back or jumps: it is corrected only by slewing.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -98,21 +102,26 @@ impl LogClock {
     ///
     /// The clock starts at the best [`LogTimeEstimate`], and never before `last_entry_time`. It starts at the
     /// lower median of the wall clocks instead if there is no estimate, or if that median is ahead of the
-    /// estimate by at most [`LAG_MAX`]. One fast wall clock cannot cause this, because the lower median of
+    /// estimate by at most [`WALL_CLOCK_GAP_MAX`]. One fast wall clock cannot cause this, because the lower median of
     /// two clocks is the earlier clock.
     ///
     /// `last_entry_time` must be the timestamp of the newest log entry, not merely of the last applied one,
     /// because wall clocks are also validated against it.
-    pub fn anchored(reading: ClockReading, last_entry_time: LogTime, times: &[NodeTime]) -> LogClock {
+    pub fn from_quorum_times(
+        reading: ClockReading,
+        last_entry_time: LogTime,
+        times: &[NodeTime],
+    ) -> LogClock {
         // An estimate earlier than the newest entry must be lagging.
         let estimate = times
             .iter()
             .filter_map(|time| time.estimate)
             .max()
             .map(|estimate| estimate.log_time.max(last_entry_time));
-        let wall = median_wall(times, estimate.unwrap_or(last_entry_time));
-        let correct_lag =
-            |estimate: LogTime| wall.filter(|wall| *wall > estimate && wall.since(estimate) <= LAG_MAX);
+        let wall = median_wall_clock(times, estimate.unwrap_or(last_entry_time));
+        let correct_lag = |estimate: LogTime| {
+            wall.filter(|wall| *wall > estimate && wall.since(estimate) <= WALL_CLOCK_GAP_MAX)
+        };
         let start = estimate.map(|estimate| correct_lag(estimate).unwrap_or(estimate)).or(wall);
         let anchor = start.map_or(last_entry_time, |start| start.max(last_entry_time));
         LogClock { anchor, anchored_at_ms: reading.boot_ms, slew_ppm: 0 }
@@ -132,11 +141,11 @@ impl LogClock {
 
     /// Slews toward the lower median of the plausible wall clocks, by at most [`SLEW_MAX_PPM`]. Returns the
     /// difference between the earliest and latest wall clock.
-    pub fn steer(&mut self, reading: ClockReading, times: &[NodeTime]) -> LogDuration {
+    pub fn slew_toward_median(&mut self, reading: ClockReading, times: &[NodeTime]) -> LogDuration {
         let now = self.now(reading);
         *self = LogClock { anchor: now, anchored_at_ms: reading.boot_ms, slew_ppm: 0 };
         let walls = times.iter().map(|time| time.wall);
-        let Some(median) = median_wall(times, now) else { return LogDuration(0) };
+        let Some(median) = median_wall_clock(times, now) else { return LogDuration(0) };
         let offset_ms = i128::from(median.0) - i128::from(now.0);
         let ideal_ppm = offset_ms * 1_000_000 / i128::from(CORRECTION_PERIOD_MS);
         let limit = i128::from(SLEW_MAX_PPM);
@@ -151,9 +160,9 @@ impl LogClock {
 /// A clock far behind log time is ignored. Otherwise it would hold log time back, and the next leader would
 /// jump forward. If most clocks are far behind, however, log time itself must be ahead because several clocks
 /// were once wrong. All clocks then count.
-fn median_wall(times: &[NodeTime], log_time: LogTime) -> Option<LogTime> {
+fn median_wall_clock(times: &[NodeTime], log_time: LogTime) -> Option<LogTime> {
     let walls = times.iter().map(|time| time.wall);
-    let is_behind = |wall: &LogTime| log_time.since(*wall) > LAG_MAX;
+    let is_behind = |wall: &LogTime| log_time.since(*wall) > WALL_CLOCK_GAP_MAX;
     if walls.clone().filter(is_behind).count() * 2 > times.len() {
         return lower_median(walls);
     }
@@ -172,15 +181,15 @@ mod tests {
 
     const DAY_MS: u64 = 86_400_000;
 
-    fn at(boot_ms: u64) -> ClockReading {
+    fn reading_at(boot_ms: u64) -> ClockReading {
         ClockReading { boot_ms, ..ClockReading::default() }
     }
 
-    fn wall(wall: LogTime) -> NodeTime {
+    fn wall_clock_only(wall: LogTime) -> NodeTime {
         NodeTime { estimate: None, wall }
     }
 
-    fn estimated(term: u64, log_time: u64, wall: u64) -> NodeTime {
+    fn with_estimate(term: u64, log_time: u64, wall: u64) -> NodeTime {
         NodeTime {
             estimate: Some(LogTimeEstimate { term, log_time: LogTime(log_time) }),
             wall: LogTime(wall),
@@ -190,13 +199,16 @@ mod tests {
     #[test]
     fn lagging_estimates_cause_no_drift() {
         let start = 1_000 * DAY_MS;
-        let mut clock = LogClock::anchored(at(0), LogTime(start), &[]);
+        let mut clock = LogClock::from_quorum_times(reading_at(0), LogTime(start), &[]);
         for boot_ms in (0..DAY_MS).step_by(5_000) {
-            let now = clock.now(at(boot_ms));
-            let lagging = estimated(1, now.0 - 10, start + boot_ms);
-            clock.steer(at(boot_ms), &[wall(LogTime(start + boot_ms)), lagging, lagging]);
+            let now = clock.now(reading_at(boot_ms));
+            let lagging = with_estimate(1, now.0 - 10, start + boot_ms);
+            clock.slew_toward_median(
+                reading_at(boot_ms),
+                &[wall_clock_only(LogTime(start + boot_ms)), lagging, lagging],
+            );
         }
-        let error = clock.now(at(DAY_MS)).0.abs_diff(start + DAY_MS);
+        let error = clock.now(reading_at(DAY_MS)).0.abs_diff(start + DAY_MS);
         assert!(error < 20, "{error} ms off after a day");
     }
 
@@ -204,55 +216,67 @@ mod tests {
     fn single_wrong_wall_clock_is_ignored() {
         let correct = LogTime(1_000 * DAY_MS);
         for wrong in [correct.0 - DAY_MS, correct.0 + DAY_MS] {
-            let times = [correct, LogTime(wrong), correct].map(wall);
-            let clock = LogClock::anchored(at(5), LogTime(0), &times);
-            assert_eq!(clock.now(at(5)), correct);
+            let times = [correct, LogTime(wrong), correct].map(wall_clock_only);
+            let clock = LogClock::from_quorum_times(reading_at(5), LogTime(0), &times);
+            assert_eq!(clock.now(reading_at(5)), correct);
         }
     }
 
     #[test]
     fn anchor_is_never_before_newest_entry() {
-        let clock = LogClock::anchored(at(0), LogTime(50), &[LogTime(40), LogTime(90)].map(wall));
-        assert_eq!(clock.now(at(0)), LogTime(50));
-        assert_eq!(clock.now(at(7)), LogTime(57));
+        let clock = LogClock::from_quorum_times(
+            reading_at(0),
+            LogTime(50),
+            &[LogTime(40), LogTime(90)].map(wall_clock_only),
+        );
+        assert_eq!(clock.now(reading_at(0)), LogTime(50));
+        assert_eq!(clock.now(reading_at(7)), LogTime(57));
     }
 
     #[test]
-    fn steering_is_continuous_and_bounded() {
-        let mut clock = LogClock::anchored(at(0), LogTime(1_000_000), &[]);
-        clock.steer(at(0), &[wall(LogTime(1_000_000 + DAY_MS))]);
-        assert_eq!(clock.now(at(0)), LogTime(1_000_000));
-        assert_eq!(clock.now(at(100_000)), LogTime(1_100_100));
-        let before = clock.now(at(100_000));
-        clock.steer(at(100_000), &[wall(LogTime(0))]);
-        assert_eq!(clock.now(at(100_000)), before);
-        assert_eq!(clock.now(at(200_000)), before.after(LogDuration(99_900)));
+    fn slewing_is_continuous_and_bounded() {
+        let mut clock = LogClock::from_quorum_times(reading_at(0), LogTime(1_000_000), &[]);
+        clock.slew_toward_median(reading_at(0), &[wall_clock_only(LogTime(1_000_000 + DAY_MS))]);
+        assert_eq!(clock.now(reading_at(0)), LogTime(1_000_000));
+        assert_eq!(clock.now(reading_at(100_000)), LogTime(1_100_100));
+        let before = clock.now(reading_at(100_000));
+        clock.slew_toward_median(reading_at(100_000), &[wall_clock_only(LogTime(0))]);
+        assert_eq!(clock.now(reading_at(100_000)), before);
+        assert_eq!(clock.now(reading_at(200_000)), before.after(LogDuration(99_900)));
     }
 
     #[test]
     fn anchor_uses_best_estimate_of_latest_term() {
         let day_ahead = 5_000 + DAY_MS;
         let times = [
-            estimated(3, 9_000, 0),
-            estimated(4, 5_000, day_ahead),
-            estimated(4, 4_000, 4_500),
-            wall(LogTime(DAY_MS)),
+            with_estimate(3, 9_000, 0),
+            with_estimate(4, 5_000, day_ahead),
+            with_estimate(4, 4_000, 4_500),
+            wall_clock_only(LogTime(DAY_MS)),
         ];
-        assert_eq!(LogClock::anchored(at(0), LogTime(0), &times).now(at(0)), LogTime(5_000));
-        assert_eq!(LogClock::anchored(at(0), LogTime(5_001), &times).now(at(0)), LogTime(5_001));
+        assert_eq!(
+            LogClock::from_quorum_times(reading_at(0), LogTime(0), &times).now(reading_at(0)),
+            LogTime(5_000)
+        );
+        assert_eq!(
+            LogClock::from_quorum_times(reading_at(0), LogTime(5_001), &times).now(reading_at(0)),
+            LogTime(5_001)
+        );
     }
 
     #[test]
     fn wall_clocks_correct_only_small_lag() {
-        let start_time = |times: &[NodeTime]| LogClock::anchored(at(0), LogTime(0), times).now(at(0)).0;
-        assert_eq!(start_time(&[estimated(4, 5_000, 9_000), wall(LogTime(9_010))]), 9_000);
+        let start_time = |times: &[NodeTime]| {
+            LogClock::from_quorum_times(reading_at(0), LogTime(0), times).now(reading_at(0)).0
+        };
+        assert_eq!(start_time(&[with_estimate(4, 5_000, 9_000), wall_clock_only(LogTime(9_010))]), 9_000);
         assert_eq!(
-            start_time(&[estimated(4, 5_000, 9_000), wall(LogTime(4_000))]),
+            start_time(&[with_estimate(4, 5_000, 9_000), wall_clock_only(LogTime(4_000))]),
             5_000,
             "the earlier of two clocks counts"
         );
         assert_eq!(
-            start_time(&[estimated(4, 5_000, DAY_MS), wall(LogTime(DAY_MS))]),
+            start_time(&[with_estimate(4, 5_000, DAY_MS), wall_clock_only(LogTime(DAY_MS))]),
             5_000,
             "an offset this large is not lag"
         );
@@ -262,29 +286,38 @@ mod tests {
     #[test]
     fn newest_entry_overrides_older_estimate() {
         let (newest, now) = (LogTime(12_000), LogTime(14_000));
-        let clock = LogClock::anchored(at(0), newest, &[estimated(4, 8_000, now.0), wall(now)]);
-        assert_eq!(clock.now(at(0)), now);
+        let clock = LogClock::from_quorum_times(
+            reading_at(0),
+            newest,
+            &[with_estimate(4, 8_000, now.0), wall_clock_only(now)],
+        );
+        assert_eq!(clock.now(reading_at(0)), now);
     }
 
     #[test]
     fn anchor_ignores_wall_clock_far_behind() {
         let (newest, now) = (LogTime(2 * DAY_MS), LogTime(2 * DAY_MS + 7_000));
-        let start_time = |times: &[NodeTime]| LogClock::anchored(at(0), newest, times).now(at(0));
-        assert_eq!(start_time(&[wall(LogTime(DAY_MS)), wall(now)]), now, "the shard was only idle");
+        let start_time =
+            |times: &[NodeTime]| LogClock::from_quorum_times(reading_at(0), newest, times).now(reading_at(0));
+        assert_eq!(
+            start_time(&[wall_clock_only(LogTime(DAY_MS)), wall_clock_only(now)]),
+            now,
+            "the shard was only idle"
+        );
         let stale_estimate =
             NodeTime { estimate: Some(LogTimeEstimate { term: 4, log_time: newest }), wall: LogTime(DAY_MS) };
         assert_eq!(
-            start_time(&[stale_estimate, wall(LogTime(now.0 - 3_000))]),
+            start_time(&[stale_estimate, wall_clock_only(LogTime(now.0 - 3_000))]),
             LogTime(now.0 - 3_000),
             "the estimate lagged"
         );
-        let slightly_behind = LogTime(newest.0 - LAG_MAX.0);
+        let slightly_behind = LogTime(newest.0 - WALL_CLOCK_GAP_MAX.0);
         assert_eq!(
-            start_time(&[wall(slightly_behind), wall(now)]),
+            start_time(&[wall_clock_only(slightly_behind), wall_clock_only(now)]),
             newest,
             "the earlier plausible clock counts"
         );
-        let three = [LogTime(DAY_MS), now, LogTime(3 * DAY_MS)].map(wall);
+        let three = [LogTime(DAY_MS), now, LogTime(3 * DAY_MS)].map(wall_clock_only);
         assert_eq!(start_time(&three), now);
     }
 
@@ -292,12 +325,12 @@ mod tests {
     fn log_time_ahead_of_most_wall_clocks_keeps_advancing() {
         let newest = LogTime(2 * DAY_MS);
         for times in [&[DAY_MS, DAY_MS][..], &[DAY_MS, DAY_MS, 3 * DAY_MS], &[DAY_MS]] {
-            let times: Vec<NodeTime> = times.iter().map(|&time| wall(LogTime(time))).collect();
-            let mut clock = LogClock::anchored(at(0), newest, &times);
-            assert_eq!(clock.now(at(0)), newest);
-            clock.steer(at(0), &times);
+            let times: Vec<NodeTime> = times.iter().map(|&time| wall_clock_only(LogTime(time))).collect();
+            let mut clock = LogClock::from_quorum_times(reading_at(0), newest, &times);
+            assert_eq!(clock.now(reading_at(0)), newest);
+            clock.slew_toward_median(reading_at(0), &times);
             assert_eq!(
-                clock.now(at(1_000)),
+                clock.now(reading_at(1_000)),
                 newest.after(LogDuration(999)),
                 "the clock advances, slewed down"
             );
@@ -305,9 +338,12 @@ mod tests {
     }
 
     #[test]
-    fn steering_ignores_wall_clock_far_behind() {
-        let mut clock = LogClock::anchored(at(0), LogTime(2 * DAY_MS), &[]);
-        clock.steer(at(0), &[wall(LogTime(DAY_MS)), wall(LogTime(2 * DAY_MS))]);
-        assert_eq!(clock.now(at(100_000)), LogTime(2 * DAY_MS + 100_000));
+    fn slewing_ignores_wall_clock_far_behind() {
+        let mut clock = LogClock::from_quorum_times(reading_at(0), LogTime(2 * DAY_MS), &[]);
+        clock.slew_toward_median(
+            reading_at(0),
+            &[wall_clock_only(LogTime(DAY_MS)), wall_clock_only(LogTime(2 * DAY_MS))],
+        );
+        assert_eq!(clock.now(reading_at(100_000)), LogTime(2 * DAY_MS + 100_000));
     }
 }

@@ -8,7 +8,7 @@ use engine::{LogDuration, LogTime, ShardId, codec};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use raft::members::SharedMembership;
-use raft::peer::Peers;
+use raft::peer::PeerPool;
 use raft::types::NodeId;
 use tokio::time::Instant;
 
@@ -26,7 +26,7 @@ const RTT_MAX: LogDuration = LogDuration(300);
 /// Client that reads the clocks of a shard's voters.
 #[derive(Clone, Debug)]
 pub struct ClockPoller {
-    peers: Peers,
+    peers: PeerPool,
     shard: ShardId,
     local_id: NodeId,
     membership: SharedMembership,
@@ -34,7 +34,12 @@ pub struct ClockPoller {
 
 impl ClockPoller {
     /// Creates a poller for the voters in `membership` other than `local_id`.
-    pub fn new(peers: Peers, shard: ShardId, local_id: NodeId, membership: SharedMembership) -> ClockPoller {
+    pub fn new(
+        peers: PeerPool,
+        shard: ShardId,
+        local_id: NodeId,
+        membership: SharedMembership,
+    ) -> ClockPoller {
         ClockPoller { peers, shard, local_id, membership }
     }
 

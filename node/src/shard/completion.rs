@@ -6,10 +6,10 @@ use std::hint::black_box;
 use engine::{Outcome, PREFETCH_WINDOW, Refusal, Shard};
 
 use super::inflight::{InflightBatch, PendingProposal};
+use super::lane_shortage::product_with_short_lane;
 use super::leader_state::LeaderState;
-use super::message::Context;
-use super::request::{NotExecutedReason, Reply};
-use super::shortage::short_lane;
+use super::message::CoreContext;
+use super::request::{LeaderReply, NotExecutedReason};
 
 /// Minimum batch size for prefetching. Applying a batch this large evicts the data that the replies need from
 /// the CPU caches.
@@ -20,7 +20,7 @@ impl<R> LeaderState<R> {
     pub(super) fn on_batch_applied(
         &mut self,
         engine: &Shard,
-        ctx: &mut Context<'_, R>,
+        ctx: &mut CoreContext<'_, R>,
         inflight: InflightBatch<R>,
         outcomes: &[Outcome],
     ) {
@@ -34,12 +34,12 @@ impl<R> LeaderState<R> {
             if outcomes.len() >= PREFETCH_BATCH_MIN && index.is_multiple_of(PREFETCH_WINDOW) {
                 let window = index..outcomes.len().min(index + PREFETCH_WINDOW);
                 engine.prefetch_responses(&outcomes[window.clone()]);
-                let keys = proposals[window].iter().filter_map(|proposal| proposal.key.as_ref());
+                let keys = proposals[window].iter().filter_map(|proposal| proposal.key_fingerprint.as_ref());
                 keys.for_each(|key| _ = black_box(self.inflight_keys.contains(key)));
             }
             if !matches!(outcome, Outcome::Done(_)) {
                 if let Outcome::Refused(refusal) = outcome
-                    && let Some(product) = short_lane(engine, &proposal.command, refusal)
+                    && let Some(product) = product_with_short_lane(engine, &proposal.command, refusal)
                 {
                     self.park_again(ctx, product, PendingProposal { proposal: proposal.clone(), meta });
                     continue;
@@ -53,35 +53,38 @@ impl<R> LeaderState<R> {
                 // The command expired or needs a newer version of the state machine. Let the senders retry,
                 // because a duplicate request that waits for the same result may have a later deadline.
                 Outcome::Refused(Refusal::TooLate | Refusal::NotReady) => {
-                    let reply = Reply::NotExecuted(NotExecutedReason::Expired);
+                    let reply = LeaderReply::NotExecuted(NotExecutedReason::Expired);
                     waiters.into_iter().for_each(|waiter| ctx.reply(waiter.reply_to, reply.clone()));
                     continue;
                 }
                 // The refusal is committed, so it can be sent without confirming that this node still leads.
                 Outcome::Refused(refusal) => {
-                    if let (Some(key), Some(now)) = (&proposal.key, self.now(ctx.reading)) {
-                        self.key_fence.record_refusal(key.scope, now);
+                    if let (Some(key), Some(now)) = (&proposal.key_fingerprint, self.now(ctx.clock_reading)) {
+                        self.key_fence.record_refusal(key.scope_hash, now);
                     }
                     waiters
                         .into_iter()
-                        .for_each(|waiter| ctx.reply(waiter.reply_to, Reply::Refused(refusal.clone())));
+                        .for_each(|waiter| ctx.reply(waiter.reply_to, LeaderReply::Refused(refusal.clone())));
                     continue;
                 }
             };
             for (position, waiter) in waiters.into_iter().enumerate() {
                 let reply =
-                    Reply::Done { response: engine.response(done), replayed: replayed || position > 0 };
+                    LeaderReply::Done { response: engine.response(done), replayed: replayed || position > 0 };
                 ctx.reply(waiter.reply_to, reply);
             }
         }
     }
 
     /// Replies to the waiters of a lost batch. Unless the loss `is_certain`, the batch may still commit.
-    pub(super) fn on_batch_lost(&mut self, ctx: &mut Context<'_, R>, nonce: u64, is_certain: bool) {
+    pub(super) fn on_batch_lost(&mut self, ctx: &mut CoreContext<'_, R>, nonce: u64, is_certain: bool) {
         let Some(inflight) = self.inflight.remove(nonce) else { return };
         self.is_backing_off = true;
-        let reply =
-            if is_certain { Reply::NotExecuted(NotExecutedReason::NotLeader) } else { Reply::Unknown };
+        let reply = if is_certain {
+            LeaderReply::NotExecuted(NotExecutedReason::NotLeader)
+        } else {
+            LeaderReply::Unknown
+        };
         for (proposal, meta) in inflight.batch.batch.proposals.iter().zip(inflight.metas) {
             self.release_claim(&meta);
             if is_certain {

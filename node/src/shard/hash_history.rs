@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 /// Number of most recent indexes whose hashes are all kept.
-const RECENT_MAX: usize = 1_024;
+const RECENT_HASHES_MAX: usize = 1_024;
 /// Hashes at log indexes that are multiples of this interval are kept for longer, for comparison with a
 /// lagging replica. Every replica therefore keeps the same indexes.
 const CHECKPOINT_INTERVAL: u64 = 64;
@@ -20,7 +20,7 @@ pub struct HashHistory {
 impl HashHistory {
     /// Records the state hash after the entry at `index`. Indexes must increase.
     pub(super) fn record(&mut self, index: u64, hash: u64) {
-        push_bounded(&mut self.recent, RECENT_MAX, (index, hash));
+        push_bounded(&mut self.recent, RECENT_HASHES_MAX, (index, hash));
         if index.is_multiple_of(CHECKPOINT_INTERVAL) {
             push_bounded(&mut self.checkpoints, CHECKPOINTS_MAX, (index, hash));
         }
@@ -60,8 +60,8 @@ fn push_bounded(queue: &mut VecDeque<(u64, u64)>, capacity: usize, entry: (u64, 
 
 /// Yields the newest element and those 1, 3, 7, 15, … positions before it.
 fn sample_exponentially(queue: &VecDeque<(u64, u64)>) -> impl Iterator<Item = (u64, u64)> {
-    let back = std::iter::successors(Some(0_usize), |back| Some(2 * back + 1));
-    back.map_while(|back| queue.len().checked_sub(1 + back)).map(|position| queue[position])
+    let distances = std::iter::successors(Some(0_usize), |back| Some(2 * back + 1));
+    distances.map_while(|back| queue.len().checked_sub(1 + back)).map(|position| queue[position])
 }
 
 #[cfg(test)]
@@ -75,7 +75,7 @@ mod tests {
     }
 
     /// Returns whether `other` has any of the hashes that `local` samples.
-    fn overlaps(local: &HashHistory, other: &HashHistory) -> bool {
+    fn has_sampled_hash_in_common(local: &HashHistory, other: &HashHistory) -> bool {
         local.sample().into_iter().any(|(index, hash)| other.get(index) == Some(hash))
     }
 
@@ -85,15 +85,20 @@ mod tests {
         let ahead = history_up_to(newest_index);
         for lag in [0, 1, 5, 63, 64, 1_000, 1_023, 1_025, 20_000, 60_000] {
             let behind = history_up_to(newest_index - lag);
-            assert!(overlaps(&behind, &ahead) && overlaps(&ahead, &behind));
+            assert!(
+                has_sampled_hash_in_common(&behind, &ahead) && has_sampled_hash_in_common(&ahead, &behind)
+            );
         }
-        assert!(!overlaps(&history_up_to(newest_index - 70_000), &ahead), "beyond the retained range");
+        assert!(
+            !has_sampled_hash_in_common(&history_up_to(newest_index - 70_000), &ahead),
+            "beyond the retained range"
+        );
     }
 
     #[test]
     fn history_and_sample_are_bounded() {
         let hashes = history_up_to(200_000);
-        assert_eq!((hashes.recent.len(), hashes.checkpoints.len()), (RECENT_MAX, CHECKPOINTS_MAX));
+        assert_eq!((hashes.recent.len(), hashes.checkpoints.len()), (RECENT_HASHES_MAX, CHECKPOINTS_MAX));
         assert!(hashes.sample().len() <= 24, "{:?}", hashes.sample());
         assert_eq!(
             (hashes.get(200_000), hashes.get(3), HashHistory::default().get(1)),

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use engine::{Claim, Proposal};
+use engine::{Proposal, StockClaim};
 
 use super::inflight_keys::Waiter;
-use crate::entry::NumberedBatch;
+use crate::log_entry::BatchWithNonce;
 
 /// Maximum number of batches in flight. Pipelining lets fsync and replication overlap.
-pub(super) const INFLIGHT_MAX: usize = 4;
+pub(super) const INFLIGHT_BATCHES_MAX: usize = 4;
 
 /// An admitted command that has not been proposed yet.
 #[derive(Debug)]
@@ -24,20 +24,20 @@ pub(super) struct ProposalMeta<R> {
     /// The waiting client, if the command has no idempotency key. Otherwise `InflightKeys` holds it.
     pub(super) waiter: Option<Waiter<R>>,
     /// Stock and buyer quota set aside for the command until it commits. Set when the command is queued.
-    pub(super) claim: Option<Claim>,
+    pub(super) claim: Option<StockClaim>,
     /// Arrival time, as [`super::clock::ClockReading::boot_us`].
-    pub(super) arrived_at: u64,
+    pub(super) arrived_at_us: u64,
     /// Whether capacity at the payment provider is reserved for the command.
     pub(super) has_payment_slot: bool,
 }
 
 #[derive(Debug)]
 pub(super) struct InflightBatch<R> {
-    pub(super) batch: Arc<NumberedBatch>,
+    pub(super) batch: Arc<BatchWithNonce>,
     /// One per proposal, in batch order.
     pub(super) metas: Vec<ProposalMeta<R>>,
     /// Time of proposal, as [`super::clock::ClockReading::boot_us`].
-    pub(super) proposed_at: u64,
+    pub(super) proposed_at_us: u64,
 }
 
 #[derive(Debug)]
@@ -48,8 +48,8 @@ pub(super) struct InflightBatches<R> {
 
 impl<R> InflightBatches<R> {
     /// Creates an empty set whose first batch gets `nonce`.
-    pub(super) fn new(nonce: u64) -> InflightBatches<R> {
-        InflightBatches { next_nonce: nonce, by_nonce: BTreeMap::new() }
+    pub(super) fn new(first_nonce: u64) -> InflightBatches<R> {
+        InflightBatches { next_nonce: first_nonce, by_nonce: BTreeMap::new() }
     }
 
     pub(super) fn next_nonce(&self) -> u64 {
@@ -57,7 +57,7 @@ impl<R> InflightBatches<R> {
     }
 
     pub(super) fn has_capacity(&self) -> bool {
-        self.by_nonce.len() < INFLIGHT_MAX
+        self.by_nonce.len() < INFLIGHT_BATCHES_MAX
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -66,12 +66,12 @@ impl<R> InflightBatches<R> {
 
     pub(super) fn insert(
         &mut self,
-        batch: Arc<NumberedBatch>,
+        batch: Arc<BatchWithNonce>,
         metas: Vec<ProposalMeta<R>>,
-        proposed_at: u64,
+        proposed_at_us: u64,
     ) {
         self.next_nonce = batch.nonce.wrapping_add(1);
-        self.by_nonce.insert(batch.nonce, InflightBatch { batch, metas, proposed_at });
+        self.by_nonce.insert(batch.nonce, InflightBatch { batch, metas, proposed_at_us });
     }
 
     pub(super) fn remove(&mut self, nonce: u64) -> Option<InflightBatch<R>> {

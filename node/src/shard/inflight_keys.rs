@@ -1,15 +1,15 @@
 //! Single-flight for idempotency keys: concurrent requests with one key wait for the first and share its
-//! result. In a [`Fingerprint`], `scope` is the hash of the key and `request` is the hash of the command.
+//! result. In a [`IdempotencyFingerprint`], `scope` is the hash of the key and `request_hash` is the hash of the command.
 
 use std::collections::hash_map::Entry;
 
-use engine::{Fingerprint, LogTime};
+use engine::{IdempotencyFingerprint, LogTime};
 use smallvec::{SmallVec, smallvec};
 
 use super::prehashed::PrehashedMap;
 
 /// Maximum number of waiters per key, to bound memory. A well-behaved client retries only a few times.
-pub(super) const WAITERS_MAX: usize = 16;
+pub(super) const WAITERS_PER_KEY_MAX: usize = 16;
 
 /// A reply handle and the deadline of its request.
 #[derive(Debug)]
@@ -28,14 +28,14 @@ pub(super) enum JoinResult<R> {
     Joined,
     /// The key is in flight with a different request.
     KeyReused(Waiter<R>),
-    /// The key already has [`WAITERS_MAX`] waiters.
+    /// The key already has [`WAITERS_PER_KEY_MAX`] waiters.
     Full(Waiter<R>),
 }
 
 /// Idempotency keys of the commands that this leader has admitted but not yet applied.
 #[derive(Debug)]
 pub(super) struct InflightKeys<R> {
-    by_scope: PrehashedMap<[u8; 16], KeyEntry<R>>,
+    by_key_hash: PrehashedMap<[u8; 16], KeyEntry<R>>,
     /// Lower bound on the waiters' deadlines, used to skip expiry scans.
     earliest_deadline: LogTime,
 }
@@ -48,26 +48,28 @@ struct KeyEntry<R> {
 
 impl<R> Default for InflightKeys<R> {
     fn default() -> InflightKeys<R> {
-        InflightKeys { by_scope: PrehashedMap::default(), earliest_deadline: LogTime::NEVER }
+        InflightKeys { by_key_hash: PrehashedMap::default(), earliest_deadline: LogTime::NEVER }
     }
 }
 
 impl<R> InflightKeys<R> {
-    pub(super) fn contains(&self, key: &Fingerprint) -> bool {
-        self.by_scope.contains_key(&key.scope)
+    pub(super) fn contains(&self, key: &IdempotencyFingerprint) -> bool {
+        self.by_key_hash.contains_key(&key.scope_hash)
     }
 
-    pub(super) fn join(&mut self, key: &Fingerprint, waiter: Waiter<R>) -> JoinResult<R> {
+    pub(super) fn join(&mut self, key: &IdempotencyFingerprint, waiter: Waiter<R>) -> JoinResult<R> {
         self.earliest_deadline = self.earliest_deadline.min(waiter.not_after);
-        match self.by_scope.entry(key.scope) {
+        match self.by_key_hash.entry(key.scope_hash) {
             Entry::Vacant(vacant) => {
-                vacant.insert(KeyEntry { request_hash: key.request, waiters: smallvec![waiter] });
+                vacant.insert(KeyEntry { request_hash: key.request_hash, waiters: smallvec![waiter] });
                 JoinResult::First
             }
-            Entry::Occupied(entry) if entry.get().request_hash != key.request => {
+            Entry::Occupied(entry) if entry.get().request_hash != key.request_hash => {
                 JoinResult::KeyReused(waiter)
             }
-            Entry::Occupied(entry) if entry.get().waiters.len() >= WAITERS_MAX => JoinResult::Full(waiter),
+            Entry::Occupied(entry) if entry.get().waiters.len() >= WAITERS_PER_KEY_MAX => {
+                JoinResult::Full(waiter)
+            }
             Entry::Occupied(mut entry) => {
                 entry.get_mut().waiters.push(waiter);
                 JoinResult::Joined
@@ -76,8 +78,8 @@ impl<R> InflightKeys<R> {
     }
 
     /// Removes `key` and returns its waiters in arrival order.
-    pub(super) fn remove(&mut self, key: &Fingerprint) -> Waiters<R> {
-        self.by_scope.remove(&key.scope).map(|entry| entry.waiters).unwrap_or_default()
+    pub(super) fn remove(&mut self, key: &IdempotencyFingerprint) -> Waiters<R> {
+        self.by_key_hash.remove(&key.scope_hash).map(|entry| entry.waiters).unwrap_or_default()
     }
 
     /// Removes the waiters whose deadline has passed. Their keys stay in flight.
@@ -87,7 +89,7 @@ impl<R> InflightKeys<R> {
             return expired;
         }
         self.earliest_deadline = LogTime::NEVER;
-        for entry in self.by_scope.values_mut() {
+        for entry in self.by_key_hash.values_mut() {
             while let Some(index) = entry.waiters.iter().position(|waiter| waiter.not_after < now) {
                 expired.push(entry.waiters.remove(index));
             }
@@ -98,7 +100,7 @@ impl<R> InflightKeys<R> {
     }
 
     pub(super) fn drain(&mut self) -> Vec<Waiter<R>> {
-        self.by_scope.drain().flat_map(|(_, entry)| entry.waiters).collect()
+        self.by_key_hash.drain().flat_map(|(_, entry)| entry.waiters).collect()
     }
 }
 
@@ -110,7 +112,7 @@ mod tests {
     fn each_waiter_expires_at_its_own_deadline() {
         let mut keys = InflightKeys::default();
         for (scope, deadline) in [(1, 30), (2, 40), (1, 10), (3, 20)] {
-            let key = Fingerprint { scope: [scope; 16], request: [0; 16] };
+            let key = IdempotencyFingerprint { scope_hash: [scope; 16], request_hash: [0; 16] };
             keys.join(&key, Waiter { reply_to: deadline, not_after: LogTime(deadline) });
         }
         for deadline in [10, 20, 30, 40] {

@@ -11,46 +11,48 @@ use engine::{LogDuration, LogTime};
 use super::prehashed::PrehashedMap;
 
 /// Maximum time for which a sent request stays valid, regardless of the caller's deadline.
-pub const SEND_LIFETIME: LogDuration = LogDuration(10_000);
+pub const SENT_REQUEST_TTL: LogDuration = LogDuration(10_000);
 
 /// Maximum keys per generation. Two generations take about 13 MB. At 100,000 refusals per second a generation
 /// lasts two seconds, longer than most requests are in transit.
-const KEYS_MAX: usize = 200_000;
+const KEYS_PER_GENERATION_MAX: usize = 200_000;
 
 /// Recently refused keys, in two generations. After a generation is evicted, all requests sent before its end
 /// are rejected. Eviction can therefore reject a harmless old request, but never admits a delayed duplicate.
 #[derive(Debug, Default)]
 pub(super) struct RefusedKeyFence {
-    current: PrehashedMap<[u8; 16], LogTime>,
-    previous: PrehashedMap<[u8; 16], LogTime>,
+    current_generation: PrehashedMap<[u8; 16], LogTime>,
+    previous_generation: PrehashedMap<[u8; 16], LogTime>,
     /// Start of the current generation.
     rotated_at: LogTime,
     /// Start of the previous generation. Requests sent earlier are rejected regardless of key.
-    cutoff: LogTime,
+    reject_all_before: LogTime,
 }
 
 impl RefusedKeyFence {
     /// Records that an idempotency key was refused at `now`, which must never decrease.
     pub(super) fn record_refusal(&mut self, key_hash: [u8; 16], now: LogTime) {
-        if self.current.len() >= KEYS_MAX || now.since(self.rotated_at) > SEND_LIFETIME {
+        if self.current_generation.len() >= KEYS_PER_GENERATION_MAX
+            || now.since(self.rotated_at) > SENT_REQUEST_TTL
+        {
             self.rotate(now);
         }
-        self.current.insert(key_hash, now);
+        self.current_generation.insert(key_hash, now);
     }
 
     /// Evicts the previous generation. All of its refusals are no later than the new cutoff time.
     fn rotate(&mut self, now: LogTime) {
         // Reuse the allocation to avoid repeated rehashing as the map grows.
-        std::mem::swap(&mut self.previous, &mut self.current);
-        self.current.clear();
-        self.current.shrink_to(self.previous.len());
-        self.cutoff = self.rotated_at;
+        std::mem::swap(&mut self.previous_generation, &mut self.current_generation);
+        self.current_generation.clear();
+        self.current_generation.shrink_to(self.previous_generation.len());
+        self.reject_all_before = self.rotated_at;
         self.rotated_at = now;
     }
 
     /// Fences all requests sent before `now`, the start of the leader term.
     pub(super) fn start_term(&mut self, now: LogTime) {
-        (self.rotated_at, self.cutoff) = (now, now);
+        (self.rotated_at, self.reject_all_before) = (now, now);
     }
 
     /// Returns whether the key was, or may have been, refused at or after `sent_at`.
@@ -60,9 +62,9 @@ impl RefusedKeyFence {
             return false;
         }
         // Skip the previous generation for requests sent after it ended, which is the common case.
-        let previous = (sent_at <= self.rotated_at).then_some(&self.previous);
-        let refused_at = self.current.get(key_hash).or_else(|| previous?.get(key_hash));
-        sent_at < self.cutoff || refused_at.is_some_and(|&refused_at| sent_at <= refused_at)
+        let previous = (sent_at <= self.rotated_at).then_some(&self.previous_generation);
+        let refused_at = self.current_generation.get(key_hash).or_else(|| previous?.get(key_hash));
+        sent_at < self.reject_all_before || refused_at.is_some_and(|&refused_at| sent_at <= refused_at)
     }
 }
 
@@ -70,7 +72,7 @@ impl RefusedKeyFence {
 mod tests {
     use super::*;
 
-    fn key(number: usize) -> [u8; 16] {
+    fn key_hash(number: usize) -> [u8; 16] {
         (number as u128).to_le_bytes()
     }
 
@@ -82,7 +84,7 @@ mod tests {
         assert!(fence.is_fenced(&[1; 16], LogTime(100_000)));
         assert!(!fence.is_fenced(&[1; 16], LogTime(100_001)));
         assert!(!fence.is_fenced(&[2; 16], LogTime(1)));
-        fence.record_refusal([2; 16], LogTime(100_000 + SEND_LIFETIME.0));
+        fence.record_refusal([2; 16], LogTime(100_000 + SENT_REQUEST_TTL.0));
         assert!(fence.is_fenced(&[1; 16], LogTime(99_999)));
     }
 
@@ -108,27 +110,35 @@ mod tests {
     fn evicted_keys_stay_fenced() {
         let mut fence = RefusedKeyFence::default();
         fence.record_refusal([1; 16], LogTime(100_000));
-        let much_later = LogTime(100_003 + 4 * SEND_LIFETIME.0);
-        fence.record_refusal([3; 16], LogTime(100_002 + 2 * SEND_LIFETIME.0));
+        let much_later = LogTime(100_003 + 4 * SENT_REQUEST_TTL.0);
+        fence.record_refusal([3; 16], LogTime(100_002 + 2 * SENT_REQUEST_TTL.0));
         fence.record_refusal([3; 16], much_later);
-        assert!(!fence.current.contains_key(&[1; 16]) && !fence.previous.contains_key(&[1; 16]));
+        assert!(
+            !fence.current_generation.contains_key(&[1; 16])
+                && !fence.previous_generation.contains_key(&[1; 16])
+        );
         assert!(fence.is_fenced(&[1; 16], LogTime(99_999)));
-        assert!(!fence.is_fenced(&[1; 16], LogTime(much_later.0 - SEND_LIFETIME.0)));
+        assert!(!fence.is_fenced(&[1; 16], LogTime(much_later.0 - SENT_REQUEST_TTL.0)));
     }
 
     #[test]
     fn refusal_flood_is_bounded_and_fenced() {
         let mut fence = RefusedKeyFence::default();
-        let key_count = 3 * KEYS_MAX;
+        let key_count = 3 * KEYS_PER_GENERATION_MAX;
         let refused_at = |number: usize| LogTime(100_000 + number as u64 / 100);
         for number in 0..key_count {
-            fence.record_refusal(key(number), refused_at(number));
+            fence.record_refusal(key_hash(number), refused_at(number));
         }
-        assert!(fence.current.len() + fence.previous.len() <= 2 * KEYS_MAX);
+        assert!(
+            fence.current_generation.len() + fence.previous_generation.len() <= 2 * KEYS_PER_GENERATION_MAX
+        );
         for number in 0..key_count {
             let sent_at = LogTime(refused_at(number).0 - 1);
-            assert!(fence.is_fenced(&key(number), sent_at), "key {number}");
+            assert!(fence.is_fenced(&key_hash(number), sent_at), "key {number}");
         }
-        assert!(!fence.is_fenced(&key(key_count), refused_at(2 * KEYS_MAX)), "a new key is not fenced");
+        assert!(
+            !fence.is_fenced(&key_hash(key_count), refused_at(2 * KEYS_PER_GENERATION_MAX)),
+            "a new key is not fenced"
+        );
     }
 }

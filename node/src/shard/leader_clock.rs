@@ -14,7 +14,7 @@ use super::request::LeaderTerm;
 
 /// Length of a sample window. A sample counts for up to two windows, and the estimate expires after one
 /// window without samples. The leader's clock runs at most 0.1% fast or slow, so the error is within 20 ms.
-const WINDOW: LogDuration = LogDuration(10_000);
+const SAMPLE_WINDOW: LogDuration = LogDuration(10_000);
 
 /// Estimate of the clock of the latest known leader term.
 #[derive(Clone, Copy, Debug, Default)]
@@ -22,18 +22,18 @@ pub(super) struct LeaderClockEstimate {
     leader_term: Option<LeaderTerm>,
     last_sample_ms: u64,
     /// Best sample of the current window.
-    best: Option<Sample>,
-    previous_best: Option<Sample>,
+    best_sample: Option<ClockSample>,
+    previous_best_sample: Option<ClockSample>,
     window_start_ms: u64,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Sample {
+struct ClockSample {
     log_time: LogTime,
     received_at_ms: u64,
 }
 
-impl Sample {
+impl ClockSample {
     fn extrapolate(self, boot_ms: u64) -> LogTime {
         self.log_time.after(LogDuration(boot_ms.saturating_sub(self.received_at_ms)))
     }
@@ -46,7 +46,7 @@ impl LeaderClockEstimate {
             return;
         }
         // Discard all samples after a long gap, during which the leader's clock may have been running slow.
-        let is_stale = reading.boot_ms.saturating_sub(self.last_sample_ms) > WINDOW.0;
+        let is_stale = reading.boot_ms.saturating_sub(self.last_sample_ms) > SAMPLE_WINDOW.0;
         if self.leader_term != Some(leader_term) || is_stale {
             *self = LeaderClockEstimate {
                 leader_term: Some(leader_term),
@@ -54,13 +54,14 @@ impl LeaderClockEstimate {
                 ..LeaderClockEstimate::default()
             };
         }
-        if reading.boot_ms.saturating_sub(self.window_start_ms) > WINDOW.0 {
-            (self.previous_best, self.best, self.window_start_ms) = (self.best, None, reading.boot_ms);
+        if reading.boot_ms.saturating_sub(self.window_start_ms) > SAMPLE_WINDOW.0 {
+            (self.previous_best_sample, self.best_sample, self.window_start_ms) =
+                (self.best_sample, None, reading.boot_ms);
         }
         self.last_sample_ms = reading.boot_ms;
-        let sample = Sample { log_time, received_at_ms: reading.boot_ms };
-        if self.best.is_none_or(|best| best.extrapolate(reading.boot_ms) <= log_time) {
-            self.best = Some(sample);
+        let sample = ClockSample { log_time, received_at_ms: reading.boot_ms };
+        if self.best_sample.is_none_or(|best| best.extrapolate(reading.boot_ms) <= log_time) {
+            self.best_sample = Some(sample);
         }
     }
 
@@ -79,9 +80,15 @@ impl LeaderClockEstimate {
     pub(super) fn now(&self, reading: ClockReading) -> Option<LogTimeEstimate> {
         let term = self.leader_term?.term;
         let age_ms = reading.boot_ms.saturating_sub(self.last_sample_ms);
-        let candidates =
-            self.best.into_iter().chain(self.previous_best).map(|sample| sample.extrapolate(reading.boot_ms));
-        candidates.max().filter(|_| age_ms <= WINDOW.0).map(|log_time| LogTimeEstimate { term, log_time })
+        let candidates = self
+            .best_sample
+            .into_iter()
+            .chain(self.previous_best_sample)
+            .map(|sample| sample.extrapolate(reading.boot_ms));
+        candidates
+            .max()
+            .filter(|_| age_ms <= SAMPLE_WINDOW.0)
+            .map(|log_time| LogTimeEstimate { term, log_time })
     }
 }
 
@@ -89,53 +96,53 @@ impl LeaderClockEstimate {
 mod tests {
     use super::*;
 
-    const FIRST: LeaderTerm = LeaderTerm { term: 1, node: 1 };
-    const SECOND: LeaderTerm = LeaderTerm { term: 2, node: 2 };
+    const FIRST_TERM: LeaderTerm = LeaderTerm { term: 1, node: 1 };
+    const SECOND_TERM: LeaderTerm = LeaderTerm { term: 2, node: 2 };
 
-    fn at(boot_ms: u64) -> ClockReading {
+    fn reading_at(boot_ms: u64) -> ClockReading {
         ClockReading { boot_ms, ..ClockReading::default() }
     }
 
-    fn now(estimate: &LeaderClockEstimate, boot_ms: u64) -> Option<u64> {
-        estimate.now(at(boot_ms)).map(|time| time.log_time.0)
+    fn estimated_ms(estimate: &LeaderClockEstimate, boot_ms: u64) -> Option<u64> {
+        estimate.now(reading_at(boot_ms)).map(|time| time.log_time.0)
     }
 
     #[test]
     fn estimate_expires_without_samples() {
         let mut estimate = LeaderClockEstimate::default();
-        assert_eq!(now(&estimate, 1), None);
-        estimate.record(at(10), FIRST, LogTime(5_000));
-        assert_eq!(now(&estimate, 1_010), Some(6_000));
-        assert_eq!(now(&estimate, 10_010), Some(15_000));
-        assert_eq!(now(&estimate, 10_011), None);
+        assert_eq!(estimated_ms(&estimate, 1), None);
+        estimate.record(reading_at(10), FIRST_TERM, LogTime(5_000));
+        assert_eq!(estimated_ms(&estimate, 1_010), Some(6_000));
+        assert_eq!(estimated_ms(&estimate, 10_010), Some(15_000));
+        assert_eq!(estimated_ms(&estimate, 10_011), None);
     }
 
     #[test]
     fn delayed_sample_is_ignored() {
         let mut estimate = LeaderClockEstimate::default();
-        estimate.record(at(10), FIRST, LogTime(5_000));
-        estimate.record(at(3_000), FIRST, LogTime(5_100));
-        assert_eq!(now(&estimate, 3_010), Some(8_000));
-        estimate.record(at(3_020), FIRST, LogTime(8_050));
-        assert_eq!(now(&estimate, 3_020), Some(8_050));
+        estimate.record(reading_at(10), FIRST_TERM, LogTime(5_000));
+        estimate.record(reading_at(3_000), FIRST_TERM, LogTime(5_100));
+        assert_eq!(estimated_ms(&estimate, 3_010), Some(8_000));
+        estimate.record(reading_at(3_020), FIRST_TERM, LogTime(8_050));
+        assert_eq!(estimated_ms(&estimate, 3_020), Some(8_050));
     }
 
     #[test]
     fn long_gap_discards_old_samples() {
         let mut estimate = LeaderClockEstimate::default();
-        estimate.record(at(10), FIRST, LogTime(5_000));
+        estimate.record(reading_at(10), FIRST_TERM, LogTime(5_000));
         let slower = LogTime(5_000 + 3_600_000 - 3_600);
-        estimate.record(at(3_600_010), FIRST, slower);
-        assert_eq!(now(&estimate, 3_600_010), Some(slower.0));
+        estimate.record(reading_at(3_600_010), FIRST_TERM, slower);
+        assert_eq!(estimated_ms(&estimate, 3_600_010), Some(slower.0));
     }
 
     #[test]
     fn latest_term_wins() {
         let mut estimate = LeaderClockEstimate::default();
-        estimate.record(at(10), FIRST, LogTime(5_000));
-        estimate.record(at(20), SECOND, LogTime(4_000));
-        estimate.record(at(20), FIRST, LogTime(6_000));
-        assert_eq!(estimate.now(at(20)), Some(LogTimeEstimate { term: 2, log_time: LogTime(4_000) }));
+        estimate.record(reading_at(10), FIRST_TERM, LogTime(5_000));
+        estimate.record(reading_at(20), SECOND_TERM, LogTime(4_000));
+        estimate.record(reading_at(20), FIRST_TERM, LogTime(6_000));
+        assert_eq!(estimate.now(reading_at(20)), Some(LogTimeEstimate { term: 2, log_time: LogTime(4_000) }));
     }
 
     #[test]
@@ -143,8 +150,9 @@ mod tests {
         let mut estimate = LeaderClockEstimate::default();
         let actual = |boot_ms: u64| 5_000 + boot_ms - boot_ms / 1_000;
         for boot_ms in (0..600_000).step_by(1_000) {
-            estimate.record(at(boot_ms), FIRST, LogTime(actual(boot_ms)));
-            let error = now(&estimate, boot_ms).expect("sample was just recorded").abs_diff(actual(boot_ms));
+            estimate.record(reading_at(boot_ms), FIRST_TERM, LogTime(actual(boot_ms)));
+            let error =
+                estimated_ms(&estimate, boot_ms).expect("sample was just recorded").abs_diff(actual(boot_ms));
             assert!(error <= 21, "{error} ms off after {boot_ms} ms");
         }
     }

@@ -6,21 +6,23 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use engine::{Batch, Claim, Fingerprint, LogDuration, LogTime, Proposal, Refusal, Shard, limits};
+use engine::{
+    Batch, IdempotencyFingerprint, LogDuration, LogTime, Proposal, Refusal, Shard, StockClaim, limits,
+};
 
 use super::claims::PendingClaims;
 use super::clock::{ClockReading, LogClock, NodeTime};
-use super::confirm::{ConfirmQueue, PendingReply};
+use super::confirm_queue::{ConfirmQueue, PendingReply};
 #[cfg(feature = "injected-bugs")]
 use super::inflight;
 use super::inflight::{InflightBatches, PendingProposal, ProposalMeta};
 use super::inflight_keys::{InflightKeys, Waiter, Waiters};
 use super::key_fence::RefusedKeyFence;
-use super::message::{Action, Context};
+use super::message::{CoreContext, ShardAction};
 use super::parked::ParkedRequests;
 use super::payment_admission::SharedPaymentAdmission;
-use super::request::{LeaderTerm, NotExecutedReason, Reply};
-use crate::entry::{self, NumberedBatch};
+use super::request::{LeaderReply, LeaderTerm, NotExecutedReason};
+use crate::log_entry::{self, BatchWithNonce};
 
 /// State of one leader term.
 pub(super) struct LeaderState<R> {
@@ -41,13 +43,13 @@ pub(super) struct LeaderState<R> {
     pub(super) parked: ParkedRequests<R>,
     pub(super) claims: PendingClaims,
     pub(super) inflight_keys: InflightKeys<R>,
-    pub(super) unconfirmed: ConfirmQueue<R>,
+    pub(super) unconfirmed_replies: ConfirmQueue<R>,
     pub(super) key_fence: RefusedKeyFence,
     pub(super) payment_admission: SharedPaymentAdmission,
     /// Arrival time of the requests being admitted, as [`ClockReading::boot_us`].
-    pub(super) current_arrived_at: u64,
+    pub(super) current_arrived_at_us: u64,
     /// Whether a quorum confirmed this node as leader after the requests being admitted were made.
-    pub(super) is_confirmed: bool,
+    pub(super) is_leadership_confirmed: bool,
     /// Whether the next flush proposes a batch even if it has no commands.
     pub(super) should_advance_time: bool,
     /// Whether a node is short of memory, so that new reservations and requests to join a waiting list are
@@ -61,12 +63,12 @@ pub(super) struct LeaderState<R> {
 
 impl<R> LeaderState<R> {
     /// Creates the state for a new term. Its first batch gets `nonce`, and no batch exceeds
-    /// `batch_weight_max` in [`entry::weight`].
+    /// `batch_weight_max` in [`log_entry::weight`].
     pub(super) fn new(
         leader_term: LeaderTerm,
         is_ready: bool,
-        nonce: u64,
-        parked_sequence: u64,
+        first_nonce: u64,
+        next_parked_sequence: u64,
         batch_weight_max: usize,
         payment_admission: SharedPaymentAdmission,
     ) -> LeaderState<R> {
@@ -77,15 +79,15 @@ impl<R> LeaderState<R> {
             clock_spread: LogDuration(0),
             node_times: None,
             queued: VecDeque::new(),
-            inflight: InflightBatches::new(nonce),
-            parked: ParkedRequests::new(parked_sequence),
+            inflight: InflightBatches::new(first_nonce),
+            parked: ParkedRequests::new(next_parked_sequence),
             claims: PendingClaims::default(),
             inflight_keys: InflightKeys::default(),
-            unconfirmed: ConfirmQueue::default(),
+            unconfirmed_replies: ConfirmQueue::default(),
             key_fence: RefusedKeyFence::default(),
             payment_admission,
-            current_arrived_at: 0,
-            is_confirmed: false,
+            current_arrived_at_us: 0,
+            is_leadership_confirmed: false,
             should_advance_time: false,
             is_short_of_memory: false,
             is_backing_off: false,
@@ -102,13 +104,13 @@ impl<R> LeaderState<R> {
     pub(super) fn needs_fast_ticks(&self, reading: ClockReading) -> bool {
         let is_idle = !self.is_backing_off
             && self.inflight.is_empty()
-            && self.backlog() == 0
-            && self.unconfirmed.is_empty();
+            && self.backlog_len() == 0
+            && self.unconfirmed_replies.is_empty();
         !is_idle || self.now(reading).is_none()
     }
 
     /// Returns the number of queued or parked commands.
-    pub(super) fn backlog(&self) -> usize {
+    pub(super) fn backlog_len(&self) -> usize {
         self.queued.len() + self.parked.len()
     }
 
@@ -130,7 +132,7 @@ impl<R> LeaderState<R> {
         times: Vec<NodeTime>,
     ) -> Option<LogDuration> {
         if let Some(clock) = &mut self.clock {
-            return Some(clock.steer(reading, &times));
+            return Some(clock.slew_toward_median(reading, &times));
         }
         if !times.is_empty() {
             self.node_times = Some((reading, times));
@@ -144,47 +146,52 @@ impl<R> LeaderState<R> {
         let Some((received_at, times)) = self.node_times.take_if(|_| self.is_ready) else { return };
         let elapsed = LogDuration(reading.boot_ms.saturating_sub(received_at.boot_ms));
         let times: Vec<NodeTime> = times.into_iter().map(|time| time.after(elapsed)).collect();
-        let clock = LogClock::anchored(reading, last_entry_time, &times);
+        let clock = LogClock::from_quorum_times(reading, last_entry_time, &times);
         self.key_fence.start_term(clock.now(reading));
         self.clock = Some(clock);
     }
 
-    /// Sends `reply` after the next successful leadership check, or immediately if `is_confirmed` is set.
-    pub(super) fn reply_when_confirmed(&mut self, ctx: &mut Context<'_, R>, waiter: Waiter<R>, reply: Reply) {
+    /// Sends `reply` after the next successful leadership check, or immediately if `is_leadership_confirmed` is set.
+    pub(super) fn reply_when_confirmed(
+        &mut self,
+        ctx: &mut CoreContext<'_, R>,
+        waiter: Waiter<R>,
+        reply: LeaderReply,
+    ) {
         #[cfg(feature = "injected-bugs")]
         if engine::injected_bugs::is_active(engine::injected_bugs::Bug::NoLeadershipCheck) {
             return ctx.reply(waiter.reply_to, reply);
         }
-        if self.is_confirmed {
+        if self.is_leadership_confirmed {
             return ctx.reply(waiter.reply_to, reply);
         }
-        if self.unconfirmed.is_full() {
-            return ctx.reply(waiter.reply_to, Reply::NotExecuted(NotExecutedReason::Overloaded));
+        if self.unconfirmed_replies.is_full() {
+            return ctx.reply(waiter.reply_to, LeaderReply::NotExecuted(NotExecutedReason::Overloaded));
         }
-        self.unconfirmed.push(PendingReply { waiter, reply });
+        self.unconfirmed_replies.push(PendingReply { waiter, reply });
     }
 
     /// Refuses `waiters` and fences earlier requests with `key`.
     pub(super) fn refuse(
         &mut self,
-        ctx: &mut Context<'_, R>,
-        key: Option<&Fingerprint>,
+        ctx: &mut CoreContext<'_, R>,
+        key: Option<&IdempotencyFingerprint>,
         waiters: Waiters<R>,
         refusal: &Refusal,
     ) {
-        self.fence_and_reply(ctx, key, waiters, &Reply::Refused(refusal.clone()));
+        self.fence_and_reply(ctx, key, waiters, &LeaderReply::Refused(refusal.clone()));
     }
 
     /// Fences earlier requests with `key` and sends `reply` to `waiters` once leadership is confirmed.
     pub(super) fn fence_and_reply(
         &mut self,
-        ctx: &mut Context<'_, R>,
-        key: Option<&Fingerprint>,
+        ctx: &mut CoreContext<'_, R>,
+        key: Option<&IdempotencyFingerprint>,
         waiters: Waiters<R>,
-        reply: &Reply,
+        reply: &LeaderReply,
     ) {
-        if let (Some(key), Some(now)) = (key, self.now(ctx.reading)) {
-            self.key_fence.record_refusal(key.scope, now);
+        if let (Some(key), Some(now)) = (key, self.now(ctx.clock_reading)) {
+            self.key_fence.record_refusal(key.scope_hash, now);
         }
         for waiter in waiters {
             self.reply_when_confirmed(ctx, waiter, reply.clone());
@@ -193,14 +200,14 @@ impl<R> LeaderState<R> {
 
     /// Removes and returns all waiters of `proposal`.
     pub(super) fn take_waiters(&mut self, proposal: &Proposal, meta: ProposalMeta<R>) -> Waiters<R> {
-        match &proposal.key {
+        match &proposal.key_fingerprint {
             Some(key) => self.inflight_keys.remove(key),
             None => meta.waiter.into_iter().collect(),
         }
     }
 
     /// Queues `pending` for the next batch and acquires its claim.
-    pub(super) fn enqueue(&mut self, mut pending: PendingProposal<R>, claim: Option<Claim>) {
+    pub(super) fn enqueue(&mut self, mut pending: PendingProposal<R>, claim: Option<StockClaim>) {
         claim.iter().for_each(|claim| self.claims.acquire(claim));
         pending.meta.claim = claim;
         self.queued.push_back(pending);
@@ -226,17 +233,17 @@ impl<R> LeaderState<R> {
 
     /// Proposes the queued commands. First asks for stock from other shards if parked requests need it, and
     /// starts a leadership check if replies are waiting for confirmation.
-    pub(super) fn flush(&mut self, engine: &Shard, ctx: &mut Context<'_, R>) {
+    pub(super) fn flush(&mut self, engine: &Shard, ctx: &mut CoreContext<'_, R>) {
         self.request_units(engine, ctx);
-        if let Some(round) = self.unconfirmed.start_round() {
-            ctx.actions.push(Action::CheckLeadership { round, leader_term: self.leader_term });
+        if let Some(round) = self.unconfirmed_replies.start_round() {
+            ctx.actions.push(ShardAction::CheckLeadership { round, leader_term: self.leader_term });
         }
         let should_advance_time = std::mem::take(&mut self.should_advance_time);
         if self.is_backing_off {
             return;
         }
-        let Some(now) = self.now(ctx.reading) else { return };
-        let capped_time = engine.capped_time(now, limits::DUE_TIMERS_MAX);
+        let Some(now) = self.now(ctx.clock_reading) else { return };
+        let capped_time = engine.capped_batch_time(now, limits::DUE_TIMERS_MAX);
         if capped_time < now {
             // More timers (such as reservation expiries) are due than one batch may process. Catch up with
             // empty batches first, so that no command gets an outdated timestamp.
@@ -260,44 +267,51 @@ impl<R> LeaderState<R> {
     fn next_batch_len(&self) -> usize {
         let mut weight = 0;
         let fitting = self.queued.iter().take_while(|pending| {
-            weight += entry::weight(&pending.proposal.command);
+            weight += log_entry::command_weight(&pending.proposal.command);
             weight <= self.batch_weight_max
         });
         fitting.count().max(1)
     }
 
     /// Proposes the first `count` queued commands as one batch.
-    fn propose(&mut self, engine: &Shard, ctx: &mut Context<'_, R>, now: LogTime, count: usize) {
+    fn propose(&mut self, engine: &Shard, ctx: &mut CoreContext<'_, R>, now: LogTime, count: usize) {
         let nonce = self.inflight.next_nonce();
         let (proposals, metas): (Vec<Proposal>, Vec<ProposalMeta<R>>) =
             self.queued.drain(..count).map(|pending| (pending.proposal, pending.meta)).unzip();
-        let arrival_times: Vec<u64> = metas.iter().map(|meta| meta.arrived_at).collect();
-        ctx.record_dequeued(&arrival_times);
+        let arrival_times: Vec<u64> = metas.iter().map(|meta| meta.arrived_at_us).collect();
+        ctx.record_queue_latency(&arrival_times);
         let command_count = proposals.len();
         // Use the shard's active version of the state machine's logic. Other nodes may not support a newer
         // version.
-        let batch = Arc::new(NumberedBatch {
+        let batch = Arc::new(BatchWithNonce {
             nonce,
             batch: Batch { now, rules_version: engine.rules_version(), proposals },
         });
-        let payload = entry::to_payload(&batch);
-        self.inflight.insert(batch, metas, ctx.reading.boot_us);
-        ctx.actions.push(Action::Propose { nonce, leader_term: self.leader_term, payload, command_count });
+        let payload = log_entry::to_payload(&batch);
+        self.inflight.insert(batch, metas, ctx.clock_reading.boot_us);
+        ctx.actions.push(ShardAction::Propose {
+            nonce,
+            leader_term: self.leader_term,
+            payload,
+            command_count,
+        });
     }
 
     /// Replies to expired waiters and drops expired commands that were not proposed yet.
-    pub(super) fn time_out_requests(&mut self, ctx: &mut Context<'_, R>) {
-        let Some(now) = self.now(ctx.reading) else { return };
+    pub(super) fn time_out_requests(&mut self, ctx: &mut CoreContext<'_, R>) {
+        let Some(now) = self.now(ctx.clock_reading) else { return };
         let mut expired = self.take_queued(|pending| pending.proposal.not_after < now);
         expired.append(&mut self.parked.take_expired(now));
-        ctx.record_dequeued(&expired.iter().map(|pending| pending.meta.arrived_at).collect::<Vec<_>>());
+        ctx.record_queue_latency(
+            &expired.iter().map(|pending| pending.meta.arrived_at_us).collect::<Vec<_>>(),
+        );
         expired.into_iter().for_each(|pending| self.reject(ctx, pending, NotExecutedReason::Expired));
-        for pending in self.unconfirmed.take_expired(now) {
-            ctx.reply(pending.waiter.reply_to, Reply::NotExecuted(NotExecutedReason::Expired));
+        for pending in self.unconfirmed_replies.take_expired(now) {
+            ctx.reply(pending.waiter.reply_to, LeaderReply::NotExecuted(NotExecutedReason::Expired));
         }
         for waiter in self.inflight.take_expired(now).into_iter().chain(self.inflight_keys.take_expired(now))
         {
-            ctx.reply(waiter.reply_to, Reply::Unknown);
+            ctx.reply(waiter.reply_to, LeaderReply::Unknown);
         }
     }
 
@@ -305,24 +319,24 @@ impl<R> LeaderState<R> {
         if !self.queued.iter().any(&predicate) {
             return Vec::new();
         }
-        let (taken, rest): (Vec<PendingProposal<R>>, _) =
+        let (removed, rest): (Vec<PendingProposal<R>>, _) =
             std::mem::take(&mut self.queued).into_iter().partition(predicate);
         self.queued = rest.into();
-        taken.iter().for_each(|pending| self.release_claim(&pending.meta));
-        taken
+        removed.iter().for_each(|pending| self.release_claim(&pending.meta));
+        removed
     }
 
     /// Ends the term. Waiters on in-flight batches get `Unknown`, and all others get `NotLeader`.
-    pub(super) fn step_down(mut self, ctx: &mut Context<'_, R>) {
-        let taken = self.take_queued(|_| true);
-        for pending in taken.into_iter().chain(self.parked.drain()) {
+    pub(super) fn step_down(mut self, ctx: &mut CoreContext<'_, R>) {
+        let queued = self.take_queued(|_| true);
+        for pending in queued.into_iter().chain(self.parked.drain()) {
             self.reject(ctx, pending, NotExecutedReason::NotLeader);
         }
-        for pending in self.unconfirmed.drain() {
-            ctx.reply(pending.waiter.reply_to, Reply::NotExecuted(NotExecutedReason::NotLeader));
+        for pending in self.unconfirmed_replies.drain() {
+            ctx.reply(pending.waiter.reply_to, LeaderReply::NotExecuted(NotExecutedReason::NotLeader));
         }
         for waiter in self.inflight.drain().into_iter().chain(self.inflight_keys.drain()) {
-            ctx.reply(waiter.reply_to, Reply::Unknown);
+            ctx.reply(waiter.reply_to, LeaderReply::Unknown);
         }
     }
 }

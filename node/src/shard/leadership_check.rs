@@ -17,7 +17,7 @@ use futures_util::{FutureExt, StreamExt};
 use openraft::async_runtime::watch::WatchReceiver;
 use raft::log::ShardLog;
 use raft::members;
-use raft::peer::Peers;
+use raft::peer::PeerPool;
 use raft::types::{LogId, NodeId, StoredMembership, Vote};
 use tokio::time::{Instant, timeout_at};
 
@@ -28,11 +28,11 @@ const ROUND_TIMEOUT: Duration = Duration::from_millis(500);
 /// Time to wait for the `fastest` nodes before querying all other voters too.
 const HEDGE_DELAY: Duration = Duration::from_millis(5);
 /// Number of rounds after which all voters are queried at once, to find the fastest again.
-const QUERY_ALL_INTERVAL: u64 = 100;
+const QUERY_ALL_EVERY_ROUNDS: u64 = 100;
 
 /// Quorum check of a leader term for one shard.
 pub struct LeadershipCheck {
-    peers: Peers,
+    peers: PeerPool,
     shard: ShardId,
     local_id: NodeId,
     log: ShardLog,
@@ -40,12 +40,12 @@ pub struct LeadershipCheck {
     raft: Arc<OnceLock<Raft>>,
     rounds_started: AtomicU64,
     /// Members of the last successful quorum, which are queried first.
-    fastest: Mutex<BTreeSet<NodeId>>,
+    fastest_voters: Mutex<BTreeSet<NodeId>>,
 }
 
 impl LeadershipCheck {
     pub fn new(
-        peers: Peers,
+        peers: PeerPool,
         shard: ShardId,
         local_id: NodeId,
         log: ShardLog,
@@ -58,16 +58,16 @@ impl LeadershipCheck {
             log,
             raft,
             rounds_started: AtomicU64::new(0),
-            fastest: Mutex::default(),
+            fastest_voters: Mutex::default(),
         }
     }
 
-    pub fn vote(&self) -> Option<Vote> {
+    pub fn local_vote(&self) -> Option<Vote> {
         self.log.vote()
     }
 
     pub fn votes_for(&self, leader_term: LeaderTerm) -> bool {
-        is_vote_for(self.vote(), leader_term)
+        is_vote_for(self.local_vote(), leader_term)
     }
 
     /// Runs one round. Returns `true` if this node was the leader in `leader_term` at or after the start of
@@ -75,9 +75,9 @@ impl LeadershipCheck {
     pub async fn confirm(&self, leader_term: LeaderTerm) -> bool {
         let Some(members) = self.current_membership(leader_term) else { return false };
         let should_query_all =
-            self.rounds_started.fetch_add(1, Ordering::Relaxed).is_multiple_of(QUERY_ALL_INTERVAL);
+            self.rounds_started.fetch_add(1, Ordering::Relaxed).is_multiple_of(QUERY_ALL_EVERY_ROUNDS);
         let hedge_delay = if should_query_all { Duration::ZERO } else { HEDGE_DELAY };
-        let fastest = self.fastest().clone();
+        let fastest = self.lock_fastest_voters().clone();
         let deadline = Instant::now() + ROUND_TIMEOUT;
         // Not an async closure, whose future the compiler cannot prove to be `Send`.
         let query = |node| async move {
@@ -87,8 +87,9 @@ impl LeadershipCheck {
                 .is_ok_and(|vote| is_vote_for(vote, leader_term))
         };
         let voters = members.membership().get_joint_config();
-        let agreed = collect_quorum(voters, self.local_id, &fastest, hedge_delay, deadline, query).await;
-        agreed.map(|agreed| *self.fastest() = agreed).is_some()
+        let agreeing_nodes =
+            collect_quorum(voters, self.local_id, &fastest, hedge_delay, deadline, query).await;
+        agreeing_nodes.map(|agreed| *self.lock_fastest_voters() = agreed).is_some()
     }
 
     /// Returns whether `node` and this node form a quorum for `leader_term`. If so, no round is needed for a
@@ -99,22 +100,23 @@ impl LeadershipCheck {
             .is_some_and(|members| members::is_quorum(members.membership().get_joint_config(), &pair))
     }
 
-    fn fastest(&self) -> MutexGuard<'_, BTreeSet<NodeId>> {
-        self.fastest.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock_fastest_voters(&self) -> MutexGuard<'_, BTreeSet<NodeId>> {
+        self.fastest_voters.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the membership, if it is up to date and this node still votes for `leader_term`.
     fn current_membership(&self, leader_term: LeaderTerm) -> Option<Arc<StoredMembership>> {
         // Read the Raft metrics first, since the log is never behind them.
         let membership = Arc::clone(&self.raft.get()?.server_metrics().borrow_watched().membership_config);
-        let is_current = !is_outdated(*membership.log_id(), self.log.latest_membership(), leader_term);
+        let is_current =
+            !is_membership_outdated(*membership.log_id(), self.log.latest_membership(), leader_term);
         (is_current && self.votes_for(leader_term)).then_some(membership)
     }
 }
 
 /// Returns whether this leader has appended a membership entry newer than `in_metrics`. Such an entry takes
 /// effect before the Raft metrics show it.
-fn is_outdated(in_metrics: Option<LogId>, in_log: Option<LogId>, leader_term: LeaderTerm) -> bool {
+fn is_membership_outdated(in_metrics: Option<LogId>, in_log: Option<LogId>, leader_term: LeaderTerm) -> bool {
     in_log
         .is_some_and(|newest| LeaderTerm::from(newest.leader_id) == leader_term && in_metrics < Some(newest))
 }
@@ -137,12 +139,12 @@ async fn collect_quorum<F: Future<Output = bool>>(
     let other_voters: BTreeSet<NodeId> =
         voters.iter().flatten().copied().filter(|&node| node != local_id).collect();
     let mut unqueried = other_voters.intersection(fastest).chain(other_voters.difference(fastest));
-    let mut agreed = BTreeSet::from([local_id]);
+    let mut agreeing_nodes = BTreeSet::from([local_id]);
     // Nodes that have agreed or whose response is pending.
-    let mut candidates = agreed.clone();
+    let mut candidates = agreeing_nodes.clone();
     let mut pending = FuturesUnordered::new();
     let mut wake_at = deadline.min(Instant::now() + hedge_delay);
-    while !members::is_quorum(voters, &agreed) {
+    while !members::is_quorum(voters, &agreeing_nodes) {
         let should_hedge = Instant::now() >= wake_at;
         while should_hedge || !members::is_quorum(voters, &candidates) {
             let Some(&node) = unqueried.next() else { break };
@@ -157,7 +159,7 @@ async fn collect_quorum<F: Future<Output = bool>>(
         }
         match timeout_at(wake_at, pending.next()).await {
             Ok(Some((node, true))) => {
-                agreed.insert(node);
+                agreeing_nodes.insert(node);
             }
             Ok(Some((node, false))) => {
                 candidates.remove(&node);
@@ -166,7 +168,7 @@ async fn collect_quorum<F: Future<Output = bool>>(
             Ok(None) | Err(_) => return None,
         }
     }
-    Some(agreed)
+    Some(agreeing_nodes)
 }
 
 #[cfg(test)]
@@ -180,7 +182,7 @@ mod tests {
 
     /// Runs a round from node 1 of three. Nodes 2 and 3 respond as given by `(delay_ms, agrees)`. Returns the
     /// quorum and the queried nodes.
-    async fn three_node_round(
+    async fn run_three_node_round(
         fastest: NodeId,
         hedge_delay: Duration,
         responses: [(u64, bool); 2],
@@ -194,14 +196,16 @@ mod tests {
             agrees
         };
         let voters = [[1, 2, 3].into()];
-        let agreed = collect_quorum(&voters, 1, &[1, fastest].into(), hedge_delay, deadline, query).await;
-        (agreed, queried.into_inner())
+        let agreeing_nodes =
+            collect_quorum(&voters, 1, &[1, fastest].into(), hedge_delay, deadline, query).await;
+        (agreeing_nodes, queried.into_inner())
     }
 
     #[tokio::test(start_paused = true)]
     async fn queries_minimum_nodes_fastest_first() {
-        let run_round =
-            async |fastest, hedge_delay| three_node_round(fastest, hedge_delay, [(4, true), (1, true)]).await;
+        let run_round = async |fastest, hedge_delay| {
+            run_three_node_round(fastest, hedge_delay, [(4, true), (1, true)]).await
+        };
         assert_eq!(run_round(2, HEDGE_DELAY).await, (Some([1, 2].into()), vec![2]));
         assert_eq!(run_round(3, HEDGE_DELAY).await, (Some([1, 3].into()), vec![3]));
         assert_eq!(
@@ -213,7 +217,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn hedges_after_rejection_or_delay() {
-        let run_round = async |responses| three_node_round(2, HEDGE_DELAY, responses).await;
+        let run_round = async |responses| run_three_node_round(2, HEDGE_DELAY, responses).await;
         assert_eq!(run_round([(1, false), (1, true)]).await, (Some([1, 3].into()), vec![2, 3]));
         let started_at = Instant::now();
         assert_eq!(run_round([(400, true), (1, true)]).await, (Some([1, 3].into()), vec![2, 3]));
@@ -224,7 +228,8 @@ mod tests {
     #[test]
     fn new_membership_entry_outdates_metrics() {
         let entry = |term, index| Some(LogId { leader_id: LeaderId { term, node_id: 1 }, index });
-        let outdated = |in_metrics, in_log| is_outdated(in_metrics, in_log, LeaderTerm { term: 4, node: 1 });
+        let outdated =
+            |in_metrics, in_log| is_membership_outdated(in_metrics, in_log, LeaderTerm { term: 4, node: 1 });
         assert!(outdated(entry(3, 7), entry(4, 9)) && outdated(None, entry(4, 9)));
         assert!(!outdated(entry(4, 9), entry(4, 9)), "the metrics have caught up");
         assert!(!outdated(entry(3, 7), entry(3, 8)), "an earlier leader's entry was truncated");
@@ -233,9 +238,9 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn fails_without_quorum() {
-        assert_eq!(three_node_round(2, HEDGE_DELAY, [(1, false), (1, false)]).await.0, None);
+        assert_eq!(run_three_node_round(2, HEDGE_DELAY, [(1, false), (1, false)]).await.0, None);
         assert_eq!(
-            three_node_round(2, HEDGE_DELAY, [(600, true), (700, true)]).await.0,
+            run_three_node_round(2, HEDGE_DELAY, [(600, true), (700, true)]).await.0,
             None,
             "responses miss the deadline"
         );

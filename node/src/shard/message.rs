@@ -1,21 +1,21 @@
-//! Inputs and outputs of a shard's decision logic, [`super::core::Core`].
+//! Inputs and outputs of a shard's decision logic, [`super::core::ShardCore`].
 //!
 //! For log time, see [`super::clock`]. For the leadership check, see [`super::leadership_check`].
 
 use std::sync::Arc;
 
-use engine::lanes::{Demand, StockBound};
+use engine::lanes::{LaneDemand, StockBound};
 use engine::{Event, LogTime, ProductId};
 use raft::types::{LogId, Payload};
 
 use super::clock::{ClockReading, NodeTime};
-use super::request::{LeaderTerm, Reply, Request};
-use super::stats::Stage;
-use crate::entry::NumberedBatch;
+use super::request::{LeaderReply, LeaderRequest, LeaderTerm};
+use super::stats::RequestStage;
+use crate::log_entry::BatchWithNonce;
 
 /// Input to the core. `R` is the reply handle type.
 #[derive(Debug)]
-pub enum Message<R> {
+pub enum ShardMessage<R> {
     /// The shard's known leader changed. It may be this node or another.
     LeaderChanged(Option<LeaderTerm>),
     /// This node became the leader, or stopped leading (`None`).
@@ -25,19 +25,19 @@ pub enum Message<R> {
     /// Client requests, in arrival order.
     Requests {
         /// Arrival time of the first request, as [`ClockReading::boot_us`].
-        arrived_at: u64,
+        arrived_at_us: u64,
         /// Whether this node was confirmed as leader of the addressed term after the requests were made.
-        is_confirmed: bool,
-        requests: Vec<(Request, R)>,
+        is_leadership_confirmed: bool,
+        requests: Vec<(LeaderRequest, R)>,
     },
     /// Raft rejected a batch that this node proposed, or did not report its outcome.
     BatchLost {
         nonce: u64,
         /// Whether the batch is definitely in no node's log. Otherwise it may still commit.
-        is_certain: bool,
+        is_certainly_lost: bool,
     },
     /// A round of the leadership check finished.
-    CheckFinished {
+    LeadershipCheckFinished {
         round: u64,
         /// The term in which the round started.
         leader_term: LeaderTerm,
@@ -56,13 +56,13 @@ pub enum Message<R> {
     /// Whether a node is short of memory. During a shortage, the leader rejects new reservations and requests
     /// to join a waiting list.
     MemoryShortage(bool),
-    /// The result of the [`Action::RequestUnits`] with this `number`.
-    UnitsAnswered {
+    /// The result of the [`ShardAction::RequestUnits`] with this `request_number`.
+    UnitRequestAnswered {
         product: ProductId,
-        number: u64,
+        request_number: u64,
         /// An upper bound on the product's available units in all shards, if there are too few. `None` if
         /// units have arrived or the request failed.
-        bound: Option<StockBound>,
+        stock_bound: Option<StockBound>,
     },
     Tick,
 }
@@ -72,12 +72,12 @@ pub struct CommittedEntry {
     /// The entry's position in the log and its proposer.
     pub log_id: LogId,
     /// The batch, or `None` for a blank or membership entry.
-    pub batch: Option<Arc<NumberedBatch>>,
+    pub batch: Option<Arc<BatchWithNonce>>,
 }
 
 /// Side effect that the core requests.
 #[derive(Debug)]
-pub enum Action<R> {
+pub enum ShardAction<R> {
     /// Proposes a batch, only if the given term is still current.
     Propose {
         nonce: u64,
@@ -98,28 +98,28 @@ pub enum Action<R> {
     PollLeaderTime(LeaderTerm),
     /// Requests more units for this shard's lane (its share of a product's stock). The request goes to the
     /// product's coordinator, which moves stock between lanes. The caller must always respond with
-    /// [`Message::UnitsAnswered`].
+    /// [`ShardMessage::UnitRequestAnswered`].
     RequestUnits {
         product: ProductId,
         /// Identifies the request.
-        number: u64,
-        demand: Demand,
+        request_number: u64,
+        demand: LaneDemand,
     },
-    Reply(R, Reply),
+    Reply(R, LeaderReply),
     /// Publishes new events. `None` means that events occurred but were not collected.
     PublishEvents(Option<Vec<Event>>),
     /// Records the latency of requests that completed a stage.
     RecordStage {
-        stage: Stage,
+        stage: RequestStage,
         /// Time spent in the stage.
-        micros: u64,
+        elapsed_us: u64,
         request_count: usize,
     },
 }
 
 /// The timers of the applied state, such as reservation expiries. Input to the expiry actor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Deadlines {
+pub struct TimerDeadlines {
     /// The earliest deadline.
     pub next: LogTime,
     /// Timestamp of the newest applied batch.
@@ -127,29 +127,29 @@ pub struct Deadlines {
 }
 
 /// The current time and the action buffer for one call into the core.
-pub struct Context<'a, R> {
-    pub reading: ClockReading,
+pub struct CoreContext<'a, R> {
+    pub clock_reading: ClockReading,
     /// Actions to perform, in order.
-    pub actions: &'a mut Vec<Action<R>>,
+    pub actions: &'a mut Vec<ShardAction<R>>,
 }
 
-impl<R> Context<'_, R> {
-    pub(super) fn reply(&mut self, reply_to: R, reply: Reply) {
-        self.actions.push(Action::Reply(reply_to, reply));
+impl<R> CoreContext<'_, R> {
+    pub(super) fn reply(&mut self, reply_to: R, reply: LeaderReply) {
+        self.actions.push(ShardAction::Reply(reply_to, reply));
     }
 
-    /// Records that `request_count` requests completed `stage`, which they entered at `started_at`.
-    pub(super) fn record_stage(&mut self, stage: Stage, started_at: u64, request_count: usize) {
+    /// Records that `request_count` requests completed `stage`, which they entered at `started_at_us`.
+    pub(super) fn record_stage(&mut self, stage: RequestStage, started_at_us: u64, request_count: usize) {
         if request_count > 0 {
-            let micros = self.reading.boot_us.saturating_sub(started_at);
-            self.actions.push(Action::RecordStage { stage, micros, request_count });
+            let elapsed_us = self.clock_reading.boot_us.saturating_sub(started_at_us);
+            self.actions.push(ShardAction::RecordStage { stage, elapsed_us, request_count });
         }
     }
 
     /// Records the queue latency of requests that were just proposed or decided, given their arrival times.
-    pub(super) fn record_dequeued(&mut self, arrival_times: &[u64]) {
+    pub(super) fn record_queue_latency(&mut self, arrival_times: &[u64]) {
         for run in arrival_times.chunk_by(|previous, next| previous == next) {
-            self.record_stage(Stage::Queue, run[0], run.len());
+            self.record_stage(RequestStage::Queue, run[0], run.len());
         }
     }
 }

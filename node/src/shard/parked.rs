@@ -2,7 +2,7 @@
 //!
 //! A request waits either to learn whether an uncommitted request takes the units, or because its lane (this
 //! shard's share of the product's stock) has too few units. In the second case, the leader sends an inquiry
-//! to the coordinator of the product's lanes, which can move units here ([`super::shortage`]).
+//! to the coordinator of the product's lanes, which can move units here ([`super::lane_shortage`]).
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -10,10 +10,10 @@ use engine::lanes::StockBound;
 use engine::{LogTime, ProductId};
 
 use super::inflight::PendingProposal;
-use super::shortage::Inquiry;
+use super::lane_shortage::UnitRequest;
 
 /// Maximum number of parked requests per shard.
-pub(super) const PARKED_MAX: usize = 100_000;
+pub(super) const PARKED_REQUESTS_MAX: usize = 100_000;
 
 /// Per-product FIFO queues of parked requests. Only the head of each queue is checked against the stock
 /// again.
@@ -33,22 +33,22 @@ pub(super) struct ParkedRequests<R> {
 pub(super) struct ParkedQueue<R> {
     /// Requests that were proposed, but found too few units in their lane when they were applied. They
     /// arrived before every request in `waiting`.
-    returned: VecDeque<(u64, PendingProposal<R>)>,
+    reparked: VecDeque<(u64, PendingProposal<R>)>,
     waiting: VecDeque<(u64, PendingProposal<R>)>,
-    pub(super) inquiry: Option<Inquiry>,
+    pub(super) unit_request: Option<UnitRequest>,
 }
 
 impl<R> ParkedQueue<R> {
     pub(super) fn len(&self) -> usize {
-        self.returned.len() + self.waiting.len()
+        self.reparked.len() + self.waiting.len()
     }
 
     pub(super) fn head(&self) -> Option<&(u64, PendingProposal<R>)> {
-        self.returned.front().or_else(|| self.waiting.front())
+        self.reparked.front().or_else(|| self.waiting.front())
     }
 
     pub(super) fn pop(&mut self) -> Option<PendingProposal<R>> {
-        self.returned.pop_front().or_else(|| self.waiting.pop_front()).map(|(_, pending)| pending)
+        self.reparked.pop_front().or_else(|| self.waiting.pop_front()).map(|(_, pending)| pending)
     }
 }
 
@@ -62,7 +62,7 @@ impl<R> ParkedRequests<R> {
     }
 
     pub(super) fn is_full(&self) -> bool {
-        self.len >= PARKED_MAX
+        self.len >= PARKED_REQUESTS_MAX
     }
 
     pub(super) fn len(&self) -> usize {
@@ -87,28 +87,34 @@ impl<R> ParkedRequests<R> {
     }
 
     /// Parks a request that has been proposed before, ahead of the requests that were never proposed.
-    pub(super) fn park_returned(&mut self, product: ProductId, pending: PendingProposal<R>) {
+    pub(super) fn repark(&mut self, product: ProductId, pending: PendingProposal<R>) {
         let (sequence, queue) = self.count_new_request(product, pending.proposal.not_after);
-        queue.returned.push_back((sequence, pending));
+        queue.reparked.push_back((sequence, pending));
     }
 
     /// Counts a new request, and returns its sequence number and its queue.
     fn count_new_request(&mut self, product: ProductId, deadline: LogTime) -> (u64, &mut ParkedQueue<R>) {
         self.len += 1;
         self.earliest_deadline = self.earliest_deadline.min(deadline);
-        let empty = || ParkedQueue { returned: VecDeque::new(), waiting: VecDeque::new(), inquiry: None };
+        let empty =
+            || ParkedQueue { reparked: VecDeque::new(), waiting: VecDeque::new(), unit_request: None };
         (self.take_sequence(), self.queues.entry(product).or_insert_with(empty))
     }
 
-    pub(super) fn inquiry_mut(&mut self, product: &ProductId) -> Option<&mut Inquiry> {
-        self.queues.get_mut(product)?.inquiry.as_mut()
+    pub(super) fn unit_request_mut(&mut self, product: &ProductId) -> Option<&mut UnitRequest> {
+        self.queues.get_mut(product)?.unit_request.as_mut()
     }
 
     /// Records the answer to inquiry `number`, unless the requests that caused the inquiry are no longer
     /// parked.
-    pub(super) fn record_answer(&mut self, product: &ProductId, number: u64, bound: Option<StockBound>) {
-        if let Some(inquiry) = self.inquiry_mut(product) {
-            inquiry.record_answer(number, bound);
+    pub(super) fn record_answer(
+        &mut self,
+        product: &ProductId,
+        request_number: u64,
+        stock_bound: Option<StockBound>,
+    ) {
+        if let Some(unit_request) = self.unit_request_mut(product) {
+            unit_request.record_answer(request_number, stock_bound);
         }
     }
 
@@ -131,7 +137,7 @@ impl<R> ParkedRequests<R> {
         }
         let mut earliest_deadline = LogTime::NEVER;
         self.update_queues(|_, queue| {
-            for requests in [&mut queue.returned, &mut queue.waiting] {
+            for requests in [&mut queue.reparked, &mut queue.waiting] {
                 for (sequence, pending) in std::mem::take(requests) {
                     if pending.proposal.not_after < now {
                         expired.push(pending);
@@ -165,11 +171,11 @@ mod tests {
         name.parse().expect("valid id")
     }
 
-    fn pending(number: u8, not_after: u64) -> PendingProposal<()> {
+    fn pending_proposal(number: u8, not_after: u64) -> PendingProposal<()> {
         let command = Command::Cancel(Cancel { reservation: ReservationId([number; 16]), buyer: None });
         PendingProposal {
-            proposal: Proposal { command, key: None, not_after: LogTime(not_after) },
-            meta: ProposalMeta { waiter: None, claim: None, arrived_at: 0, has_payment_slot: false },
+            proposal: Proposal { command, key_fingerprint: None, not_after: LogTime(not_after) },
+            meta: ProposalMeta { waiter: None, claim: None, arrived_at_us: 0, has_payment_slot: false },
         }
     }
 
@@ -183,7 +189,7 @@ mod tests {
         for (name, number, not_after) in
             [("b", 1, 50), ("a", 2, 10), ("a", 3, 40), ("a", 4, 20), ("b", 5, 20), ("a", 6, 30)]
         {
-            parked.park(product(name), pending(number, not_after));
+            parked.park(product(name), pending_proposal(number, not_after));
         }
         assert_eq!(
             deadlines(&parked.take_expired(LogTime(20))),

@@ -9,9 +9,9 @@ use openraft::impls::ProgressResponder;
 use raft::types::{LeaderId, Payload};
 use tokio::sync::mpsc;
 
-use super::inbox::{Inbox, Work};
-use super::inflight::INFLIGHT_MAX;
-use super::message::Message;
+use super::inbox::{InternalWork, ShardInbox};
+use super::inflight::INFLIGHT_BATCHES_MAX;
+use super::message::ShardMessage;
 use super::request::LeaderTerm;
 use super::state_machine::Raft;
 
@@ -21,24 +21,24 @@ pub(crate) struct ProposeRequest {
     pub(crate) payload: Payload,
 }
 
-/// Handle for submitting batches. The leader has at most [`INFLIGHT_MAX`] batches in flight per term.
+/// Handle for submitting batches. The leader has at most [`INFLIGHT_BATCHES_MAX`] batches in flight per term.
 pub(crate) struct Proposer {
     queue: mpsc::Sender<ProposeRequest>,
-    inbox: Arc<Inbox>,
+    inbox: Arc<ShardInbox>,
     task: Option<ProposerTask>,
 }
 
 pub(crate) struct ProposerTask {
     queue: mpsc::Receiver<ProposeRequest>,
     raft: Arc<OnceLock<Raft>>,
-    inbox: Arc<Inbox>,
+    inbox: Arc<ShardInbox>,
 }
 
 impl Proposer {
     /// Creates a proposer. It reports a batch to `inbox` as lost if Raft rejects it or its outcome is
     /// unknown.
-    pub(crate) fn new(raft: Arc<OnceLock<Raft>>, inbox: Arc<Inbox>) -> Proposer {
-        let (queue, receiver) = mpsc::channel(4 * INFLIGHT_MAX);
+    pub(crate) fn new(raft: Arc<OnceLock<Raft>>, inbox: Arc<ShardInbox>) -> Proposer {
+        let (queue, receiver) = mpsc::channel(4 * INFLIGHT_BATCHES_MAX);
         let task = ProposerTask { queue: receiver, raft, inbox: Arc::clone(&inbox) };
         Proposer { queue, inbox, task: Some(task) }
     }
@@ -54,8 +54,10 @@ impl Proposer {
         if let Err(mpsc::error::TrySendError::Full(request) | mpsc::error::TrySendError::Closed(request)) =
             self.queue.try_send(request)
         {
-            self.inbox
-                .push_work(Work::Message(Message::BatchLost { nonce: request.nonce, is_certain: true }));
+            self.inbox.push_work(InternalWork::Message(ShardMessage::BatchLost {
+                nonce: request.nonce,
+                is_certainly_lost: true,
+            }));
         }
     }
 }
@@ -71,8 +73,8 @@ impl ProposerTask {
                     pending.push(self.submit(request).await);
                 }
                 Some((nonce, loss)) = pending.next(), if !pending.is_empty() => {
-                    if let Some(is_certain) = loss {
-                        self.inbox.push_work(Work::Message(Message::BatchLost { nonce, is_certain }));
+                    if let Some(is_certainly_lost) = loss {
+                        self.inbox.push_work(InternalWork::Message(ShardMessage::BatchLost { nonce, is_certainly_lost }));
                     }
                 }
             }
@@ -80,7 +82,7 @@ impl ProposerTask {
     }
 
     /// Enqueues a batch in Raft and returns a future for its nonce and result: `None` if it was applied, or
-    /// `Some(is_certain)` if it was lost.
+    /// `Some(is_certainly_lost)` if it was lost.
     async fn submit(&self, request: ProposeRequest) -> impl Future<Output = (u64, Option<bool>)> + use<> {
         let (responder, write_result) = ProgressResponder::complete_only();
         let submitted = match self.raft.get() {
@@ -93,7 +95,7 @@ impl ProposerTask {
         };
         async move {
             let loss = match submitted {
-                Err(is_certain) => Some(is_certain),
+                Err(is_certainly_lost) => Some(is_certainly_lost),
                 Ok(()) => match write_result.await {
                     Ok(Ok(_applied)) => None,
                     Ok(Err(ClientWriteError::ForwardToLeader(_))) => Some(true),

@@ -5,13 +5,13 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use tokio::sync::oneshot;
 
-use super::request::Reply;
+use super::request::LeaderReply;
 
-/// Handle for replying to one request. Dropping it sends [`Reply::Unknown`].
-pub struct ReplyTo(Option<Target>);
+/// Handle for replying to one request. Dropping it sends [`LeaderReply::Unknown`].
+pub struct ReplyTo(Option<ReplyTarget>);
 
-enum Target {
-    Local(oneshot::Sender<Reply>),
+enum ReplyTarget {
+    Local(oneshot::Sender<LeaderReply>),
     /// A forwarded batch of one request, which needs no shared state.
     Single(OnComplete),
     Group(Arc<ReplyGroup>, usize),
@@ -20,26 +20,26 @@ enum Target {
 struct ReplyGroup(Mutex<GroupState>);
 
 struct GroupState {
-    replies: Vec<Reply>,
+    replies: Vec<LeaderReply>,
     missing_count: usize,
     on_complete: Option<OnComplete>,
 }
 
 /// Callback that receives all replies of a forwarded batch.
-type OnComplete = Box<dyn FnOnce(Vec<Reply>) + Send>;
+type OnComplete = Box<dyn FnOnce(Vec<LeaderReply>) + Send>;
 
 impl ReplyTo {
     /// Creates a handle for a local caller, and the receiver for its reply.
-    pub fn local() -> (ReplyTo, oneshot::Receiver<Reply>) {
+    pub fn local() -> (ReplyTo, oneshot::Receiver<LeaderReply>) {
         let (sender, receiver) = oneshot::channel();
-        (ReplyTo(Some(Target::Local(sender))), receiver)
+        (ReplyTo(Some(ReplyTarget::Local(sender))), receiver)
     }
 
     /// Creates handles for `count` requests. The last handle to reply calls `on_complete` with all replies in
     /// order. If `count` is zero, it is never called.
-    pub fn group(
+    pub fn for_batch(
         count: usize,
-        on_complete: impl FnOnce(Vec<Reply>) + Send + 'static,
+        on_complete: impl FnOnce(Vec<LeaderReply>) + Send + 'static,
     ) -> impl ExactSizeIterator<Item = ReplyTo> {
         let on_complete: OnComplete = Box::new(on_complete);
         let (mut single, group) = if count == 1 {
@@ -48,43 +48,43 @@ impl ReplyTo {
             (None, Some(ReplyGroup::new(count, on_complete)))
         };
         (0..count).map(move |index| match &group {
-            Some(group) => ReplyTo(Some(Target::Group(Arc::clone(group), index))),
-            None => ReplyTo(single.take().map(Target::Single)),
+            Some(group) => ReplyTo(Some(ReplyTarget::Group(Arc::clone(group), index))),
+            None => ReplyTo(single.take().map(ReplyTarget::Single)),
         })
     }
 
-    pub fn send(mut self, reply: Reply) {
+    pub fn send(mut self, reply: LeaderReply) {
         self.complete(reply);
     }
 
-    fn complete(&mut self, reply: Reply) {
+    fn complete(&mut self, reply: LeaderReply) {
         match self.0.take() {
             None => {}
             // The caller may have stopped waiting.
-            Some(Target::Local(sender)) => drop(sender.send(reply)),
-            Some(Target::Single(on_complete)) => on_complete(vec![reply]),
-            Some(Target::Group(group, index)) => group.complete(index, reply),
+            Some(ReplyTarget::Local(sender)) => drop(sender.send(reply)),
+            Some(ReplyTarget::Single(on_complete)) => on_complete(vec![reply]),
+            Some(ReplyTarget::Group(group, index)) => group.complete(index, reply),
         }
     }
 }
 
 impl Drop for ReplyTo {
     fn drop(&mut self) {
-        self.complete(Reply::Unknown);
+        self.complete(LeaderReply::Unknown);
     }
 }
 
 impl ReplyGroup {
     fn new(count: usize, on_complete: OnComplete) -> Arc<ReplyGroup> {
         let state = GroupState {
-            replies: vec![Reply::Unknown; count],
+            replies: vec![LeaderReply::Unknown; count],
             missing_count: count,
             on_complete: Some(on_complete),
         };
         Arc::new(ReplyGroup(Mutex::new(state)))
     }
 
-    fn complete(&self, index: usize, reply: Reply) {
+    fn complete(&self, index: usize, reply: LeaderReply) {
         let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         state.replies[index] = reply;
         state.missing_count -= 1;
@@ -109,34 +109,35 @@ mod tests {
     use super::*;
     use crate::shard::request::NotExecutedReason;
 
-    const EXPIRED: Reply = Reply::NotExecuted(NotExecutedReason::Expired);
+    const EXPIRED: LeaderReply = LeaderReply::NotExecuted(NotExecutedReason::Expired);
 
     #[test]
-    fn group_waits_for_all_and_drop_sends_unknown() {
+    fn batch_waits_for_all_replies_and_drop_sends_unknown() {
         let (sender, replies) = std::sync::mpsc::channel();
-        let mut targets = ReplyTo::group(2, move |replies| sender.send(replies).expect("receiver is alive"));
+        let mut targets =
+            ReplyTo::for_batch(2, move |replies| sender.send(replies).expect("receiver is alive"));
         let first = targets.next().expect("two handles");
         drop(targets.next());
         assert!(replies.try_recv().is_err());
         first.send(EXPIRED);
         let replies = replies.try_recv().expect("both replies were sent");
-        assert!(matches!(replies[..], [Reply::NotExecuted(_), Reply::Unknown]));
+        assert!(matches!(replies[..], [LeaderReply::NotExecuted(_), LeaderReply::Unknown]));
 
         let (target, mut receiver) = ReplyTo::local();
         drop(target);
-        assert_eq!(receiver.try_recv(), Ok(Reply::Unknown));
+        assert_eq!(receiver.try_recv(), Ok(LeaderReply::Unknown));
     }
 
     #[test]
-    fn single_group_completes_once_and_empty_never() {
+    fn batch_of_one_completes_once_and_empty_batch_never_completes() {
         let replies_to = |count, finish: fn(ReplyTo)| {
             let (sender, replies) = std::sync::mpsc::channel();
-            ReplyTo::group(count, move |replies| sender.send(replies).expect("receiver is alive"))
+            ReplyTo::for_batch(count, move |replies| sender.send(replies).expect("receiver is alive"))
                 .for_each(finish);
             replies.try_iter().collect::<Vec<_>>()
         };
         assert_eq!(replies_to(1, |target| target.send(EXPIRED)), [[EXPIRED]]);
-        assert_eq!(replies_to(1, drop), [[Reply::Unknown]]);
+        assert_eq!(replies_to(1, drop), [[LeaderReply::Unknown]]);
         assert!(replies_to(0, drop).is_empty());
     }
 }

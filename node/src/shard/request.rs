@@ -1,7 +1,7 @@
 //! Requests to a shard's leader, and its replies. Their times are log time; see [`super::clock`].
 
 use bincode::{Decode, Encode};
-use engine::{Command, Fingerprint, IdempotencyScope, LogTime, Query, Refusal, ShardResponse};
+use engine::{Command, IdempotencyFingerprint, IdempotencyScope, LogTime, Query, Refusal, ShardResponse};
 use raft::types::LeaderId;
 
 /// A leader and its term. A request is valid only in the leader term that it is addressed to.
@@ -24,7 +24,7 @@ impl From<LeaderTerm> for LeaderId {
 }
 
 /// An operation on a shard. `K` is the idempotency key: an [`IdempotencyScope`] from the caller, or the
-/// [`Fingerprint`] that the leader receives.
+/// [`IdempotencyFingerprint`] that the leader receives.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum ShardOp<K = IdempotencyScope> {
     /// A command with an optional idempotency key.
@@ -36,10 +36,10 @@ pub enum ShardOp<K = IdempotencyScope> {
 impl ShardOp {
     /// Returns a copy with the key replaced by its fingerprint. Hashing on the node that received the request
     /// takes load off the single leader.
-    pub fn fingerprinted(&self, secret: ShardSecret) -> ShardOp<Fingerprint> {
+    pub fn fingerprinted(&self, secret: ShardSecret) -> ShardOp<IdempotencyFingerprint> {
         match self {
             ShardOp::Command(command, scope) => {
-                let key = scope.as_ref().map(|scope| Fingerprint::new(&secret.0, scope, command));
+                let key = scope.as_ref().map(|scope| IdempotencyFingerprint::new(&secret.0, scope, command));
                 ShardOp::Command(command.clone(), key)
             }
             ShardOp::Query(query) => ShardOp::Query(query.clone()),
@@ -49,8 +49,8 @@ impl ShardOp {
     /// Returns the version of the state machine's logic that a leader needs to decode this operation.
     pub fn required_rules(&self) -> u16 {
         match self {
-            ShardOp::Command(command, _) => command.required_rules(),
-            ShardOp::Query(query) => query.required_rules(),
+            ShardOp::Command(command, _) => command.required_rules_version(),
+            ShardOp::Query(query) => query.required_rules_version(),
         }
     }
 
@@ -65,8 +65,8 @@ impl ShardOp {
 
 /// An operation addressed to a leader.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct Request {
-    pub op: ShardOp<Fingerprint>,
+pub struct LeaderRequest {
+    pub op: ShardOp<IdempotencyFingerprint>,
     /// The leader term that the request is addressed to.
     pub leader_term: LeaderTerm,
     /// Lower bound, in log time, on when the caller first made the request. Retries do not reset it.
@@ -77,7 +77,7 @@ pub struct Request {
 
 /// The leader's reply to a request.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum Reply {
+pub enum LeaderReply {
     /// The command was applied or the query was answered.
     Done {
         response: ShardResponse,

@@ -11,7 +11,7 @@ pub struct SnapshotTrigger {
     min_log_bytes: u64,
     snapshot_bytes: u64,
     /// Margin added to the threshold, in units of 1/32 of it.
-    stagger: u64,
+    stagger_steps: u64,
     log_bytes: u64,
 }
 
@@ -24,7 +24,7 @@ impl SnapshotTrigger {
     pub fn new(min_log_bytes: u64, snapshot_bytes: u64, node: NodeId, shard: ShardId) -> SnapshotTrigger {
         let replica_number = (node % 8) + u64::from(shard.0) * 3;
         // Multiplying by 5 gives consecutive numbers margins that are far apart.
-        SnapshotTrigger { min_log_bytes, snapshot_bytes, stagger: replica_number * 5 % 8, log_bytes: 0 }
+        SnapshotTrigger { min_log_bytes, snapshot_bytes, stagger_steps: replica_number * 5 % 8, log_bytes: 0 }
     }
 
     /// Counts applied log bytes and returns whether a snapshot is due. The threshold is at least the size of
@@ -32,7 +32,7 @@ impl SnapshotTrigger {
     pub fn record_applied(&mut self, bytes: u64) -> bool {
         self.log_bytes = self.log_bytes.saturating_add(bytes);
         let threshold = self.min_log_bytes.max(self.snapshot_bytes);
-        self.log_bytes >= threshold.saturating_add(threshold / 32 * self.stagger)
+        self.log_bytes >= threshold.saturating_add(threshold / 32 * self.stagger_steps)
     }
 
     pub fn set_snapshot_bytes(&mut self, bytes: u64) {
@@ -50,13 +50,13 @@ mod tests {
     use super::*;
 
     /// Returns a trigger without a margin.
-    fn without_margin(min_log_bytes: u64) -> SnapshotTrigger {
+    fn trigger_without_margin(min_log_bytes: u64) -> SnapshotTrigger {
         SnapshotTrigger::new(min_log_bytes, 0, 8, ShardId(0))
     }
 
     #[test]
     fn threshold_grows_with_snapshot_size() {
-        let mut trigger = without_margin(100);
+        let mut trigger = trigger_without_margin(100);
         assert_eq!(
             [60, 39, 1, 1].map(|bytes| trigger.record_applied(bytes)),
             [false, false, true, true],

@@ -5,7 +5,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::snapshot::{Loader, StateSnapshot};
+use engine::snapshot::{SnapshotLoader, StateSnapshot};
 use engine::{Batch, MAX_RULES_VERSION, ShardId};
 use futures_util::{Stream, StreamExt};
 use openraft::EntryPayload;
@@ -13,20 +13,20 @@ use openraft::entry::RaftEntry;
 use openraft::storage::{ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use raft::io_throttle::IoThrottle;
 use raft::snapshot::{self, SnapshotFile, SnapshotStore, SnapshotWriter};
-use raft::types::{Entry, LogId, SnapshotMeta, StoredMembership, Types};
+use raft::types::{Entry, LogId, RaftTypes, SnapshotMeta, StoredMembership};
 use raft::{blocking, process};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use super::inbox::{Inbox, Work};
+use super::inbox::{InternalWork, ShardInbox};
 use super::message::CommittedEntry;
 use crate::journal::Journal;
 
 /// One shard's Raft handle.
-pub type Raft = openraft::Raft<Types, ShardStateMachine>;
+pub type Raft = openraft::Raft<RaftTypes, ShardStateMachine>;
 /// A snapshot's metadata and file.
-pub type Snapshot = openraft::alias::SnapshotOf<Types, SnapshotFile>;
+pub type Snapshot = openraft::alias::SnapshotOf<RaftTypes, SnapshotFile>;
 
 /// Limits on the entries passed to the actor at once, so that other tasks on its thread can run in between. A
 /// full batch is about 500 KB and takes a few milliseconds (docs/performance.md).
@@ -37,16 +37,16 @@ const DISK_FULL_BACKOFF_MIN: Duration = Duration::from_secs(1);
 const DISK_FULL_BACKOFF_MAX: Duration = Duration::from_secs(60);
 /// Read size when loading a snapshot. It is small, so that the bytes are still in the CPU cache when they are
 /// decoded.
-const READ_BYTES: usize = 64 << 10;
+const SNAPSHOT_READ_BYTES: usize = 64 << 10;
 
 /// The state machine of one shard on one node.
 pub struct ShardStateMachine {
     shard: ShardId,
-    inbox: Arc<Inbox>,
+    inbox: Arc<ShardInbox>,
     snapshots: SnapshotStore,
     journal: Journal,
     max_rules_version: u16,
-    applied: Option<LogId>,
+    last_applied: Option<LogId>,
     membership: StoredMembership,
     /// Cancelled on drop, to abandon any snapshot being written.
     shutdown: CancellationToken,
@@ -56,12 +56,12 @@ impl ShardStateMachine {
     /// Creates a state machine for the actor behind `inbox`, whose state is loaded from `snapshot` or empty.
     pub(crate) fn new(
         shard: ShardId,
-        inbox: Arc<Inbox>,
+        inbox: Arc<ShardInbox>,
         snapshots: SnapshotStore,
         journal: Journal,
         snapshot: Option<&SnapshotMeta>,
     ) -> ShardStateMachine {
-        let applied = snapshot.and_then(|meta| meta.last_log_id);
+        let last_applied = snapshot.and_then(|meta| meta.last_log_id);
         let membership = snapshot.map(|meta| meta.last_membership.clone()).unwrap_or_default();
         let shutdown = CancellationToken::new();
         ShardStateMachine {
@@ -70,7 +70,7 @@ impl ShardStateMachine {
             snapshots,
             journal,
             max_rules_version: MAX_RULES_VERSION,
-            applied,
+            last_applied,
             membership,
             shutdown,
         }
@@ -84,20 +84,20 @@ impl ShardStateMachine {
 
     /// Returns a token that is cancelled when openraft drops the state machine, which can happen after Raft's
     /// shutdown has returned.
-    pub(crate) fn dropped(&self) -> CancellationToken {
+    pub(crate) fn dropped_token(&self) -> CancellationToken {
         self.shutdown.clone()
     }
 
-    async fn apply_pending(&mut self, pending: &mut Vec<PendingEntry>, bytes: u64) -> io::Result<()> {
+    async fn apply_pending(&mut self, pending: &mut Vec<PendingEntry>, payload_bytes: u64) -> io::Result<()> {
         if pending.is_empty() {
             return Ok(());
         }
-        self.journal.wait_for_room().await;
+        self.journal.wait_for_queue_space().await;
         let (done, applied) = oneshot::channel();
         let (entries, responders): (Vec<CommittedEntry>, Vec<_>) =
             pending.drain(..).map(|pending| (pending.committed, pending.responder)).unzip();
-        self.inbox.push_work(Work::Committed { entries, bytes, done });
-        applied.await.map_err(|_| actor_stopped())?;
+        self.inbox.push_work(InternalWork::Committed { entries, payload_bytes, done });
+        applied.await.map_err(|_| actor_stopped_error())?;
         responders.into_iter().flatten().for_each(|responder| responder.send(()));
         Ok(())
     }
@@ -105,10 +105,10 @@ impl ShardStateMachine {
     /// Decodes `entry` and updates the applied log id and membership. Also returns the payload size.
     fn decode_entry(&mut self, entry: Entry) -> io::Result<(CommittedEntry, u64)> {
         let log_id = entry.log_id();
-        self.applied = Some(log_id);
+        self.last_applied = Some(log_id);
         let (batch, bytes) = match entry.payload {
             EntryPayload::Normal(payload) => {
-                let batch = crate::entry::from_payload(&payload).map_err(|error| {
+                let batch = crate::log_entry::from_payload(&payload).map_err(|error| {
                     io::Error::new(
                         io::ErrorKind::InvalidData,
                         format!("shard {} at {log_id}: {error}", self.shard),
@@ -134,7 +134,7 @@ impl ShardStateMachine {
         let (shard, max_rules_version) = (self.shard, self.max_rules_version);
         if let Some(version) = batch.activated_rules_version().filter(|&version| version > max_rules_version)
         {
-            process::fail(&format!(
+            process::exit_with_error(&format!(
                 "shard {shard} requires rules version {version} from {log_id}, but this node supports only \
                  versions 1 to {max_rules_version}: exiting with data intact; start this node with a newer flashsale"
             ));
@@ -150,24 +150,24 @@ impl Drop for ShardStateMachine {
 
 struct PendingEntry {
     committed: CommittedEntry,
-    responder: Option<ApplyResponder<Types>>,
+    responder: Option<ApplyResponder<RaftTypes>>,
 }
 
-fn actor_stopped() -> io::Error {
+fn actor_stopped_error() -> io::Error {
     io::Error::other("shard actor has stopped")
 }
 
-impl RaftStateMachine<Types> for ShardStateMachine {
+impl RaftStateMachine<RaftTypes> for ShardStateMachine {
     type SnapshotData = SnapshotFile;
     type SnapshotBuilder = ShardSnapshotBuilder;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), io::Error> {
-        Ok((self.applied, self.membership.clone()))
+        Ok((self.last_applied, self.membership.clone()))
     }
 
     async fn apply<Strm>(&mut self, mut entries: Strm) -> Result<(), io::Error>
     where
-        Strm: Stream<Item = Result<EntryResponder<Types>, io::Error>> + Unpin + Send,
+        Strm: Stream<Item = Result<EntryResponder<RaftTypes>, io::Error>> + Unpin + Send,
     {
         let (mut pending, mut bytes) = (Vec::new(), 0);
         while let Some(next) = entries.next().await {
@@ -183,7 +183,7 @@ impl RaftStateMachine<Types> for ShardStateMachine {
     }
 
     async fn get_snapshot_builder(&mut self) -> ShardSnapshotBuilder {
-        let meta = SnapshotMeta { last_log_id: self.applied, last_membership: self.membership.clone() };
+        let meta = SnapshotMeta { last_log_id: self.last_applied, last_membership: self.membership.clone() };
         ShardSnapshotBuilder {
             shard: self.shard,
             inbox: Arc::clone(&self.inbox),
@@ -204,12 +204,12 @@ impl RaftStateMachine<Types> for ShardStateMachine {
             .last_log_id
             .ok_or_else(|| io::Error::other("cannot install a snapshot that covers no entries"))?;
         let (shard, max_rules_version, bytes) = (self.shard, self.max_rules_version, snapshot.file_bytes());
-        let engine = blocking::run(move || load(shard, &snapshot, max_rules_version)).await??;
+        let engine = blocking::run(move || load_snapshot(shard, &snapshot, max_rules_version)).await??;
         let (done, installed) = oneshot::channel();
-        self.inbox.push_work(Work::InstallSnapshot { engine: Box::new(engine), applied, done });
-        self.inbox.push_work(Work::SnapshotSaved(bytes));
-        installed.await.map_err(|_| actor_stopped())?;
-        self.applied = Some(applied);
+        self.inbox.push_work(InternalWork::InstallSnapshot { engine: Box::new(engine), applied, done });
+        self.inbox.push_work(InternalWork::SnapshotSaved(bytes));
+        installed.await.map_err(|_| actor_stopped_error())?;
+        self.last_applied = Some(applied);
         self.membership = meta.last_membership.clone();
         Ok(())
     }
@@ -225,7 +225,7 @@ impl RaftStateMachine<Types> for ShardStateMachine {
 /// shard's events) is not fatal, because the log retains the entries that the snapshot would cover.
 pub struct ShardSnapshotBuilder {
     shard: ShardId,
-    inbox: Arc<Inbox>,
+    inbox: Arc<ShardInbox>,
     snapshots: SnapshotStore,
     journal: Journal,
     state: Option<StateSnapshot>,
@@ -233,11 +233,11 @@ pub struct ShardSnapshotBuilder {
     shutdown: CancellationToken,
 }
 
-impl RaftSnapshotBuilder<Types> for ShardSnapshotBuilder {
+impl RaftSnapshotBuilder<RaftTypes> for ShardSnapshotBuilder {
     type SnapshotData = SnapshotFile;
 
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
-        let state = self.state.take().ok_or_else(actor_stopped)?;
+        let state = self.state.take().ok_or_else(actor_stopped_error)?;
         let (snapshots, shard) = (self.snapshots.clone(), self.shard);
         let current = blocking::run(move || snapshots.current(shard).map_err(io::Error::other)).await??;
         match current {
@@ -247,10 +247,10 @@ impl RaftSnapshotBuilder<Types> for ShardSnapshotBuilder {
     }
 }
 
-const DISK_FULL: &str = "not enough disk space for a snapshot";
+const DISK_FULL_CAUSE: &str = "not enough disk space for a snapshot";
 
 /// The reason why a snapshot cannot be written now.
-struct Postponed {
+struct SnapshotPostponed {
     cause: &'static str,
     error: String,
 }
@@ -262,8 +262,8 @@ impl ShardSnapshotBuilder {
     async fn build_next(&self, state: StateSnapshot, current: SnapshotFile) -> Result<Snapshot, io::Error> {
         match self.write(state).await? {
             Ok(snapshot) => Ok(snapshot),
-            Err(Postponed { cause, error }) => {
-                self.inbox.push_work(Work::SnapshotSaved(0));
+            Err(SnapshotPostponed { cause, error }) => {
+                self.inbox.push_work(InternalWork::SnapshotSaved(0));
                 warn!(shard = %self.shard, "{cause}, keeping the previous one: {error}");
                 Ok(Snapshot { meta: current.meta().clone(), snapshot: current })
             }
@@ -277,13 +277,13 @@ impl ShardSnapshotBuilder {
         loop {
             match self.write(state.clone()).await? {
                 Ok(snapshot) => return Ok(snapshot),
-                Err(Postponed { cause, error }) => {
+                Err(SnapshotPostponed { cause, error }) => {
                     warn!(shard = %self.shard, "{cause}, retrying in {backoff:?}: {error}");
                 }
             }
             tokio::select! {
                 () = tokio::time::sleep(backoff) => {}
-                () = self.shutdown.cancelled() => return Err(actor_stopped()),
+                () = self.shutdown.cancelled() => return Err(actor_stopped_error()),
             }
             backoff = (backoff * 2).min(DISK_FULL_BACKOFF_MAX);
         }
@@ -299,24 +299,25 @@ impl ShardSnapshotBuilder {
         self.journal.sync().await
     }
 
-    async fn write(&self, state: StateSnapshot) -> io::Result<Result<Snapshot, Postponed>> {
+    async fn write(&self, state: StateSnapshot) -> io::Result<Result<Snapshot, SnapshotPostponed>> {
         if let Err(error) = self.sync_journal().await {
             let is_full = error.kind() == io::ErrorKind::StorageFull;
-            let cause = if is_full { DISK_FULL } else { "cannot sync the event journal for a snapshot" };
-            return Ok(Err(Postponed { cause, error: error.to_string() }));
+            let cause =
+                if is_full { DISK_FULL_CAUSE } else { "cannot sync the event journal for a snapshot" };
+            return Ok(Err(SnapshotPostponed { cause, error: error.to_string() }));
         }
         let (snapshots, shard, meta) = (self.snapshots.clone(), self.shard, self.meta.clone());
         let shutdown = self.shutdown.clone();
         let write_result =
             blocking::run(move || write_snapshot(&snapshots, shard, meta, state.chunks(), &shutdown)).await?;
         match write_result {
-            Ok(None) => Err(actor_stopped()),
+            Ok(None) => Err(actor_stopped_error()),
             Ok(Some(snapshot)) => {
-                self.inbox.push_work(Work::SnapshotSaved(snapshot.file_bytes()));
+                self.inbox.push_work(InternalWork::SnapshotSaved(snapshot.file_bytes()));
                 Ok(Ok(Snapshot { meta: self.meta.clone(), snapshot }))
             }
             Err(error) if error.is_out_of_space() => {
-                Ok(Err(Postponed { cause: DISK_FULL, error: error.to_string() }))
+                Ok(Err(SnapshotPostponed { cause: DISK_FULL_CAUSE, error: error.to_string() }))
             }
             Err(error) => Err(io::Error::other(error)),
         }
@@ -365,17 +366,21 @@ pub(crate) fn write_chunks(
 ///
 /// # Errors
 /// Fails if the file cannot be read, is not a snapshot of `shard`, or needs a newer rules version.
-pub fn load(shard: ShardId, snapshot: &SnapshotFile, max_rules_version: u16) -> io::Result<engine::Shard> {
+pub fn load_snapshot(
+    shard: ShardId,
+    snapshot: &SnapshotFile,
+    max_rules_version: u16,
+) -> io::Result<engine::Shard> {
     let invalid_data = |error: &dyn std::fmt::Display| {
         io::Error::new(
             io::ErrorKind::InvalidData,
             format!("cannot load the snapshot of shard {shard}: {error}"),
         )
     };
-    let mut loader = Loader::new(shard).with_max_rules(max_rules_version);
+    let mut loader = SnapshotLoader::new(shard).with_max_rules(max_rules_version);
     let (mut offset, mut buffer) = (0, Vec::new());
     loop {
-        let bytes = snapshot.read_at(offset, READ_BYTES).map_err(io::Error::other)?;
+        let bytes = snapshot.read_at(offset, SNAPSHOT_READ_BYTES).map_err(io::Error::other)?;
         offset += bytes.len() as u64;
         buffer.extend_from_slice(&bytes);
         let mut rest = buffer.as_slice();

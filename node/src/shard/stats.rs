@@ -5,22 +5,22 @@
 use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
 use std::time::Duration;
 
-use engine::view::Alarms;
+use engine::view::AlarmCounts;
 use engine::{Extension, LogDuration};
 use raft::types::LogId;
-use telemetry::metrics::{Histogram, Scale};
+use telemetry::metrics::{BucketLayout, Histogram};
 use tokio::sync::watch;
 
 use super::clock;
 use crate::windowed_min::WindowedMin;
 
 /// Histogram buckets for batch sizes, up to [`COMMANDS_PER_BATCH`](engine::limits::COMMANDS_PER_BATCH).
-const BATCH_SIZE_SCALE: Scale =
-    Scale::counts(&[1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000]);
+const BATCH_SIZE_SCALE: BucketLayout =
+    BucketLayout::counts(&[1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000]);
 
 /// Processing stage of a request on the shard's leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Stage {
+pub enum RequestStage {
     /// From entering the inbox until the request is proposed, or decided without a proposal.
     Queue,
     /// From proposal until the actor receives the committed entry.
@@ -38,9 +38,9 @@ pub struct ShardStats {
     /// Time from receiving a request's headers until its command is submitted to the shard, for requests
     /// received by this node.
     pub gateway_us: Histogram,
-    /// Time in [`Stage::Queue`]. Requests admitted as a group are all recorded with the oldest one's time.
+    /// Time in [`RequestStage::Queue`]. Requests admitted as a group are all recorded with the oldest one's time.
     pub queue_us: Histogram,
-    /// Time in [`Stage::Commit`].
+    /// Time in [`RequestStage::Commit`].
     pub commit_us: Histogram,
     /// Round-trip time of the requests that this node forwards to the leader.
     pub forward_us: Histogram,
@@ -53,13 +53,13 @@ pub struct ShardStats {
     differing_replicas: AtomicU64,
     clock_spread_ms: AtomicU64,
     active_rules_version: AtomicU16,
-    agreed_rules: AtomicU16,
+    agreed_rules_version: AtomicU16,
     alarms: [AtomicU64; 5],
 }
 
 impl Default for ShardStats {
     fn default() -> ShardStats {
-        let latency = || Histogram::new(Scale::LATENCY);
+        let latency = || Histogram::new(BucketLayout::LATENCY);
         ShardStats {
             batch_commands: Histogram::new(BATCH_SIZE_SCALE),
             leadership_check_us: latency(),
@@ -76,7 +76,7 @@ impl Default for ShardStats {
             differing_replicas: AtomicU64::default(),
             clock_spread_ms: AtomicU64::default(),
             active_rules_version: AtomicU16::default(),
-            agreed_rules: AtomicU16::default(),
+            agreed_rules_version: AtomicU16::default(),
             alarms: Default::default(),
         }
     }
@@ -91,15 +91,15 @@ impl ShardStats {
         self.leadership_check_us.record_duration(elapsed);
     }
 
-    pub(crate) fn record_stage(&self, stage: Stage, micros: u64, request_count: usize) {
+    pub(crate) fn record_stage(&self, stage: RequestStage, elapsed_us: u64, request_count: usize) {
         let histogram = match stage {
-            Stage::Queue => &self.queue_us,
-            Stage::Commit => &self.commit_us,
+            RequestStage::Queue => &self.queue_us,
+            RequestStage::Commit => &self.commit_us,
         };
-        if stage == Stage::Queue {
-            self.min_wait_us.record(clock::boot_us(), micros);
+        if stage == RequestStage::Queue {
+            self.min_wait_us.record(clock::boot_us(), elapsed_us);
         }
-        histogram.record_many(micros, request_count);
+        histogram.record_many(elapsed_us, request_count);
     }
 
     /// Records the round-trip time of a forwarded batch.
@@ -125,8 +125,8 @@ impl ShardStats {
         self.clock_spread_ms.store(spread.0, Ordering::Relaxed);
     }
 
-    pub(crate) fn set_alarms(&self, alarms: Alarms) {
-        let Alarms { disputed, unsettled, compensating, capture_failed, refund_returned } = alarms;
+    pub(crate) fn set_alarms(&self, alarms: AlarmCounts) {
+        let AlarmCounts { disputed, unsettled, compensating, capture_failed, refund_returned } = alarms;
         let counts = [*disputed, unsettled, compensating, capture_failed, refund_returned];
         for (gauge, count) in self.alarms.iter().zip(counts) {
             gauge.store(count, Ordering::Relaxed);
@@ -141,13 +141,13 @@ impl ShardStats {
 
     /// Records the shard's active rules version. The highest version is kept, because a replica that is
     /// catching up passes through earlier versions.
-    pub(crate) fn set_active_rules(&self, version: u16) {
+    pub(crate) fn set_active_rules_version(&self, version: u16) {
         self.active_rules_version.fetch_max(version, Ordering::Relaxed);
     }
 
     /// Records the newest rules version that all members support. Returns whether it changed.
-    pub(crate) fn set_agreed_rules(&self, version: u16) -> bool {
-        self.agreed_rules.swap(version, Ordering::Relaxed) != version
+    pub(crate) fn set_agreed_rules_version(&self, version: u16) -> bool {
+        self.agreed_rules_version.swap(version, Ordering::Relaxed) != version
     }
 
     pub fn active_rules_version(&self) -> u16 {
@@ -157,8 +157,8 @@ impl ShardStats {
 
     /// Returns the newest rules version that all members supported when this node last tried to upgrade the
     /// shard as leader, or 0 if it never did.
-    pub fn agreed_rules(&self) -> u16 {
-        self.agreed_rules.load(Ordering::Relaxed)
+    pub fn agreed_rules_version(&self) -> u16 {
+        self.agreed_rules_version.load(Ordering::Relaxed)
     }
 
     /// Returns the log index of the last state comparison with other replicas, or 0 before the first.
@@ -172,10 +172,16 @@ impl ShardStats {
     }
 
     /// Returns the counts of payment conditions that need operator attention.
-    pub fn alarms(&self) -> Alarms {
+    pub fn alarms(&self) -> AlarmCounts {
         let [disputed, unsettled, compensating, capture_failed, refund_returned] =
             self.alarms.each_ref().map(|count| count.load(Ordering::Relaxed));
-        Alarms { disputed: Extension(disputed), unsettled, compensating, capture_failed, refund_returned }
+        AlarmCounts {
+            disputed: Extension(disputed),
+            unsettled,
+            compensating,
+            capture_failed,
+            refund_returned,
+        }
     }
 
     /// Returns the recent minimum queueing delay, or zero without recent requests. On a follower, this is the

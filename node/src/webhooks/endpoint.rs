@@ -11,38 +11,39 @@ use super::signing_key::SigningKey;
 use crate::delivery::DeliveryError;
 
 #[derive(Clone, Debug)]
-pub struct Endpoint {
+pub struct WebhookEndpoint {
     /// Name in the configuration.
     pub name: String,
     pub url: Uri,
     /// Signing keys. Each delivery is signed with all of them, which allows key rotation.
-    pub keys: Vec<SigningKey>,
+    pub signing_keys: Vec<SigningKey>,
 }
 
-impl Endpoint {
+impl WebhookEndpoint {
     /// Returns the host and port for logging. The URL's path may be secret.
     pub fn address(&self) -> &str {
         self.url.authority().map_or("unknown", |authority| authority.as_str())
     }
 
-    /// Posts `body` with the delivery id `id`. The response body is ignored.
+    /// Posts `body` with the delivery id `delivery_id`. The response body is ignored.
     ///
     /// # Errors
     /// Fails unless the endpoint returns a 2xx status within `timeout`, even if it processed the request.
     pub async fn post(
         &self,
         client: &Client,
-        id: &str,
+        delivery_id: &str,
         body: Vec<u8>,
         timeout: Duration,
     ) -> Result<(), DeliveryError> {
         // Sign each retry again, because receivers reject old timestamps.
         let timestamp = telemetry::wall_clock::now().as_secs();
-        let signatures: Vec<String> = self.keys.iter().map(|key| key.sign(id, timestamp, &body)).collect();
+        let signatures: Vec<String> =
+            self.signing_keys.iter().map(|key| key.sign(delivery_id, timestamp, &body)).collect();
         let request = client
             .post(self.url.to_string())
             .header(CONTENT_TYPE, "application/json")
-            .header("webhook-id", id)
+            .header("webhook-id", delivery_id)
             .header("webhook-timestamp", timestamp)
             .header("webhook-signature", signatures.join(" "))
             .body(body);

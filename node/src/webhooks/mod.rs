@@ -4,5 +4,5 @@
 mod endpoint;
 mod signing_key;
 
-pub use endpoint::Endpoint;
+pub use endpoint::WebhookEndpoint;
 pub use signing_key::{InvalidSigningKey, SigningKey};

@@ -8,7 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use hmac::{Hmac, Mac};
 use sha2::Sha256;
 
-const PREFIX: &str = "whsec_";
+const KEY_PREFIX: &str = "whsec_";
 const KEY_BYTES: std::ops::RangeInclusive<usize> = 24..=64;
 
 /// A secret shared with the endpoint. `Debug` redacts it.
@@ -31,7 +31,7 @@ impl FromStr for SigningKey {
     type Err = InvalidSigningKey;
 
     fn from_str(text: &str) -> Result<SigningKey, InvalidSigningKey> {
-        let bytes = text.strip_prefix(PREFIX).and_then(|key| STANDARD.decode(key).ok());
+        let bytes = text.strip_prefix(KEY_PREFIX).and_then(|key| STANDARD.decode(key).ok());
         let bytes = bytes.filter(|bytes| KEY_BYTES.contains(&bytes.len())).ok_or(InvalidSigningKey)?;
         Ok(SigningKey(Hmac::new_from_slice(&bytes).map_err(|_| InvalidSigningKey)?))
     }

@@ -11,13 +11,13 @@ use futures_util::StreamExt;
 use node::shard::payment_admission::AdmitAll;
 use node::shard::request::ShardOp;
 use node::shard::stats::ShardStats;
-use node::{Config, Env, Node, Timing};
+use node::{Config, Env, Node, RaftTiming};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::time::{Instant, sleep, timeout};
 
 pub(crate) const SHARD: ShardId = ShardId(0);
-pub(crate) const TIMING: Timing = Timing {
+pub(crate) const TIMING: RaftTiming = RaftTiming {
     heartbeat: Duration::from_millis(100),
     election_min: Duration::from_secs(1),
     election_max: Duration::from_secs(2),
@@ -34,12 +34,12 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     pub(crate) async fn start() -> Cluster {
-        Cluster::start_with(TIMING, |_, _| Env::real()).await
+        Cluster::start_with_env(TIMING, |_, _| Env::real()).await
     }
 
     /// Starts each node with the environment that `env` returns for its id and the member addresses.
-    pub(crate) async fn start_with(
-        timing: Timing,
+    pub(crate) async fn start_with_env(
+        timing: RaftTiming,
         env: impl Fn(u64, &BTreeMap<u64, String>) -> Env,
     ) -> Cluster {
         let data_dir = tempfile::tempdir().unwrap();
@@ -53,7 +53,7 @@ impl Cluster {
             .collect();
         let mut nodes = Vec::new();
         for (node, listener) in listeners {
-            let config = Config { timing, ..config(node, members.clone(), data_dir.path()) };
+            let config = Config { timing, ..node_config(node, members.clone(), data_dir.path()) };
             let env = env(node, &members);
             nodes.push(Node::start_with_env(env, config, listener, Arc::new(AdmitAll)).await.unwrap());
         }
@@ -70,10 +70,10 @@ impl Cluster {
     }
 
     /// Waits until every node has the same applied index as the leader.
-    pub(crate) async fn wait_applied(&self) {
+    pub(crate) async fn wait_until_all_applied(&self) {
         wait_until("all nodes have the same applied index", async || {
-            let applied = stats(&self.leader).applied_index();
-            self.nodes().all(|node| stats(node).applied_index() == applied)
+            let applied = shard_stats(&self.leader).applied_index();
+            self.nodes().all(|node| shard_stats(node).applied_index() == applied)
         })
         .await;
     }
@@ -85,28 +85,28 @@ impl Cluster {
     }
 }
 
-pub(crate) fn config(node: u64, members: BTreeMap<u64, String>, data_dir: &Path) -> Config {
+pub(crate) fn node_config(node: u64, members: BTreeMap<u64, String>, data_dir: &Path) -> Config {
     Config {
         cluster: "test".to_owned(),
         node,
-        http: String::new(),
-        replicas: Config::default_replicas(members.len()),
+        http_address: String::new(),
+        replica_count: Config::default_replicas(members.len()),
         attributes: BTreeMap::new(),
         members,
-        shards: 1,
+        shard_count: 1,
         data_dir: data_dir.join(node.to_string()),
         timing: TIMING,
         segment_bytes: 4 << 20,
         cache_bytes: 16 << 20,
         snapshot_log_bytes: 64 << 20,
         retained_entries: Config::RETAINED_ENTRIES,
-        journal: node::journal::Retention::default(),
+        journal_retention: node::journal::JournalRetention::default(),
         archive_after: None,
         max_rules_version: engine::MAX_RULES_VERSION,
     }
 }
 
-pub(crate) fn stats(node: &Node) -> &ShardStats {
+pub(crate) fn shard_stats(node: &Node) -> &ShardStats {
     node.shard_stats().next().expect("the node hosts one shard").1
 }
 
@@ -121,7 +121,7 @@ pub(crate) async fn wait_until(description: &str, mut condition: impl AsyncFnMut
 
 pub(crate) async fn put_products(node: &Node, numbers: std::ops::Range<usize>) {
     let puts = futures_util::stream::iter(numbers.map(|number| async move {
-        let command = Command::PutProduct(Box::new(product(number)));
+        let command = Command::PutProduct(Box::new(put_product_command(number)));
         node.request(SHARD, ShardOp::Command(command, None), Instant::now() + TEST_TIMEOUT).await
     }));
     let mut results = puts.buffer_unordered(PUT_CONCURRENCY);
@@ -130,18 +130,18 @@ pub(crate) async fn put_products(node: &Node, numbers: std::ops::Range<usize>) {
     }
 }
 
-pub(crate) fn product(number: usize) -> PutProduct {
+pub(crate) fn put_product_command(number: usize) -> PutProduct {
     let terms = SaleTerms {
         name: "A thing".parse().unwrap(),
         price: Money { amount: 100, currency: "usd".parse().unwrap() },
         stock: 7,
         max_per_buyer: 2,
         max_per_buyer_in_group: None,
-        hold: LogDuration::from_secs(60),
+        hold_duration: LogDuration::from_secs(60),
         opens_at: LogTime(0),
         closes_at: None,
-        payment: PaymentMode::External,
-        lanes: 1,
+        payment_mode: PaymentMode::External,
+        lane_count: 1,
     };
     PutProduct { product: format!("product-{number}").parse().unwrap(), terms, if_revision: None }
 }

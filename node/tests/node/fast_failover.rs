@@ -5,15 +5,15 @@ use std::io;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use node::{Env, Node, Timing};
-use raft::peer::{Direction, FrameKind, Stream, Tcp, Transport};
+use node::{Env, Node, RaftTiming};
+use raft::peer::{Direction, FrameKind, SplitStream, Tcp, Transport};
 use tokio::io::{copy, duplex, split};
 use tokio_util::sync::CancellationToken;
 
-use crate::cluster::{Cluster, TEST_TIMEOUT, TIMING, put_products, stats, wait_until};
+use crate::cluster::{Cluster, TEST_TIMEOUT, TIMING, put_products, shard_stats, wait_until};
 
 /// Returns the leader that each node currently knows.
-fn leaders<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> Vec<Option<u64>> {
+fn known_leaders<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> Vec<Option<u64>> {
     nodes.into_iter().flat_map(|node| node.leaders().map(|(_, leader)| leader)).collect()
 }
 
@@ -22,22 +22,22 @@ fn leaders<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> Vec<Option<u64>> {
 #[tokio::test(flavor = "local")]
 async fn departing_follower_lets_the_other_replace_dead_leader() {
     // Election timeouts exceed the test's timeout, so only fast failover can elect a leader.
-    let timing = Timing { election_min: 10 * TEST_TIMEOUT, election_max: 20 * TEST_TIMEOUT, ..TIMING };
-    for leaving in [0, 1] {
-        let cluster = Cluster::start_with(timing, |_, _| Env::real()).await;
+    let timing = RaftTiming { election_min: 10 * TEST_TIMEOUT, election_max: 20 * TEST_TIMEOUT, ..TIMING };
+    for departing_index in [0, 1] {
+        let cluster = Cluster::start_with_env(timing, |_, _| Env::real()).await;
         // A follower with a longer log would deny its vote, so wait for the last entry that a new cluster
         // writes.
         wait_until("the newest rules version is active on all nodes", async || {
-            cluster.nodes().all(|node| stats(node).active_rules_version() == engine::MAX_RULES_VERSION)
+            cluster.nodes().all(|node| shard_stats(node).active_rules_version() == engine::MAX_RULES_VERSION)
         })
         .await;
-        cluster.wait_applied().await;
+        cluster.wait_until_all_applied().await;
         let Cluster { leader, followers, data_dir: _data } = cluster;
-        followers[leaving].transfer_leadership().await;
+        followers[departing_index].transfer_leadership().await;
         leader.stop().await;
-        let successor = followers[1 - leaving].config().node;
+        let successor = followers[1 - departing_index].config().node;
         wait_until("the remaining follower is the leader", async || {
-            leaders(&followers) == [Some(successor); 2]
+            known_leaders(&followers) == [Some(successor); 2]
         })
         .await;
         for node in followers {
@@ -50,25 +50,25 @@ async fn departing_follower_lets_the_other_replace_dead_leader() {
 #[derive(Clone, Debug, Default)]
 struct FaultyTransport {
     /// Address at which all connections are refused, as if the process had exited.
-    refused: Option<String>,
+    refused_address: Option<String>,
     /// Address that becomes unreachable when `partition_trigger` is cancelled.
-    partitioned: Option<String>,
+    partitioned_address: Option<String>,
     partition_trigger: CancellationToken,
 }
 
 impl Transport for FaultyTransport {
-    fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Stream>> {
+    fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<SplitStream>> {
         Box::pin(async move {
-            if self.refused.as_deref() == Some(address) {
+            if self.refused_address.as_deref() == Some(address) {
                 return Err(io::ErrorKind::ConnectionRefused.into());
             }
-            if self.partitioned.as_deref() != Some(address) {
+            if self.partitioned_address.as_deref() != Some(address) {
                 return Tcp.dial(address).await;
             }
             if self.partition_trigger.is_cancelled() {
                 return pending().await;
             }
-            let Stream { mut reader, mut writer } = Tcp.dial(address).await?;
+            let SplitStream { mut reader, mut writer } = Tcp.dial(address).await?;
             let (near, far) = duplex(1 << 20);
             let partition_trigger = self.partition_trigger.clone();
             tokio::spawn(async move {
@@ -80,7 +80,7 @@ impl Transport for FaultyTransport {
                 }
             });
             let (reader, writer) = split(near);
-            Ok(Stream { reader: Box::new(reader), writer: Box::new(writer) })
+            Ok(SplitStream { reader: Box::new(reader), writer: Box::new(writer) })
         })
     }
 }
@@ -88,37 +88,40 @@ impl Transport for FaultyTransport {
 #[tokio::test(flavor = "local")]
 async fn live_leader_survives_refused_connections_and_partition() {
     let partition_trigger = CancellationToken::new();
-    let cluster = Cluster::start_with(TIMING, |node, addresses| {
+    let cluster = Cluster::start_with_env(TIMING, |node, addresses| {
         let address = |id: u64| Some(addresses[&id].clone());
-        let (refused, partitioned) = match node {
+        let (refused_address, partitioned_address) = match node {
             1 => (None, address(3)),
             2 => (address(1), None),
             _ => (None, address(1)),
         };
-        let transport =
-            Arc::new(FaultyTransport { refused, partitioned, partition_trigger: partition_trigger.clone() });
+        let transport = Arc::new(FaultyTransport {
+            refused_address,
+            partitioned_address,
+            partition_trigger: partition_trigger.clone(),
+        });
         Env { transport, ..Env::real() }
     })
     .await;
     put_products(&cluster.leader, 0..10).await;
-    cluster.wait_applied().await;
+    cluster.wait_until_all_applied().await;
 
-    let [refused, partitioned] = &cluster.followers[..] else { panic!("three nodes") };
+    let [refused_follower, partitioned_follower] = &cluster.followers[..] else { panic!("three nodes") };
     // Node 2 cannot connect to the leader, but still receives its heartbeats.
-    let failures_before = refused.peers().counters().connect_failures();
+    let failures_before = refused_follower.peers().counters().connect_failures();
     wait_until("node 2 has failed to connect repeatedly", async || {
-        refused.peers().counters().connect_failures() > failures_before + 10
+        refused_follower.peers().counters().connect_failures() > failures_before + 10
     })
     .await;
     partition_trigger.cancel();
     // Node 3 requests a pre-vote from node 2. A second request shows that the first was denied.
-    let pre_votes = || partitioned.peers().counters().frames(Direction::Out, FrameKind::PreVote);
+    let pre_votes = || partitioned_follower.peers().counters().frames(Direction::Out, FrameKind::PreVote);
     let pre_votes_before = pre_votes();
     wait_until("the leader changes or the pre-vote is denied", async || {
-        leaders([refused]) != [Some(1)] || pre_votes() >= pre_votes_before + 2
+        known_leaders([refused_follower]) != [Some(1)] || pre_votes() >= pre_votes_before + 2
     })
     .await;
-    assert_eq!(leaders([&cluster.leader, refused]), [Some(1); 2]);
+    assert_eq!(known_leaders([&cluster.leader, refused_follower]), [Some(1); 2]);
     put_products(&cluster.leader, 10..20).await;
     cluster.stop().await;
 }

@@ -6,21 +6,23 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::command::{Acknowledge, Cancel, Reserve};
+use engine::command::{AcknowledgeEvents, Cancel, Reserve};
 use engine::{
     Command, CommandResult, Event, EventPayload, IdempotencyScope, LogTime, OrderId, ReservationId,
 };
-use node::journal::{JournalStats, READERS_CONSUMER, ReadError, Retention};
+use node::journal::{EVENT_FEED_CONSUMER, JournalReadError, JournalRetention, JournalStats};
 use node::shard::payment_admission::AdmitAll;
 use node::shard::request::ShardOp;
-use node::{Config, Node, ReplaceStage, Replacement};
+use node::{Config, Node, NodeReplacement, ReplaceStage};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::time::Instant;
 
-use crate::cluster::{SHARD, TEST_TIMEOUT, config, product, put_products, stats, wait_until};
+use crate::cluster::{
+    SHARD, TEST_TIMEOUT, node_config, put_product_command, put_products, shard_stats, wait_until,
+};
 
-const SINK: &str = "sink-test";
+const SINK_CONSUMER: &str = "sink-test";
 /// A limit on the journal's size that results in the smallest segment size, 64 KiB.
 const SMALL_JOURNAL_BYTES: u64 = 512 << 10;
 
@@ -29,7 +31,7 @@ struct JournalCluster {
     addresses: BTreeMap<u64, String>,
     data_dir: TempDir,
     nodes: BTreeMap<u64, Node>,
-    retention: Retention,
+    retention: JournalRetention,
     max_rules_version: u16,
 }
 
@@ -38,26 +40,26 @@ async fn free_address() -> String {
 }
 
 impl JournalCluster {
-    async fn start(size: u64, configure: impl FnOnce(&mut JournalCluster)) -> JournalCluster {
+    async fn start(node_count: u64, configure: impl FnOnce(&mut JournalCluster)) -> JournalCluster {
         let mut cluster = JournalCluster {
             addresses: BTreeMap::new(),
             data_dir: tempfile::tempdir().unwrap(),
             nodes: BTreeMap::new(),
-            retention: Retention { max_bytes: SMALL_JOURNAL_BYTES, ..Retention::default() },
+            retention: JournalRetention { max_bytes: SMALL_JOURNAL_BYTES, ..JournalRetention::default() },
             max_rules_version: engine::MAX_RULES_VERSION,
         };
         configure(&mut cluster);
-        for id in 1..=size {
+        for id in 1..=node_count {
             cluster.addresses.insert(id, free_address().await);
         }
-        for id in 1..=size {
+        for id in 1..=node_count {
             cluster.start_node(id).await;
         }
         wait_until("the rules are active", async || {
-            stats(&cluster.nodes[&1]).active_rules_version() == cluster.max_rules_version
+            shard_stats(&cluster.nodes[&1]).active_rules_version() == cluster.max_rules_version
         })
         .await;
-        cluster.run(Command::Subscribe(READERS_CONSUMER.parse().unwrap())).await;
+        cluster.submit(Command::Subscribe(EVENT_FEED_CONSUMER.parse().unwrap())).await;
         cluster
     }
 
@@ -65,9 +67,9 @@ impl JournalCluster {
         let listener = TcpListener::bind(&self.addresses[&id]).await.unwrap();
         let config = Config {
             retained_entries: 0,
-            journal: self.retention,
+            journal_retention: self.retention,
             max_rules_version: self.max_rules_version,
-            ..config(id, self.addresses.clone(), self.data_dir.path())
+            ..node_config(id, self.addresses.clone(), self.data_dir.path())
         };
         self.nodes.insert(id, Node::start(config, listener, Arc::new(AdmitAll)).await.unwrap());
     }
@@ -82,11 +84,11 @@ impl JournalCluster {
         }
     }
 
-    async fn run(&self, command: Command) {
-        self.run_with_key(command, None).await;
+    async fn submit(&self, command: Command) {
+        self.submit_with_key(command, None).await;
     }
 
-    async fn run_with_key(&self, command: Command, key: Option<IdempotencyScope>) {
+    async fn submit_with_key(&self, command: Command, key: Option<IdempotencyScope>) {
         let op = ShardOp::Command(command, key);
         let result = self.nodes[&1].request(SHARD, op, Instant::now() + TEST_TIMEOUT).await;
         assert!(matches!(result, Ok(CommandResult::Done { .. })), "{result:?}");
@@ -94,7 +96,7 @@ impl JournalCluster {
 
     async fn snapshot_all(&self) {
         for node in self.nodes.values() {
-            node.snapshot(SHARD, Instant::now() + TEST_TIMEOUT).await.unwrap();
+            node.take_backup_snapshot(SHARD, Instant::now() + TEST_TIMEOUT).await.unwrap();
         }
     }
 
@@ -108,7 +110,7 @@ impl JournalCluster {
     async fn wait_for_events(&self, id: u64, expected: &[Event]) {
         wait_until("the node has every event", async || {
             let result = self.nodes[&id].read_events(SHARD, 0, expected.len()).await;
-            assert!(!matches!(result, Err(ReadError::Missed { .. })), "{result:?}");
+            assert!(!matches!(result, Err(JournalReadError::Missed { .. })), "{result:?}");
             result.is_ok_and(|events| events == expected)
         })
         .await;
@@ -128,7 +130,7 @@ impl JournalCluster {
 }
 
 fn newest_event_sequence(node: &Node) -> u64 {
-    *stats(node).watch_event_sequence().borrow()
+    *shard_stats(node).watch_event_sequence().borrow()
 }
 
 fn journal_stats(node: &Node) -> JournalStats {
@@ -136,7 +138,7 @@ fn journal_stats(node: &Node) -> JournalStats {
 }
 
 /// Flips a bit in the first frame's body.
-fn damage(segment: &Path) {
+fn corrupt_segment(segment: &Path) {
     let mut bytes = std::fs::read(segment).unwrap();
     bytes[60] ^= 1;
     std::fs::write(segment, bytes).unwrap();
@@ -157,7 +159,7 @@ async fn follower_fetches_events_after_snapshot_install_and_damage() {
         cluster.start_node(3).await;
         let events = cluster.events().await;
         cluster.wait_for_events(3, &events).await;
-        let reports = cluster.nodes[&1].reports(SHARD, false, None).await;
+        let reports = cluster.nodes[&1].replica_reports(SHARD, false, None).await;
         if reports.iter().any(|report| report.node == 3 && report.snapshot_index > 0) {
             break events;
         }
@@ -165,7 +167,7 @@ async fn follower_fetches_events_after_snapshot_install_and_damage() {
 
     cluster.stop_node(3).await;
     let segments = cluster.segments(3);
-    damage(&segments[0]);
+    corrupt_segment(&segments[0]);
     std::fs::remove_file(&segments[1]).unwrap();
     cluster.start_node(3).await;
     cluster.wait_for_events(3, &events).await;
@@ -181,15 +183,15 @@ async fn single_node_reports_damaged_events_as_missed() {
     let events = cluster.events().await;
     cluster.snapshot_all().await;
     cluster.stop_node(1).await;
-    damage(&cluster.segments(1)[0]);
+    corrupt_segment(&cluster.segments(1)[0]);
     cluster.start_node(1).await;
     let node = &cluster.nodes[&1];
     wait_until("the events are missed", async || {
-        matches!(node.read_events(SHARD, 0, 1).await, Err(ReadError::Missed { .. }))
+        matches!(node.read_events(SHARD, 0, 1).await, Err(JournalReadError::Missed { .. }))
     })
     .await;
     let resume_after = node.oldest_event_cursor(SHARD).await.unwrap();
-    assert_eq!(node.read_events(SHARD, 0, 1).await, Err(ReadError::Missed { resume_after }));
+    assert_eq!(node.read_events(SHARD, 0, 1).await, Err(JournalReadError::Missed { resume_after }));
     assert_eq!(node.event_cursor_at(SHARD, LogTime(0)).await, Ok(resume_after));
     let rest = node.read_events(SHARD, resume_after, usize::MAX).await.unwrap();
     assert!(!rest.is_empty() && rest == events[usize::try_from(resume_after).unwrap()..]);
@@ -208,12 +210,16 @@ async fn snapshot_syncs_the_journal_first() {
 #[tokio::test(flavor = "local")]
 async fn age_limit_waits_for_acknowledgement() {
     let mut cluster = JournalCluster::start(1, |cluster| cluster.retention.max_age = Duration::ZERO).await;
-    cluster.run(Command::Subscribe(SINK.parse().unwrap())).await;
+    cluster.submit(Command::Subscribe(SINK_CONSUMER.parse().unwrap())).await;
     put_products(&cluster.nodes[&1], 0..2_500).await;
     let (events, sequence) = (cluster.events().await, 2_000);
-    let consumer = SINK.parse().unwrap();
+    let consumer = SINK_CONSUMER.parse().unwrap();
     cluster
-        .run(Command::Acknowledge(Acknowledge { consumer, replay_count: Default::default(), sequence }))
+        .submit(Command::AcknowledgeEvents(AcknowledgeEvents {
+            consumer,
+            replay_count: Default::default(),
+            sequence,
+        }))
         .await;
     let node = &cluster.nodes[&1];
     wait_until("old events are dropped", async || node.read_events(SHARD, 0, 1).await.is_err()).await;
@@ -225,7 +231,7 @@ async fn age_limit_waits_for_acknowledgement() {
     cluster.start_node(1).await;
     let node = &cluster.nodes[&1];
     wait_until("the log is replayed", async || newest_event_sequence(node) == events.len() as u64).await;
-    assert_eq!(node.read_events(SHARD, 0, 1).await, Err(ReadError::Missed { resume_after }));
+    assert_eq!(node.read_events(SHARD, 0, 1).await, Err(JournalReadError::Missed { resume_after }));
     assert!(node.read_events(SHARD, sequence, usize::MAX).await.unwrap() == events[2_000..]);
     cluster.stop().await;
 }
@@ -234,7 +240,7 @@ async fn age_limit_waits_for_acknowledgement() {
 async fn size_limit_drops_unacknowledged_events() {
     let max_bytes = 128 << 10;
     let cluster = JournalCluster::start(1, |cluster| cluster.retention.max_bytes = max_bytes).await;
-    cluster.run(Command::Subscribe(SINK.parse().unwrap())).await;
+    cluster.submit(Command::Subscribe(SINK_CONSUMER.parse().unwrap())).await;
     let node = &cluster.nodes[&1];
     put_products(node, 0..4_000).await;
     wait_until("the oldest events are dropped", async || {
@@ -258,17 +264,17 @@ async fn new_node_votes_only_once_it_has_every_event() {
     // A file in place of the directory makes the journal's writes fail.
     let blocker = cluster.journal_dir(4).parent().unwrap().to_owned();
     std::fs::write(&blocker, "").unwrap();
-    let replacement = Replacement { old: 3, new: 4, address: cluster.addresses[&4].clone() };
-    let copying = ReplaceStage::Waiting("node 4 is copying the event journal".into());
+    let replacement = NodeReplacement { old: 3, new: 4, address: cluster.addresses[&4].clone() };
+    let copying_stage = ReplaceStage::Waiting("node 4 is copying the event journal".into());
     wait_until("the replacement waits for the journal", async || {
-        let Ok(progress) = cluster.nodes[&1].replace(&replacement).await else { return false };
+        let Ok(progress) = cluster.nodes[&1].replace_node(&replacement).await else { return false };
         assert!(!cluster.nodes[&1].members(SHARD).is_voter(4));
-        progress.shards[0].1 == copying && journal_stats(&cluster.nodes[&4]).is_write_failing
+        progress.shards[0].1 == copying_stage && journal_stats(&cluster.nodes[&4]).is_write_failing
     })
     .await;
     std::fs::remove_file(blocker).unwrap();
     wait_until("the replacement is done", async || {
-        cluster.nodes[&1].replace(&replacement).await.is_ok_and(|progress| progress.is_done)
+        cluster.nodes[&1].replace_node(&replacement).await.is_ok_and(|progress| progress.is_done)
     })
     .await;
     assert!(cluster.nodes[&4].read_events(SHARD, 0, usize::MAX).await.unwrap() == cluster.events().await);
@@ -288,7 +294,8 @@ async fn snapshot_of_rules_1_imports_its_outbox() {
     std::fs::remove_dir_all(cluster.journal_dir(1)).unwrap();
     cluster.max_rules_version = 2;
     cluster.start_node(1).await;
-    wait_until("rules 2 are active", async || stats(&cluster.nodes[&1]).active_rules_version() == 2).await;
+    wait_until("rules 2 are active", async || shard_stats(&cluster.nodes[&1]).active_rules_version() == 2)
+        .await;
     cluster.snapshot_all().await;
     cluster.stop_node(1).await;
     cluster.start_node(1).await;
@@ -323,7 +330,7 @@ async fn reads_hide_an_erased_buyer() {
     let reserve = Reserve {
         reservation: ReservationId::new(SHARD, 1, 1),
         order: OrderId::new(SHARD, 1, 1),
-        product: product(0).product,
+        product: put_product_command(0).product,
         buyer: "alice".parse().unwrap(),
         quantity: 1,
         metadata: Default::default(),
@@ -331,8 +338,10 @@ async fn reads_hide_an_erased_buyer() {
         order_immediately: false,
     };
     let key = IdempotencyScope { principal: "alice".into(), route: "POST".into(), key: "1".into() };
-    cluster.run_with_key(Command::Reserve(reserve), Some(key)).await;
-    cluster.run(Command::Cancel(Cancel { reservation: ReservationId::new(SHARD, 1, 1), buyer: None })).await;
+    cluster.submit_with_key(Command::Reserve(reserve), Some(key)).await;
+    cluster
+        .submit(Command::Cancel(Cancel { reservation: ReservationId::new(SHARD, 1, 1), buyer: None }))
+        .await;
     let are_erased = async || {
         let is_erased = |event: Event| match event.payload {
             EventPayload::Reservation(reservation) => Some(reservation.buyer.is_erased()),
@@ -341,7 +350,7 @@ async fn reads_hide_an_erased_buyer() {
         cluster.events().await.into_iter().filter_map(is_erased).collect::<Vec<_>>()
     };
     assert_eq!(are_erased().await, [false, false]);
-    cluster.run(Command::EraseBuyer("alice".parse().unwrap())).await;
+    cluster.submit(Command::EraseBuyer("alice".parse().unwrap())).await;
     assert_eq!(are_erased().await, [true, true]);
     cluster.stop().await;
 }
@@ -353,12 +362,12 @@ async fn oldest_shared_cursor_is_readable_on_a_node_that_dropped_more() {
     cluster.retention.max_bytes = 128 << 10;
     cluster.start_node(3).await;
     put_products(&cluster.nodes[&1], 0..3_000).await;
-    let (complete, trimmed) = (&cluster.nodes[&1], &cluster.nodes[&3]);
-    wait_until("node 3 drops events", async || trimmed.read_events(SHARD, 0, 1).await.is_err()).await;
-    let floor = trimmed.oldest_event_cursor(SHARD).await.unwrap();
-    assert_eq!(complete.oldest_event_cursor(SHARD).await, Ok(0));
+    let (complete_node, trimmed_node) = (&cluster.nodes[&1], &cluster.nodes[&3]);
+    wait_until("node 3 drops events", async || trimmed_node.read_events(SHARD, 0, 1).await.is_err()).await;
+    let oldest_trimmed_cursor = trimmed_node.oldest_event_cursor(SHARD).await.unwrap();
+    assert_eq!(complete_node.oldest_event_cursor(SHARD).await, Ok(0));
     wait_until("node 1 skips them", async || {
-        complete.oldest_shared_event_cursor(SHARD).await.unwrap() >= floor
+        complete_node.oldest_shared_event_cursor(SHARD).await.unwrap() >= oldest_trimmed_cursor
     })
     .await;
     cluster.stop().await;
@@ -368,19 +377,20 @@ async fn oldest_shared_cursor_is_readable_on_a_node_that_dropped_more() {
 async fn leader_with_an_unwritable_journal_transfers_leadership_and_loses_nothing() {
     let cluster = JournalCluster::start(3, |_| {}).await;
     let leader = || cluster.nodes[&1].leaders().next().unwrap().1;
-    let failing = leader().unwrap();
-    let dir = cluster.journal_dir(failing);
+    let failing_node = leader().unwrap();
+    let dir = cluster.journal_dir(failing_node);
     // A file in place of the directory makes every attempt to create a segment fail.
-    let _absent = std::fs::remove_dir_all(&dir);
+    let _may_not_exist = std::fs::remove_dir_all(&dir);
     std::fs::create_dir_all(dir.parent().unwrap()).unwrap();
     std::fs::write(&dir, "").unwrap();
     put_products(&cluster.nodes[&1], 0..3).await;
-    wait_until("another node leads", async || leader().is_some_and(|leader| leader != failing)).await;
+    wait_until("another node leads", async || leader().is_some_and(|leader| leader != failing_node)).await;
 
     std::fs::remove_file(&dir).unwrap();
     std::fs::create_dir(&dir).unwrap();
     let is_stored = |stats: JournalStats| !stats.is_write_failing && stats.bytes > 0;
-    wait_until("the events are written", async || is_stored(journal_stats(&cluster.nodes[&failing]))).await;
-    cluster.wait_for_events(failing, &cluster.events().await).await;
+    wait_until("the events are written", async || is_stored(journal_stats(&cluster.nodes[&failing_node])))
+        .await;
+    cluster.wait_for_events(failing_node, &cluster.events().await).await;
     cluster.stop().await;
 }

@@ -1,15 +1,15 @@
 //! Tests of complete nodes in one process, with loopback networking and real disks.
 #![allow(clippy::unwrap_used, reason = "tests may panic")]
 
-mod access;
 mod cluster;
-mod delayed;
+mod delayed_requests;
 mod fast_failover;
 #[path = "../../../payment/tests/provider/fixtures.rs"]
 mod fixtures;
 mod journal;
 mod metrics;
 mod payment_saga;
+mod queues_and_draws;
 #[allow(dead_code, reason = "the payment crate's tests use the rest")]
 #[path = "../../../payment/tests/provider/server.rs"]
 mod server;

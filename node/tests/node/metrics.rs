@@ -7,9 +7,9 @@ use node::Node;
 use node::shard::request::ShardOp;
 use tokio::time::Instant;
 
-use crate::cluster::{Cluster, SHARD, TEST_TIMEOUT, put_products, stats, wait_until};
+use crate::cluster::{Cluster, SHARD, TEST_TIMEOUT, put_products, shard_stats, wait_until};
 
-fn lags(node: &Node) -> BTreeMap<u64, u64> {
+fn replication_lags(node: &Node) -> BTreeMap<u64, u64> {
     node.replication_lags().filter(|(shard, ..)| *shard == SHARD).map(|(_, node, lag)| (node, lag)).collect()
 }
 
@@ -17,24 +17,24 @@ fn lags(node: &Node) -> BTreeMap<u64, u64> {
 async fn stages_are_timed_on_the_node_that_runs_them() {
     let cluster = Cluster::start().await;
     let (leader, follower) = (&cluster.leader, &cluster.followers[0]);
-    let queued = || stats(leader).queue_us.count();
-    let committed = || stats(leader).commit_us.count();
+    let queued_count = || shard_stats(leader).queue_us.count();
+    let committed_count = || shard_stats(leader).commit_us.count();
     // Both counts also include the commands that initialize the shard.
     put_products(leader, 0..10).await;
-    let before = (queued(), committed());
+    let before = (queued_count(), committed_count());
     assert!(before.0 >= 10 && before.1 >= 10, "{before:?}");
-    assert_eq!(stats(leader).forward_us.count(), 0, "nothing was forwarded");
+    assert_eq!(shard_stats(leader).forward_us.count(), 0, "nothing was forwarded");
 
     put_products(follower, 10..110).await;
-    assert!(queued() >= before.0 + 100 && committed() >= before.1 + 100);
-    assert!(stats(follower).forward_us.count() >= 100);
+    assert!(queued_count() >= before.0 + 100 && committed_count() >= before.1 + 100);
+    assert!(shard_stats(follower).forward_us.count() >= 100);
     assert!(
-        stats(follower).forward_us.sum() >= stats(follower).forward_us.count(),
+        shard_stats(follower).forward_us.sum() >= shard_stats(follower).forward_us.count(),
         "each forward takes at least 1 µs"
     );
-    assert!(stats(leader).commit_us.sum() >= committed(), "each commit takes at least 1 µs");
+    assert!(shard_stats(leader).commit_us.sum() >= committed_count(), "each commit takes at least 1 µs");
     assert_eq!(
-        (stats(follower).queue_us.count(), stats(follower).commit_us.count()),
+        (shard_stats(follower).queue_us.count(), shard_stats(follower).commit_us.count()),
         (0, 0),
         "followers do not queue or commit"
     );
@@ -46,16 +46,16 @@ async fn leader_reports_replication_lag() {
     let mut cluster = Cluster::start().await;
     put_products(&cluster.leader, 0..10).await;
     wait_until("both followers have caught up", async || {
-        lags(&cluster.leader) == BTreeMap::from([(2, 0), (3, 0)])
+        replication_lags(&cluster.leader) == BTreeMap::from([(2, 0), (3, 0)])
     })
     .await;
-    assert_eq!(lags(&cluster.followers[0]), BTreeMap::new(), "followers report no lag");
+    assert_eq!(replication_lags(&cluster.followers[0]), BTreeMap::new(), "followers report no lag");
 
     let stopped_follower = cluster.followers.pop().unwrap();
     stopped_follower.stop().await;
     put_products(&cluster.leader, 10..30).await;
     wait_until("only the stopped follower lags", async || {
-        let lags = lags(&cluster.leader);
+        let lags = replication_lags(&cluster.leader);
         lags[&2] == 0 && lags[&3] > 0
     })
     .await;
@@ -65,39 +65,42 @@ async fn leader_reports_replication_lag() {
 #[tokio::test(flavor = "local")]
 async fn forwarded_reads_skip_leadership_check() {
     let cluster = Cluster::start().await;
-    let checks = || stats(&cluster.leader).leadership_check_us.count();
+    let check_count = || shard_stats(&cluster.leader).leadership_check_us.count();
     let query = async |node: &Node| {
         let op = ShardOp::Query(Query::Product("missing".parse().unwrap()));
         let result = node.request(SHARD, op, Instant::now() + TEST_TIMEOUT).await;
         assert_eq!(result, Ok(CommandResult::Refused(Refusal::NotFound)));
     };
-    let before = checks();
+    let before = check_count();
     query(&cluster.followers[0]).await;
     query(&cluster.followers[1]).await;
-    assert_eq!(checks(), before, "the leader and the forwarding follower form a quorum");
+    assert_eq!(check_count(), before, "the leader and the forwarding follower form a quorum");
     query(&cluster.leader).await;
-    assert!(checks() > before);
+    assert!(check_count() > before);
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "local")]
 async fn large_reports_are_complete() {
     // More products than fit in one RPC response.
-    const PRODUCTS: usize = 50_000;
+    const PRODUCT_COUNT: usize = 50_000;
     let cluster = Cluster::start().await;
-    put_products(&cluster.leader, 0..PRODUCTS).await;
-    cluster.wait_applied().await;
-    let reports = cluster.followers[1].reports(SHARD, true, None).await;
+    put_products(&cluster.leader, 0..PRODUCT_COUNT).await;
+    cluster.wait_until_all_applied().await;
+    let reports = cluster.followers[1].replica_reports(SHARD, true, None).await;
     assert_eq!(reports.iter().map(|report| report.node).collect::<Vec<_>>(), [3, 1, 2]);
     for report in &reports {
         let audit = report.audit.as_ref().unwrap();
         assert!(audit.hash_matches);
-        assert_eq!(audit.products.len(), PRODUCTS, "node {}", report.node);
+        assert_eq!(audit.products.len(), PRODUCT_COUNT, "node {}", report.node);
         assert_eq!(audit.products, reports[0].audit.as_ref().unwrap().products, "node {}", report.node);
         assert!(audit.products.iter().all(engine::ProductAudit::is_consistent));
     }
-    let filtered = cluster.followers[1].reports(SHARD, true, Some("product-7".parse().unwrap())).await;
+    let filtered =
+        cluster.followers[1].replica_reports(SHARD, true, Some("product-7".parse().unwrap())).await;
     assert!(filtered.iter().all(|report| report.audit.as_ref().unwrap().products.len() == 1));
-    assert!(cluster.leader.reports(SHARD, false, None).await.iter().all(|report| report.audit.is_none()));
+    assert!(
+        cluster.leader.replica_reports(SHARD, false, None).await.iter().all(|report| report.audit.is_none())
+    );
     cluster.stop().await;
 }

@@ -5,22 +5,26 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use engine::limits::PAYMENT_WINDOW;
-use engine::types::saga::{ProviderResult, SagaTasks, TaskReport, TaskStep};
+use engine::types::saga::{PaymentTaskReport, PaymentTaskStep, ProviderResult, SagaTasks};
 use engine::{LogDuration, LogTime, OrderId, ShardId};
 use node::actors::payment_saga::{SagaDeps, SagaHandle};
 use node::payment_tasks::PaymentTaskQueue;
 use payment::Provider;
-use payment::saga::{Journal, ReportError, ReportStatus, RetryPolicy, SagaCore};
+use payment::saga::{ReportError, ReportStatus, ReportWriter, RetryPolicy, SagaCore};
 use tokio::sync::mpsc;
 
 use crate::fixtures::{self, SHARD};
 use crate::server::{MockResponse, MockServer};
 
 /// Journal that forwards every report to the test, which acts as the state machine.
-struct ChannelJournal(mpsc::Sender<TaskReport>);
+struct ChannelReportWriter(mpsc::Sender<PaymentTaskReport>);
 
-impl Journal for ChannelJournal {
-    async fn report(&self, shard: ShardId, report: TaskReport) -> Result<ReportStatus, ReportError> {
+impl ReportWriter for ChannelReportWriter {
+    async fn write_report(
+        &self,
+        shard: ShardId,
+        report: PaymentTaskReport,
+    ) -> Result<ReportStatus, ReportError> {
         assert_eq!(shard, SHARD);
         self.0.send(report).await.map_err(|_| ReportError::NotProposed)?;
         Ok(ReportStatus::Accepted)
@@ -31,7 +35,7 @@ struct SagaHarness {
     saga: SagaHandle,
     tasks: Arc<PaymentTaskQueue>,
     provider: Arc<Provider>,
-    reports: mpsc::Receiver<TaskReport>,
+    reports: mpsc::Receiver<PaymentTaskReport>,
 }
 
 impl SagaHarness {
@@ -44,23 +48,27 @@ impl SagaHarness {
         });
         let policy = RetryPolicy { initial_backoff: LogDuration(20), ..RetryPolicy::default() };
         let tasks = Arc::<PaymentTaskQueue>::default();
-        let journal = Arc::new(ChannelJournal(sender));
-        let deps =
-            SagaDeps { task_queue: Arc::clone(&tasks), provider: Arc::clone(&provider), journal, clock };
+        let report_writer = Arc::new(ChannelReportWriter(sender));
+        let deps = SagaDeps {
+            task_queue: Arc::clone(&tasks),
+            provider: Arc::clone(&provider),
+            journal: report_writer,
+            clock,
+        };
         SagaHarness { saga: SagaHandle::start(SagaCore::new(policy, 42), deps), tasks, provider, reports }
     }
 
     async fn next_result(&mut self) -> ProviderResult {
         let report = self.reports.recv().await.expect("a report");
-        assert_eq!((report.reservation, report.attempt), (fixtures::reservation(), 1));
+        assert_eq!((report.reservation, report.attempt), (fixtures::reservation_id(), 1));
         report.result
     }
 
-    fn become_leader(&self, step: TaskStep) {
+    fn become_leader(&self, step: PaymentTaskStep) {
         self.tasks.reset(SHARD, [saga_tasks(Some(step))].into_iter());
     }
 
-    fn set_step(&self, step: Option<TaskStep>) {
+    fn set_step(&self, step: Option<PaymentTaskStep>) {
         self.tasks.update(SHARD, vec![saga_tasks(step)]);
     }
 
@@ -70,13 +78,16 @@ impl SagaHarness {
     }
 }
 
-fn capture() -> TaskStep {
+fn capture_step() -> PaymentTaskStep {
     let order = OrderId::new(SHARD, 1_763_856_000_000, 2);
-    TaskStep::Capture { intent: "pi_1".parse().expect("an id"), order }
+    PaymentTaskStep::Capture { intent: "pi_1".parse().expect("an id"), order }
 }
 
-fn saga_tasks(step: Option<TaskStep>) -> SagaTasks {
-    SagaTasks { reservation: fixtures::reservation(), tasks: step.map(fixtures::task).into_iter().collect() }
+fn saga_tasks(step: Option<PaymentTaskStep>) -> SagaTasks {
+    SagaTasks {
+        reservation: fixtures::reservation_id(),
+        tasks: step.map(fixtures::task).into_iter().collect(),
+    }
 }
 
 async fn wait_until(condition: impl Fn() -> bool) {
@@ -88,32 +99,37 @@ async fn wait_until(condition: impl Fn() -> bool) {
 #[tokio::test(flavor = "local")]
 async fn payment_completes_despite_network_faults() {
     let server = MockServer::start(vec![
-        MockResponse::ResetAfter,
-        MockResponse::ok(&fixtures::intent("requires_confirmation")),
+        MockResponse::CloseAfterRead,
+        MockResponse::ok(&fixtures::intent_json("requires_confirmation")),
         MockResponse::Stall,
         MockResponse::error(409, "idempotency_error", "idempotency_key_in_use"),
-        MockResponse::ok(&fixtures::intent("requires_capture")),
-        MockResponse::ResetBefore,
+        MockResponse::ok(&fixtures::intent_json("requires_capture")),
+        MockResponse::ResetBeforeRead,
         MockResponse::Http(500, Vec::new(), String::new()),
-        MockResponse::ok(&fixtures::intent("succeeded")),
+        MockResponse::ok(&fixtures::intent_json("succeeded")),
     ])
     .await;
     let mut harness = SagaHarness::new(&server);
-    harness.become_leader(TaskStep::Start);
+    harness.become_leader(PaymentTaskStep::Start);
     assert_eq!(harness.next_result().await, ProviderResult::StartedWithWindow(PAYMENT_WINDOW));
     assert!(server.requests().is_empty(), "nothing is sent before the start is recorded");
-    harness.set_step(Some(fixtures::create()));
+    harness.set_step(Some(fixtures::create_step()));
     assert_eq!(harness.next_result().await, ProviderResult::Created("pi_1".parse().expect("an id")));
-    harness.set_step(Some(fixtures::confirm()));
+    harness.set_step(Some(fixtures::confirm_step()));
     assert_eq!(harness.next_result().await, ProviderResult::Authorized { capture_before: None });
-    harness.set_step(Some(capture()));
+    harness.set_step(Some(capture_step()));
     assert_eq!(harness.next_result().await, ProviderResult::Captured);
     harness.set_step(None);
     let requests = server.requests();
-    let keys: Vec<_> =
-        requests.iter().map(|request| request.key().rsplit(':').nth(1).expect("a step")).collect();
+    let keys: Vec<_> = requests
+        .iter()
+        .map(|request| request.idempotency_key().rsplit(':').nth(1).expect("a step"))
+        .collect();
     assert_eq!(keys, ["create", "create", "confirm", "confirm", "confirm", "capture", "capture"]);
-    assert_eq!((&requests[0].body, requests[0].key()), (&requests[1].body, requests[1].key()));
+    assert_eq!(
+        (&requests[0].body, requests[0].idempotency_key()),
+        (&requests[1].body, requests[1].idempotency_key())
+    );
     wait_until(|| harness.saga.stats().reports >= 4).await;
     harness.shutdown().await;
     let metrics = harness.provider.metrics();
@@ -130,16 +146,17 @@ async fn payment_completes_despite_network_faults() {
 #[tokio::test(flavor = "local")]
 async fn new_leader_term_restarts_task_with_same_key() {
     let server =
-        MockServer::start(vec![MockResponse::Stall, MockResponse::ok(&fixtures::intent("succeeded"))]).await;
+        MockServer::start(vec![MockResponse::Stall, MockResponse::ok(&fixtures::intent_json("succeeded"))])
+            .await;
     let mut harness = SagaHarness::new(&server);
-    harness.become_leader(capture());
+    harness.become_leader(capture_step());
     wait_until(|| !server.requests().is_empty()).await;
     harness.tasks.clear(SHARD);
     wait_until(|| harness.saga.stats().tasks == 0).await;
-    harness.become_leader(capture());
+    harness.become_leader(capture_step());
     assert_eq!(harness.next_result().await, ProviderResult::Captured);
     let requests = server.requests();
-    assert_eq!(requests[0].key(), requests[1].key());
+    assert_eq!(requests[0].idempotency_key(), requests[1].idempotency_key());
     harness.shutdown().await;
 }
 
@@ -147,7 +164,7 @@ async fn new_leader_term_restarts_task_with_same_key() {
 async fn shutdown_completes_while_provider_stalls() {
     let server = MockServer::start(vec![MockResponse::Stall]).await;
     let harness = SagaHarness::new(&server);
-    harness.become_leader(capture());
+    harness.become_leader(capture_step());
     wait_until(|| !server.requests().is_empty()).await;
     let result = tokio::time::timeout(Duration::from_secs(10), harness.shutdown()).await;
     result.expect("shutdown completes");

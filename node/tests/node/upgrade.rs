@@ -17,7 +17,7 @@ use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::time::Instant;
 
-use crate::cluster::{SHARD, config, product, stats, wait_until};
+use crate::cluster::{SHARD, node_config, put_product_command, shard_stats, wait_until};
 
 const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// Environment variable that passes the data directory and the node addresses to [`run_older_node_process`].
@@ -29,7 +29,7 @@ struct UpgradeCluster {
     addresses: Addresses,
     data_dir: TempDir,
     nodes: BTreeMap<u64, Node>,
-    sold: Cell<u64>,
+    reservation_count: Cell<u64>,
 }
 
 async fn start_node(
@@ -39,7 +39,7 @@ async fn start_node(
     data_dir: &Path,
 ) -> Result<Node, Error> {
     let listener = TcpListener::bind(&addresses[&node]).await.unwrap();
-    let config = node::Config { max_rules_version, ..config(node, addresses.clone(), data_dir) };
+    let config = node::Config { max_rules_version, ..node_config(node, addresses.clone(), data_dir) };
     Node::start(config, listener, Arc::new(AdmitAll)).await
 }
 
@@ -57,41 +57,41 @@ impl UpgradeCluster {
         for node in 1..=3 {
             nodes.insert(node, start_node(node, 1, &addresses, data_dir.path()).await.unwrap());
         }
-        let terms = SaleTerms { stock: 1_000_000, ..product(0).terms };
-        let put = Command::PutProduct(Box::new(PutProduct { terms, ..product(0) }));
+        let terms = SaleTerms { stock: 1_000_000, ..put_product_command(0).terms };
+        let put = Command::PutProduct(Box::new(PutProduct { terms, ..put_product_command(0) }));
         let result =
             nodes[&1].request(SHARD, ShardOp::Command(put, None), Instant::now() + TEST_TIMEOUT).await;
         assert!(matches!(result, Ok(CommandResult::Done { .. })), "{result:?}");
-        UpgradeCluster { addresses, data_dir, nodes, sold: Cell::new(0) }
+        UpgradeCluster { addresses, data_dir, nodes, reservation_count: Cell::new(0) }
     }
 
     /// Restarts `node` with support up to version `max_rules_version`, while selling through another node.
-    async fn upgrade(&mut self, node: u64, max_rules_version: u16) {
-        let leaving = self.nodes.remove(&node).unwrap();
+    async fn upgrade_node(&mut self, node: u64, max_rules_version: u16) {
+        let old_node = self.nodes.remove(&node).unwrap();
         let restarted = async {
-            leaving.transfer_leadership().await;
-            leaving.stop().await;
+            old_node.transfer_leadership().await;
+            old_node.stop().await;
             start_node(node, max_rules_version, &self.addresses, self.data_dir.path()).await.unwrap()
         };
         tokio::pin!(restarted);
         let restarted = loop {
             tokio::select! {
                 restarted = &mut restarted => break restarted,
-                () = self.sell() => {}
+                () = self.reserve_unit() => {}
             }
         };
         self.nodes.insert(node, restarted);
-        self.sell().await;
+        self.reserve_unit().await;
     }
 
     /// Reserves one unit through the running node with the highest id.
-    async fn sell(&self) {
-        let number = self.sold.get();
+    async fn reserve_unit(&self) {
+        let number = self.reservation_count.get();
         let buyer = format!("buyer-{number}");
         let reserve = Reserve {
             reservation: ReservationId::new(SHARD, 1, number),
             order: OrderId::new(SHARD, 1, number),
-            product: product(0).product,
+            product: put_product_command(0).product,
             buyer: buyer.parse().unwrap(),
             quantity: 1,
             metadata: Default::default(),
@@ -100,31 +100,31 @@ impl UpgradeCluster {
         };
         let scope = IdempotencyScope { principal: buyer, route: "POST".into(), key: "1".into() };
         let op = ShardOp::Command(Command::Reserve(reserve), Some(scope));
-        let via = self.nodes.values().next_back().unwrap();
+        let receiving_node = self.nodes.values().next_back().unwrap();
         // Retry with the same key after an error that leaves the outcome open, as clients do.
         wait_until("a unit is reserved", async || {
-            match via.request(SHARD, op.clone(), Instant::now() + TEST_TIMEOUT).await {
+            match receiving_node.request(SHARD, op.clone(), Instant::now() + TEST_TIMEOUT).await {
                 Ok(CommandResult::Done { .. }) => true,
                 Ok(CommandResult::Refused(refusal)) => panic!("buyer {number} was refused: {refusal:?}"),
                 Err(_) => false,
             }
         })
         .await;
-        self.sold.set(number + 1);
+        self.reservation_count.set(number + 1);
     }
 
-    fn active_rules_version(&self) -> Vec<u16> {
-        self.nodes.values().map(|node| stats(node).active_rules_version()).collect()
+    fn active_rules_versions(&self) -> Vec<u16> {
+        self.nodes.values().map(|node| shard_stats(node).active_rules_version()).collect()
     }
 
     /// Waits until every node has applied all sales, and asserts that their state hashes match.
     async fn assert_consistent(&self) {
-        let last_index = self.nodes.values().map(|node| stats(node).applied_index()).max().unwrap();
+        let last_index = self.nodes.values().map(|node| shard_stats(node).applied_index()).max().unwrap();
         wait_until("all nodes have applied the last entry", async || {
-            self.nodes.values().all(|node| stats(node).applied_index() >= last_index)
+            self.nodes.values().all(|node| shard_stats(node).applied_index() >= last_index)
         })
         .await;
-        let reports = self.nodes[&1].reports(SHARD, true, None).await;
+        let reports = self.nodes[&1].replica_reports(SHARD, true, None).await;
         let hashes = |replica: usize| reports[replica].audit.as_ref().unwrap().hashes.clone();
         assert_eq!(reports.len(), 3);
         let first_hashes: BTreeMap<u64, u64> = hashes(0).into_iter().collect();
@@ -141,23 +141,23 @@ impl UpgradeCluster {
 #[tokio::test(flavor = "local")]
 async fn new_rules_activate_after_last_upgrade_and_block_downgrade() {
     let mut cluster = UpgradeCluster::start().await;
-    cluster.upgrade(2, 2).await;
-    cluster.upgrade(1, 2).await;
+    cluster.upgrade_node(2, 2).await;
+    cluster.upgrade_node(1, 2).await;
     // If version 2 were already active, node 3 would have exited this process.
     wait_until("node 1 leads again and has polled both peers", async || {
-        cluster.sell().await;
-        stats(&cluster.nodes[&1]).agreed_rules() == 1
+        cluster.reserve_unit().await;
+        shard_stats(&cluster.nodes[&1]).agreed_rules_version() == 1
     })
     .await;
-    assert_eq!(cluster.active_rules_version(), [1, 1, 1]);
+    assert_eq!(cluster.active_rules_versions(), [1, 1, 1]);
 
-    cluster.upgrade(3, 2).await;
+    cluster.upgrade_node(3, 2).await;
     wait_until("version 2 is active on all nodes", async || {
-        cluster.sell().await;
-        cluster.active_rules_version() == [2, 2, 2]
+        cluster.reserve_unit().await;
+        cluster.active_rules_versions() == [2, 2, 2]
     })
     .await;
-    cluster.sell().await;
+    cluster.reserve_unit().await;
     cluster.assert_consistent().await;
 
     // An old node exits when it finds the new version in its log.
@@ -173,7 +173,7 @@ async fn new_rules_activate_after_last_upgrade_and_block_downgrade() {
     let node_3 = cluster.nodes.remove(&3).unwrap();
     let restarted = start_node(2, 2, &cluster.addresses, cluster.data_dir.path()).await.unwrap();
     cluster.nodes.insert(2, restarted);
-    node_3.snapshot(SHARD, Instant::now() + TEST_TIMEOUT).await.unwrap();
+    node_3.take_backup_snapshot(SHARD, Instant::now() + TEST_TIMEOUT).await.unwrap();
     node_3.stop().await;
     let error =
         start_node(3, 1, &cluster.addresses, cluster.data_dir.path()).await.err().unwrap().to_string();
@@ -181,7 +181,7 @@ async fn new_rules_activate_after_last_upgrade_and_block_downgrade() {
         error.contains("needs rules version 2, but this build supports 1 to 1; upgrade to a newer flashsale"),
         "{error}"
     );
-    cluster.sell().await;
+    cluster.reserve_unit().await;
     for node in std::mem::take(&mut cluster.nodes).into_values() {
         node.stop().await;
     }

@@ -11,17 +11,17 @@ use axum::routing::post;
 use engine::{Event, ShardId};
 use node::Node;
 use node::delivery::{
-    self, Consumer, ConsumerKind, DeliveryError, DeliveryPolicy, Destination, EventBatch, Position,
-    ReplayStart,
+    self, Consumer, ConsumerKind, ConsumerPosition, DeliveryError, DeliveryPolicy, EventBatch,
+    EventDestination, ReplayStart,
 };
-use node::webhooks::Endpoint;
+use node::webhooks::WebhookEndpoint;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout};
 
 use crate::cluster::{Cluster, SHARD, TEST_TIMEOUT, put_products, wait_until};
 use crate::fixtures;
 
-const KEY: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
+const SIGNING_KEY: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
 const POLICY: DeliveryPolicy = DeliveryPolicy {
     backoff_min: Duration::from_millis(1),
     backoff_max: Duration::from_millis(10),
@@ -29,11 +29,12 @@ const POLICY: DeliveryPolicy = DeliveryPolicy {
     verify_interval: Duration::from_millis(20),
 };
 
-async fn handle(headers: HeaderMap, body: String) -> StatusCode {
-    let text = |name| headers[name].to_str().unwrap();
-    assert_eq!(text("webhook-id"), "id-1");
-    assert!(text("webhook-timestamp").parse::<u64>().is_ok());
-    let signatures = text("webhook-signature").split(' ').filter(|signature| signature.starts_with("v1,"));
+async fn handle_webhook(headers: HeaderMap, body: String) -> StatusCode {
+    let header_text = |name| headers[name].to_str().unwrap();
+    assert_eq!(header_text("webhook-id"), "id-1");
+    assert!(header_text("webhook-timestamp").parse::<u64>().is_ok());
+    let signatures =
+        header_text("webhook-signature").split(' ').filter(|signature| signature.starts_with("v1,"));
     assert_eq!(signatures.count(), 2, "one signature per key");
     match &*body {
         "accept" => StatusCode::NO_CONTENT,
@@ -46,8 +47,11 @@ async fn handle(headers: HeaderMap, body: String) -> StatusCode {
 async fn request_is_signed_and_needs_a_timely_2xx() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}/hook", listener.local_addr().unwrap()).parse().unwrap();
-    drop(tokio::spawn(axum::serve(listener, Router::new().route("/hook", post(handle))).into_future()));
-    let endpoint = Endpoint { name: "shop".to_owned(), url, keys: vec![KEY.parse().unwrap(); 2] };
+    drop(tokio::spawn(
+        axum::serve(listener, Router::new().route("/hook", post(handle_webhook))).into_future(),
+    ));
+    let endpoint =
+        WebhookEndpoint { name: "shop".to_owned(), url, signing_keys: vec![SIGNING_KEY.parse().unwrap(); 2] };
     let client = fixtures::client_builder().build().unwrap();
     let send = |body: &str, timeout| endpoint.post(&client, "id-1", body.into(), timeout);
     assert_eq!(send("accept", TEST_TIMEOUT).await, Ok(()));
@@ -58,70 +62,78 @@ async fn request_is_signed_and_needs_a_timely_2xx() {
 }
 
 /// The channel through which the test decides the result of a delivery.
-type Verdict = oneshot::Sender<Result<(), DeliveryError>>;
+type DeliveryResultSender = oneshot::Sender<Result<(), DeliveryError>>;
 
-/// A destination that wants every `step`th event, two at a time, and lets the test decide each delivery.
+/// A destination that wants every `wanted_interval`th event, two at a time, and lets the test decide each delivery.
 struct ScriptedDestination {
-    step: u64,
-    deliveries: mpsc::Sender<(Vec<u64>, Position, Verdict)>,
+    wanted_interval: u64,
+    deliveries: mpsc::Sender<(Vec<u64>, ConsumerPosition, DeliveryResultSender)>,
 }
 
-impl Destination for ScriptedDestination {
+impl EventDestination for ScriptedDestination {
     fn batch_events_max(&self) -> usize {
         2
     }
 
     fn wants(&self, event: &Event) -> bool {
-        event.sequence.is_multiple_of(self.step)
+        event.sequence.is_multiple_of(self.wanted_interval)
     }
 
     async fn deliver(&self, batch: &EventBatch) -> Result<(), DeliveryError> {
         let sequences = batch.events.iter().map(|event| event.sequence);
-        assert!(sequences.clone().eq((batch.after.cursor + 1..).take(batch.events.len())), "consecutive");
-        let (verdict, result) = oneshot::channel();
-        let wanted = sequences.filter(|sequence| sequence.is_multiple_of(self.step)).collect();
-        self.deliveries.send((wanted, batch.after, verdict)).await.unwrap();
+        assert!(
+            sequences.clone().eq((batch.start_position.cursor + 1..).take(batch.events.len())),
+            "consecutive"
+        );
+        let (result_sender, result) = oneshot::channel();
+        let wanted_sequences =
+            sequences.filter(|sequence| sequence.is_multiple_of(self.wanted_interval)).collect();
+        self.deliveries.send((wanted_sequences, batch.start_position, result_sender)).await.unwrap();
         result.await.unwrap()
     }
 }
 
-struct DeliveryReceiver(mpsc::Receiver<(Vec<u64>, Position, Verdict)>);
+struct DeliveryReceiver(mpsc::Receiver<(Vec<u64>, ConsumerPosition, DeliveryResultSender)>);
 
 impl DeliveryReceiver {
     /// Asserts that the next delivery has the `expected` wanted events. That delivery blocks until the test
-    /// sends its result on the returned [`Verdict`].
-    async fn expect(&mut self, expected: &[u64]) -> (Position, Verdict) {
-        let (sequences, after, verdict) = timeout(TEST_TIMEOUT, self.0.recv()).await.unwrap().unwrap();
+    /// sends its result on the returned [`DeliveryResultSender`].
+    async fn expect_delivery(&mut self, expected: &[u64]) -> (ConsumerPosition, DeliveryResultSender) {
+        let (sequences, after, result_sender) = timeout(TEST_TIMEOUT, self.0.recv()).await.unwrap().unwrap();
         assert_eq!(sequences, expected);
-        (after, verdict)
+        (after, result_sender)
     }
 
-    async fn accept(&mut self, expected: &[u64]) -> Position {
-        let (after, verdict) = self.expect(expected).await;
-        verdict.send(Ok(())).unwrap();
+    async fn accept_delivery(&mut self, expected: &[u64]) -> ConsumerPosition {
+        let (after, result_sender) = self.expect_delivery(expected).await;
+        result_sender.send(Ok(())).unwrap();
         after
     }
 }
 
-fn consumer() -> Consumer {
+fn shop_consumer() -> Consumer {
     Consumer { name: "shop".to_owned(), kind: ConsumerKind::Webhook, host: None }
 }
 
 async fn wait_for_cursor(node: &Node, shard: ShardId, cursor: u64) {
-    let read = |engine: &engine::Shard| engine.consumer_cursor(&consumer().cursor_name());
+    let read = |engine: &engine::Shard| engine.consumer_cursor(&shop_consumer().cursor_name());
     wait_until("the cursor is committed", async || node.inspect(shard, read).await == Some(Some(cursor)))
         .await;
 }
 
-/// Creates `backlog` events, then runs `test` while every node delivers to a [`ScriptedDestination`].
-async fn with_delivery(step: u64, backlog: usize, test: impl AsyncFnOnce(&Cluster, DeliveryReceiver)) {
+/// Creates `event_count` events, then runs `test` while every node delivers to a [`ScriptedDestination`].
+async fn with_delivery(
+    wanted_interval: u64,
+    event_count: usize,
+    test: impl AsyncFnOnce(&Cluster, DeliveryReceiver),
+) {
     let cluster = Cluster::start().await;
-    let (consumer, (deliveries, received)) = (consumer(), mpsc::channel(1));
-    let (configured, destination) =
-        (BTreeSet::from([consumer.cursor_name()]), ScriptedDestination { step, deliveries });
+    let (consumer, (deliveries, received)) = (shop_consumer(), mpsc::channel(1));
+    let (configured_consumers, destination) =
+        (BTreeSet::from([consumer.cursor_name()]), ScriptedDestination { wanted_interval, deliveries });
     let run = async {
         wait_for_cursor(&cluster.leader, SHARD, 0).await;
-        put_products(&cluster.leader, 0..backlog).await;
+        put_products(&cluster.leader, 0..event_count).await;
         let loops = cluster.nodes().map(|node| delivery::deliver(node, &consumer, &destination, POLICY));
         tokio::select! {
             _ = futures_util::future::join_all(loops) => panic!("delivery ended"),
@@ -129,7 +141,7 @@ async fn with_delivery(step: u64, backlog: usize, test: impl AsyncFnOnce(&Cluste
         }
     };
     tokio::select! {
-        () = delivery::sync_subscriptions(&cluster.leader, &configured) => panic!("subscriptions ended"),
+        () = delivery::sync_subscriptions(&cluster.leader, &configured_consumers) => panic!("subscriptions ended"),
         () = run => {}
     }
     cluster.stop().await;
@@ -138,22 +150,22 @@ async fn with_delivery(step: u64, backlog: usize, test: impl AsyncFnOnce(&Cluste
 #[tokio::test(flavor = "local")]
 async fn failed_batch_is_retried_unchanged_and_reported_by_every_node() {
     with_delivery(1, 1, async |cluster, mut receiver| {
-        let (_, verdict) = receiver.expect(&[1]).await;
+        let (_, result_sender) = receiver.expect_delivery(&[1]).await;
         put_products(&cluster.leader, 1..4).await;
-        verdict.send(Err(DeliveryError::Refused("the table is missing".into()))).unwrap();
-        let (_, verdict) = receiver.expect(&[1]).await;
-        cluster.wait_applied().await;
+        result_sender.send(Err(DeliveryError::Refused("the table is missing".into()))).unwrap();
+        let (_, result_sender) = receiver.expect_delivery(&[1]).await;
+        cluster.wait_until_all_applied().await;
         for node in cluster.nodes() {
-            let status = node.consumer_statuses(SHARD, &[consumer()]).await.remove(0);
+            let status = node.consumer_statuses(SHARD, &[shop_consumer()]).await.remove(0);
             assert_eq!(
                 (status.leader, status.cursor, status.lag_events, status.failures),
                 (Some(1), 0, 4, 1)
             );
             assert_eq!(status.error.as_deref(), Some("the table is missing"));
         }
-        verdict.send(Ok(())).unwrap();
-        receiver.accept(&[2, 3]).await;
-        receiver.accept(&[4]).await;
+        result_sender.send(Ok(())).unwrap();
+        receiver.accept_delivery(&[2, 3]).await;
+        receiver.accept_delivery(&[4]).await;
         wait_for_cursor(&cluster.leader, SHARD, 4).await;
         let stats = cluster.leader.delivery_stats().remove(0);
         assert_eq!((stats.delivered, stats.refused, stats.shards[0]), (3, 1, Default::default()));
@@ -164,8 +176,8 @@ async fn failed_batch_is_retried_unchanged_and_reported_by_every_node() {
 #[tokio::test(flavor = "local")]
 async fn unwanted_events_neither_fill_a_batch_nor_cause_a_delivery() {
     with_delivery(300, 1_000, async |cluster, mut receiver| {
-        receiver.accept(&[300, 600]).await;
-        receiver.accept(&[900]).await;
+        receiver.accept_delivery(&[300, 600]).await;
+        receiver.accept_delivery(&[900]).await;
         put_products(&cluster.leader, 1_000..1_100).await;
         wait_for_cursor(&cluster.leader, SHARD, 1_100).await;
         assert!(receiver.0.is_empty());
@@ -176,11 +188,11 @@ async fn unwanted_events_neither_fill_a_batch_nor_cause_a_delivery() {
 #[tokio::test(flavor = "local")]
 async fn new_leader_resumes_from_acknowledged_cursor() {
     with_delivery(1, 3, async |cluster, mut receiver| {
-        receiver.accept(&[1, 2]).await;
-        let _unanswered = receiver.expect(&[3]).await;
+        receiver.accept_delivery(&[1, 2]).await;
+        let _unanswered = receiver.expect_delivery(&[3]).await;
         wait_for_cursor(&cluster.leader, SHARD, 2).await;
         cluster.leader.transfer_leadership().await;
-        assert_eq!(receiver.accept(&[3]).await, Position { cursor: 2, replay_count: 0 });
+        assert_eq!(receiver.accept_delivery(&[3]).await, ConsumerPosition { cursor: 2, replay_count: 0 });
     })
     .await;
 }
@@ -188,22 +200,22 @@ async fn new_leader_resumes_from_acknowledged_cursor() {
 #[tokio::test(flavor = "local")]
 async fn replay_interrupts_a_delivery_and_only_replay_from_now_skips_events() {
     with_delivery(1, 3, async |cluster, mut receiver| {
-        let name = consumer().cursor_name();
+        let name = shop_consumer().cursor_name();
         let replay = |start| cluster.followers[0].replay(&name, start, Instant::now() + TEST_TIMEOUT);
-        receiver.accept(&[1, 2]).await;
-        let _unanswered = receiver.expect(&[3]).await;
+        receiver.accept_delivery(&[1, 2]).await;
+        let _unanswered = receiver.expect_delivery(&[3]).await;
         wait_for_cursor(&cluster.followers[0], SHARD, 2).await;
 
         assert_eq!(replay(ReplayStart::Time(engine::LogTime::NEVER)).await, Ok(1));
-        let (after, _unanswered) = receiver.expect(&[3]).await;
-        assert_eq!(after, Position { cursor: 2, replay_count: 1 });
+        let (after, _unanswered) = receiver.expect_delivery(&[3]).await;
+        assert_eq!(after, ConsumerPosition { cursor: 2, replay_count: 1 });
 
         assert_eq!(replay(ReplayStart::OldestRetained).await, Ok(3));
-        let _unanswered = receiver.expect(&[1, 2]).await;
+        let _unanswered = receiver.expect_delivery(&[1, 2]).await;
 
         assert_eq!(replay(ReplayStart::Now).await, Ok(0));
         put_products(&cluster.leader, 3..4).await;
-        assert_eq!(receiver.accept(&[4]).await, Position { cursor: 3, replay_count: 3 });
+        assert_eq!(receiver.accept_delivery(&[4]).await, ConsumerPosition { cursor: 3, replay_count: 3 });
         wait_for_cursor(&cluster.leader, SHARD, 4).await;
     })
     .await;
@@ -212,16 +224,16 @@ async fn replay_interrupts_a_delivery_and_only_replay_from_now_skips_events() {
 /// A destination that stores only its cursor.
 struct CursorOnlyDestination(AtomicU64);
 
-impl Destination for CursorOnlyDestination {
+impl EventDestination for CursorOnlyDestination {
     fn batch_events_max(&self) -> usize {
         100
     }
 
-    async fn resume(&self, _: ShardId, _: Position) -> Result<u64, DeliveryError> {
+    async fn resume(&self, _: ShardId, _: ConsumerPosition) -> Result<u64, DeliveryError> {
         Ok(self.0.load(Ordering::SeqCst))
     }
 
-    async fn verify(&self, _: ShardId, position: Position) -> Result<(), DeliveryError> {
+    async fn verify_cursor(&self, _: ShardId, position: ConsumerPosition) -> Result<(), DeliveryError> {
         (self.0.load(Ordering::SeqCst) == position.cursor).then_some(()).ok_or(DeliveryError::CursorMoved)
     }
 
@@ -234,8 +246,8 @@ impl Destination for CursorOnlyDestination {
 #[tokio::test(flavor = "local")]
 async fn idle_shard_notices_that_the_destination_lost_events() {
     let cluster = Cluster::start().await;
-    let (consumer, destination) = (consumer(), CursorOnlyDestination(AtomicU64::new(0)));
-    let configured = BTreeSet::from([consumer.cursor_name()]);
+    let (consumer, destination) = (shop_consumer(), CursorOnlyDestination(AtomicU64::new(0)));
+    let configured_consumers = BTreeSet::from([consumer.cursor_name()]);
     let test = async {
         wait_for_cursor(&cluster.leader, SHARD, 0).await;
         put_products(&cluster.leader, 0..3).await;
@@ -245,7 +257,7 @@ async fn idle_shard_notices_that_the_destination_lost_events() {
             .await;
     };
     tokio::select! {
-        () = delivery::sync_subscriptions(&cluster.leader, &configured) => panic!("subscriptions ended"),
+        () = delivery::sync_subscriptions(&cluster.leader, &configured_consumers) => panic!("subscriptions ended"),
         () = delivery::deliver(&cluster.leader, &consumer, &destination, POLICY) => panic!("delivery ended"),
         () = test => {}
     }

@@ -5,59 +5,63 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use engine::command::{Pay, Purchase, Reserve};
-use engine::lanes::Demand;
+use engine::lanes::LaneDemand;
 use engine::saga::PaymentParams;
 use engine::{
     Batch, Command, IdempotencyScope, LogDuration, LogTime, OrderId, PaymentMode, Query, ReservationId,
     SaleTerms, Shard, ShardId,
 };
-use node::actors::expiry::{Decision, ExpiryCore};
-use node::entry::{self, NumberedBatch};
+use node::actors::expiry::{ExpiryCore, ExpiryDecision};
+use node::log_entry::{self, BatchWithNonce};
 use node::shard::clock::{ClockReading, NodeTime};
-use node::shard::core::{Core, Randomness};
-use node::shard::message::{Action, CommittedEntry, Message};
+use node::shard::core::{RandomSeeds, ShardCore};
+use node::shard::message::{CommittedEntry, ShardAction, ShardMessage};
 use node::shard::payment_admission::SharedPaymentAdmission;
-use node::shard::request::{LeaderTerm, Reply, Request, ShardOp, ShardSecret};
-use node::shard::stats::Stage;
+use node::shard::request::{LeaderReply, LeaderRequest, LeaderTerm, ShardOp, ShardSecret};
+use node::shard::stats::RequestStage;
 use raft::types::{LeaderId, LogId};
 
 const SECRET: ShardSecret = ShardSecret([7; 16]);
 /// The initial time.
-pub(crate) const START: LogTime = LogTime(1_700_000_000_000);
+pub(crate) const START_TIME: LogTime = LogTime(1_700_000_000_000);
 
-pub(crate) struct Harness {
-    pub(crate) core: Core<&'static str>,
-    pub(crate) reading: ClockReading,
+pub(crate) struct ShardHarness {
+    pub(crate) core: ShardCore<&'static str>,
+    pub(crate) clock_reading: ClockReading,
     pub(crate) leader_term: LeaderTerm,
-    pub(crate) proposed: Vec<(u64, Batch)>,
+    pub(crate) proposed_batches: Vec<(u64, Batch)>,
     pub(crate) pending_checks: Vec<u64>,
     /// Leader terms for which the core has requested the leader's log time.
     pub(crate) time_polls: Vec<LeaderTerm>,
     /// The core's requests for more stock from other shards, each with its request number.
-    pub(crate) unit_requests: Vec<(u64, Demand)>,
-    pub(crate) replies: BTreeMap<&'static str, Reply>,
+    pub(crate) unit_requests: Vec<(u64, LaneDemand)>,
+    pub(crate) replies: BTreeMap<&'static str, LeaderReply>,
     /// Number of events in each publish action, or `None` if they were not collected.
-    pub(crate) published: Vec<Option<usize>>,
+    pub(crate) published_event_counts: Vec<Option<usize>>,
     /// Recorded latencies as `(stage, microseconds, requests)`.
-    pub(crate) stage_samples: Vec<(Stage, u64, usize)>,
+    pub(crate) stage_samples: Vec<(RequestStage, u64, usize)>,
     expiry: ExpiryCore,
     log_index: u64,
     id_counter: u64,
 }
 
-impl Harness {
+impl ShardHarness {
     /// Returns a follower with an empty log.
-    pub(crate) fn new() -> Harness {
-        Harness {
-            core: Core::new(Shard::new(ShardId(0)), None, Randomness { secret: SECRET, nonce: 100 }),
-            reading: ClockReading { boot_ms: 1_000, wall_ms: START.0, boot_us: 1_000_000 },
+    pub(crate) fn new() -> ShardHarness {
+        ShardHarness {
+            core: ShardCore::new(
+                Shard::new(ShardId(0)),
+                None,
+                RandomSeeds { secret: SECRET, first_batch_nonce: 100 },
+            ),
+            clock_reading: ClockReading { boot_ms: 1_000, wall_ms: START_TIME.0, boot_us: 1_000_000 },
             leader_term: LeaderTerm { term: 1, node: 1 },
-            proposed: Vec::new(),
+            proposed_batches: Vec::new(),
             pending_checks: Vec::new(),
             time_polls: Vec::new(),
             unit_requests: Vec::new(),
             replies: BTreeMap::new(),
-            published: Vec::new(),
+            published_event_counts: Vec::new(),
             stage_samples: Vec::new(),
             expiry: ExpiryCore::default(),
             log_index: 0,
@@ -66,84 +70,88 @@ impl Harness {
     }
 
     /// Returns a follower with an empty log that supports state machine versions up to `max_rules_version`.
-    pub(crate) fn with_max_rules(max_rules_version: u16) -> Harness {
-        let randomness = Randomness { secret: SECRET, nonce: 100 };
-        Harness {
-            core: Core::new(Shard::new(ShardId(0)).with_max_rules(max_rules_version), None, randomness),
-            ..Harness::new()
+    pub(crate) fn with_max_rules(max_rules_version: u16) -> ShardHarness {
+        let randomness = RandomSeeds { secret: SECRET, first_batch_nonce: 100 };
+        ShardHarness {
+            core: ShardCore::new(Shard::new(ShardId(0)).with_max_rules(max_rules_version), None, randomness),
+            ..ShardHarness::new()
         }
     }
 
     /// Returns a follower with an empty log that uses `admission` for payments.
-    pub(crate) fn with_payment_admission(admission: SharedPaymentAdmission) -> Harness {
-        let harness = Harness::new();
-        Harness { core: harness.core.with_payment_admission(admission), ..harness }
+    pub(crate) fn with_payment_admission(admission: SharedPaymentAdmission) -> ShardHarness {
+        let harness = ShardHarness::new();
+        ShardHarness { core: harness.core.with_payment_admission(admission), ..harness }
     }
 
     /// Returns a ready leader with a product `shoe` of `stock` units.
-    pub(crate) fn leader(stock: u64) -> Harness {
-        let mut harness = Harness::new();
-        harness.elect();
+    pub(crate) fn leader_with_stock(stock: u64) -> ShardHarness {
+        let mut harness = ShardHarness::new();
+        harness.become_leader();
         harness.commit_all();
         harness.put_product("shoe", stock);
         harness
     }
 
-    pub(crate) fn handle(&mut self, message: Message<&'static str>) {
+    pub(crate) fn handle_message(&mut self, message: ShardMessage<&'static str>) {
         let mut actions = Vec::new();
-        self.core.on_message(self.reading, message, &mut actions);
+        self.core.on_message(self.clock_reading, message, &mut actions);
         self.record_actions(actions);
     }
 
     pub(crate) fn flush(&mut self) {
         let mut actions = Vec::new();
-        self.core.flush(self.reading, &mut actions);
+        self.core.flush(self.clock_reading, &mut actions);
         self.record_actions(actions);
     }
 
-    fn record_actions(&mut self, actions: Vec<Action<&'static str>>) {
+    fn record_actions(&mut self, actions: Vec<ShardAction<&'static str>>) {
         for action in actions {
             match action {
-                Action::Propose { nonce, payload, .. } => {
-                    let numbered = entry::decode(&payload.bytes).expect("the proposed entry decodes");
+                ShardAction::Propose { nonce, payload, .. } => {
+                    let numbered = log_entry::decode(&payload.bytes).expect("the proposed entry decodes");
                     assert_eq!(numbered.nonce, nonce);
-                    self.proposed.push((nonce, numbered.batch));
+                    self.proposed_batches.push((nonce, numbered.batch));
                 }
-                Action::CheckLeadership { round, .. } => self.pending_checks.push(round),
-                Action::PollLeaderTime(leader_term) => self.time_polls.push(leader_term),
-                Action::Reply(name, reply) => {
+                ShardAction::CheckLeadership { round, .. } => self.pending_checks.push(round),
+                ShardAction::PollLeaderTime(leader_term) => self.time_polls.push(leader_term),
+                ShardAction::Reply(name, reply) => {
                     assert!(self.replies.insert(name, reply).is_none(), "{name} received two replies");
                 }
-                Action::RecordStage { stage, micros, request_count: requests } => {
-                    self.stage_samples.push((stage, micros, requests))
+                ShardAction::RecordStage { stage, elapsed_us, request_count: requests } => {
+                    self.stage_samples.push((stage, elapsed_us, requests))
                 }
-                Action::PublishEvents(events) => self.published.push(events.map(|events| events.len())),
-                Action::RequestUnits { number, demand, .. } => self.unit_requests.push((number, demand)),
-                Action::PollNodeTimes => {}
+                ShardAction::PublishEvents(events) => {
+                    self.published_event_counts.push(events.map(|events| events.len()))
+                }
+                ShardAction::RequestUnits { request_number, demand, .. } => {
+                    self.unit_requests.push((request_number, demand))
+                }
+                ShardAction::PollNodeTimes => {}
             }
         }
     }
 
     /// Elects this node, applies the term's first entry and starts the leader's clock.
-    pub(crate) fn elect(&mut self) {
-        self.handle(Message::LeaderChanged(Some(self.leader_term)));
-        self.handle(Message::LocalLeaderChanged(Some(self.leader_term)));
+    pub(crate) fn become_leader(&mut self) {
+        self.handle_message(ShardMessage::LeaderChanged(Some(self.leader_term)));
+        self.handle_message(ShardMessage::LocalLeaderChanged(Some(self.leader_term)));
         self.commit_blank();
-        let now = LogTime(self.reading.wall_ms);
-        self.handle(Message::NodeTimes(vec![NodeTime { estimate: None, wall: now }]));
+        let now = LogTime(self.clock_reading.wall_ms);
+        self.handle_message(ShardMessage::NodeTimes(vec![NodeTime { estimate: None, wall: now }]));
         self.flush();
     }
 
     pub(crate) fn install_snapshot(&mut self, engine: Shard) {
         let applied = self.next_log_id();
         let mut actions = Vec::new();
-        self.core.install_snapshot(self.reading, engine, applied, &mut actions);
+        self.core.install_snapshot(self.clock_reading, engine, applied, &mut actions);
         self.record_actions(actions);
     }
 
     pub(crate) fn commit_blank(&mut self) {
         let log_id = self.next_log_id();
-        self.handle(Message::Committed(vec![CommittedEntry { log_id, batch: None }]));
+        self.handle_message(ShardMessage::Committed(vec![CommittedEntry { log_id, batch: None }]));
     }
 
     fn next_log_id(&mut self) -> LogId {
@@ -152,89 +160,99 @@ impl Harness {
     }
 
     /// Commits the oldest proposal.
-    pub(crate) fn commit(&mut self) {
-        let (nonce, batch) = self.proposed.remove(0);
+    pub(crate) fn commit_oldest(&mut self) {
+        let (nonce, batch) = self.proposed_batches.remove(0);
         let log_id = self.next_log_id();
-        self.handle(Message::Committed(vec![CommittedEntry {
+        self.handle_message(ShardMessage::Committed(vec![CommittedEntry {
             log_id,
-            batch: Some(Arc::new(NumberedBatch { nonce, batch })),
+            batch: Some(Arc::new(BatchWithNonce { nonce, batch })),
         }]));
         self.flush();
     }
 
-    /// Like [`Harness::commit`], but discards the replies.
+    /// Like [`ShardHarness::commit_oldest`], but discards the replies.
     pub(crate) fn commit_without_replies(&mut self) {
-        let (nonce, batch) = self.proposed.remove(0);
+        let (nonce, batch) = self.proposed_batches.remove(0);
         let log_id = self.next_log_id();
         let mut actions = Vec::new();
-        let committed = CommittedEntry { log_id, batch: Some(Arc::new(NumberedBatch { nonce, batch })) };
-        self.core.on_message(self.reading, Message::Committed(vec![committed]), &mut actions);
-        actions.retain(|action| !matches!(action, Action::Reply(..)));
-        self.core.flush(self.reading, &mut actions);
+        let committed = CommittedEntry { log_id, batch: Some(Arc::new(BatchWithNonce { nonce, batch })) };
+        self.core.on_message(self.clock_reading, ShardMessage::Committed(vec![committed]), &mut actions);
+        actions.retain(|action| !matches!(action, ShardAction::Reply(..)));
+        self.core.flush(self.clock_reading, &mut actions);
         self.record_actions(actions);
     }
 
     pub(crate) fn commit_all(&mut self) {
-        while !self.proposed.is_empty() {
-            self.commit();
+        while !self.proposed_batches.is_empty() {
+            self.commit_oldest();
         }
     }
 
     /// Reports the oldest proposal as lost.
-    pub(crate) fn lose_proposal(&mut self, is_certain: bool) {
-        let (nonce, _) = self.proposed.remove(0);
-        self.handle(Message::BatchLost { nonce, is_certain });
+    pub(crate) fn lose_proposal(&mut self, is_certainly_lost: bool) {
+        let (nonce, _) = self.proposed_batches.remove(0);
+        self.handle_message(ShardMessage::BatchLost { nonce, is_certainly_lost });
         self.flush();
     }
 
     /// Completes the oldest leadership check.
-    pub(crate) fn finish_check(&mut self, is_leader: bool) {
+    pub(crate) fn finish_leadership_check(&mut self, is_leader: bool) {
         let round = self.pending_checks.remove(0);
-        self.handle(Message::CheckFinished { round, leader_term: self.leader_term, is_leader });
+        self.handle_message(ShardMessage::LeadershipCheckFinished {
+            round,
+            leader_term: self.leader_term,
+            is_leader,
+        });
         self.flush();
     }
 
     pub(crate) fn advance_ms(&mut self, millis: u64) {
-        self.reading.boot_ms += millis;
-        self.reading.wall_ms += millis;
-        self.reading.boot_us += 1_000 * millis;
-        self.handle(Message::Tick);
-        if self.poll_expiry().is_some_and(|decision| decision.should_advance) {
-            self.handle(Message::AdvanceTime);
+        self.clock_reading.boot_ms += millis;
+        self.clock_reading.wall_ms += millis;
+        self.clock_reading.boot_us += 1_000 * millis;
+        self.handle_message(ShardMessage::Tick);
+        if self.poll_expiry().is_some_and(|decision| decision.should_advance_time) {
+            self.handle_message(ShardMessage::AdvanceTime);
         }
         self.flush();
     }
 
-    pub(crate) fn poll_expiry(&mut self) -> Option<Decision> {
-        let now = self.core.leader_info()?.clock.now(self.reading);
-        Some(self.expiry.poll(self.reading, now, self.core.deadlines()?))
+    pub(crate) fn poll_expiry(&mut self) -> Option<ExpiryDecision> {
+        let now = self.core.leader_info()?.clock.now(self.clock_reading);
+        Some(self.expiry.poll(self.clock_reading, now, self.core.deadlines()?))
     }
 
     pub(crate) fn now(&self) -> LogTime {
-        self.core.log_time(self.reading)
+        self.core.log_time(self.clock_reading)
     }
 
     pub(crate) fn put_product(&mut self, product: &str, stock: u64) {
-        self.put_with_payment(product, stock, PaymentMode::External);
+        self.put_product_with_payment(product, stock, PaymentMode::External);
     }
 
-    pub(crate) fn put_with_payment(&mut self, product: &str, stock: u64, payment: PaymentMode) {
-        self.put_with_lanes(product, stock, payment, 1);
+    pub(crate) fn put_product_with_payment(&mut self, product: &str, stock: u64, payment: PaymentMode) {
+        self.put_product_with_lanes(product, stock, payment, 1);
     }
 
     /// Creates or updates a product whose stock is split into `lanes` shares, one per shard.
-    pub(crate) fn put_with_lanes(&mut self, product: &str, stock: u64, payment: PaymentMode, lanes: u16) {
+    pub(crate) fn put_product_with_lanes(
+        &mut self,
+        product: &str,
+        stock: u64,
+        payment_mode: PaymentMode,
+        lane_count: u16,
+    ) {
         let terms = SaleTerms {
             name: "Shoe".parse().expect("valid value"),
             price: engine::Money { amount: 100, currency: "usd".parse().expect("valid value") },
             stock,
             max_per_buyer: 2,
             max_per_buyer_in_group: None,
-            hold: LogDuration::from_secs(60),
+            hold_duration: LogDuration::from_secs(60),
             opens_at: LogTime(0),
             closes_at: None,
-            payment,
-            lanes,
+            payment_mode,
+            lane_count,
         };
         let put = engine::command::PutProduct {
             product: product.parse().expect("valid value"),
@@ -244,13 +262,13 @@ impl Harness {
         self.submit("put", ShardOp::Command(Command::PutProduct(Box::new(put)), None));
         self.flush();
         self.commit_all();
-        assert!(matches!(self.replies.remove("put"), Some(Reply::Done { .. })));
+        assert!(matches!(self.replies.remove("put"), Some(LeaderReply::Done { .. })));
     }
 
-    pub(crate) fn request(&mut self, op: ShardOp) -> Request {
+    pub(crate) fn build_request(&mut self, op: ShardOp) -> LeaderRequest {
         let sent_at = self.now();
         let op = op.fingerprinted(SECRET);
-        Request {
+        LeaderRequest {
             op,
             leader_term: self.leader_term,
             sent_at,
@@ -259,30 +277,30 @@ impl Harness {
     }
 
     /// Delivers a single request. Its reply is stored under `name`.
-    pub(crate) fn send(&mut self, request: Request, name: &'static str) {
-        self.handle(Message::Requests {
-            arrived_at: self.reading.boot_us,
-            is_confirmed: false,
-            requests: vec![(request, name)],
+    pub(crate) fn send(&mut self, request: LeaderRequest, reply_name: &'static str) {
+        self.handle_message(ShardMessage::Requests {
+            arrived_at_us: self.clock_reading.boot_us,
+            is_leadership_confirmed: false,
+            requests: vec![(request, reply_name)],
         });
     }
 
-    pub(crate) fn submit(&mut self, name: &'static str, op: ShardOp) {
-        let request = self.request(op);
-        self.send(request, name);
+    pub(crate) fn submit(&mut self, reply_name: &'static str, op: ShardOp) {
+        let request = self.build_request(op);
+        self.send(request, reply_name);
     }
 
     /// Requests one unit of `shoe` for `buyer`. The reply is stored under `name`.
-    pub(crate) fn reserve(&mut self, name: &'static str, buyer: &str, key: &str) {
+    pub(crate) fn reserve(&mut self, reply_name: &'static str, buyer: &str, key: &str) {
         let op = self.reserve_op(buyer, key, 1);
-        self.submit(name, op);
+        self.submit(reply_name, op);
     }
 
     pub(crate) fn reserve_op(&mut self, buyer: &str, key: &str, quantity: u32) -> ShardOp {
         self.id_counter += 1;
         let reserve = Reserve {
-            reservation: ReservationId::new(ShardId(0), START.0, self.id_counter),
-            order: OrderId::new(ShardId(0), START.0, self.id_counter),
+            reservation: ReservationId::new(ShardId(0), START_TIME.0, self.id_counter),
+            order: OrderId::new(ShardId(0), START_TIME.0, self.id_counter),
             product: "shoe".parse().expect("valid value"),
             buyer: buyer.parse().expect("valid value"),
             quantity,
@@ -299,31 +317,42 @@ impl Harness {
     }
 
     /// Requests one unit of `product`, to be paid through the provider in the same step.
-    pub(crate) fn purchase(&mut self, name: &'static str, product: &str, buyer: &str, key: &str) {
+    pub(crate) fn purchase(&mut self, reply_name: &'static str, product: &str, buyer: &str, key: &str) {
         let ShardOp::Command(Command::Reserve(reserve), Some(scope)) = self.reserve_op(buyer, key, 1) else {
             unreachable!("expected a reserve command with a key");
         };
         let reserve = Reserve { product: product.parse().expect("valid value"), ..reserve };
         let command = Command::Purchase(Box::new(Purchase { reserve, params: payment_params() }));
-        self.submit(name, ShardOp::Command(command, Some(scope)));
+        self.submit(reply_name, ShardOp::Command(command, Some(scope)));
     }
 
     /// Reserves one unit of `shoe`, commits the reservation and returns its id.
-    pub(crate) fn hold(&mut self, name: &'static str, buyer: &str, key: &str) -> ReservationId {
-        self.reserve(name, buyer, key);
-        let reservation = ReservationId::new(ShardId(0), START.0, self.id_counter);
+    pub(crate) fn reserve_and_commit(
+        &mut self,
+        reply_name: &'static str,
+        buyer: &str,
+        key: &str,
+    ) -> ReservationId {
+        self.reserve(reply_name, buyer, key);
+        let reservation = ReservationId::new(ShardId(0), START_TIME.0, self.id_counter);
         self.flush();
         self.commit_all();
         reservation
     }
 
     /// Requests payment of `reservation` through the provider.
-    pub(crate) fn pay(&mut self, name: &'static str, reservation: ReservationId, buyer: &str, key: &str) {
+    pub(crate) fn pay(
+        &mut self,
+        reply_name: &'static str,
+        reservation: ReservationId,
+        buyer: &str,
+        key: &str,
+    ) {
         self.id_counter += 1;
         let pay = Pay {
             reservation,
             buyer: Some(buyer.parse().expect("valid value")),
-            order: OrderId::new(ShardId(0), START.0, self.id_counter),
+            order: OrderId::new(ShardId(0), START_TIME.0, self.id_counter),
             params: payment_params(),
         };
         let scope = IdempotencyScope {
@@ -331,14 +360,14 @@ impl Harness {
             route: "POST /v1/reservations/payment".into(),
             key: key.into(),
         };
-        self.submit(name, ShardOp::Command(Command::Pay(Box::new(pay)), Some(scope)));
+        self.submit(reply_name, ShardOp::Command(Command::Pay(Box::new(pay)), Some(scope)));
     }
 
-    pub(crate) fn query(&mut self, name: &'static str) {
-        self.submit(name, ShardOp::Query(Query::Product("shoe".parse().expect("valid value"))));
+    pub(crate) fn query_product(&mut self, reply_name: &'static str) {
+        self.submit(reply_name, ShardOp::Query(Query::Product("shoe".parse().expect("valid value"))));
     }
 
-    pub(crate) fn available(&self) -> u64 {
+    pub(crate) fn available_units(&self) -> u64 {
         let product = "shoe".parse().expect("valid value");
         self.core.engine().product(&product).expect("the product exists").stock.available
     }

@@ -2,40 +2,44 @@
 
 use engine::command::Cancel;
 use engine::{Command, IdempotencyScope, PaymentMode, Refusal, limits};
-use node::shard::message::Message;
-use node::shard::request::{NotExecutedReason, Reply, Request, ShardOp};
+use node::shard::message::ShardMessage;
+use node::shard::request::{LeaderReply, LeaderRequest, NotExecutedReason, ShardOp};
 
-use crate::harness::Harness;
+use crate::harness::ShardHarness;
 
 #[test]
 fn every_request_in_large_batch_gets_one_reply() {
     let names: Vec<&'static str> = (0..100).map(|number| &*format!("buyer-{number}").leak()).collect();
-    let mut shard = Harness::leader(60);
-    let mut requests: Vec<(Request, &'static str)> = Vec::new();
+    let mut shard = ShardHarness::leader_with_stock(60);
+    let mut requests: Vec<(LeaderRequest, &'static str)> = Vec::new();
     for &name in &names {
         let op = shard.reserve_op(name, name, 1);
-        requests.push((shard.request(op), name));
+        requests.push((shard.build_request(op), name));
     }
     requests[40].0.leader_term.term += 1;
     requests[70].0.not_after = engine::LogTime(1);
-    shard.handle(Message::Requests { arrived_at: shard.reading.boot_us, is_confirmed: false, requests });
+    shard.handle_message(ShardMessage::Requests {
+        arrived_at_us: shard.clock_reading.boot_us,
+        is_leadership_confirmed: false,
+        requests,
+    });
     shard.flush();
     shard.commit_all();
-    shard.finish_check(true);
+    shard.finish_leadership_check(true);
     assert_eq!(shard.replies.len(), names.len());
-    assert_eq!(shard.replies[names[40]], Reply::NotExecuted(NotExecutedReason::NotLeader));
-    assert_eq!(shard.replies[names[70]], Reply::NotExecuted(NotExecutedReason::Expired));
-    let done = shard.replies.values().filter(|reply| matches!(reply, Reply::Done { .. })).count();
-    let sold_out = |reply: &&Reply| matches!(reply, Reply::Refused(Refusal::SoldOut { .. }));
-    assert_eq!((done, shard.replies.values().filter(sold_out).count()), (60, 38));
+    assert_eq!(shard.replies[names[40]], LeaderReply::NotExecuted(NotExecutedReason::NotLeader));
+    assert_eq!(shard.replies[names[70]], LeaderReply::NotExecuted(NotExecutedReason::Expired));
+    let done_count = shard.replies.values().filter(|reply| matches!(reply, LeaderReply::Done { .. })).count();
+    let is_sold_out = |reply: &&LeaderReply| matches!(reply, LeaderReply::Refused(Refusal::SoldOut { .. }));
+    assert_eq!((done_count, shard.replies.values().filter(is_sold_out).count()), (60, 38));
 }
 
 #[test]
 fn key_limit_refusal_precedes_sold_out_and_is_not_proposed() {
-    let mut shard = Harness::leader(1);
-    for number in 0..limits::KEYS_PER_BUYER / 2 {
-        let reservation = shard.hold("ann", "ann", &format!("hold-{number}"));
-        assert!(matches!(shard.replies.remove("ann"), Some(Reply::Done { .. })));
+    let mut shard = ShardHarness::leader_with_stock(1);
+    for number in 0..limits::IDEMPOTENCY_KEYS_PER_BUYER / 2 {
+        let reservation = shard.reserve_and_commit("ann", "ann", &format!("hold-{number}"));
+        assert!(matches!(shard.replies.remove("ann"), Some(LeaderReply::Done { .. })));
         let scope = IdempotencyScope {
             principal: "ann".into(),
             route: "POST /cancel".into(),
@@ -45,31 +49,31 @@ fn key_limit_refusal_precedes_sold_out_and_is_not_proposed() {
         shard.submit("ann", ShardOp::Command(cancel, Some(scope)));
         shard.flush();
         shard.commit_all();
-        assert!(matches!(shard.replies.remove("ann"), Some(Reply::Done { .. })));
+        assert!(matches!(shard.replies.remove("ann"), Some(LeaderReply::Done { .. })));
     }
-    shard.hold("bob", "bob", "hold");
+    shard.reserve_and_commit("bob", "bob", "hold");
     shard.reserve("ann again", "ann", "another");
     shard.flush();
-    assert!(shard.proposed.is_empty(), "requests that are certain to fail are not proposed");
-    shard.finish_check(true);
-    assert_eq!(shard.replies["ann again"], Reply::Refused(Refusal::TooManyKeys));
+    assert!(shard.proposed_batches.is_empty(), "requests that are certain to fail are not proposed");
+    shard.finish_leadership_check(true);
+    assert_eq!(shard.replies["ann again"], LeaderReply::Refused(Refusal::TooManyKeys));
 }
 
 #[test]
 fn payment_is_admitted_while_attempts_fill_the_parking_queue() {
-    let mut shard = Harness::new();
-    shard.elect();
+    let mut shard = ShardHarness::new();
+    shard.become_leader();
     shard.commit_all();
-    shard.put_with_payment("shoe", 2, PaymentMode::Provider);
-    let reservation = shard.hold("ann", "ann", "hold");
+    shard.put_product_with_payment("shoe", 2, PaymentMode::Provider);
+    let reservation = shard.reserve_and_commit("ann", "ann", "hold");
     // The first attempt claims the last unit, and the others wait for its outcome.
     for number in 0..=100_000 {
         shard.reserve("parked", &format!("buyer-{number}"), "hold");
     }
     shard.reserve("one too many", "bob", "hold");
     shard.pay("payment", reservation, "ann", "pay");
-    assert_eq!(shard.replies["one too many"], Reply::NotExecuted(NotExecutedReason::Overloaded));
+    assert_eq!(shard.replies["one too many"], LeaderReply::NotExecuted(NotExecutedReason::Overloaded));
     assert!(!shard.replies.contains_key("parked") && !shard.replies.contains_key("payment"));
     shard.flush();
-    assert_eq!(shard.proposed[0].1.proposals.len(), 2, "the first attempt and the payment");
+    assert_eq!(shard.proposed_batches[0].1.proposals.len(), 2, "the first attempt and the payment");
 }

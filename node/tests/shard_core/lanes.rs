@@ -8,131 +8,162 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use engine::command::ActivateRules;
-use engine::lane::{LaneView, Transfer};
-use engine::lanes::{Demand, Rebalancer, StockBound, home_lane};
+use engine::lane::{LaneTransfer, LaneView};
+use engine::lanes::{LaneDemand, Rebalancer, StockBound, home_lane};
 use engine::{Command, EditReservation, LogTime, PaymentMode, ProductId, Refusal, Stock};
-use node::shard::message::Message;
-use node::shard::request::{NotExecutedReason, Reply, Request, ShardOp};
+use node::shard::message::ShardMessage;
+use node::shard::request::{LeaderReply, LeaderRequest, NotExecutedReason, ShardOp};
 
-use crate::harness::{Harness, START};
-use crate::payments::FakeAdmission;
+use crate::harness::{START_TIME, ShardHarness};
+use crate::payments::FakePaymentAdmission;
 use crate::{is_done, is_not_executed, is_sold_out};
 
-fn shoe() -> ProductId {
+fn shoe_id() -> ProductId {
     "shoe".parse().expect("valid id")
 }
 
 /// Returns a buyer whose id starts with `name` and whose home lane is lane 0.
-fn buyer(name: &str) -> String {
-    let is_at_home = |id: &String| home_lane(&shoe(), &id.parse().expect("valid id"), 2) == 0;
-    (0..100).map(|suffix| format!("{name}-{suffix}")).find(is_at_home).expect("half of all ids match")
+fn buyer_in_lane_0(name: &str) -> String {
+    let is_in_lane_0 = |id: &String| home_lane(&shoe_id(), &id.parse().expect("valid id"), 2) == 0;
+    (0..100).map(|suffix| format!("{name}-{suffix}")).find(is_in_lane_0).expect("half of all ids match")
 }
 
-fn lane_leader(mut shard: Harness, stock: u64, payment: PaymentMode) -> Harness {
-    shard.elect();
+fn make_lane_leader(mut shard: ShardHarness, stock: u64, payment: PaymentMode) -> ShardHarness {
+    shard.become_leader();
     shard.commit_all();
     execute(&mut shard, Command::ActivateRules(ActivateRules { version: 2 }));
-    shard.put_with_lanes("shoe", stock, payment, 2);
+    shard.put_product_with_lanes("shoe", stock, payment, 2);
     shard
 }
 
 /// Returns the leader of lane 0, with `stock` units.
-fn lane(stock: u64) -> Harness {
-    lane_leader(Harness::new(), stock, PaymentMode::External)
+fn lane_leader_with_stock(stock: u64) -> ShardHarness {
+    make_lane_leader(ShardHarness::new(), stock, PaymentMode::External)
 }
 
 /// Commits `command`, and any parked requests that it unblocks.
-fn execute(shard: &mut Harness, command: Command) {
+fn execute(shard: &mut ShardHarness, command: Command) {
     shard.submit("command", ShardOp::Command(command, None));
     shard.flush();
     shard.commit_all();
     assert!(is_done(shard.replies.remove("command").as_ref(), false));
 }
 
-fn receive_units(shard: &mut Harness, number: u64, units: u64) {
-    execute(shard, Command::ReceiveUnits(Transfer { product: shoe(), from: 1, to: 0, number, units }));
+fn receive_units(shard: &mut ShardHarness, transfer_number: u64, units: u64) {
+    execute(
+        shard,
+        Command::ReceiveUnits(LaneTransfer {
+            product: shoe_id(),
+            from: 1,
+            to: 0,
+            number: transfer_number,
+            units,
+        }),
+    );
 }
 
-fn reserve(shard: &mut Harness, name: &'static str, quantity: u32) {
-    let op = shard.reserve_op(&buyer(name), "key", quantity);
+fn reserve(shard: &mut ShardHarness, name: &'static str, quantity: u32) {
+    let op = shard.reserve_op(&buyer_in_lane_0(name), "key", quantity);
     shard.submit(name, op);
 }
 
 /// Returns proof that the whole product has at most `available` units.
-fn bound(available: u64) -> Option<StockBound> {
+fn stock_bound(available: u64) -> Option<StockBound> {
     let stock = Stock { total: available, available, ..Stock::default() };
-    let view =
-        LaneView { lane: 0, stock, exported: 0, terms_version: 1, gain_count: 0, neighbours: Vec::new() };
-    let (mut rebalancer, views) = (Rebalancer::new(shoe()), [Some(view)]);
-    rebalancer.on_round(&views, &[]);
-    rebalancer.on_round(&views, &[]).bound
+    let view = LaneView {
+        lane: 0,
+        stock,
+        net_exported_units: 0,
+        terms_version: 1,
+        stock_increase_count: 0,
+        links: Vec::new(),
+    };
+    let (mut rebalancer, views) = (Rebalancer::new(shoe_id()), [Some(view)]);
+    rebalancer.plan_from_reads(&views, &[]);
+    rebalancer.plan_from_reads(&views, &[]).stock_bound
 }
 
 /// Answers the oldest request for units, and completes the leadership checks that refusals wait for. Returns
 /// the request's demand.
-fn answer(shard: &mut Harness, bound: Option<StockBound>) -> Demand {
-    let (number, demand) = shard.unit_requests.remove(0);
-    shard.handle(Message::UnitsAnswered { product: shoe(), number, bound });
+fn answer_unit_request(shard: &mut ShardHarness, stock_bound: Option<StockBound>) -> LaneDemand {
+    let (request_number, demand) = shard.unit_requests.remove(0);
+    shard.handle_message(ShardMessage::UnitRequestAnswered {
+        product: shoe_id(),
+        request_number,
+        stock_bound,
+    });
     shard.flush();
     while !shard.pending_checks.is_empty() {
-        shard.finish_check(true);
+        shard.finish_leadership_check(true);
     }
     demand
 }
 
 #[test]
-fn short_lane_asks_once_and_serves_in_arrival_order() {
-    let mut shard = lane(1);
+fn short_lane_requests_units_once_and_serves_in_arrival_order() {
+    let mut shard = lane_leader_with_stock(1);
     for (name, quantity) in [("ann", 2), ("bob", 1), ("cyd", 1)] {
         reserve(&mut shard, name, quantity);
     }
     shard.flush();
     shard.flush();
-    assert!(shard.proposed.is_empty() && shard.pending_checks.is_empty(), "bob does not overtake ann");
+    assert!(
+        shard.proposed_batches.is_empty() && shard.pending_checks.is_empty(),
+        "bob does not overtake ann"
+    );
     assert_eq!(shard.unit_requests.len(), 1);
     receive_units(&mut shard, 1, 2);
     assert_eq!(shard.replies.keys().copied().collect::<Vec<_>>(), ["ann", "bob"]);
     assert!(shard.replies.values().all(|reply| is_done(Some(reply), false)));
-    assert_eq!(answer(&mut shard, None), Demand { lane: 0, quantity: 2, extra: 2 });
-    assert_eq!(answer(&mut shard, bound(0)), Demand { lane: 0, quantity: 1, extra: 0 });
+    assert_eq!(
+        answer_unit_request(&mut shard, None),
+        LaneDemand { lane: 0, first_request_units: 2, other_request_units: 2 }
+    );
+    assert_eq!(
+        answer_unit_request(&mut shard, stock_bound(0)),
+        LaneDemand { lane: 0, first_request_units: 1, other_request_units: 0 }
+    );
     assert!(is_sold_out(shard.replies.get("cyd")) && shard.unit_requests.is_empty());
 }
 
 #[test]
-fn bound_refuses_only_larger_requests_that_arrived_before_the_inquiry() {
-    let mut shard = lane(0);
+fn stock_bound_refuses_only_larger_requests_that_predate_the_unit_request() {
+    let mut shard = lane_leader_with_stock(0);
     reserve(&mut shard, "ann", 2);
     reserve(&mut shard, "bob", 2);
     shard.flush();
     reserve(&mut shard, "cyd", 2);
     reserve(&mut shard, "dan", 1);
-    let retry = shard.reserve_op(&buyer("bob"), "key", 2);
+    let retry = shard.reserve_op(&buyer_in_lane_0("bob"), "key", 2);
     shard.submit("bob again", retry);
-    answer(&mut shard, bound(1));
+    answer_unit_request(&mut shard, stock_bound(1));
     assert_eq!(shard.replies.len(), 1, "the bound may be older than bob's retry");
-    assert_eq!(shard.replies["ann"], Reply::Refused(Refusal::SoldOut { available: 1, may_return: false }));
+    assert_eq!(
+        shard.replies["ann"],
+        LeaderReply::Refused(Refusal::SoldOut { available: 1, may_become_available: false })
+    );
     reserve(&mut shard, "eve", 1);
-    answer(&mut shard, bound(1));
+    answer_unit_request(&mut shard, stock_bound(1));
     assert!(["bob", "bob again", "cyd"].iter().all(|name| is_sold_out(shard.replies.get(name))));
     assert!(!shard.replies.contains_key("dan"), "another lane has a unit for dan");
     reserve(&mut shard, "fay", 1);
-    answer(&mut shard, bound(0));
+    answer_unit_request(&mut shard, stock_bound(0));
     assert!(is_sold_out(shard.replies.get("eve")) && !shard.replies.contains_key("fay"));
 
     // A delayed duplicate of a refused request is fenced: it is rejected as superseded, not refused as sold
     // out because of this lane's shortage.
-    let op = shard.reserve_op(&buyer("ann"), "key", 2);
-    let delayed = Request { sent_at: START, ..shard.request(op) };
+    let op = shard.reserve_op(&buyer_in_lane_0("ann"), "key", 2);
+    let delayed = LeaderRequest { sent_at: START_TIME, ..shard.build_request(op) };
     shard.send(delayed, "ann delayed");
-    answer(&mut shard, None);
+    answer_unit_request(&mut shard, None);
     assert!(is_not_executed(shard.replies.get("ann delayed"), NotExecutedReason::Superseded));
 }
 
 #[test]
 fn expired_request_unblocks_the_next_and_its_answer_is_ignored() {
-    let mut shard = lane(1);
-    let op = shard.reserve_op(&buyer("ann"), "key", 2);
-    let request = Request { not_after: LogTime(START.0 + 100), ..shard.request(op) };
+    let mut shard = lane_leader_with_stock(1);
+    let op = shard.reserve_op(&buyer_in_lane_0("ann"), "key", 2);
+    let request = LeaderRequest { not_after: LogTime(START_TIME.0 + 100), ..shard.build_request(op) };
     shard.send(request, "ann");
     reserve(&mut shard, "bob", 1);
     shard.flush();
@@ -142,22 +173,22 @@ fn expired_request_unblocks_the_next_and_its_answer_is_ignored() {
     assert!(is_done(shard.replies.get("bob"), false));
     reserve(&mut shard, "cyd", 1);
     shard.flush();
-    answer(&mut shard, bound(0));
+    answer_unit_request(&mut shard, stock_bound(0));
     assert!(!shard.replies.contains_key("cyd"));
-    shard.handle(Message::LocalLeaderChanged(None));
+    shard.handle_message(ShardMessage::LocalLeaderChanged(None));
     assert!(is_not_executed(shard.replies.get("cyd"), NotExecutedReason::NotLeader));
 }
 
 #[test]
 fn request_without_units_or_proof_ends_halfway_to_its_deadline() {
-    let mut shard = lane(0);
+    let mut shard = lane_leader_with_stock(0);
     reserve(&mut shard, "ann", 1);
     shard.flush();
     shard.advance_ms(2_400);
     reserve(&mut shard, "bob", 1);
     assert!(shard.pending_checks.is_empty());
     shard.advance_ms(200);
-    shard.finish_check(true);
+    shard.finish_leadership_check(true);
     assert!(is_not_executed(shard.replies.get("ann"), NotExecutedReason::Superseded));
     receive_units(&mut shard, 1, 1);
     assert!(is_done(shard.replies.get("bob"), false));
@@ -165,24 +196,24 @@ fn request_without_units_or_proof_ends_halfway_to_its_deadline() {
 
 #[test]
 fn units_being_sent_are_not_promised_to_a_request() {
-    let mut shard = lane(1);
-    let send = Command::SendUnits(Transfer { product: shoe(), from: 0, to: 1, number: 1, units: 1 });
+    let mut shard = lane_leader_with_stock(1);
+    let send = Command::SendUnits(LaneTransfer { product: shoe_id(), from: 0, to: 1, number: 1, units: 1 });
     shard.submit("send", ShardOp::Command(send, None));
     reserve(&mut shard, "ann", 1);
     shard.flush();
-    assert_eq!(shard.proposed[0].1.proposals.len(), 1);
+    assert_eq!(shard.proposed_batches[0].1.proposals.len(), 1);
     shard.commit_all();
     assert_eq!((shard.replies.get("ann"), shard.unit_requests.len()), (None, 1));
 }
 
 #[test]
 fn shortage_found_when_applying_parks_attempts_and_edits() {
-    let mut shard = lane(3);
+    let mut shard = lane_leader_with_stock(3);
     let edit = |reservation| {
         let edit = EditReservation { reservation, quantity: Some(2), ..EditReservation::default() };
         ShardOp::Command(Command::EditReservation(Box::new(edit)), None)
     };
-    let [ann, bob] = ["ann", "bob"].map(|name| shard.hold(name, &buyer(name), "key"));
+    let [ann, bob] = ["ann", "bob"].map(|name| shard.reserve_and_commit(name, &buyer_in_lane_0(name), "key"));
     shard.replies.clear();
     // An edit sets no units aside before it commits, so the leader proposes both edits and cyd's request,
     // although only one unit is left.
@@ -195,62 +226,69 @@ fn shortage_found_when_applying_parks_attempts_and_edits() {
     assert_eq!(shard.replies.keys().copied().collect::<Vec<_>>(), ["ann"]);
     receive_units(&mut shard, 1, 2);
     assert!(is_done(shard.replies.get("cyd"), false) && is_done(shard.replies.get("bob"), false));
-    answer(&mut shard, bound(0));
+    answer_unit_request(&mut shard, stock_bound(0));
     assert!(is_sold_out(shard.replies.get("dan")));
 
-    let mut shard = lane(1);
-    let ann = shard.hold("hold", &buyer("ann"), "key");
+    let mut shard = lane_leader_with_stock(1);
+    let ann = shard.reserve_and_commit("hold", &buyer_in_lane_0("ann"), "key");
     shard.submit("ann", edit(ann));
     shard.flush();
     shard.commit_all();
-    assert_eq!(answer(&mut shard, bound(0)).quantity, 1, "the edit needs only the added unit");
+    assert_eq!(
+        answer_unit_request(&mut shard, stock_bound(0)).first_request_units,
+        1,
+        "the edit needs only the added unit"
+    );
     assert!(is_sold_out(shard.replies.get("ann")));
 }
 
 #[test]
 fn purchase_needs_a_payment_slot_once_its_units_arrive() {
-    let admission = Arc::<FakeAdmission>::default();
-    let shard = Harness::with_payment_admission(Arc::<FakeAdmission>::clone(&admission));
-    let mut shard = lane_leader(shard, 0, PaymentMode::Provider);
-    shard.purchase("ann", "shoe", &buyer("ann"), "key");
-    shard.purchase("bob", "shoe", &buyer("bob"), "key");
+    let admission = Arc::<FakePaymentAdmission>::default();
+    let shard = ShardHarness::with_payment_admission(Arc::<FakePaymentAdmission>::clone(&admission));
+    let mut shard = make_lane_leader(shard, 0, PaymentMode::Provider);
+    shard.purchase("ann", "shoe", &buyer_in_lane_0("ann"), "key");
+    shard.purchase("bob", "shoe", &buyer_in_lane_0("bob"), "key");
     assert_eq!(admission.slots_held(), 0);
     receive_units(&mut shard, 1, 1);
     admission.is_closed.store(true, Ordering::Relaxed);
     receive_units(&mut shard, 2, 1);
     assert!(is_done(shard.replies.get("ann"), false));
     assert!(is_not_executed(shard.replies.get("bob"), NotExecutedReason::Overloaded));
-    assert_eq!((admission.slots_held(), shard.available()), (1, 1));
+    assert_eq!((admission.slots_held(), shard.available_units()), (1, 1));
 }
 
 #[test]
 fn attempt_that_was_refused_before_the_product_existed_is_not_sent_to_its_home_lane() {
-    let mut shard = Harness::new();
-    shard.elect();
+    let mut shard = ShardHarness::new();
+    shard.become_leader();
     shard.commit_all();
     execute(&mut shard, Command::ActivateRules(ActivateRules { version: 2 }));
-    let is_elsewhere = |id: &String| home_lane(&shoe(), &id.parse().expect("valid id"), 2) == 1;
+    let is_in_lane_1 = |id: &String| home_lane(&shoe_id(), &id.parse().expect("valid id"), 2) == 1;
     let buyer =
-        (0..100).map(|suffix| format!("ann-{suffix}")).find(is_elsewhere).expect("half of all ids match");
-    let attempt = |shard: &mut Harness, key: &str, sent_at: LogTime| {
+        (0..100).map(|suffix| format!("ann-{suffix}")).find(is_in_lane_1).expect("half of all ids match");
+    let send_attempt = |shard: &mut ShardHarness, key: &str, sent_at: LogTime| {
         let op = shard.reserve_op(&buyer, key, 1);
-        let request = Request { sent_at, ..shard.request(op) };
+        let request = LeaderRequest { sent_at, ..shard.build_request(op) };
         shard.send(request, "attempt");
         shard.flush();
         while !shard.pending_checks.is_empty() {
-            shard.finish_check(true);
+            shard.finish_leadership_check(true);
         }
         shard.replies.remove("attempt")
     };
     let sent_at = shard.now();
-    assert_eq!(attempt(&mut shard, "refused", sent_at), Some(Reply::Refused(Refusal::NotFound)));
-    shard.put_with_lanes("shoe", 5, PaymentMode::External, 2);
-    assert!(is_not_executed(attempt(&mut shard, "refused", sent_at).as_ref(), NotExecutedReason::Superseded));
+    assert_eq!(send_attempt(&mut shard, "refused", sent_at), Some(LeaderReply::Refused(Refusal::NotFound)));
+    shard.put_product_with_lanes("shoe", 5, PaymentMode::External, 2);
+    assert!(is_not_executed(
+        send_attempt(&mut shard, "refused", sent_at).as_ref(),
+        NotExecutedReason::Superseded
+    ));
     for _ in 0..2 {
-        let reply = attempt(&mut shard, "other", sent_at);
+        let reply = send_attempt(&mut shard, "other", sent_at);
         assert_eq!(
             reply,
-            Some(Reply::Refused(Refusal::WrongLane { lanes: 2 })),
+            Some(LeaderReply::Refused(Refusal::WrongLane { lane_count: 2 })),
             "this refusal fences nothing"
         );
     }

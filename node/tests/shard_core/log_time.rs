@@ -3,96 +3,100 @@
 
 use engine::{LogDuration, LogTime, ShardResponse};
 use node::shard::clock::{LogTimeEstimate, NodeTime};
-use node::shard::message::Message;
-use node::shard::request::Reply;
+use node::shard::message::ShardMessage;
+use node::shard::request::LeaderReply;
 
-use crate::harness::Harness;
+use crate::harness::ShardHarness;
 
 #[test]
 fn ticks_are_proposed_only_while_deadlines_are_pending() {
-    let mut shard = Harness::leader(1);
+    let mut shard = ShardHarness::leader_with_stock(1);
     shard.advance_ms(10_000);
-    assert!(shard.proposed.is_empty(), "no tick without a pending deadline");
+    assert!(shard.proposed_batches.is_empty(), "no tick without a pending deadline");
     shard.reserve("a", "ann", "1");
     shard.flush();
-    shard.commit();
+    shard.commit_oldest();
     shard.advance_ms(900);
-    assert!(shard.proposed.is_empty());
+    assert!(shard.proposed_batches.is_empty());
     shard.advance_ms(100);
-    assert_eq!(shard.proposed.len(), 1);
-    assert!(shard.proposed[0].1.proposals.is_empty());
-    shard.commit();
+    assert_eq!(shard.proposed_batches.len(), 1);
+    assert!(shard.proposed_batches[0].1.proposals.is_empty());
+    shard.commit_oldest();
     shard.advance_ms(59_000);
     shard.commit_all();
-    assert_eq!(shard.available(), 1, "the hold has expired");
+    assert_eq!(shard.available_units(), 1, "the hold has expired");
     shard.advance_ms(10_000);
-    assert!(shard.proposed.is_empty(), "no deadline is pending");
+    assert!(shard.proposed_batches.is_empty(), "no deadline is pending");
 }
 
 #[test]
 fn log_time_continues_across_failover_despite_wrong_wall_clock() {
-    let mut shard = Harness::leader(1);
+    let mut shard = ShardHarness::leader_with_stock(1);
     shard.reserve("a", "ann", "1");
     shard.flush();
-    shard.commit();
+    shard.commit_oldest();
     let before = shard.now();
-    shard.handle(Message::LocalLeaderChanged(None));
-    shard.reading.wall_ms += 86_400_000;
+    shard.handle_message(ShardMessage::LocalLeaderChanged(None));
+    shard.clock_reading.wall_ms += 86_400_000;
     shard.advance_ms(500);
     shard.leader_term.term += 1;
-    shard.handle(Message::LocalLeaderChanged(Some(shard.leader_term)));
+    shard.handle_message(ShardMessage::LocalLeaderChanged(Some(shard.leader_term)));
     shard.commit_blank();
     let own_estimate = shard.now();
     assert_eq!(own_estimate, before.after(LogDuration(500)));
     let term = shard.leader_term.term - 1;
-    let wall = LogTime(shard.reading.wall_ms);
+    let wall = LogTime(shard.clock_reading.wall_ms);
     let estimate = |delay_ms: u64| NodeTime {
         estimate: Some(LogTimeEstimate { term, log_time: before.after(LogDuration(500 - delay_ms)) }),
         wall,
     };
-    shard.handle(Message::NodeTimes(vec![estimate(20), estimate(10), NodeTime { estimate: None, wall }]));
+    shard.handle_message(ShardMessage::NodeTimes(vec![
+        estimate(20),
+        estimate(10),
+        NodeTime { estimate: None, wall },
+    ]));
     assert_eq!(shard.now(), before.after(LogDuration(490)), "the estimate with the least delay wins");
 }
 
 #[test]
 fn old_log_entries_do_not_set_time_after_restart() {
-    let mut old_leader = Harness::leader(1);
+    let mut old_leader = ShardHarness::leader_with_stock(1);
     old_leader.reserve("a", "ann", "1");
     old_leader.flush();
-    let old_proposal = old_leader.proposed.remove(0);
-    let mut shard = Harness::new();
-    shard.reading.wall_ms += 3_600_000;
-    shard.proposed.push(old_proposal);
-    shard.commit();
-    assert_eq!(shard.now().0, shard.reading.wall_ms, "the wall clock is used");
+    let old_proposal = old_leader.proposed_batches.remove(0);
+    let mut shard = ShardHarness::new();
+    shard.clock_reading.wall_ms += 3_600_000;
+    shard.proposed_batches.push(old_proposal);
+    shard.commit_oldest();
+    assert_eq!(shard.now().0, shard.clock_reading.wall_ms, "the wall clock is used");
     shard.leader_term.term += 1;
-    shard.elect();
+    shard.become_leader();
     shard.commit_all();
-    shard.handle(Message::LocalLeaderChanged(None));
+    shard.handle_message(ShardMessage::LocalLeaderChanged(None));
     let now = shard.now();
-    shard.reading.wall_ms += 86_400_000;
+    shard.clock_reading.wall_ms += 86_400_000;
     assert_eq!(shard.now(), now, "recent log time takes precedence over the wall clock");
 }
 
 #[test]
 fn clock_is_anchored_after_newest_entry_is_applied() {
-    let mut old_leader = Harness::leader(1);
+    let mut old_leader = ShardHarness::leader_with_stock(1);
     old_leader.reserve("a", "ann", "1");
     old_leader.flush();
-    let old_proposal = old_leader.proposed.remove(0);
-    let mut shard = Harness::new();
-    shard.reading.wall_ms += 7_000;
-    let correct_time = LogTime(shard.reading.wall_ms);
+    let old_proposal = old_leader.proposed_batches.remove(0);
+    let mut shard = ShardHarness::new();
+    shard.clock_reading.wall_ms += 7_000;
+    let correct_time = LogTime(shard.clock_reading.wall_ms);
     let times = [correct_time.0 - 3_600_000, correct_time.0]
         .map(|wall| NodeTime { estimate: None, wall: LogTime(wall) });
     let old_term = shard.leader_term;
     shard.leader_term.term += 1;
-    shard.handle(Message::LocalLeaderChanged(Some(shard.leader_term)));
-    shard.handle(Message::NodeTimes(times.to_vec()));
-    shard.reading.boot_ms += 40;
+    shard.handle_message(ShardMessage::LocalLeaderChanged(Some(shard.leader_term)));
+    shard.handle_message(ShardMessage::NodeTimes(times.to_vec()));
+    shard.clock_reading.boot_ms += 40;
     let new_term = std::mem::replace(&mut shard.leader_term, old_term);
-    shard.proposed.push(old_proposal);
-    shard.commit();
+    shard.proposed_batches.push(old_proposal);
+    shard.commit_oldest();
     shard.leader_term = new_term;
     shard.commit_blank();
     assert_eq!(shard.now(), correct_time.after(LogDuration(40)));
@@ -100,28 +104,28 @@ fn clock_is_anchored_after_newest_entry_is_applied() {
 
 #[test]
 fn follower_uses_leader_time_over_wall_clock() {
-    let leader = Harness::leader(1);
-    let mut shard = Harness::new();
-    shard.reading.wall_ms += 3_600_000;
-    shard.handle(Message::LeaderChanged(Some(shard.leader_term)));
+    let leader = ShardHarness::leader_with_stock(1);
+    let mut shard = ShardHarness::new();
+    shard.clock_reading.wall_ms += 3_600_000;
+    shard.handle_message(ShardMessage::LeaderChanged(Some(shard.leader_term)));
     shard.advance_ms(100);
     assert_eq!(shard.time_polls, [shard.leader_term]);
-    shard.handle(Message::LeaderTime { leader_term: shard.leader_term, log_time: leader.now() });
+    shard.handle_message(ShardMessage::LeaderTime { leader_term: shard.leader_term, log_time: leader.now() });
     assert_eq!(shard.now(), leader.now());
     shard.advance_ms(500);
     assert_eq!(shard.now(), leader.now().after(LogDuration(500)));
 }
 
 #[test]
-fn steering_stops_without_quorum() {
-    let mut shard = Harness::leader(1);
+fn clock_correction_stops_without_quorum() {
+    let mut shard = ShardHarness::leader_with_stock(1);
     let ahead = NodeTime { estimate: None, wall: shard.now().after(LogDuration(60_000)) };
-    shard.handle(Message::NodeTimes(vec![ahead]));
+    shard.handle_message(ShardMessage::NodeTimes(vec![ahead]));
     let before = shard.now();
-    shard.reading.boot_ms += 10_000;
+    shard.clock_reading.boot_ms += 10_000;
     assert_eq!(shard.now(), before.after(LogDuration(10_010)));
-    shard.handle(Message::NodeTimes(Vec::new()));
-    shard.reading.boot_ms += 10_000;
+    shard.handle_message(ShardMessage::NodeTimes(Vec::new()));
+    shard.clock_reading.boot_ms += 10_000;
     assert_eq!(shard.now(), before.after(LogDuration(20_010)));
 }
 
@@ -129,76 +133,77 @@ fn steering_stops_without_quorum() {
 /// That leader may then fail before it reports its time.
 #[test]
 fn batch_timestamp_does_not_set_follower_time() {
-    let mut leader = Harness::leader(1);
+    let mut leader = ShardHarness::leader_with_stock(1);
     leader.reserve("a", "ann", "1");
     leader.flush();
-    let batch = leader.proposed.remove(0);
-    let mut shard = Harness::new();
-    shard.handle(Message::LeaderChanged(Some(shard.leader_term)));
+    let batch = leader.proposed_batches.remove(0);
+    let mut shard = ShardHarness::new();
+    shard.handle_message(ShardMessage::LeaderChanged(Some(shard.leader_term)));
     shard.advance_ms(6_000);
-    shard.proposed.push(batch);
-    shard.commit();
+    shard.proposed_batches.push(batch);
+    shard.commit_oldest();
     assert_eq!(
         shard.now().0,
-        shard.reading.wall_ms,
+        shard.clock_reading.wall_ms,
         "the leader has not reported its time, so the wall clock is used"
     );
 }
 
 #[test]
 fn follower_polls_until_leader_responds_then_every_five_seconds() {
-    let mut shard = Harness::new();
+    let mut shard = ShardHarness::new();
     shard.advance_ms(100);
     assert!(shard.time_polls.is_empty(), "there is no leader to poll");
-    shard.handle(Message::LeaderChanged(Some(shard.leader_term)));
-    let count_polls = |shard: &mut Harness, ticks: u64| {
+    shard.handle_message(ShardMessage::LeaderChanged(Some(shard.leader_term)));
+    let count_polls = |shard: &mut ShardHarness, ticks: u64| {
         (0..ticks).for_each(|_| shard.advance_ms(50));
         std::mem::take(&mut shard.time_polls).len()
     };
     assert_eq!(count_polls(&mut shard, 20), 10);
-    shard.handle(Message::LeaderTime { leader_term: shard.leader_term, log_time: shard.now() });
+    shard.handle_message(ShardMessage::LeaderTime { leader_term: shard.leader_term, log_time: shard.now() });
     assert_eq!(count_polls(&mut shard, 99), 0);
     assert_eq!(count_polls(&mut shard, 1), 1);
-    shard.handle(Message::LeaderTime { leader_term: shard.leader_term, log_time: shard.now() });
+    shard.handle_message(ShardMessage::LeaderTime { leader_term: shard.leader_term, log_time: shard.now() });
     shard.leader_term.term += 1;
-    shard.handle(Message::LeaderChanged(Some(shard.leader_term)));
+    shard.handle_message(ShardMessage::LeaderChanged(Some(shard.leader_term)));
     assert_eq!(count_polls(&mut shard, 2), 1, "a new term has its own clock");
 }
 
 #[test]
-fn mass_expiry_is_sliced_and_delays_commands() {
-    let mut shard = Harness::leader(40_000);
+fn mass_expiry_spans_several_batches_and_delays_commands() {
+    let mut shard = ShardHarness::leader_with_stock(40_000);
     for round in 0..30_u64 {
         for buyer in 0..1_000 {
             let op = shard.reserve_op(&format!("buyer-{round}-{buyer}"), "1", 1);
-            let request = shard.request(op);
+            let request = shard.build_request(op);
             shard.send(request, "bulk");
             shard.replies.clear();
         }
         shard.flush();
-        while !shard.proposed.is_empty() {
+        while !shard.proposed_batches.is_empty() {
             shard.commit_without_replies();
         }
-        shard.reading.boot_ms += 1;
+        shard.clock_reading.boot_ms += 1;
     }
-    shard.reading.boot_ms += 60_000;
+    shard.clock_reading.boot_ms += 60_000;
     shard.reserve("late", "ann", "1");
     shard.flush();
-    let mut slices = 0;
+    let mut empty_batch_count = 0;
     while !shard.replies.contains_key("late") {
-        let (_, batch) = &shard.proposed[0];
-        slices += usize::from(batch.proposals.is_empty());
-        shard.commit();
-        assert!(slices < 100);
+        let (_, batch) = &shard.proposed_batches[0];
+        empty_batch_count += usize::from(batch.proposals.is_empty());
+        shard.commit_oldest();
+        assert!(empty_batch_count < 100);
     }
-    assert!(slices >= 3, "{slices} slices");
-    assert_eq!(shard.available(), 39_999);
-    let Some(Reply::Done { response: ShardResponse::Reservation(late), .. }) = shard.replies.get("late")
+    assert!(empty_batch_count >= 3, "{empty_batch_count} slices");
+    assert_eq!(shard.available_units(), 39_999);
+    let Some(LeaderReply::Done { response: ShardResponse::Reservation(late_reservation), .. }) =
+        shard.replies.get("late")
     else {
         panic!("{:?}", shard.replies.get("late"));
     };
     assert_eq!(
-        late.created_at,
+        late_reservation.created_at,
         shard.now(),
         "the reservation is stamped with the current time, not the lagging time"
     );
@@ -206,16 +211,16 @@ fn mass_expiry_is_sliced_and_delays_commands() {
 
 #[test]
 fn leader_needs_fast_ticks_while_work_is_pending() {
-    let mut shard = Harness::leader(1);
-    let needs_fast_ticks = |shard: &Harness| shard.core.needs_fast_ticks(shard.reading);
+    let mut shard = ShardHarness::leader_with_stock(1);
+    let needs_fast_ticks = |shard: &ShardHarness| shard.core.needs_fast_ticks(shard.clock_reading);
     assert!(!needs_fast_ticks(&shard), "no requests are pending");
     shard.reserve("a", "ann", "1");
     shard.flush();
     assert!(needs_fast_ticks(&shard), "a proposal is in flight");
     shard.reserve("b", "bob", "1");
-    shard.commit();
+    shard.commit_oldest();
     assert!(needs_fast_ticks(&shard), "a refusal awaits the leadership check");
-    shard.finish_check(true);
+    shard.finish_leadership_check(true);
     assert!(!needs_fast_ticks(&shard), "the hold expires in a minute");
     shard.advance_ms(59_000);
     shard.commit_all();
@@ -227,11 +232,11 @@ fn leader_needs_fast_ticks_while_work_is_pending() {
 
 #[test]
 fn leader_needs_fast_ticks_after_lost_proposal() {
-    let mut shard = Harness::leader(1);
+    let mut shard = ShardHarness::leader_with_stock(1);
     shard.reserve("a", "ann", "1");
     shard.flush();
     shard.lose_proposal(true);
-    assert!(shard.core.needs_fast_ticks(shard.reading));
+    assert!(shard.core.needs_fast_ticks(shard.clock_reading));
     shard.advance_ms(10);
-    assert!(!shard.core.needs_fast_ticks(shard.reading));
+    assert!(!shard.core.needs_fast_ticks(shard.clock_reading));
 }

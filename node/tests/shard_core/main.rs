@@ -4,40 +4,43 @@
 //! claimed by uncommitted requests. After refusing an idempotency key, the leader fences it: it rejects
 //! requests with that key that were sent before the refusal.
 
-mod access;
 mod harness;
 mod high_volume;
 mod lanes;
 mod log_time;
 mod payments;
-mod rules;
-mod stages;
+mod queue_joins;
+mod rules_version;
+mod stage_latency;
 
 use engine::command::Cancel;
 use engine::{Command, LogTime, Refusal, ReservationId, ShardId};
-use harness::Harness;
+use harness::ShardHarness;
 use node::shard::clock::NodeTime;
-use node::shard::message::Message;
-use node::shard::request::{LeaderTerm, NotExecutedReason, Reply, Request, ShardOp};
+use node::shard::message::ShardMessage;
+use node::shard::request::{LeaderReply, LeaderRequest, LeaderTerm, NotExecutedReason, ShardOp};
 
-fn is_sold_out(reply: Option<&Reply>) -> bool {
-    matches!(reply, Some(Reply::Refused(Refusal::SoldOut { .. })))
+fn is_sold_out(reply: Option<&LeaderReply>) -> bool {
+    matches!(reply, Some(LeaderReply::Refused(Refusal::SoldOut { .. })))
 }
 
-fn is_done(reply: Option<&Reply>, expect_replayed: bool) -> bool {
-    matches!(reply, Some(Reply::Done { replayed, .. }) if *replayed == expect_replayed)
+fn is_done(reply: Option<&LeaderReply>, expect_replayed: bool) -> bool {
+    matches!(reply, Some(LeaderReply::Done { replayed, .. }) if *replayed == expect_replayed)
 }
 
-fn is_not_executed(reply: Option<&Reply>, reason: NotExecutedReason) -> bool {
-    reply == Some(&Reply::NotExecuted(reason))
+fn is_not_executed(reply: Option<&LeaderReply>, reason: NotExecutedReason) -> bool {
+    reply == Some(&LeaderReply::NotExecuted(reason))
 }
 
 #[test]
 fn leader_is_not_ready_before_first_entry_of_term() {
-    let mut shard = Harness::new();
-    shard.handle(Message::LocalLeaderChanged(Some(shard.leader_term)));
-    shard.handle(Message::NodeTimes(vec![NodeTime { estimate: None, wall: harness::START }]));
-    shard.query("early");
+    let mut shard = ShardHarness::new();
+    shard.handle_message(ShardMessage::LocalLeaderChanged(Some(shard.leader_term)));
+    shard.handle_message(ShardMessage::NodeTimes(vec![NodeTime {
+        estimate: None,
+        wall: harness::START_TIME,
+    }]));
+    shard.query_product("early");
     assert!(is_not_executed(shard.replies.get("early"), NotExecutedReason::NotLeader));
     assert!(shard.core.leader_info().is_none());
     shard.commit_blank();
@@ -48,64 +51,67 @@ fn leader_is_not_ready_before_first_entry_of_term() {
 
 #[test]
 fn first_leader_initializes_shard_once() {
-    let mut shard = Harness::new();
-    shard.elect();
-    assert_eq!(shard.proposed.len(), 1);
+    let mut shard = ShardHarness::new();
+    shard.become_leader();
+    assert_eq!(shard.proposed_batches.len(), 1);
     shard.flush();
-    assert_eq!(shard.proposed.len(), 1, "only one initialization is proposed");
-    shard.commit();
+    assert_eq!(shard.proposed_batches.len(), 1, "only one initialization is proposed");
+    shard.commit_oldest();
     assert_eq!(shard.core.engine().secret(), Some(&[7; 16]));
-    assert!(shard.proposed.is_empty());
+    assert!(shard.proposed_batches.is_empty());
 }
 
 #[test]
 fn requests_are_batched_and_answered_on_apply() {
-    let mut shard = Harness::leader(10);
+    let mut shard = ShardHarness::leader_with_stock(10);
     shard.reserve("a", "ann", "1");
     shard.reserve("b", "bob", "1");
     shard.flush();
-    assert_eq!(shard.proposed.iter().map(|(_, batch)| batch.proposals.len()).collect::<Vec<_>>(), [2]);
+    assert_eq!(
+        shard.proposed_batches.iter().map(|(_, batch)| batch.proposals.len()).collect::<Vec<_>>(),
+        [2]
+    );
     assert!(shard.replies.is_empty());
-    shard.commit();
+    shard.commit_oldest();
     assert!(is_done(shard.replies.get("a"), false) && is_done(shard.replies.get("b"), false));
-    assert_eq!(shard.available(), 8);
+    assert_eq!(shard.available_units(), 8);
 }
 
 #[test]
 fn unknown_reservation_is_refused_without_log_entry() {
-    let mut shard = Harness::leader(1);
-    let unknown = ReservationId::new(ShardId(0), harness::START.0, 99);
+    let mut shard = ShardHarness::leader_with_stock(1);
+    let unknown = ReservationId::new(ShardId(0), harness::START_TIME.0, 99);
     let cancel = |reservation| ShardOp::Command(Command::Cancel(Cancel { reservation, buyer: None }), None);
     shard.submit("a", cancel(unknown));
     shard.flush();
     assert!(
-        shard.proposed.is_empty() && !shard.replies.contains_key("a"),
+        shard.proposed_batches.is_empty() && !shard.replies.contains_key("a"),
         "the refusal waits for a leadership check, like a read"
     );
-    shard.finish_check(true);
-    assert_eq!(shard.replies.get("a"), Some(&Reply::Refused(Refusal::NotFound)));
+    shard.finish_leadership_check(true);
+    assert_eq!(shard.replies.get("a"), Some(&LeaderReply::Refused(Refusal::NotFound)));
     let op = shard.reserve_op("ann", "1", 1);
     let ShardOp::Command(Command::Reserve(reserve), _) = &op else { panic!("expected a reserve command") };
     let reservation = reserve.reservation;
     shard.submit("b", op);
     shard.flush();
-    shard.commit();
+    shard.commit_oldest();
     shard.submit("c", cancel(reservation));
     shard.flush();
-    shard.commit();
-    assert!(is_done(shard.replies.get("c"), false) && shard.available() == 1);
+    shard.commit_oldest();
+    assert!(is_done(shard.replies.get("c"), false) && shard.available_units() == 1);
 }
 
 #[test]
 fn request_older_than_term_is_replayed_or_refused_but_not_executed() {
-    let mut shard = Harness::leader(2);
+    let mut shard = ShardHarness::leader_with_stock(2);
     let stored = shard.reserve_op("ann", "1", 1);
     shard.submit("a", stored.clone());
     shard.flush();
-    shard.commit();
-    let earlier = LogTime(harness::START.0 - 1);
+    shard.commit_oldest();
+    let earlier = LogTime(harness::START_TIME.0 - 1);
     for (name, op) in [("b", stored), ("c", shard.reserve_op("bob", "1", 1))] {
-        let request = Request { sent_at: earlier, ..shard.request(op) };
+        let request = LeaderRequest { sent_at: earlier, ..shard.build_request(op) };
         shard.send(request, name);
     }
     shard.flush();
@@ -114,20 +120,20 @@ fn request_older_than_term_is_replayed_or_refused_but_not_executed() {
         !shard.replies.contains_key("c"),
         "a later leader may have granted an earlier request with this key"
     );
-    shard.finish_check(true);
+    shard.finish_leadership_check(true);
     assert!(
         is_not_executed(shard.replies.get("c"), NotExecutedReason::Superseded),
         "an earlier leader may have refused a retry of this request"
     );
-    assert!(shard.proposed.is_empty() && shard.available() == 1);
+    assert!(shard.proposed_batches.is_empty() && shard.available_units() == 1);
     shard.reserve("d", "dan", "1");
     shard.flush();
-    shard.commit();
+    shard.commit_oldest();
     let late = shard.reserve_op("eve", "1", 1);
-    let request = Request { sent_at: earlier, ..shard.request(late) };
+    let request = LeaderRequest { sent_at: earlier, ..shard.build_request(late) };
     shard.send(request, "e");
     shard.flush();
-    shard.finish_check(true);
+    shard.finish_leadership_check(true);
     assert!(
         is_sold_out(shard.replies.get("e")),
         "a refusal based on the state does not depend on the send time"
@@ -136,117 +142,124 @@ fn request_older_than_term_is_replayed_or_refused_but_not_executed() {
 
 #[test]
 fn refusal_waits_for_check_started_after_it() {
-    let mut shard = Harness::leader(1);
+    let mut shard = ShardHarness::leader_with_stock(1);
     shard.reserve("a", "ann", "1");
     shard.flush();
-    shard.commit();
+    shard.commit_oldest();
     shard.reserve("b", "bob", "1");
     shard.flush();
     assert_eq!(shard.pending_checks.len(), 1);
     shard.reserve("c", "cid", "1");
     shard.flush();
     assert_eq!(shard.pending_checks.len(), 1, "only one check runs at a time");
-    shard.finish_check(true);
+    shard.finish_leadership_check(true);
     assert!(is_sold_out(shard.replies.get("b")));
     assert!(!shard.replies.contains_key("c"), "the refusal was decided after the check started");
-    shard.finish_check(true);
+    shard.finish_leadership_check(true);
     assert!(is_sold_out(shard.replies.get("c")));
-    assert!(shard.proposed.is_empty(), "requests that are certain to fail are not proposed");
+    assert!(shard.proposed_batches.is_empty(), "requests that are certain to fail are not proposed");
 }
 
 #[test]
 fn confirmed_request_skips_leadership_check() {
-    let mut shard = Harness::leader(0);
+    let mut shard = ShardHarness::leader_with_stock(0);
     let op = shard.reserve_op("ann", "1", 1);
-    let requests = vec![(shard.request(op), "a")];
-    shard.handle(Message::Requests { arrived_at: shard.reading.boot_us, is_confirmed: true, requests });
+    let requests = vec![(shard.build_request(op), "a")];
+    shard.handle_message(ShardMessage::Requests {
+        arrived_at_us: shard.clock_reading.boot_us,
+        is_leadership_confirmed: true,
+        requests,
+    });
     assert!(is_sold_out(shard.replies.get("a")), "{:?}", shard.replies);
     shard.reserve("b", "bob", "1");
     assert!(!shard.replies.contains_key("b"), "unconfirmed requests wait for a check");
     shard.flush();
-    shard.finish_check(true);
+    shard.finish_leadership_check(true);
     assert!(is_sold_out(shard.replies.get("b")));
 }
 
 #[test]
 fn replies_wait_for_next_check_after_failure() {
-    let mut shard = Harness::leader(0);
+    let mut shard = ShardHarness::leader_with_stock(0);
     shard.reserve("a", "ann", "1");
     shard.flush();
-    shard.finish_check(false);
+    shard.finish_leadership_check(false);
     assert!(shard.replies.is_empty());
-    shard.finish_check(true);
+    shard.finish_leadership_check(true);
     assert!(is_sold_out(shard.replies.get("a")));
 }
 
 #[test]
 fn parked_attempts_keep_arrival_order() {
-    let mut shard = Harness::leader(2);
+    let mut shard = ShardHarness::leader_with_stock(2);
     shard.reserve("a", "ann", "1");
     shard.flush();
     let op = shard.reserve_op("bob", "1", 2);
     shard.submit("b", op);
     shard.reserve("c", "cid", "1");
     shard.flush();
-    assert_eq!(shard.proposed.len(), 1, "a unit is available for cid, but bob arrived first");
+    assert_eq!(shard.proposed_batches.len(), 1, "a unit is available for cid, but bob arrived first");
     shard.lose_proposal(true);
     assert!(is_not_executed(shard.replies.get("a"), NotExecutedReason::NotLeader));
-    assert!(shard.proposed.is_empty(), "the term may have ended, so proposals pause");
+    assert!(shard.proposed_batches.is_empty(), "the term may have ended, so proposals pause");
     shard.advance_ms(10);
-    shard.commit();
-    shard.finish_check(true);
+    shard.commit_oldest();
+    shard.finish_leadership_check(true);
     assert!(is_done(shard.replies.get("b"), false));
     assert!(is_sold_out(shard.replies.get("c")));
 }
 
 #[test]
 fn parked_attempt_is_refused_when_proposal_commits() {
-    let mut shard = Harness::leader(1);
+    let mut shard = ShardHarness::leader_with_stock(1);
     shard.reserve("a", "ann", "1");
     shard.flush();
     shard.reserve("b", "bob", "1");
     shard.flush();
-    assert!(shard.pending_checks.is_empty() && shard.proposed.len() == 1);
-    shard.commit();
-    shard.finish_check(true);
+    assert!(shard.pending_checks.is_empty() && shard.proposed_batches.len() == 1);
+    shard.commit_oldest();
+    shard.finish_leadership_check(true);
     assert!(is_done(shard.replies.get("a"), false));
     assert!(is_sold_out(shard.replies.get("b")));
 }
 
 #[test]
 fn buyer_limit_counts_inflight_proposals() {
-    let mut shard = Harness::leader(10);
+    let mut shard = ShardHarness::leader_with_stock(10);
     for (name, key) in [("a", "1"), ("b", "2"), ("c", "3")] {
         shard.reserve(name, "ann", key);
     }
     shard.flush();
-    assert_eq!(shard.proposed[0].1.proposals.len(), 2, "the limit per buyer is two");
-    shard.commit();
-    shard.finish_check(true);
-    assert!(matches!(shard.replies.get("c"), Some(Reply::Refused(Refusal::LimitReached { limit: 2, .. }))));
+    assert_eq!(shard.proposed_batches[0].1.proposals.len(), 2, "the limit per buyer is two");
+    shard.commit_oldest();
+    shard.finish_leadership_check(true);
+    assert!(matches!(
+        shard.replies.get("c"),
+        Some(LeaderReply::Refused(Refusal::LimitReached { limit: 2, .. }))
+    ));
 }
 
 #[test]
 fn duplicate_key_shares_result_unless_request_differs() {
-    let mut shard = Harness::leader(10);
+    let mut shard = ShardHarness::leader_with_stock(10);
     shard.reserve("a", "ann", "1");
     shard.reserve("duplicate", "ann", "1");
     let different = shard.reserve_op("ann", "1", 2);
     shard.submit("other", different);
     shard.flush();
-    assert_eq!(shard.proposed[0].1.proposals.len(), 1);
-    shard.commit();
-    shard.finish_check(true);
+    assert_eq!(shard.proposed_batches[0].1.proposals.len(), 1);
+    shard.commit_oldest();
+    shard.finish_leadership_check(true);
     assert!(is_done(shard.replies.get("a"), false) && is_done(shard.replies.get("duplicate"), true));
-    assert_eq!(shard.replies.get("other"), Some(&Reply::Refused(Refusal::KeyReused)));
+    assert_eq!(shard.replies.get("other"), Some(&LeaderReply::Refused(Refusal::KeyReused)));
     shard.reserve("later", "ann", "1");
     assert!(is_done(shard.replies.get("later"), true));
-    assert_eq!(shard.available(), 9);
+    assert_eq!(shard.available_units(), 9);
 }
 
 #[test]
 fn waiters_per_key_are_limited() {
-    let mut shard = Harness::leader(10);
+    let mut shard = ShardHarness::leader_with_stock(10);
     let names = ["a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l", "m", "n", "o", "p"];
     for name in names {
         shard.reserve(name, "ann", "1");
@@ -254,55 +267,55 @@ fn waiters_per_key_are_limited() {
     shard.reserve("one too many", "ann", "1");
     assert!(is_not_executed(shard.replies.get("one too many"), NotExecutedReason::Overloaded));
     shard.flush();
-    shard.commit();
+    shard.commit_oldest();
     assert!(names.iter().all(|name| is_done(shard.replies.get(name), *name != "a")));
-    assert_eq!(shard.available(), 9);
+    assert_eq!(shard.available_units(), 9);
     shard.reserve("later", "ann", "1");
     assert!(is_done(shard.replies.get("later"), true), "a stored result needs no waiter slot");
 }
 
 #[test]
 fn losing_leadership_resolves_all_waiters() {
-    let mut shard = Harness::leader(1);
+    let mut shard = ShardHarness::leader_with_stock(1);
     shard.reserve("inflight", "ann", "1");
     shard.flush();
     shard.reserve("duplicate", "ann", "1");
     shard.reserve("parked", "bob", "1");
-    shard.query("read");
+    shard.query_product("read");
     shard.flush();
-    shard.handle(Message::LocalLeaderChanged(None));
-    assert_eq!(shard.replies.get("inflight"), Some(&Reply::Unknown));
-    assert_eq!(shard.replies.get("duplicate"), Some(&Reply::Unknown));
+    shard.handle_message(ShardMessage::LocalLeaderChanged(None));
+    assert_eq!(shard.replies.get("inflight"), Some(&LeaderReply::Unknown));
+    assert_eq!(shard.replies.get("duplicate"), Some(&LeaderReply::Unknown));
     assert!(is_not_executed(shard.replies.get("parked"), NotExecutedReason::NotLeader));
     assert!(is_not_executed(shard.replies.get("read"), NotExecutedReason::NotLeader));
-    shard.finish_check(true);
+    shard.finish_leadership_check(true);
     assert_eq!(shard.replies.len(), 4, "a check from an ended term produces no replies");
 }
 
 #[test]
 fn proposal_from_earlier_term_resolves_no_waiter() {
-    let mut shard = Harness::leader(5);
+    let mut shard = ShardHarness::leader_with_stock(5);
     shard.reserve("a", "ann", "1");
     shard.flush();
-    let (nonce, batch) = shard.proposed.remove(0);
-    shard.handle(Message::LocalLeaderChanged(None));
+    let (nonce, batch) = shard.proposed_batches.remove(0);
+    shard.handle_message(ShardMessage::LocalLeaderChanged(None));
     shard.leader_term = LeaderTerm { term: 3, node: 1 };
-    shard.elect();
+    shard.become_leader();
     shard.reserve("b", "bob", "1");
     shard.flush();
-    assert_ne!(shard.proposed[0].0, nonce, "nonces are not reused");
-    shard.proposed.insert(0, (nonce, batch));
-    shard.commit();
+    assert_ne!(shard.proposed_batches[0].0, nonce, "nonces are not reused");
+    shard.proposed_batches.insert(0, (nonce, batch));
+    shard.commit_oldest();
     assert!(!shard.replies.contains_key("b"));
-    shard.commit();
+    shard.commit_oldest();
     assert!(is_done(shard.replies.get("b"), false));
 }
 
 #[test]
 fn request_for_another_term_is_not_executed() {
-    let mut shard = Harness::leader(5);
+    let mut shard = ShardHarness::leader_with_stock(5);
     let op = shard.reserve_op("ann", "1", 1);
-    let mut request = shard.request(op);
+    let mut request = shard.build_request(op);
     request.leader_term.term += 1;
     shard.send(request, "a");
     assert!(is_not_executed(shard.replies.get("a"), NotExecutedReason::NotLeader));
@@ -310,24 +323,24 @@ fn request_for_another_term_is_not_executed() {
 
 #[test]
 fn refusal_fences_earlier_sends_of_its_key() {
-    let mut shard = Harness::leader(1);
+    let mut shard = ShardHarness::leader_with_stock(1);
     let first = shard.reserve_op("bob", "1", 1);
-    let first = shard.request(first);
+    let first = shard.build_request(first);
     shard.reserve("a", "ann", "1");
     shard.flush();
-    shard.commit();
+    shard.commit_oldest();
     shard.advance_ms(10);
     shard.reserve("second", "bob", "1");
     shard.flush();
-    shard.finish_check(true);
+    shard.finish_leadership_check(true);
     assert!(is_sold_out(shard.replies.get("second")));
     shard.advance_ms(60_000);
     shard.commit_all();
-    assert_eq!(shard.available(), 1, "ann's hold has expired");
-    let late = node::shard::request::Request { not_after: LogTime(u64::MAX), ..first };
+    assert_eq!(shard.available_units(), 1, "ann's hold has expired");
+    let late = node::shard::request::LeaderRequest { not_after: LogTime(u64::MAX), ..first };
     shard.send(late, "late");
     shard.flush();
-    shard.finish_check(true);
+    shard.finish_leadership_check(true);
     assert!(is_not_executed(shard.replies.get("late"), NotExecutedReason::Superseded));
     shard.advance_ms(1);
     shard.reserve("retry", "bob", "1");
@@ -341,22 +354,22 @@ fn refusal_fences_earlier_sends_of_its_key() {
 
 #[test]
 fn deadline_resolves_all_waiters() {
-    let mut shard = Harness::leader(1);
+    let mut shard = ShardHarness::leader_with_stock(1);
     shard.reserve("inflight", "ann", "1");
     shard.flush();
     shard.reserve("parked", "bob", "1");
-    shard.query("read");
+    shard.query_product("read");
     shard.flush();
     shard.advance_ms(5_001);
     assert_eq!(
         shard.replies.get("inflight"),
-        Some(&Reply::Unknown),
+        Some(&LeaderReply::Unknown),
         "an isolated leader's proposals stay pending"
     );
     assert!(is_not_executed(shard.replies.get("parked"), NotExecutedReason::Expired));
     assert!(is_not_executed(shard.replies.get("read"), NotExecutedReason::Expired));
     let op = shard.reserve_op("cid", "1", 1);
-    let mut request = shard.request(op);
+    let mut request = shard.build_request(op);
     request.not_after = LogTime(request.sent_at.0 - 1);
     shard.send(request, "stale");
     assert!(is_not_executed(shard.replies.get("stale"), NotExecutedReason::Expired));
@@ -364,44 +377,44 @@ fn deadline_resolves_all_waiters() {
 
 #[test]
 fn leader_term_survives_snapshot_install() {
-    let mut shard = Harness::leader(5);
+    let mut shard = ShardHarness::leader_with_stock(5);
     shard.reserve("inflight", "ann", "1");
     shard.flush();
-    let mut loader = engine::Loader::new(engine::ShardId(0));
+    let mut loader = engine::SnapshotLoader::new(engine::ShardId(0));
     for chunk in shard.core.engine().snapshot().chunks() {
         assert_eq!(loader.feed(&chunk), Ok(()));
     }
     let engine = loader.finish().expect("the snapshot loads");
     shard.install_snapshot(engine);
-    assert_eq!(shard.replies.get("inflight"), Some(&Reply::Unknown));
+    assert_eq!(shard.replies.get("inflight"), Some(&LeaderReply::Unknown));
     shard.commit_blank();
-    let wall = LogTime(shard.reading.wall_ms);
-    shard.handle(Message::NodeTimes(vec![NodeTime { estimate: None, wall }]));
+    let wall = LogTime(shard.clock_reading.wall_ms);
+    shard.handle_message(ShardMessage::NodeTimes(vec![NodeTime { estimate: None, wall }]));
     assert_eq!(shard.core.leader_info().map(|info| info.leader_term), Some(shard.leader_term));
 }
 
 #[test]
 fn check_from_earlier_term_confirms_nothing() {
-    let mut shard = Harness::leader(0);
+    let mut shard = ShardHarness::leader_with_stock(0);
     shard.reserve("a", "ann", "1");
     shard.flush();
     let (round, leader_term) = (shard.pending_checks.remove(0), shard.leader_term);
-    shard.handle(Message::LocalLeaderChanged(None));
+    shard.handle_message(ShardMessage::LocalLeaderChanged(None));
     shard.leader_term.term += 1;
-    shard.elect();
+    shard.become_leader();
     shard.reserve("b", "bob", "1");
     shard.flush();
     assert_eq!(shard.pending_checks, [round], "round numbers restart in each term");
-    shard.handle(Message::CheckFinished { round, leader_term, is_leader: true });
+    shard.handle_message(ShardMessage::LeadershipCheckFinished { round, leader_term, is_leader: true });
     assert!(!shard.replies.contains_key("b"));
-    shard.finish_check(true);
+    shard.finish_leadership_check(true);
     assert!(is_sold_out(shard.replies.get("b")));
 }
 
 #[test]
 fn events_are_collected_only_when_enabled() {
-    let mut shard = Harness::leader(10);
-    shard.published.clear();
+    let mut shard = ShardHarness::leader_with_stock(10);
+    shard.published_event_counts.clear();
     for is_enabled in [true, false] {
         shard.core.set_collect_events(is_enabled);
         let name = if is_enabled { "collected" } else { "skipped" };
@@ -410,5 +423,5 @@ fn events_are_collected_only_when_enabled() {
         shard.commit_all();
         assert!(is_done(shard.replies.get(name), false));
     }
-    assert_eq!(shard.published, [Some(1), None]);
+    assert_eq!(shard.published_event_counts, [Some(1), None]);
 }

@@ -4,32 +4,32 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
-use engine::limits::PROVIDER_GRACE;
+use engine::limits::PROVIDER_PAYMENT_GRACE;
 use engine::{AccountName, LogDuration, PaymentMode};
-use node::shard::message::Message;
+use node::shard::message::ShardMessage;
 use node::shard::payment_admission::PaymentAdmission;
-use node::shard::request::{NotExecutedReason, Reply};
+use node::shard::request::{LeaderReply, NotExecutedReason};
 
-use crate::harness::Harness;
+use crate::harness::ShardHarness;
 use crate::{is_done, is_not_executed};
 
 /// Payment admission that a test can close. Counts the slots that were granted and not released.
 #[derive(Default)]
-pub(crate) struct FakeAdmission {
+pub(crate) struct FakePaymentAdmission {
     pub(crate) is_closed: AtomicBool,
     slots: AtomicI64,
 }
 
-impl FakeAdmission {
+impl FakePaymentAdmission {
     pub(crate) fn slots_held(&self) -> i64 {
         self.slots.load(Ordering::Relaxed)
     }
 }
 
-impl PaymentAdmission for FakeAdmission {
+impl PaymentAdmission for FakePaymentAdmission {
     fn try_admit(&self, account: &AccountName, timeout: LogDuration) -> bool {
-        let until_released = LogDuration(60_000 + PROVIDER_GRACE.0);
-        assert_eq!((&**account, timeout), ("main", until_released));
+        let expected_timeout = LogDuration(60_000 + PROVIDER_PAYMENT_GRACE.0);
+        assert_eq!((&**account, timeout), ("main", expected_timeout));
         let is_admitted = !self.is_closed.load(Ordering::Relaxed);
         self.slots.fetch_add(i64::from(is_admitted), Ordering::Relaxed);
         is_admitted
@@ -41,37 +41,37 @@ impl PaymentAdmission for FakeAdmission {
     }
 }
 
-fn leader_with(admission: &Arc<FakeAdmission>, stock: u64) -> Harness {
-    let mut shard = Harness::with_payment_admission(Arc::<FakeAdmission>::clone(admission));
-    shard.elect();
+fn leader_with_admission(admission: &Arc<FakePaymentAdmission>, stock: u64) -> ShardHarness {
+    let mut shard = ShardHarness::with_payment_admission(Arc::<FakePaymentAdmission>::clone(admission));
+    shard.become_leader();
     shard.commit_all();
-    shard.put_with_payment("shoe", stock, PaymentMode::Provider);
+    shard.put_product_with_payment("shoe", stock, PaymentMode::Provider);
     shard
 }
 
 #[test]
 fn inflight_purchase_claims_stock() {
-    let mut shard = leader_with(&Arc::default(), 1);
+    let mut shard = leader_with_admission(&Arc::default(), 1);
     shard.purchase("a", "shoe", "ann", "1");
     shard.flush();
     shard.reserve("b", "bob", "1");
     shard.purchase("c", "shoe", "cyd", "1");
     shard.flush();
-    assert_eq!(shard.proposed.len(), 1, "the unit is claimed, so the other requests are parked");
-    shard.commit();
-    shard.finish_check(true);
+    assert_eq!(shard.proposed_batches.len(), 1, "the unit is claimed, so the other requests are parked");
+    shard.commit_oldest();
+    shard.finish_leadership_check(true);
     assert!(is_done(shard.replies.get("a"), false));
     assert!(crate::is_sold_out(shard.replies.get("b")) && crate::is_sold_out(shard.replies.get("c")));
-    assert_eq!(shard.core.engine().tasks(None).count(), 1);
+    assert_eq!(shard.core.engine().payment_tasks(None).count(), 1);
 }
 
 #[test]
 fn closed_admission_sheds_purchases_but_not_replays_or_holds() {
-    let admission = Arc::<FakeAdmission>::default();
-    let mut shard = leader_with(&admission, 5);
+    let admission = Arc::<FakePaymentAdmission>::default();
+    let mut shard = leader_with_admission(&admission, 5);
     shard.purchase("a", "shoe", "ann", "1");
     shard.flush();
-    shard.commit();
+    shard.commit_oldest();
     admission.is_closed.store(true, Ordering::Relaxed);
     shard.purchase("b", "shoe", "bob", "1");
     assert!(is_not_executed(shard.replies.get("b"), NotExecutedReason::Overloaded));
@@ -79,51 +79,51 @@ fn closed_admission_sheds_purchases_but_not_replays_or_holds() {
     assert!(is_done(shard.replies.get("again"), true));
     shard.reserve("c", "cyd", "1");
     shard.flush();
-    shard.commit();
+    shard.commit_oldest();
     assert!(is_done(shard.replies.get("c"), false), "a hold needs no payment slot");
 }
 
 #[test]
 fn refusal_precedes_payment_admission() {
-    let admission = Arc::<FakeAdmission>::default();
-    let mut shard = leader_with(&admission, 1);
+    let admission = Arc::<FakePaymentAdmission>::default();
+    let mut shard = leader_with_admission(&admission, 1);
     shard.reserve("a", "ann", "1");
     shard.flush();
-    shard.commit();
+    shard.commit_oldest();
     admission.is_closed.store(true, Ordering::Relaxed);
     shard.purchase("b", "shoe", "bob", "1");
     shard.flush();
-    shard.finish_check(true);
+    shard.finish_leadership_check(true);
     assert!(crate::is_sold_out(shard.replies.get("b")), "{:?}", shard.replies.get("b"));
 }
 
 #[test]
 fn refused_purchase_releases_its_slot() {
-    let admission = Arc::<FakeAdmission>::default();
-    let mut shard = leader_with(&admission, 1);
+    let admission = Arc::<FakePaymentAdmission>::default();
+    let mut shard = leader_with_admission(&admission, 1);
     for (name, buyer) in [("a", "ann"), ("b", "bob"), ("c", "cyd")] {
         shard.purchase(name, "shoe", buyer, "1");
     }
     shard.flush();
     assert_eq!(admission.slots_held(), 3, "two purchases are parked behind the one in flight");
-    shard.commit();
-    shard.finish_check(true);
+    shard.commit_oldest();
+    shard.finish_leadership_check(true);
     assert!(is_done(shard.replies.get("a"), false) && crate::is_sold_out(shard.replies.get("c")));
     assert_eq!(admission.slots_held(), 1, "only the successful purchase keeps its slot");
 }
 
 #[test]
 fn competing_payments_for_one_hold_keep_one_slot() {
-    let admission = Arc::<FakeAdmission>::default();
-    let mut shard = leader_with(&admission, 1);
-    let reservation = shard.hold("h", "ann", "1");
+    let admission = Arc::<FakePaymentAdmission>::default();
+    let mut shard = leader_with_admission(&admission, 1);
+    let reservation = shard.reserve_and_commit("h", "ann", "1");
     shard.pay("a", reservation, "ann", "1");
     shard.pay("b", reservation, "ann", "2");
     shard.flush();
     assert_eq!(admission.slots_held(), 2, "either payment could still succeed");
-    shard.commit();
+    shard.commit_oldest();
     assert!(is_done(shard.replies.get("a"), false));
-    assert!(matches!(shard.replies.get("b"), Some(Reply::Refused(_))), "{:?}", shard.replies.get("b"));
+    assert!(matches!(shard.replies.get("b"), Some(LeaderReply::Refused(_))), "{:?}", shard.replies.get("b"));
     assert_eq!(admission.slots_held(), 1);
     shard.pay("c", reservation, "ann", "3");
     assert_eq!(
@@ -132,27 +132,27 @@ fn competing_payments_for_one_hold_keep_one_slot() {
         "a payment that is certain to be refused neither takes nor releases a slot"
     );
     shard.flush();
-    shard.commit();
+    shard.commit_oldest();
     assert_eq!(admission.slots_held(), 1);
 }
 
 #[test]
 fn lost_proposal_releases_slot_only_if_certain() {
-    for (is_certain, expected) in [(true, 0), (false, 1)] {
-        let admission = Arc::<FakeAdmission>::default();
-        let mut shard = leader_with(&admission, 5);
+    for (is_certainly_lost, expected) in [(true, 0), (false, 1)] {
+        let admission = Arc::<FakePaymentAdmission>::default();
+        let mut shard = leader_with_admission(&admission, 5);
         shard.purchase("a", "shoe", "ann", "1");
         shard.flush();
-        shard.lose_proposal(is_certain);
-        assert_eq!(admission.slots_held(), expected, "is_certain: {is_certain}");
+        shard.lose_proposal(is_certainly_lost);
+        assert_eq!(admission.slots_held(), expected, "is_certain: {is_certainly_lost}");
     }
 }
 
 #[test]
 fn unproposed_purchase_releases_its_slot() {
     let setup = || {
-        let admission = Arc::<FakeAdmission>::default();
-        let mut shard = leader_with(&admission, 1);
+        let admission = Arc::<FakePaymentAdmission>::default();
+        let mut shard = leader_with_admission(&admission, 1);
         shard.purchase("in flight", "shoe", "ann", "1");
         shard.flush();
         shard.purchase("parked", "shoe", "bob", "1");
@@ -165,13 +165,13 @@ fn unproposed_purchase_releases_its_slot() {
     assert_eq!(admission.slots_held(), 1, "the in-flight purchase may still commit");
 
     let (admission, mut shard) = setup();
-    shard.handle(Message::LocalLeaderChanged(None));
+    shard.handle_message(ShardMessage::LocalLeaderChanged(None));
     assert!(is_not_executed(shard.replies.get("parked"), NotExecutedReason::NotLeader));
     assert_eq!(admission.slots_held(), 1, "the in-flight purchase may still commit");
 
-    let admission = Arc::<FakeAdmission>::default();
-    let mut shard = leader_with(&admission, 5);
+    let admission = Arc::<FakePaymentAdmission>::default();
+    let mut shard = leader_with_admission(&admission, 5);
     shard.purchase("unproposed", "shoe", "ann", "1");
-    shard.handle(Message::LocalLeaderChanged(None));
+    shard.handle_message(ShardMessage::LocalLeaderChanged(None));
     assert_eq!(admission.slots_held(), 0, "a purchase that was never proposed cannot commit");
 }

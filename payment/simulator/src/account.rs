@@ -53,7 +53,7 @@ pub(crate) enum ApiKeyKind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Caller {
     /// Index into the list of accounts.
-    pub(crate) account: usize,
+    pub(crate) account_index: usize,
     pub(crate) key_kind: ApiKeyKind,
 }
 
@@ -70,7 +70,7 @@ pub(crate) fn authenticate(accounts: &[Account], headers: &HeaderMap) -> Result<
     });
     let (index, key_owner, key_kind) = key_match.ok_or_else(|| invalid_key_error(&key))?;
     let Some(acting_for) = headers.get("stripe-account") else {
-        return Ok(Caller { account: index, key_kind });
+        return Ok(Caller { account_index: index, key_kind });
     };
     let acting_for = acting_for.to_str().unwrap_or_default();
     let target = accounts.iter().position(|account| {
@@ -78,7 +78,7 @@ pub(crate) fn authenticate(accounts: &[Account], headers: &HeaderMap) -> Result<
             && (account.id == key_owner.id || account.platform.as_ref() == Some(&key_owner.id))
     });
     match target {
-        Some(account) => Ok(Caller { account, key_kind }),
+        Some(account_index) => Ok(Caller { account_index, key_kind }),
         None => Err(ApiError::new(
             403,
             ErrorType::InvalidRequest,
@@ -88,7 +88,7 @@ pub(crate) fn authenticate(accounts: &[Account], headers: &HeaderMap) -> Result<
                 mask_key(&key)
             ),
         )
-        .code("account_invalid")),
+        .with_code("account_invalid")),
     }
 }
 
@@ -149,7 +149,7 @@ mod tests {
 
     #[test]
     fn accepts_bearer_and_basic_auth() {
-        let caller = Caller { account: 1, key_kind: ApiKeyKind::Secret };
+        let caller = Caller { account_index: 1, key_kind: ApiKeyKind::Secret };
         assert_eq!(authenticate_with(&[("authorization", "Bearer sk_test_flashsale_0002")]), Ok(caller));
         // Base64 of "sk_test_flashsale_0002:".
         assert_eq!(
@@ -171,7 +171,7 @@ mod tests {
     #[test]
     fn only_platform_can_act_for_connected_account() {
         let platform = ("authorization", "Bearer sk_test_flashsale_0001");
-        let connected = Caller { account: 2, key_kind: ApiKeyKind::Secret };
+        let connected = Caller { account_index: 2, key_kind: ApiKeyKind::Secret };
         assert_eq!(authenticate_with(&[platform, ("stripe-account", "acct_1flashsale0003")]), Ok(connected));
         assert_eq!(authenticate_with(&[platform, ("stripe-account", "acct_1flashsale0002")]), Err(403));
         assert_eq!(authenticate_with(&[platform, ("stripe-account", "acct_unknown")]), Err(403));

@@ -127,20 +127,20 @@ impl AccountAudit {
     pub(crate) fn new(store: &AccountStore) -> AccountAudit {
         AccountAudit {
             account: store.id.clone(),
-            totals: totals(store),
-            intents: intents(store, 0, usize::MAX),
-            keys: keys(store).collect(),
+            totals: compute_totals(store),
+            intents: audited_intents(store, 0, usize::MAX),
+            keys: audited_keys(store).collect(),
         }
     }
 }
 
 /// Computes the totals of an account and checks its invariants.
-pub(crate) fn totals(store: &AccountStore) -> AuditTotals {
+pub(crate) fn compute_totals(store: &AccountStore) -> AuditTotals {
     let count = |number: usize| u64::try_from(number).unwrap_or(u64::MAX);
     let mut totals = AuditTotals {
         intents: count(store.intents.rows().len()),
         events: count(store.events.rows().len()),
-        deliveries_owed: count(store.deliveries.len()),
+        deliveries_owed: count(store.pending_deliveries.len()),
         keys: count(store.idempotency_keys.records().count()),
         ..AuditTotals::default()
     };
@@ -197,7 +197,7 @@ fn charge_violation(store: &AccountStore, charge: &Charge) -> Option<String> {
 }
 
 /// Returns a page of intents, oldest first.
-pub(crate) fn intents(store: &AccountStore, offset: usize, limit: usize) -> Vec<AuditedIntent> {
+pub(crate) fn audited_intents(store: &AccountStore, offset: usize, limit: usize) -> Vec<AuditedIntent> {
     let mut charges: HashMap<&str, Vec<&Charge>> = HashMap::new();
     for charge in store.charges.rows() {
         charges.entry(&charge.intent).or_default().push(charge);
@@ -226,7 +226,11 @@ fn audited_intent(store: &AccountStore, intent: &Intent, charges: &[&Charge]) ->
         metadata: intent.metadata.clone(),
         charges: charges.iter().map(|charge| audited_charge(charge)).collect(),
         refunds: refunds.into_iter().map(audited_refund).collect(),
-        disputes: charges.iter().flat_map(|charge| store.disputes_of(charge)).map(audited_dispute).collect(),
+        disputes: charges
+            .iter()
+            .flat_map(|charge| store.charge_disputes(charge))
+            .map(audited_dispute)
+            .collect(),
     }
 }
 
@@ -263,7 +267,7 @@ fn audited_dispute(dispute: &Dispute) -> AuditedDispute {
 }
 
 /// Returns the stored idempotency keys, oldest first.
-pub(crate) fn keys(store: &AccountStore) -> impl Iterator<Item = AuditedKey> {
+pub(crate) fn audited_keys(store: &AccountStore) -> impl Iterator<Item = AuditedKey> {
     store.idempotency_keys.records().map(|record| AuditedKey {
         key: record.key.clone(),
         path: record.path.clone(),

@@ -25,12 +25,12 @@ pub(crate) enum CardBehavior {
     /// Succeeds, but its refunds stay pending for a while.
     RefundsPending,
     /// Succeeds, and the bank opens these disputes when the charge is captured.
-    Disputed(&'static [Claim<'static>]),
+    Disputed(&'static [DisputeGrounds<'static>]),
 }
 
 /// The grounds on which a bank opens a dispute.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Claim<'a> {
+pub(crate) struct DisputeGrounds<'a> {
     pub(crate) reason: &'a str,
     /// Whether the bank only requests information, instead of withdrawing the funds.
     pub(crate) is_inquiry: bool,
@@ -88,20 +88,20 @@ pub(crate) fn decline_codes() -> Vec<&'static str> {
     DECLINES.iter().map(|decline| decline.decline_code).collect()
 }
 
-const fn declined(decline_code: &'static str, message: &'static str) -> Decline {
+const fn card_declined(decline_code: &'static str, message: &'static str) -> Decline {
     Decline { code: "card_declined", decline_code, message }
 }
 
-const GENERIC: Decline = declined("generic_decline", "Your card was declined.");
-const INSUFFICIENT_FUNDS: Decline = declined("insufficient_funds", "Your card has insufficient funds.");
-const LOST: Decline = declined("lost_card", "Your card was declined.");
-const STOLEN: Decline = declined("stolen_card", "Your card was declined.");
-const VELOCITY: Decline = declined(
+const GENERIC_DECLINE: Decline = card_declined("generic_decline", "Your card was declined.");
+const INSUFFICIENT_FUNDS: Decline = card_declined("insufficient_funds", "Your card has insufficient funds.");
+const LOST_CARD: Decline = card_declined("lost_card", "Your card was declined.");
+const STOLEN_CARD: Decline = card_declined("stolen_card", "Your card was declined.");
+const VELOCITY_EXCEEDED: Decline = card_declined(
     "card_velocity_exceeded",
     "Your card was declined for making repeated attempts too frequently or exceeding its amount limit.",
 );
-const FRAUD: Decline = declined("fraudulent", "Your card was declined.");
-const EXPIRED: Decline =
+const FRAUDULENT: Decline = card_declined("fraudulent", "Your card was declined.");
+const EXPIRED_CARD: Decline =
     Decline { code: "expired_card", decline_code: "expired_card", message: "Your card has expired." };
 const INCORRECT_CVC: Decline = Decline {
     code: "incorrect_cvc",
@@ -113,7 +113,7 @@ const PROCESSING_ERROR: Decline = Decline {
     decline_code: "processing_error",
     message: "An error occurred while processing your card. Try again in a little bit.",
 };
-const DO_NOT_HONOR: Decline = declined("do_not_honor", "Your card was declined.");
+const DO_NOT_HONOR: Decline = card_declined("do_not_honor", "Your card was declined.");
 /// The decline for an off-session payment with a card that requires authentication.
 pub(crate) const AUTHENTICATION_REQUIRED: Decline = Decline {
     code: "authentication_required",
@@ -122,22 +122,23 @@ pub(crate) const AUTHENTICATION_REQUIRED: Decline = Decline {
 };
 
 const DECLINES: &[Decline] = &[
-    GENERIC,
+    GENERIC_DECLINE,
     INSUFFICIENT_FUNDS,
-    LOST,
-    STOLEN,
-    VELOCITY,
-    FRAUD,
-    EXPIRED,
+    LOST_CARD,
+    STOLEN_CARD,
+    VELOCITY_EXCEEDED,
+    FRAUDULENT,
+    EXPIRED_CARD,
     INCORRECT_CVC,
     PROCESSING_ERROR,
     DO_NOT_HONOR,
     AUTHENTICATION_REQUIRED,
 ];
 
-const FRAUD_CHARGEBACK: Claim<'static> = Claim { reason: "fraudulent", is_inquiry: false };
-const FRAUD_INQUIRY: Claim<'static> = Claim { reason: "fraudulent", is_inquiry: true };
-const NOT_RECEIVED: Claim<'static> = Claim { reason: "product_not_received", is_inquiry: false };
+const FRAUD_CHARGEBACK: DisputeGrounds<'static> = DisputeGrounds { reason: "fraudulent", is_inquiry: false };
+const FRAUD_INQUIRY: DisputeGrounds<'static> = DisputeGrounds { reason: "fraudulent", is_inquiry: true };
+const NOT_RECEIVED_CHARGEBACK: DisputeGrounds<'static> =
+    DisputeGrounds { reason: "product_not_received", is_inquiry: false };
 
 const fn card(
     name: &'static str,
@@ -159,34 +160,34 @@ const CARDS: &[TestCard] = &[
     card("pm_card_diners", "3056930009020004", "diners", CardBehavior::Succeeds),
     card("pm_card_jcb", "3566002020360505", "jcb", CardBehavior::Succeeds),
     card("pm_card_unionpay", "6200000000000005", "unionpay", CardBehavior::Succeeds),
-    card("pm_card_visa_chargeDeclined", "4000000000000002", "visa", CardBehavior::Declines(GENERIC)),
-    card("pm_card_chargeDeclined", "4000000000000002", "visa", CardBehavior::Declines(GENERIC)),
+    card("pm_card_visa_chargeDeclined", "4000000000000002", "visa", CardBehavior::Declines(GENERIC_DECLINE)),
+    card("pm_card_chargeDeclined", "4000000000000002", "visa", CardBehavior::Declines(GENERIC_DECLINE)),
     card("pm_card_visa_chargeDeclinedInsufficientFunds", "4000000000009995", "visa", CardBehavior::Declines(INSUFFICIENT_FUNDS)),
     card("pm_card_chargeDeclinedInsufficientFunds", "4000000000009995", "visa", CardBehavior::Declines(INSUFFICIENT_FUNDS)),
-    card("pm_card_visa_chargeDeclinedLostCard", "4000000000009987", "visa", CardBehavior::Declines(LOST)),
-    card("pm_card_chargeDeclinedLostCard", "4000000000009987", "visa", CardBehavior::Declines(LOST)),
-    card("pm_card_visa_chargeDeclinedStolenCard", "4000000000009979", "visa", CardBehavior::Declines(STOLEN)),
-    card("pm_card_chargeDeclinedStolenCard", "4000000000009979", "visa", CardBehavior::Declines(STOLEN)),
-    card("pm_card_chargeDeclinedExpiredCard", "4000000000000069", "visa", CardBehavior::Declines(EXPIRED)),
+    card("pm_card_visa_chargeDeclinedLostCard", "4000000000009987", "visa", CardBehavior::Declines(LOST_CARD)),
+    card("pm_card_chargeDeclinedLostCard", "4000000000009987", "visa", CardBehavior::Declines(LOST_CARD)),
+    card("pm_card_visa_chargeDeclinedStolenCard", "4000000000009979", "visa", CardBehavior::Declines(STOLEN_CARD)),
+    card("pm_card_chargeDeclinedStolenCard", "4000000000009979", "visa", CardBehavior::Declines(STOLEN_CARD)),
+    card("pm_card_chargeDeclinedExpiredCard", "4000000000000069", "visa", CardBehavior::Declines(EXPIRED_CARD)),
     card("pm_card_chargeDeclinedIncorrectCvc", "4000000000000127", "visa", CardBehavior::Declines(INCORRECT_CVC)),
     card("pm_card_chargeDeclinedProcessingError", "4000000000000119", "visa", CardBehavior::Declines(PROCESSING_ERROR)),
-    card("pm_card_visa_chargeDeclinedVelocityLimitExceeded", "4000000000006975", "visa", CardBehavior::Declines(VELOCITY)),
-    card("pm_card_chargeDeclinedVelocityLimitExceeded", "4000000000006975", "visa", CardBehavior::Declines(VELOCITY)),
-    card("pm_card_chargeCustomerFail", "4000000000000341", "visa", CardBehavior::Declines(GENERIC)),
-    card("pm_card_radarBlock", "4100000000000019", "visa", CardBehavior::Declines(FRAUD)),
+    card("pm_card_visa_chargeDeclinedVelocityLimitExceeded", "4000000000006975", "visa", CardBehavior::Declines(VELOCITY_EXCEEDED)),
+    card("pm_card_chargeDeclinedVelocityLimitExceeded", "4000000000006975", "visa", CardBehavior::Declines(VELOCITY_EXCEEDED)),
+    card("pm_card_chargeCustomerFail", "4000000000000341", "visa", CardBehavior::Declines(GENERIC_DECLINE)),
+    card("pm_card_radarBlock", "4100000000000019", "visa", CardBehavior::Declines(FRAUDULENT)),
     card("pm_card_authenticationRequired", "4000002760003184", "visa", CardBehavior::RequiresAuthentication),
     card("pm_card_authenticationRequiredOnSetup", "4000002500003155", "visa", CardBehavior::RequiresAuthentication),
     card("pm_card_authenticationRequiredChargeDeclinedInsufficientFunds", "4000008260003178", "visa", CardBehavior::DeclinesAfterAuthentication(INSUFFICIENT_FUNDS)),
     card("pm_card_threeDSecure2Required", "4000000000003220", "visa", CardBehavior::RequiresAuthentication),
     card("pm_card_threeDSecureRequired", "4000000000003063", "visa", CardBehavior::RequiresAuthentication),
-    card("pm_card_threeDSecureRequiredChargeDeclined", "4000008400001629", "visa", CardBehavior::DeclinesAfterAuthentication(GENERIC)),
+    card("pm_card_threeDSecureRequiredChargeDeclined", "4000008400001629", "visa", CardBehavior::DeclinesAfterAuthentication(GENERIC_DECLINE)),
     card("pm_card_threeDSecureOptional", "4000000000003055", "visa", CardBehavior::AuthenticationOptional),
     card("pm_card_refundFail", "4000000000005126", "visa", CardBehavior::RefundsFail),
     card("pm_card_pendingRefund", "4000000000007726", "visa", CardBehavior::RefundsPending),
     card("pm_card_createDispute", "4000000000000259", "visa", CardBehavior::Disputed(&[FRAUD_CHARGEBACK])),
-    card("pm_card_createDisputeProductNotReceived", "4000000000002685", "visa", CardBehavior::Disputed(&[NOT_RECEIVED])),
+    card("pm_card_createDisputeProductNotReceived", "4000000000002685", "visa", CardBehavior::Disputed(&[NOT_RECEIVED_CHARGEBACK])),
     card("pm_card_createDisputeInquiry", "4000000000001976", "visa", CardBehavior::Disputed(&[FRAUD_INQUIRY])),
-    card("pm_card_createMultipleDisputes", "4000000404000079", "visa", CardBehavior::Disputed(&[FRAUD_CHARGEBACK, NOT_RECEIVED])),
+    card("pm_card_createMultipleDisputes", "4000000404000079", "visa", CardBehavior::Disputed(&[FRAUD_CHARGEBACK, NOT_RECEIVED_CHARGEBACK])),
 ];
 
 #[cfg(test)]

@@ -58,7 +58,7 @@ impl Clock {
         if !self.is_virtual() {
             return None;
         }
-        let by_ms = millis(by);
+        let by_ms = capped_millis(by);
         let previous_ms = self.current_ms.fetch_add(by_ms, Ordering::Relaxed);
         self.advanced.notify_waiters();
         Some(previous_ms + by_ms)
@@ -85,6 +85,6 @@ pub(crate) fn system_time_ms() -> i64 {
 }
 
 /// Converts a duration to milliseconds, capped so that adding it to a time cannot overflow.
-pub(crate) fn millis(duration: Duration) -> i64 {
+pub(crate) fn capped_millis(duration: Duration) -> i64 {
     i64::try_from(duration.as_millis()).unwrap_or(i64::MAX / 4).min(i64::MAX / 4)
 }

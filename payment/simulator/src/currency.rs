@@ -13,26 +13,26 @@ const CURRENCIES: &str = "usd aed afn all amd ang aoa ars aud awg azn bam bbd bd
     sgd shp sle sos srd std szl thb tjs tnd top try ttd twd tzs uah ugx uyu uzs vnd vuv wst xaf xcd xcg xof xpf yer zar zmw";
 
 /// Currencies without minor units.
-const ZERO_DECIMAL: &[&str] = &[
+const ZERO_DECIMAL_CURRENCIES: &[&str] = &[
     "bif", "clp", "djf", "gnf", "jpy", "kmf", "krw", "mga", "pyg", "rwf", "vnd", "vuv", "xaf", "xof", "xpf",
 ];
 
 /// Currencies with three decimals, the last of which must be 0.
-const THREE_DECIMAL: &[&str] = &["bhd", "jod", "kwd", "omr", "tnd"];
+const THREE_DECIMAL_CURRENCIES: &[&str] = &["bhd", "jod", "kwd", "omr", "tnd"];
 
 /// Returns the number that amounts must be a multiple of. ISK and UGX have no minor units, but Stripe still
 /// expresses them in hundredths.
 pub(crate) fn amount_increment(currency: &str) -> i64 {
     match currency {
         "isk" | "ugx" => 100,
-        _ if THREE_DECIMAL.contains(&currency) => 10,
+        _ if THREE_DECIMAL_CURRENCIES.contains(&currency) => 10,
         _ => 1,
     }
 }
 
 /// Returns whether the lowercase currency code is supported.
 pub(crate) fn is_supported(currency: &str) -> bool {
-    currency.len() == 3 && CURRENCIES.split_whitespace().any(|known| known == currency)
+    currency.len() == 3 && CURRENCIES.split_whitespace().any(|supported| supported == currency)
 }
 
 /// Returns the minimum payment amount in minor units, or 1 if Stripe documents none.
@@ -54,9 +54,9 @@ pub(crate) fn amount_min(currency: &str) -> i64 {
 
 /// Formats an amount for a message: `$12.34`, `¥500`, `12.34 nok`.
 pub(crate) fn format_amount(amount: i64, currency: &str) -> String {
-    let number = if ZERO_DECIMAL.contains(&currency) {
+    let number = if ZERO_DECIMAL_CURRENCIES.contains(&currency) {
         amount.to_string()
-    } else if THREE_DECIMAL.contains(&currency) {
+    } else if THREE_DECIMAL_CURRENCIES.contains(&currency) {
         format!("{}.{:03}", amount / 1_000, (amount % 1_000).abs())
     } else {
         format!("{}.{:02}", amount / 100, (amount % 100).abs())

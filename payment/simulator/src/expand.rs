@@ -1,10 +1,10 @@
 //! The `expand[]` parameter, which replaces ids with full objects.
 
-use crate::form::Fields;
+use crate::form::FormFields;
 use crate::object::ApiError;
 
 /// Maximum number of expansions per request.
-const COUNT_MAX: usize = 20;
+const EXPANSIONS_MAX: usize = 20;
 /// Maximum expansion depth, as at Stripe.
 const DEPTH_MAX: usize = 4;
 
@@ -43,21 +43,25 @@ impl ObjectKind {
 
 /// The property paths to expand, relative to an object.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Expand(Vec<Vec<String>>);
+pub(crate) struct ExpandPaths(Vec<Vec<String>>);
 
-impl Expand {
+impl ExpandPaths {
     /// Reads `expand[]` for a single object.
-    pub(crate) fn read(fields: &mut Fields, kind: ObjectKind) -> Result<Expand, ApiError> {
-        Expand::read_paths(fields, kind, None)
+    pub(crate) fn read(fields: &mut FormFields, kind: ObjectKind) -> Result<ExpandPaths, ApiError> {
+        ExpandPaths::read_paths(fields, kind, None)
     }
 
     /// Reads `expand[]` for a list, where every path must start with `data`.
-    pub(crate) fn read_list(fields: &mut Fields, kind: ObjectKind) -> Result<Expand, ApiError> {
-        Expand::read_paths(fields, kind, Some("data"))
+    pub(crate) fn read_list(fields: &mut FormFields, kind: ObjectKind) -> Result<ExpandPaths, ApiError> {
+        ExpandPaths::read_paths(fields, kind, Some("data"))
     }
 
-    fn read_paths(fields: &mut Fields, kind: ObjectKind, root: Option<&str>) -> Result<Expand, ApiError> {
-        let paths = fields.list("expand", COUNT_MAX)?.unwrap_or_default();
+    fn read_paths(
+        fields: &mut FormFields,
+        kind: ObjectKind,
+        root: Option<&str>,
+    ) -> Result<ExpandPaths, ApiError> {
+        let paths = fields.take_list("expand", EXPANSIONS_MAX)?.unwrap_or_default();
         let mut parsed = Vec::with_capacity(paths.len());
         for path in paths {
             let segments: Vec<String> = path.split('.').map(str::to_owned).collect();
@@ -70,22 +74,23 @@ impl Expand {
             let relative =
                 relative.filter(|relative| segments.len() <= DEPTH_MAX && is_expandable(kind, relative));
             let relative = relative.ok_or_else(|| {
-                ApiError::invalid(format!("This property cannot be expanded ({path}).")).param("expand")
+                ApiError::invalid_request(format!("This property cannot be expanded ({path})."))
+                    .with_param("expand")
             })?;
             parsed.push(relative.to_vec());
         }
-        Ok(Expand(parsed))
+        Ok(ExpandPaths(parsed))
     }
 
     /// Returns the expansions nested under a property, or `None` if the property is not expanded.
-    pub(crate) fn nested(&self, name: &str) -> Option<Expand> {
+    pub(crate) fn nested(&self, name: &str) -> Option<ExpandPaths> {
         let inner: Vec<Vec<String>> = self
             .0
             .iter()
             .filter_map(|path| path.split_first().filter(|(first, _)| *first == name))
             .map(|(_, rest)| rest.to_vec())
             .collect();
-        (!inner.is_empty()).then(|| Expand(inner.into_iter().filter(|path| !path.is_empty()).collect()))
+        (!inner.is_empty()).then(|| ExpandPaths(inner.into_iter().filter(|path| !path.is_empty()).collect()))
     }
 }
 

@@ -112,7 +112,7 @@ pub(crate) fn key_in_use_error(key: &str) -> ApiError {
              submitted twice, and the other request is still going through): {key}. Please try again later."
         ),
     )
-    .code("idempotency_key_in_use")
+    .with_code("idempotency_key_in_use")
 }
 
 fn mismatch_error(message: String) -> ApiError {
@@ -123,7 +123,7 @@ fn mismatch_error(message: String) -> ApiError {
 mod tests {
     use super::*;
 
-    fn record(key: &str, stored_at: i64) -> StoredResponse {
+    fn stored_response(key: &str, stored_at: i64) -> StoredResponse {
         StoredResponse {
             key: key.into(),
             path: "/v1/refunds".into(),
@@ -142,7 +142,7 @@ mod tests {
         assert!(matches!(keys.acquire("k", "/v1/refunds", "d", 0), Ok(None)));
         let duplicate = keys.acquire("k", "/v1/refunds", "d", 0).expect_err("key is in flight");
         assert_eq!((duplicate.status, duplicate.code.as_deref()), (409, Some("idempotency_key_in_use")));
-        keys.insert(record("k", 0));
+        keys.insert(stored_response("k", 0));
         keys.release("k");
         assert!(matches!(keys.acquire("k", "/v1/refunds", "d", 1), Ok(Some(_))));
         for (path, digest) in [("/v1/refunds", "other"), ("/v1/other", "d")] {
@@ -155,10 +155,10 @@ mod tests {
     #[test]
     fn key_expires_after_retention() {
         let mut keys = IdempotencyKeys::default();
-        keys.insert(record("k", 0));
+        keys.insert(stored_response("k", 0));
         assert!(matches!(keys.acquire("k", "/v1/refunds", "d", RETENTION_MS - 1), Ok(Some(_))));
         assert!(matches!(keys.acquire("k", "/v1/refunds", "other", RETENTION_MS), Ok(None)));
-        keys.insert(record("k", RETENTION_MS));
+        keys.insert(stored_response("k", RETENTION_MS));
         assert_eq!(keys.records().count(), 1);
     }
 }

@@ -11,7 +11,7 @@ use crate::error::Error;
 use crate::ledger::Ledger;
 use crate::message::{IncomingRequest, Reply};
 use crate::options::Options;
-use crate::provider::{InitialState, Provider};
+use crate::provider::{InitialState, SimulatedProvider};
 use crate::server::handle;
 
 /// A simulator that is called directly instead of over a network, for deterministic simulation.
@@ -19,7 +19,7 @@ use crate::server::handle;
 /// With a virtual clock and a paused runtime, it does not depend on the system time. It does not deliver
 /// webhooks.
 pub struct InProcessSimulator {
-    provider: Arc<Provider>,
+    provider: Arc<SimulatedProvider>,
 }
 
 impl InProcessSimulator {
@@ -32,7 +32,7 @@ impl InProcessSimulator {
         options.validate()?;
         let base_url = format!("http://{}", options.listen);
         let initial = InitialState::empty(&options.accounts, Ledger::discarding());
-        Ok(InProcessSimulator { provider: Arc::new(Provider::new(options, base_url, initial)) })
+        Ok(InProcessSimulator { provider: Arc::new(SimulatedProvider::new(options, base_url, initial)) })
     }
 
     /// Handles a request. Returns `None` if a fault resets the connection.
@@ -41,7 +41,7 @@ impl InProcessSimulator {
     pub async fn handle(&self, request: Request<Bytes>) -> Option<Response<Bytes>> {
         match handle(Arc::clone(&self.provider), IncomingRequest::from(request)).await {
             Reply::Respond(response) => Some(response.into_http()),
-            Reply::Reset => None,
+            Reply::ResetConnection => None,
         }
     }
 
@@ -53,12 +53,12 @@ impl InProcessSimulator {
     /// Returns a counter that grows with every new object, event and webhook delivery. It is a cheap way to
     /// detect changes between audits.
     pub fn last_serial(&self) -> u64 {
-        self.provider.lock().counters.serial
+        self.provider.lock_state().counters.last_serial
     }
 
     /// Advances a virtual clock, fires due timers and returns the new time in milliseconds. Returns `None` if
     /// the simulator uses the system clock.
-    pub fn advance(&self, by: Duration) -> Option<i64> {
-        self.provider.advance(by)
+    pub fn advance_clock(&self, by: Duration) -> Option<i64> {
+        self.provider.advance_clock(by)
     }
 }

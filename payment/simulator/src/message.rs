@@ -41,7 +41,7 @@ impl IncomingRequest {
 
     /// Returns whether the body can be decoded as a form: it is empty, or its content type is absent or
     /// URL-encoded.
-    pub(crate) fn is_form(&self) -> bool {
+    pub(crate) fn has_form_body(&self) -> bool {
         self.body.is_empty()
             || self
                 .header("content-type")
@@ -54,7 +54,7 @@ impl IncomingRequest {
 pub(crate) enum Reply {
     Respond(ApiResponse),
     /// Resets the connection without a response.
-    Reset,
+    ResetConnection,
 }
 
 #[derive(Clone, Debug)]
@@ -111,10 +111,9 @@ impl ApiResponse {
             }
         }
         // Responses from outside the API pipeline, such as a 413, have no request id yet.
-        response
-            .headers_mut()
-            .entry("request-id")
-            .or_insert_with(|| HeaderValue::try_from(id::request()).expect("request ids are ASCII"));
+        response.headers_mut().entry("request-id").or_insert_with(|| {
+            HeaderValue::try_from(id::random_request_id()).expect("request ids are ASCII")
+        });
         response
     }
 }
@@ -142,13 +141,13 @@ impl RequestMeta {
     }
 
     /// Builds the reply from a stored response, for the original request or a replay.
-    pub(crate) fn reply_from_record(&self, record: &StoredResponse, is_replay: bool) -> Reply {
-        let mut response = ApiResponse::text(record.status, "application/json", record.body.clone());
-        if let Some(retry) = record.should_retry {
+    pub(crate) fn reply_from_stored_response(&self, stored: &StoredResponse, is_replay: bool) -> Reply {
+        let mut response = ApiResponse::text(stored.status, "application/json", stored.body.clone());
+        if let Some(retry) = stored.should_retry {
             response = response.with_header("stripe-should-retry", retry.to_string());
         }
         if self.idempotency_key.is_some() {
-            response = response.with_header("original-request", &record.request);
+            response = response.with_header("original-request", &stored.request);
         }
         if is_replay {
             response = response.with_header("idempotent-replayed", "true");

@@ -8,7 +8,7 @@ use crate::account::Account;
 use crate::clock::ClockMode;
 use crate::error::Error;
 use crate::faults::FaultScript;
-use crate::limits::ApiRateLimits;
+use crate::rate_limit::ApiRateLimits;
 
 pub const DEFAULT_PORT: u16 = 12_111;
 
@@ -23,12 +23,12 @@ pub struct Options {
     pub seed: u64,
     pub faults: FaultScript,
     pub clock: ClockMode,
-    pub rates: ApiRateLimits,
+    pub rate_limits: ApiRateLimits,
     /// Accounts. There must be at least one, and every account in the ledger must be listed.
     pub accounts: Vec<Account>,
     pub webhooks: WebhookOptions,
     /// PEM file of CA certificates to trust for HTTPS webhook endpoints, in addition to the system roots.
-    pub ca: Option<PathBuf>,
+    pub ca_file: Option<PathBuf>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,10 +63,10 @@ impl Options {
             seed: 1,
             faults: FaultScript::default(),
             clock: ClockMode::Real,
-            rates: ApiRateLimits::default(),
+            rate_limits: ApiRateLimits::default(),
             accounts: (1..=4).map(Account::numbered).collect(),
             webhooks: WebhookOptions::default(),
-            ca: None,
+            ca_file: None,
         }
     }
 

@@ -13,22 +13,23 @@ use crate::audit::{AccountAudit, Audit};
 use crate::clock::Clock;
 use crate::faults::FaultInjector;
 use crate::ledger::{self, Ledger, LedgerError};
-use crate::limits::RateLimiter;
 use crate::options::{Options, WebhookOptions};
+use crate::rate_limit::RateLimiter;
 use crate::store::{
-    AccountStore, Counters, LedgerEntry, OrderNumbers, Timer, Transaction, TransactionContext, fire_timer,
+    AccountStore, IdCounters, IntentNumberAllocator, LedgerEntry, Timer, Transaction, TransactionContext,
+    fire_timer,
 };
 
 pub(crate) struct ProviderState {
-    /// One store per account, in the order of [`Provider::accounts`].
+    /// One store per account, in the order of [`SimulatedProvider::accounts`].
     pub(crate) stores: Vec<AccountStore>,
-    pub(crate) counters: Counters,
+    pub(crate) counters: IdCounters,
     pub(crate) faults: FaultInjector,
     pub(crate) rate_limiter: RateLimiter,
 }
 
 /// The simulated provider, shared by all tasks of a simulator.
-pub(crate) struct Provider {
+pub(crate) struct SimulatedProvider {
     pub(crate) accounts: Vec<Account>,
     pub(crate) clock: Clock,
     pub(crate) ledger: Ledger,
@@ -38,16 +39,16 @@ pub(crate) struct Provider {
     pub(crate) base_url: String,
     pub(crate) state: Mutex<ProviderState>,
     /// Wakes the webhook dispatcher when a timer or delivery may have become due.
-    pub(crate) wakeup: Notify,
+    pub(crate) dispatcher_wakeup: Notify,
     pub(crate) stop: CancellationToken,
     /// Tasks of in-flight requests. They keep running if the client disconnects.
-    pub(crate) requests: TaskTracker,
+    pub(crate) request_tasks: TaskTracker,
 }
 
-impl Provider {
-    pub(crate) fn new(options: Options, base_url: String, initial: InitialState) -> Provider {
+impl SimulatedProvider {
+    pub(crate) fn new(options: Options, base_url: String, initial: InitialState) -> SimulatedProvider {
         let InitialState { stores, counters, latest_ms, ledger } = initial;
-        Provider {
+        SimulatedProvider {
             accounts: options.accounts,
             clock: Clock::new(options.clock, latest_ms),
             ledger,
@@ -58,28 +59,28 @@ impl Provider {
                 stores,
                 counters,
                 faults: options.faults.into_injector(options.seed),
-                rate_limiter: RateLimiter::new(options.rates),
+                rate_limiter: RateLimiter::new(options.rate_limits),
             }),
-            wakeup: Notify::new(),
+            dispatcher_wakeup: Notify::new(),
             stop: CancellationToken::new(),
-            requests: TaskTracker::new(),
+            request_tasks: TaskTracker::new(),
         }
     }
 
     /// Locks the state. The guard must not be held across an `.await`.
-    pub(crate) fn lock(&self) -> MutexGuard<'_, ProviderState> {
+    pub(crate) fn lock_state(&self) -> MutexGuard<'_, ProviderState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the context for a transaction that no API request started.
-    pub(crate) fn internal_context(&self, now: i64) -> TransactionContext {
+    pub(crate) fn internal_context(&self, now_ms: i64) -> TransactionContext {
         let base_url = self.base_url.clone();
         TransactionContext {
-            now,
+            now_ms,
             seed: self.seed,
             request_id: None,
             idempotency_key: None,
-            order: None,
+            intent_number: None,
             outcome_override: None,
             base_url,
         }
@@ -99,32 +100,32 @@ impl Provider {
         let result = apply(&mut txn);
         if let Some(entry) = txn.commit() {
             self.ledger.append(&entry);
-            self.wakeup.notify_one();
+            self.dispatcher_wakeup.notify_one();
         }
         result
     }
 
     pub(crate) fn audit(&self) -> Audit {
         let now = self.clock.now_ms();
-        let mut state = self.lock();
+        let mut state = self.lock_state();
         self.fire_due_timers(&mut state, now);
         Audit { accounts: state.stores.iter().map(AccountAudit::new).collect() }
     }
 
     /// Advances a virtual clock and fires due timers before returning the new time.
-    pub(crate) fn advance(&self, by: Duration) -> Option<i64> {
+    pub(crate) fn advance_clock(&self, by: Duration) -> Option<i64> {
         let now = self.clock.advance(by)?;
-        self.fire_due_timers(&mut self.lock(), now);
-        self.wakeup.notify_one();
+        self.fire_due_timers(&mut self.lock_state(), now);
+        self.dispatcher_wakeup.notify_one();
         Some(now)
     }
 
     /// Fires all timers that are due at `now`, so that no caller sees an expired authorization as still
     /// valid.
-    pub(crate) fn fire_due_timers(&self, state: &mut ProviderState, now: i64) {
-        let context = self.internal_context(now);
+    pub(crate) fn fire_due_timers(&self, state: &mut ProviderState, now_ms: i64) {
+        let context = self.internal_context(now_ms);
         for account in 0..state.stores.len() {
-            while let Some((due_at, timer)) = pop_due_timer(state, account, now) {
+            while let Some((due_at, timer)) = pop_due_timer(state, account, now_ms) {
                 self.transact(state, account, &context, |txn| fire_timer(txn, due_at, &timer));
             }
         }
@@ -132,9 +133,9 @@ impl Provider {
 }
 
 /// Removes and returns the earliest timer of an account, if it is due.
-fn pop_due_timer(state: &mut ProviderState, account: usize, now: i64) -> Option<(i64, Timer)> {
+fn pop_due_timer(state: &mut ProviderState, account: usize, now_ms: i64) -> Option<(i64, Timer)> {
     let timers = &mut state.stores.get_mut(account)?.timers;
-    if timers.first().is_none_or(|(due_at, _)| *due_at > now) {
+    if timers.first().is_none_or(|(due_at, _)| *due_at > now_ms) {
         return None;
     }
     timers.pop_first()
@@ -143,7 +144,7 @@ fn pop_due_timer(state: &mut ProviderState, account: usize, now: i64) -> Option<
 /// The state replayed from the ledger, and the ledger itself, open for appending.
 pub(crate) struct InitialState {
     pub(crate) stores: Vec<AccountStore>,
-    pub(crate) counters: Counters,
+    pub(crate) counters: IdCounters,
     /// The latest time in the ledger.
     pub(crate) latest_ms: i64,
     pub(crate) ledger: Ledger,
@@ -152,7 +153,7 @@ pub(crate) struct InitialState {
 impl InitialState {
     pub(crate) fn empty(accounts: &[Account], ledger: Ledger) -> InitialState {
         let stores = accounts.iter().map(|account| AccountStore::new(&account.id)).collect();
-        InitialState { stores, counters: Counters::default(), latest_ms: 0, ledger }
+        InitialState { stores, counters: IdCounters::default(), latest_ms: 0, ledger }
     }
 
     /// Opens or creates the ledger in the data directory and replays it.
@@ -166,7 +167,10 @@ impl InitialState {
             };
             let store =
                 stores.iter_mut().find(|store| store.id == entry.account).ok_or_else(unknown_account)?;
-            *counters = Counters { serial: entry.serial, order_numbers: OrderNumbers::after(entry.orders) };
+            *counters = IdCounters {
+                last_serial: entry.serial,
+                intent_numbers: IntentNumberAllocator::starting_after(entry.orders),
+            };
             *latest_ms = entry.at.max(*latest_ms);
             for change in entry.changes {
                 store.apply(change);

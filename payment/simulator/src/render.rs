@@ -3,7 +3,7 @@
 use serde_json::{Map, Value, json};
 
 use crate::card::TEST_CARD_EXPIRY;
-use crate::expand::Expand;
+use crate::expand::ExpandPaths;
 use crate::object::{
     AcceptedMethods, Charge, ChargeStatus, ConfirmationToken, Customer, Dispute, EVIDENCE_FIELDS, Event,
     EventObject, Intent, LastPaymentError, NextAction, Refund, WebhookEndpoint,
@@ -19,16 +19,16 @@ pub(crate) struct Renderer<'a> {
 }
 
 impl Renderer<'_> {
-    pub(crate) fn intent(&self, intent: &Intent, expand: &Expand) -> Value {
+    pub(crate) fn intent(&self, intent: &Intent, expand: &ExpandPaths) -> Value {
         let latest_charge =
-            expandable(intent.latest_charge.as_deref(), expand, "latest_charge", |id, nested| {
+            expandable_field(intent.latest_charge.as_deref(), expand, "latest_charge", |id, nested| {
                 self.store.charges.get(id).map_or(Value::Null, |charge| self.charge(charge, nested))
             });
         let payment_method =
-            expandable(intent.payment_method.as_deref(), expand, "payment_method", |id, _| {
+            expandable_field(intent.payment_method.as_deref(), expand, "payment_method", |id, _| {
                 self.payment_method(id)
             });
-        let customer = expandable(intent.customer.as_deref(), expand, "customer", |id, _| {
+        let customer = expandable_field(intent.customer.as_deref(), expand, "customer", |id, _| {
             self.store.customers.get(id).map_or(Value::Null, customer)
         });
         json!({
@@ -36,7 +36,7 @@ impl Renderer<'_> {
             "object": "payment_intent",
             "allowed_payment_method_types": (intent.accepts == AcceptedMethods::Allowed).then_some(["card"]),
             "amount": intent.amount,
-            "amount_capturable": intent.capturable(),
+            "amount_capturable": intent.capturable_amount(),
             "amount_details": { "tip": {} },
             "amount_received": intent.amount_received,
             "application": null,
@@ -116,7 +116,7 @@ impl Renderer<'_> {
         error
     }
 
-    pub(crate) fn charge(&self, charge: &Charge, expand: &Expand) -> Value {
+    pub(crate) fn charge(&self, charge: &Charge, expand: &ExpandPaths) -> Value {
         let payment_intent = self.intent_field(&charge.intent, expand);
         let is_paid = charge.status == ChargeStatus::Succeeded;
         let mut rendered = json!({
@@ -144,7 +144,7 @@ impl Renderer<'_> {
             "livemode": false,
             "metadata": charge.metadata,
             "on_behalf_of": null,
-            "outcome": outcome(charge),
+            "outcome": charge_outcome(charge),
             "paid": is_paid,
             "payment_intent": payment_intent,
             "payment_method": charge.payment_method,
@@ -166,21 +166,22 @@ impl Renderer<'_> {
             "transfer_group": charge.transfer_group,
         });
         if expand.nested("refunds").is_some() {
-            rendered["refunds"] = self.refunds_of(charge);
+            rendered["refunds"] = self.refund_list(charge);
         }
         rendered
     }
 
-    fn refunds_of(&self, charge: &Charge) -> Value {
+    fn refund_list(&self, charge: &Charge) -> Value {
         let newest_first = charge.refunds.iter().rev().filter_map(|id| self.store.refunds.get(id));
-        let data: Vec<Value> = newest_first.map(|refund| self.refund(refund, &Expand::default())).collect();
+        let data: Vec<Value> =
+            newest_first.map(|refund| self.refund(refund, &ExpandPaths::default())).collect();
         let url = format!("/v1/charges/{}/refunds", charge.id);
         json!({ "object": "list", "data": data, "has_more": false, "url": url })
     }
 
     fn payment_method_details(&self, charge: &Charge) -> Value {
         let stored = self.store.payment_methods.get(&charge.payment_method);
-        let Some(card) = self.store.card(&charge.payment_method) else { return Value::Null };
+        let Some(card) = self.store.find_test_card(&charge.payment_method) else { return Value::Null };
         let mut details = json!({
             "amount_authorized": if charge.status == ChargeStatus::Succeeded { charge.amount } else { 0 },
             "authorization_code": null,
@@ -209,7 +210,7 @@ impl Renderer<'_> {
         json!({ "card": details, "type": "card" })
     }
 
-    pub(crate) fn refund(&self, refund: &Refund, expand: &Expand) -> Value {
+    pub(crate) fn refund(&self, refund: &Refund, expand: &ExpandPaths) -> Value {
         let mut rendered = json!({
             "id": refund.id,
             "object": "refund",
@@ -233,9 +234,11 @@ impl Renderer<'_> {
         rendered
     }
 
-    pub(crate) fn dispute(&self, dispute: &Dispute, expand: &Expand) -> Value {
+    pub(crate) fn dispute(&self, dispute: &Dispute, expand: &ExpandPaths) -> Value {
         let charge = self.store.charges.get(&dispute.charge);
-        let brand = charge.and_then(|charge| self.store.card(&charge.payment_method)).map(|card| card.brand);
+        let brand = charge
+            .and_then(|charge| self.store.find_test_card(&charge.payment_method))
+            .map(|card| card.brand);
         let case_type = if dispute.status.is_inquiry() { "inquiry" } else { "chargeback" };
         let evidence: Map<String, Value> = EVIDENCE_FIELDS
             .iter()
@@ -272,23 +275,23 @@ impl Renderer<'_> {
     }
 
     /// Renders the expandable `charge` field of another object.
-    fn charge_field(&self, id: &str, expand: &Expand) -> Value {
-        expandable(Some(id), expand, "charge", |id, nested| {
+    fn charge_field(&self, id: &str, expand: &ExpandPaths) -> Value {
+        expandable_field(Some(id), expand, "charge", |id, nested| {
             self.store.charges.get(id).map_or(Value::Null, |charge| self.charge(charge, nested))
         })
     }
 
     /// Renders the expandable `payment_intent` field of another object.
-    fn intent_field(&self, id: &str, expand: &Expand) -> Value {
-        expandable(Some(id), expand, "payment_intent", |id, nested| {
+    fn intent_field(&self, id: &str, expand: &ExpandPaths) -> Value {
+        expandable_field(Some(id), expand, "payment_intent", |id, nested| {
             self.store.intents.get(id).map_or(Value::Null, |intent| self.intent(intent, nested))
         })
     }
 
     pub(crate) fn confirmation_token(&self, token: &ConfirmationToken) -> Value {
         let mut preview = self.payment_method(&token.payment_method);
-        if let Some(members) = preview.as_object_mut() {
-            members.retain(|name, _| {
+        if let Some(json_fields) = preview.as_object_mut() {
+            json_fields.retain(|name, _| {
                 !["id", "object", "created", "livemode", "metadata"].contains(&name.as_str())
             });
         }
@@ -313,7 +316,7 @@ impl Renderer<'_> {
     /// Renders a tokenized payment method or a built-in test card. Returns null for an unknown id.
     pub(crate) fn payment_method(&self, id: &str) -> Value {
         let stored = self.store.payment_methods.get(id);
-        let Some(card) = self.store.card(id) else { return Value::Null };
+        let Some(card) = self.store.find_test_card(id) else { return Value::Null };
         json!({
             "id": id,
             "object": "payment_method",
@@ -349,7 +352,7 @@ impl Renderer<'_> {
 
     /// Renders an event for an endpoint that uses `version`.
     pub(crate) fn event_for_version(&self, version: &str, event: &Event) -> Value {
-        let unexpanded = Expand::default();
+        let unexpanded = ExpandPaths::default();
         let object = match &event.object {
             EventObject::Intent(intent) => self.intent(intent, &unexpanded),
             EventObject::Charge(charge) => self.charge(charge, &unexpanded),
@@ -365,7 +368,7 @@ impl Renderer<'_> {
             "livemode": false,
             "pending_webhooks": self.store.pending_webhooks(&event.id),
             "request": { "id": event.request, "idempotency_key": event.idempotency_key },
-            "type": event.kind,
+            "type": event.event_type,
         })
     }
 }
@@ -386,7 +389,7 @@ pub(crate) fn customer(customer: &Customer) -> Value {
 }
 
 /// Renders a webhook endpoint. The secret is included only when it is created or rolled.
-pub(crate) fn endpoint(endpoint: &WebhookEndpoint, with_secret: bool) -> Value {
+pub(crate) fn webhook_endpoint(endpoint: &WebhookEndpoint, should_include_secret: bool) -> Value {
     if endpoint.deleted {
         return json!({ "id": endpoint.id, "object": "webhook_endpoint", "deleted": true });
     }
@@ -403,18 +406,18 @@ pub(crate) fn endpoint(endpoint: &WebhookEndpoint, with_secret: bool) -> Value {
         "status": if endpoint.disabled { "disabled" } else { "enabled" },
         "url": endpoint.url,
     });
-    if with_secret {
+    if should_include_secret {
         rendered["secret"] = json!(endpoint.secret.0);
     }
     rendered
 }
 
 /// Renders an expandable field: the id, or the full object if `name` is expanded.
-fn expandable(
+fn expandable_field(
     id: Option<&str>,
-    expand: &Expand,
+    expand: &ExpandPaths,
     name: &str,
-    render_object: impl FnOnce(&str, &Expand) -> Value,
+    render_object: impl FnOnce(&str, &ExpandPaths) -> Value,
 ) -> Value {
     match (id, expand.nested(name)) {
         (None, _) => Value::Null,
@@ -423,15 +426,15 @@ fn expandable(
     }
 }
 
-fn automatic_payment_methods(accepts: AcceptedMethods) -> Value {
-    match accepts {
+fn automatic_payment_methods(accepted_methods: AcceptedMethods) -> Value {
+    match accepted_methods {
         AcceptedMethods::Named | AcceptedMethods::Allowed => Value::Null,
         AcceptedMethods::Automatic => json!({ "allow_redirects": "always", "enabled": true }),
         AcceptedMethods::AutomaticWithoutRedirects => json!({ "allow_redirects": "never", "enabled": true }),
     }
 }
 
-fn outcome(charge: &Charge) -> Value {
+fn charge_outcome(charge: &Charge) -> Value {
     let (kind, network_status, seller_message) = match charge.status {
         ChargeStatus::Succeeded => ("authorized", "approved_by_network", "Payment complete."),
         ChargeStatus::Failed => (

@@ -11,7 +11,7 @@ use crate::account::Account;
 use crate::audit::Audit;
 use crate::error::Error;
 use crate::options::Options;
-use crate::provider::{InitialState, Provider};
+use crate::provider::{InitialState, SimulatedProvider};
 use crate::{api, server, webhooks};
 
 pub struct Simulator;
@@ -20,7 +20,7 @@ pub struct Simulator;
 pub struct RunningSimulator {
     /// The bound listen address.
     pub address: SocketAddr,
-    provider: Arc<Provider>,
+    provider: Arc<SimulatedProvider>,
     tasks: Vec<JoinHandle<()>>,
 }
 
@@ -37,8 +37,8 @@ impl Simulator {
         let listen_error = |source| Error::Listen { address: options.listen, source };
         let listener = TcpListener::bind(options.listen).await.map_err(listen_error)?;
         let address = listener.local_addr().map_err(listen_error)?;
-        let client = webhooks::new_client(options.ca.as_deref(), options.webhooks.timeout)?;
-        let provider = Arc::new(Provider::new(options, format!("http://{address}"), initial));
+        let client = webhooks::new_client(options.ca_file.as_deref(), options.webhooks.timeout)?;
+        let provider = Arc::new(SimulatedProvider::new(options, format!("http://{address}"), initial));
         let tasks = vec![
             tokio::spawn(server::serve(listener, Arc::clone(&provider))),
             tokio::spawn(webhooks::run(Arc::clone(&provider), client)),
@@ -64,11 +64,14 @@ impl RunningSimulator {
     ///
     /// Returns the signing secret, or `None` if the account does not exist. This is not an API request, so
     /// faults do not apply to it.
-    pub fn subscribe(&self, account: &Account, url: impl Into<String>) -> Option<String> {
-        let index = self.provider.accounts.iter().position(|known| known.id == account.id)?;
+    pub fn set_webhook_endpoint(&self, account: &Account, url: impl Into<String>) -> Option<String> {
+        let index = self.provider.accounts.iter().position(|candidate| candidate.id == account.id)?;
         let context = self.provider.internal_context(self.provider.clock.now_ms());
-        let mut state = self.provider.lock();
-        Some(self.provider.transact(&mut state, index, &context, |txn| api::subscribe(txn, url.into())))
+        let mut state = self.provider.lock_state();
+        Some(
+            self.provider
+                .transact(&mut state, index, &context, |txn| api::replace_all_endpoints(txn, url.into())),
+        )
     }
 
     /// Returns an audit of all accounts. Time and memory are proportional to the size of the ledger.
@@ -78,7 +81,7 @@ impl RunningSimulator {
 
     /// Returns how often each rule of the fault script has fired, in script order.
     pub fn fault_counts(&self) -> Vec<u64> {
-        self.provider.lock().faults.fire_counts()
+        self.provider.lock_state().faults.fire_counts()
     }
 
     /// Returns the simulator's time in milliseconds since the Unix epoch.
@@ -88,8 +91,8 @@ impl RunningSimulator {
 
     /// Advances a virtual clock, fires due timers and returns the new time in milliseconds. Returns `None` if
     /// the simulator uses the system clock.
-    pub fn advance(&self, by: Duration) -> Option<i64> {
-        self.provider.advance(by)
+    pub fn advance_clock(&self, by: Duration) -> Option<i64> {
+        self.provider.advance_clock(by)
     }
 
     /// Stops accepting connections, waits for in-flight requests and closes the ledger. Every acknowledged
@@ -101,8 +104,8 @@ impl RunningSimulator {
                 tracing::error!(%error, "simulator task panicked");
             }
         }
-        self.provider.requests.close();
-        self.provider.requests.wait().await;
+        self.provider.request_tasks.close();
+        self.provider.request_tasks.wait().await;
         let provider = Arc::clone(&self.provider);
         if let Err(error) = tokio::task::spawn_blocking(move || provider.ledger.close()).await {
             tracing::error!(%error, "panic while closing the simulator ledger");

@@ -8,15 +8,15 @@ use crate::object::ApiError;
 
 /// The default API version of all accounts. It applies to requests and webhook endpoints that specify no
 /// version.
-pub const API_VERSION: &str = DEFAULT.0;
+pub const API_VERSION: &str = DEFAULT_VERSION.0;
 
-const DEFAULT: ApiVersion = ApiVersion("2025-09-30.clover");
+const DEFAULT_VERSION: ApiVersion = ApiVersion("2025-09-30.clover");
 /// First version that accepts `allowed_payment_method_types`.
-const ALLOWED_TYPES_ADDED: ApiVersion = ApiVersion("2026-07-29.dahlia");
+const FIRST_VERSION_WITH_ALLOWED_TYPES: ApiVersion = ApiVersion("2026-07-29.dahlia");
 /// First version that rejects `payment_method_types`.
-const METHOD_TYPES_REMOVED: ApiVersion = ApiVersion("2026-09-30.endive");
+const FIRST_VERSION_WITHOUT_METHOD_TYPES: ApiVersion = ApiVersion("2026-09-30.endive");
 
-const SUPPORTED: &[&str] = &[
+const SUPPORTED_VERSIONS: &[&str] = &[
     "2025-03-31.basil",
     "2025-04-30.basil",
     "2025-05-28.basil",
@@ -45,7 +45,7 @@ pub(crate) struct ApiVersion(&'static str);
 
 impl Default for ApiVersion {
     fn default() -> ApiVersion {
-        DEFAULT
+        DEFAULT_VERSION
     }
 }
 
@@ -53,11 +53,13 @@ impl ApiVersion {
     /// Parses a version name. A version that Stripe has but the simulator lacks is rejected too, because
     /// responses would have the wrong format.
     pub(crate) fn parse(name: &str) -> Result<ApiVersion, ApiError> {
-        let known = SUPPORTED.iter().find(|known| **known == name);
+        let known = SUPPORTED_VERSIONS.iter().find(|known| **known == name);
         known.map(|known| ApiVersion(known)).ok_or_else(|| {
-            let (first, last) =
-                (SUPPORTED.first().unwrap_or(&DEFAULT.0), SUPPORTED.last().unwrap_or(&DEFAULT.0));
-            ApiError::invalid(format!(
+            let (first, last) = (
+                SUPPORTED_VERSIONS.first().unwrap_or(&DEFAULT_VERSION.0),
+                SUPPORTED_VERSIONS.last().unwrap_or(&DEFAULT_VERSION.0),
+            );
+            ApiError::invalid_request(format!(
                 "Invalid Stripe API version: {name}. The simulator supports versions {first} through {last}."
             ))
         })
@@ -69,12 +71,12 @@ impl ApiVersion {
 
     /// Returns whether intents accept `allowed_payment_method_types`.
     pub(crate) fn has_allowed_payment_method_types(self) -> bool {
-        self >= ALLOWED_TYPES_ADDED
+        self >= FIRST_VERSION_WITH_ALLOWED_TYPES
     }
 
     /// Returns whether intents accept `payment_method_types`.
     pub(crate) fn has_payment_method_types(self) -> bool {
-        self < METHOD_TYPES_REMOVED
+        self < FIRST_VERSION_WITHOUT_METHOD_TYPES
     }
 }
 
@@ -84,8 +86,9 @@ mod tests {
 
     #[test]
     fn versions_are_unique_and_sorted() {
-        assert!(SUPPORTED.is_sorted_by(|one, other| one < other), "{SUPPORTED:?}");
-        for version in [DEFAULT, ALLOWED_TYPES_ADDED, METHOD_TYPES_REMOVED] {
+        assert!(SUPPORTED_VERSIONS.is_sorted_by(|one, other| one < other), "{SUPPORTED_VERSIONS:?}");
+        for version in [DEFAULT_VERSION, FIRST_VERSION_WITH_ALLOWED_TYPES, FIRST_VERSION_WITHOUT_METHOD_TYPES]
+        {
             assert_eq!(ApiVersion::parse(version.name()).ok(), Some(version));
         }
     }

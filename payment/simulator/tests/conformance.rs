@@ -53,7 +53,7 @@ async fn run_suite(name: &str, mut suite: Command, package: &Path) {
     let directory = tempfile::tempdir().expect("create temp dir");
     let running = Simulator::start(Options {
         listen: SocketAddr::from((Ipv4Addr::LOCALHOST, 0)),
-        rates: ApiRateLimits { account: None, endpoint: None },
+        rate_limits: ApiRateLimits { per_account: None, per_endpoint: None },
         accounts: (1..=10).map(Account::numbered).collect(),
         faults: FaultScript::read(&suite_dir().join("faults.toml")).expect("read fault script"),
         ..Options::new(directory.path())

@@ -1,25 +1,25 @@
-//! Requests to the provider. A write is built from a [`Task`], which is a provider operation that the
+//! Requests to the provider. A write is built from a [`PaymentTask`], which is a provider operation that the
 //! replicated state requires, so every node builds the same request.
 //!
-//! `exhausted_keys` counts a write's idempotency keys that are no longer usable; see `idempotency_key`.
+//! `exhausted_keys` counts a write's idempotency keys that are no longer usable; see `build_idempotency_key`.
 
 use std::fmt::Display;
 
 use engine::OrderId;
 use engine::limits::DISPUTES_MAX;
-use engine::types::saga::{Task, TaskStep};
+use engine::types::saga::{PaymentTask, PaymentTaskStep};
 use engine::types::text::{AccountName, IntentId, PaymentMethod, ProviderRefundId, ReturnUrl};
 
 use super::endpoint::Endpoint;
-use super::form::{Form, path_segment};
+use super::form::{FormEncoder, escape_path_segment};
 
 /// Version of the request bodies in this module, stored in the metadata of each new intent.
 ///
 /// An idempotency key is bound to its body. If a key was used with an older version, the provider refuses the
 /// newer body; the saga then fetches the object and continues with a new key.
-pub const BODY_VERSION: u16 = 3;
+pub const REQUEST_BODY_VERSION: u16 = 3;
 
-/// The body version for tasks without [`Task::intent_options`]. Such tasks belong to payments that were in
+/// The body version for tasks without [`PaymentTask::intent_options`]. Such tasks belong to payments that were in
 /// flight during an upgrade.
 const BODY_VERSION_WITHOUT_OPTIONS: u16 = 2;
 
@@ -37,114 +37,119 @@ const PAYMENT_CHANGE_EVENTS: [&str; 6] = [
 pub const PAGE_SIZE_MAX: usize = 100;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Call {
+pub struct ProviderCall {
     pub account: AccountName,
     pub endpoint: Endpoint,
     path: String,
-    form: Form,
-    key: Option<String>,
+    form: FormEncoder,
+    idempotency_key: Option<String>,
 }
 
-impl Call {
+impl ProviderCall {
     /// Creates the intent for a payment attempt, with manual capture.
-    pub fn create(task: &Task, method: &PaymentMethod, exhausted_keys: u32) -> Call {
+    pub fn create_intent(task: &PaymentTask, method: &PaymentMethod, exhausted_keys: u32) -> ProviderCall {
         let options = task.intent_options.as_deref();
-        let form = Form::new()
-            .with(&["amount"], task.price.amount)
-            .with(&["currency"], task.price.currency)
-            .with(&["capture_method"], "manual");
+        let form = FormEncoder::new()
+            .with_field(&["amount"], task.price.amount)
+            .with_field(&["currency"], task.price.currency)
+            .with_field(&["capture_method"], "manual");
         let form = match options.filter(|options| options.payment.is_confirmation_token) {
             // The Payment Element offers the methods that the shop enabled in the dashboard, and the provider
             // refuses its token if the intent has a fixed list of types. Redirects need a return URL.
-            Some(options) => form.with(&["automatic_payment_methods", "enabled"], true).with_optional(
-                &["automatic_payment_methods", "allow_redirects"],
-                (!options.has_return_url).then_some("never"),
-            ),
-            None => form.with(&["payment_method"], method).with(&["payment_method_types", "0"], "card"),
+            Some(options) => {
+                form.with_field(&["automatic_payment_methods", "enabled"], true).with_optional_field(
+                    &["automatic_payment_methods", "allow_redirects"],
+                    (!options.has_return_url).then_some("never"),
+                )
+            }
+            None => form
+                .with_field(&["payment_method"], method)
+                .with_field(&["payment_method_types", "0"], "card"),
         };
         let form = form
-            .with(&["metadata", "reservation"], task.reservation)
-            .with(&["metadata", "product"], &task.product)
-            .with(&["metadata", "try"], task.attempt)
-            .with(&["metadata", "body"], options.map_or(BODY_VERSION_WITHOUT_OPTIONS, |_| BODY_VERSION))
-            .with_optional(&["metadata", "reference"], options.and_then(|options| options.reference.as_ref()))
-            .with_optional(&["customer"], options.and_then(|options| options.payment.customer.as_ref()))
-            .with_optional(
+            .with_field(&["metadata", "reservation"], task.reservation)
+            .with_field(&["metadata", "product"], &task.product)
+            .with_field(&["metadata", "try"], task.attempt)
+            .with_field(
+                &["metadata", "body"],
+                options.map_or(BODY_VERSION_WITHOUT_OPTIONS, |_| REQUEST_BODY_VERSION),
+            )
+            .with_optional_field(
+                &["metadata", "reference"],
+                options.and_then(|options| options.reference.as_ref()),
+            )
+            .with_optional_field(&["customer"], options.and_then(|options| options.payment.customer.as_ref()))
+            .with_optional_field(
                 &["receipt_email"],
                 options.and_then(|options| options.payment.receipt_email.as_deref()),
             );
         #[cfg(feature = "injected-bugs")]
         let form = inject_form_bug(task, method, form);
-        Call::post(task, Endpoint::CreateIntent, "/v1/payment_intents".to_owned(), form).with_key(
-            task,
-            "create",
-            exhausted_keys,
-        )
+        ProviderCall::post(task, Endpoint::CreateIntent, "/v1/payment_intents".to_owned(), form)
+            .with_idempotency_key(task, "create", exhausted_keys)
     }
 
     /// Confirms an intent. Without a return URL, the buyer completes any required action on the shop's page,
     /// using the provider's SDK.
-    pub fn confirm(
-        task: &Task,
+    pub fn confirm_intent(
+        task: &PaymentTask,
         intent: &IntentId,
         method: &PaymentMethod,
         return_url: Option<&ReturnUrl>,
         exhausted_keys: u32,
-    ) -> Call {
+    ) -> ProviderCall {
         let parameter = if task.has_confirmation_token() { "confirmation_token" } else { "payment_method" };
-        let form = Form::new().with(&[parameter], method).with_optional(&["return_url"], return_url);
+        let form = FormEncoder::new()
+            .with_field(&[parameter], method)
+            .with_optional_field(&["return_url"], return_url);
         // With a confirmation token the default is `true`, so a redirect must be requested explicitly.
         let use_sdk = (return_url.is_none() || task.has_confirmation_token()).then_some(return_url.is_none());
-        let form = form.with_optional(&["use_stripe_sdk"], use_sdk);
-        let form = form.with(&["expand", "0"], "latest_charge");
-        Call::post(task, Endpoint::ConfirmIntent, intent_path(intent, "/confirm"), form).with_key(
-            task,
-            "confirm",
-            exhausted_keys,
-        )
+        let form = form.with_optional_field(&["use_stripe_sdk"], use_sdk);
+        let form = form.with_field(&["expand", "0"], "latest_charge");
+        ProviderCall::post(task, Endpoint::ConfirmIntent, intent_path(intent, "/confirm"), form)
+            .with_idempotency_key(task, "confirm", exhausted_keys)
     }
 
     /// Captures the full amount of an intent.
-    pub fn capture(task: &Task, intent: &IntentId, order: OrderId, exhausted_keys: u32) -> Call {
-        let form = Form::new().with(&["metadata", "order"], order);
-        Call::post(task, Endpoint::CaptureIntent, intent_path(intent, "/capture"), form).with_key(
-            task,
-            "capture",
-            exhausted_keys,
-        )
+    pub fn capture_intent(
+        task: &PaymentTask,
+        intent: &IntentId,
+        order: OrderId,
+        exhausted_keys: u32,
+    ) -> ProviderCall {
+        let form = FormEncoder::new().with_field(&["metadata", "order"], order);
+        ProviderCall::post(task, Endpoint::CaptureIntent, intent_path(intent, "/capture"), form)
+            .with_idempotency_key(task, "capture", exhausted_keys)
     }
 
-    pub fn cancel(task: &Task, intent: &IntentId, exhausted_keys: u32) -> Call {
-        let form = Form::new().with(&["cancellation_reason"], "abandoned");
-        Call::post(task, Endpoint::CancelIntent, intent_path(intent, "/cancel"), form).with_key(
-            task,
-            "cancel",
-            exhausted_keys,
-        )
+    pub fn cancel_intent(task: &PaymentTask, intent: &IntentId, exhausted_keys: u32) -> ProviderCall {
+        let form = FormEncoder::new().with_field(&["cancellation_reason"], "abandoned");
+        ProviderCall::post(task, Endpoint::CancelIntent, intent_path(intent, "/cancel"), form)
+            .with_idempotency_key(task, "cancel", exhausted_keys)
     }
 
     /// Creates a refund that an operator requested. Its idempotency key contains the refund id instead of the
     /// payment attempt number.
-    pub fn refund(
-        task: &Task,
+    pub fn create_refund(
+        task: &PaymentTask,
         refund_id: engine::RefundId,
         intent: &IntentId,
         amount: u64,
         exhausted_keys: u32,
-    ) -> Call {
-        let form = Form::new()
-            .with(&["payment_intent"], intent)
-            .with(&["amount"], amount)
-            .with(&["metadata", "reservation"], task.reservation)
-            .with(&["metadata", "refund"], refund_id);
-        let mut call = Call::post(task, Endpoint::CreateRefund, "/v1/refunds".to_owned(), form);
+    ) -> ProviderCall {
+        let form = FormEncoder::new()
+            .with_field(&["payment_intent"], intent)
+            .with_field(&["amount"], amount)
+            .with_field(&["metadata", "reservation"], task.reservation)
+            .with_field(&["metadata", "refund"], refund_id);
+        let mut call = ProviderCall::post(task, Endpoint::CreateRefund, "/v1/refunds".to_owned(), form);
         // When the operator asks to refund whatever remains, the amount can be reduced later. An idempotency
         // key is bound to its request body, so the key must then include the amount.
         let discriminator = match task.step {
-            TaskStep::Refund { remainder_of: Some(_), .. } => format!("{refund_id}-{amount}"),
+            PaymentTaskStep::Refund { remainder_of: Some(_), .. } => format!("{refund_id}-{amount}"),
             _ => refund_id.to_string(),
         };
-        call.key = Some(idempotency_key(task, "refund", discriminator, exhausted_keys));
+        call.idempotency_key = Some(build_idempotency_key(task, "refund", discriminator, exhausted_keys));
         call
     }
 
@@ -152,91 +157,104 @@ impl Call {
     ///
     /// `earlier_refunds` counts the intent's existing refunds, which failed or were partial. The count makes
     /// the idempotency key unique to this refund and is the same on every node.
-    pub fn compensate(task: &Task, intent: &IntentId, earlier_refunds: usize, exhausted_keys: u32) -> Call {
-        let form = Form::new()
-            .with(&["payment_intent"], intent)
-            .with(&["metadata", "reservation"], task.reservation)
-            .with(&["metadata", "try"], task.attempt);
+    pub fn create_compensating_refund(
+        task: &PaymentTask,
+        intent: &IntentId,
+        earlier_refunds: usize,
+        exhausted_keys: u32,
+    ) -> ProviderCall {
+        let form = FormEncoder::new()
+            .with_field(&["payment_intent"], intent)
+            .with_field(&["metadata", "reservation"], task.reservation)
+            .with_field(&["metadata", "try"], task.attempt);
         let step = if earlier_refunds == 0 {
             "compensate".to_owned()
         } else {
             format!("compensate-{earlier_refunds}")
         };
-        Call::post(task, Endpoint::CreateRefund, "/v1/refunds".to_owned(), form).with_key(
+        ProviderCall::post(task, Endpoint::CreateRefund, "/v1/refunds".to_owned(), form).with_idempotency_key(
             task,
             &step,
             exhausted_keys,
         )
     }
 
-    pub fn get_intent(account: &AccountName, intent: &IntentId) -> Call {
-        let form = Form::new().with(&["expand", "0"], "latest_charge");
-        Call::new(account, Endpoint::GetIntent, intent_path(intent, ""), form)
+    pub fn get_intent(account: &AccountName, intent: &IntentId) -> ProviderCall {
+        let form = FormEncoder::new().with_field(&["expand", "0"], "latest_charge");
+        ProviderCall::new(account, Endpoint::GetIntent, intent_path(intent, ""), form)
     }
 
-    pub fn get_refund(account: &AccountName, refund: &ProviderRefundId) -> Call {
-        Call::new(account, Endpoint::GetRefund, format!("/v1/refunds/{}", path_segment(refund)), Form::new())
+    pub fn get_refund(account: &AccountName, refund: &ProviderRefundId) -> ProviderCall {
+        ProviderCall::new(
+            account,
+            Endpoint::GetRefund,
+            format!("/v1/refunds/{}", escape_path_segment(refund)),
+            FormEncoder::new(),
+        )
     }
 
     /// Lists one page of an intent's refunds, newest first, starting after the id `after`.
-    pub fn list_refunds(account: &AccountName, intent: &IntentId, after: Option<&str>) -> Call {
-        let form = Form::new()
-            .with(&["payment_intent"], intent)
-            .with(&["limit"], PAGE_SIZE_MAX)
-            .with_optional(&["starting_after"], after);
-        Call::new(account, Endpoint::ListRefunds, "/v1/refunds".to_owned(), form)
+    pub fn list_refunds(account: &AccountName, intent: &IntentId, after: Option<&str>) -> ProviderCall {
+        let form = FormEncoder::new()
+            .with_field(&["payment_intent"], intent)
+            .with_field(&["limit"], PAGE_SIZE_MAX)
+            .with_optional_field(&["starting_after"], after);
+        ProviderCall::new(account, Endpoint::ListRefunds, "/v1/refunds".to_owned(), form)
     }
 
     /// Lists one page of the intents created from `since` to `until` (Unix seconds), newest first, starting
     /// after the id `after`.
-    pub fn list_intents(account: &AccountName, since: u64, until: u64, after: Option<&str>) -> Call {
-        let form = Form::new()
-            .with(&["created", "gte"], since)
-            .with(&["created", "lte"], until)
-            .with(&["limit"], PAGE_SIZE_MAX)
-            .with(&["expand", "0"], "data.latest_charge")
-            .with_optional(&["starting_after"], after);
-        Call::new(account, Endpoint::ListIntents, "/v1/payment_intents".to_owned(), form)
+    pub fn list_intents(account: &AccountName, since: u64, until: u64, after: Option<&str>) -> ProviderCall {
+        let form = FormEncoder::new()
+            .with_field(&["created", "gte"], since)
+            .with_field(&["created", "lte"], until)
+            .with_field(&["limit"], PAGE_SIZE_MAX)
+            .with_field(&["expand", "0"], "data.latest_charge")
+            .with_optional_field(&["starting_after"], after);
+        ProviderCall::new(account, Endpoint::ListIntents, "/v1/payment_intents".to_owned(), form)
     }
 
     /// Lists an intent's disputes, newest first.
-    pub fn list_disputes(account: &AccountName, intent: &IntentId) -> Call {
-        let form = Form::new().with(&["payment_intent"], intent).with(&["limit"], DISPUTES_MAX);
-        Call::new(account, Endpoint::ListDisputes, "/v1/disputes".to_owned(), form)
+    pub fn list_disputes(account: &AccountName, intent: &IntentId) -> ProviderCall {
+        let form =
+            FormEncoder::new().with_field(&["payment_intent"], intent).with_field(&["limit"], DISPUTES_MAX);
+        ProviderCall::new(account, Endpoint::ListDisputes, "/v1/disputes".to_owned(), form)
     }
 
     /// Lists one page of the refund and dispute events created from `since` (Unix seconds) on, newest first,
     /// starting after the id `after`.
-    pub fn list_events(account: &AccountName, since: u64, after: Option<&str>) -> Call {
+    pub fn list_events(account: &AccountName, since: u64, after: Option<&str>) -> ProviderCall {
         let types = PAYMENT_CHANGE_EVENTS.iter().enumerate();
         let form = types
-            .fold(Form::new(), |form, (index, kind)| form.with(&["types", &index.to_string()], kind))
-            .with(&["created", "gte"], since)
-            .with(&["limit"], PAGE_SIZE_MAX)
-            .with_optional(&["starting_after"], after);
-        Call::new(account, Endpoint::ListEvents, "/v1/events".to_owned(), form)
+            .fold(FormEncoder::new(), |form, (index, kind)| {
+                form.with_field(&["types", &index.to_string()], kind)
+            })
+            .with_field(&["created", "gte"], since)
+            .with_field(&["limit"], PAGE_SIZE_MAX)
+            .with_optional_field(&["starting_after"], after);
+        ProviderCall::new(account, Endpoint::ListEvents, "/v1/events".to_owned(), form)
     }
 
-    fn new(account: &AccountName, endpoint: Endpoint, path: String, form: Form) -> Call {
-        Call { account: account.clone(), endpoint, path, form, key: None }
+    fn new(account: &AccountName, endpoint: Endpoint, path: String, form: FormEncoder) -> ProviderCall {
+        ProviderCall { account: account.clone(), endpoint, path, form, idempotency_key: None }
     }
 
-    fn post(task: &Task, endpoint: Endpoint, path: String, form: Form) -> Call {
-        Call::new(&task.account, endpoint, path, form)
+    fn post(task: &PaymentTask, endpoint: Endpoint, path: String, form: FormEncoder) -> ProviderCall {
+        ProviderCall::new(&task.account, endpoint, path, form)
     }
 
-    fn with_key(mut self, task: &Task, step: &str, exhausted_keys: u32) -> Call {
-        self.key = Some(idempotency_key(task, step, task.attempt, exhausted_keys));
+    fn with_idempotency_key(mut self, task: &PaymentTask, step: &str, exhausted_keys: u32) -> ProviderCall {
+        self.idempotency_key = Some(build_idempotency_key(task, step, task.attempt, exhausted_keys));
         self
     }
 
     /// Returns the idempotency key, or `None` for a read.
-    pub fn key(&self) -> Option<&str> {
-        self.key.as_deref()
+    pub fn idempotency_key(&self) -> Option<&str> {
+        self.idempotency_key.as_deref()
     }
 
     /// Returns the path and query.
-    pub(crate) fn target(&self) -> String {
+    pub(crate) fn path_and_query(&self) -> String {
         if self.endpoint.is_read() && !self.form.as_str().is_empty() {
             format!("{}?{}", self.path, self.form.as_str())
         } else {
@@ -255,7 +273,12 @@ impl Call {
 /// `exhausted_keys` is the number of earlier keys of this step under which the provider has stored a failure.
 /// If nonzero, the number is appended to form a new key. A key is skipped only after such a failure, so every
 /// node uses the same keys in the same order.
-fn idempotency_key(task: &Task, step: &str, discriminator: impl Display, exhausted_keys: u32) -> String {
+fn build_idempotency_key(
+    task: &PaymentTask,
+    step: &str,
+    discriminator: impl Display,
+    exhausted_keys: u32,
+) -> String {
     let key = format!("{}:{}:{step}:{discriminator}", task.account, task.reservation);
     #[cfg(feature = "injected-bugs")]
     let key = inject_key_bug(key);
@@ -264,18 +287,18 @@ fn idempotency_key(task: &Task, step: &str, discriminator: impl Display, exhaust
 
 /// Charges the card when the intent is created, if the `ChargeOnCreate` test bug is active.
 #[cfg(feature = "injected-bugs")]
-fn inject_form_bug(task: &Task, method: &PaymentMethod, form: Form) -> Form {
+fn inject_form_bug(task: &PaymentTask, method: &PaymentMethod, form: FormEncoder) -> FormEncoder {
     if !engine::injected_bugs::is_active(engine::injected_bugs::Bug::ChargeOnCreate) {
         return form;
     }
-    Form::new()
-        .with(&["amount"], task.price.amount)
-        .with(&["currency"], task.price.currency)
-        .with(&["capture_method"], "automatic")
-        .with(&["confirm"], true)
-        .with(&["payment_method"], method)
-        .with(&["payment_method_types", "0"], "card")
-        .with(&["metadata", "reservation"], task.reservation)
+    FormEncoder::new()
+        .with_field(&["amount"], task.price.amount)
+        .with_field(&["currency"], task.price.currency)
+        .with_field(&["capture_method"], "automatic")
+        .with_field(&["confirm"], true)
+        .with_field(&["payment_method"], method)
+        .with_field(&["payment_method_types", "0"], "card")
+        .with_field(&["metadata", "reservation"], task.reservation)
 }
 
 /// Makes the key unique to each call, which defeats idempotency, if an active test bug requires it.
@@ -293,5 +316,5 @@ fn inject_key_bug(key: String) -> String {
 }
 
 fn intent_path(intent: &IntentId, action: &str) -> String {
-    format!("/v1/payment_intents/{}{action}", path_segment(intent))
+    format!("/v1/payment_intents/{}{action}", escape_path_segment(intent))
 }

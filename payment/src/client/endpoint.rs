@@ -91,7 +91,7 @@ impl Endpoint {
         match self {
             Endpoint::CreateIntent => timeouts.create,
             Endpoint::ConfirmIntent => timeouts.confirm,
-            Endpoint::CaptureIntent | Endpoint::CancelIntent | Endpoint::CreateRefund => timeouts.settle,
+            Endpoint::CaptureIntent | Endpoint::CancelIntent | Endpoint::CreateRefund => timeouts.settlement,
             _ => timeouts.read,
         }
     }

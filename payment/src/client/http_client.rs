@@ -7,29 +7,29 @@ use http::Request;
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue, USER_AGENT};
 use tokio::time::timeout;
 
-use super::call::Call;
+use super::call::ProviderCall;
 use super::outcome::{CallOutcome, RetryReason};
 use super::response;
 use super::transport::Transport;
 use crate::config::{Accounts, BaseUrl, Config, Timeouts};
 
 /// Provider API version sent with every request. Versions up to 2026-08-26.dahlia accept the bodies of
-/// [`Call`] unchanged. From 2026-09-30.endive on, intents do not accept `payment_method_types`.
+/// [`ProviderCall`] unchanged. From 2026-09-30.endive on, intents do not accept `payment_method_types`.
 pub const API_VERSION: &str = "2025-09-30.clover";
 
 const USER_AGENT_VALUE: &str = concat!("flashsale/", env!("CARGO_PKG_VERSION"));
 
 #[derive(Clone, Debug)]
-pub struct Client {
+pub struct ProviderClient {
     transport: Arc<dyn Transport>,
     base_url: BaseUrl,
     accounts: Arc<Accounts>,
     timeouts: Timeouts,
 }
 
-impl Client {
-    pub fn new(transport: Arc<dyn Transport>, config: &Config) -> Client {
-        Client {
+impl ProviderClient {
+    pub fn new(transport: Arc<dyn Transport>, config: &Config) -> ProviderClient {
+        ProviderClient {
             transport,
             base_url: config.base_url.clone(),
             accounts: Arc::new(config.accounts.clone()),
@@ -38,7 +38,7 @@ impl Client {
     }
 
     /// Sends `call` and waits for the response, up to the endpoint's timeout.
-    pub async fn send(&self, call: &Call) -> CallOutcome {
+    pub async fn send(&self, call: &ProviderCall) -> CallOutcome {
         let Some(request) = self.build_request(call) else {
             return CallOutcome::retry(RetryReason::UnknownAccount);
         };
@@ -52,7 +52,7 @@ impl Client {
         }
     }
 
-    fn build_request(&self, call: &Call) -> Option<Request<Bytes>> {
+    fn build_request(&self, call: &ProviderCall) -> Option<Request<Bytes>> {
         let account = self.accounts.get(&call.account)?;
         let bearer = format!("Bearer {}", account.secret_key.expose());
         let mut bearer =
@@ -60,7 +60,7 @@ impl Client {
         bearer.set_sensitive(true);
         let mut request = Request::builder()
             .method(call.endpoint.method())
-            .uri(format!("{}{}", self.base_url.as_str(), call.target()))
+            .uri(format!("{}{}", self.base_url.as_str(), call.path_and_query()))
             .header(ACCEPT, "application/json")
             .header(AUTHORIZATION, bearer)
             .header(USER_AGENT, USER_AGENT_VALUE)
@@ -68,7 +68,7 @@ impl Client {
         if let Some(trace) = telemetry::traces::TraceParent::current() {
             request = request.header("traceparent", trace.to_header());
         }
-        if let Some(key) = call.key() {
+        if let Some(key) = call.idempotency_key() {
             request = request
                 .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
                 .header("idempotency-key", key);

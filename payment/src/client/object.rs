@@ -10,7 +10,7 @@ use super::redacted::Redacted;
 
 /// Body of a successful response.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Object {
+pub enum ProviderObject {
     Intent(Box<Intent>),
     Refund(Refund),
     Intents(Page<Intent>),
@@ -103,11 +103,11 @@ pub struct Intent {
 impl Intent {
     /// Returns the capture deadline in Unix seconds.
     pub fn capture_before(&self) -> Option<u64> {
-        self.charge()?.payment_method_details.as_ref()?.card.as_ref()?.capture_before
+        self.expanded_charge()?.payment_method_details.as_ref()?.card.as_ref()?.capture_before
     }
 
     /// Returns the most recent charge, if it was expanded.
-    pub fn charge(&self) -> Option<&Charge> {
+    pub fn expanded_charge(&self) -> Option<&Charge> {
         match self.latest_charge.as_ref()? {
             Expandable::Object(charge) => Some(charge),
             Expandable::Other(_) => None,
@@ -209,7 +209,7 @@ pub struct Refund {
 
 impl Refund {
     /// Returns whether the refund has succeeded or may still succeed.
-    pub fn is_active(&self) -> bool {
+    pub fn has_not_failed(&self) -> bool {
         !matches!(self.status, RefundState::Failed | RefundState::Canceled)
     }
 

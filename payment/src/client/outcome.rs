@@ -3,13 +3,13 @@
 use std::fmt;
 use std::time::Duration;
 
-use super::object::{Intent, Object};
+use super::object::{Intent, ProviderObject};
 
 /// Classified result of a call. [`CallOutcome::Retry`] means that there is no definite result yet.
 #[derive(Clone, Debug, PartialEq)]
 pub enum CallOutcome {
     /// The call succeeded, now or in an earlier request with the same key.
-    Success(Object),
+    Success(ProviderObject),
     /// The card issuer declined the card.
     Declined(Decline),
     /// The provider refused the request.

@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use super::endpoint::Endpoint;
-use super::object::{Intent, Object};
+use super::object::{Intent, ProviderObject};
 use super::outcome::{CallOutcome, Decline, ErrorCode, RateLimitScope, RefusedRequest, Retry, RetryReason};
 
 /// Longest `Retry-After` that is honoured. The provider's own SDKs also ignore longer values.
@@ -29,17 +29,17 @@ pub(super) fn classify(
     response.into_outcome()
 }
 
-fn parse_object(endpoint: Endpoint, body: &[u8]) -> Option<Object> {
+fn parse_object(endpoint: Endpoint, body: &[u8]) -> Option<ProviderObject> {
     fn parse<T: DeserializeOwned>(body: &[u8]) -> Option<T> {
         serde_json::from_slice(body).ok()
     }
     match endpoint {
-        Endpoint::ListIntents => parse(body).map(Object::Intents),
-        Endpoint::ListRefunds => parse(body).map(Object::Refunds),
-        Endpoint::ListDisputes => parse(body).map(Object::Disputes),
-        Endpoint::ListEvents => parse(body).map(Object::Events),
-        Endpoint::CreateRefund | Endpoint::GetRefund => parse(body).map(Object::Refund),
-        _ => parse(body).map(Object::Intent),
+        Endpoint::ListIntents => parse(body).map(ProviderObject::Intents),
+        Endpoint::ListRefunds => parse(body).map(ProviderObject::Refunds),
+        Endpoint::ListDisputes => parse(body).map(ProviderObject::Disputes),
+        Endpoint::ListEvents => parse(body).map(ProviderObject::Events),
+        Endpoint::CreateRefund | Endpoint::GetRefund => parse(body).map(ProviderObject::Refund),
+        _ => parse(body).map(ProviderObject::Intent),
     }
 }
 
@@ -53,7 +53,7 @@ struct ErrorResponse<'a> {
 impl ErrorResponse<'_> {
     fn into_outcome(self) -> CallOutcome {
         // A concurrent request with the same key may still succeed, so the outcome is still unknown.
-        if self.code() == Some("idempotency_key_in_use") {
+        if self.error_code() == Some("idempotency_key_in_use") {
             return self.retry(RetryReason::KeyInUse);
         }
         // The provider replays a stored failure for as long as it keeps the key. Only a new key can succeed,
@@ -80,7 +80,7 @@ impl ErrorResponse<'_> {
     fn transient_reason(&self) -> Option<RetryReason> {
         match self.status {
             409 => Some(RetryReason::KeyInUse),
-            429 if self.code() == Some("lock_timeout") => Some(RetryReason::LockTimeout),
+            429 if self.error_code() == Some("lock_timeout") => Some(RetryReason::LockTimeout),
             429 => Some(RetryReason::RateLimited(self.rate_limit_scope())),
             500.. => Some(RetryReason::ServerError(self.status)),
             _ => None,
@@ -130,7 +130,7 @@ impl ErrorResponse<'_> {
         CallOutcome::Retry(Retry { after: delay.filter(|after| *after <= RETRY_AFTER_MAX), reason })
     }
 
-    fn code(&self) -> Option<&str> {
+    fn error_code(&self) -> Option<&str> {
         self.error.as_ref()?.code.as_deref()
     }
 
@@ -175,9 +175,9 @@ mod tests {
     use super::*;
     use crate::client::IntentStatus;
 
-    const INTENT: &str = r#"{"id": "pi_1", "status": "requires_capture", "new_field": {"a": [1]}}"#;
+    const INTENT_JSON: &str = r#"{"id": "pi_1", "status": "requires_capture", "new_field": {"a": [1]}}"#;
 
-    fn classify_with(status: u16, headers: &[(&'static str, &str)], body: &str) -> CallOutcome {
+    fn classify_response(status: u16, headers: &[(&'static str, &str)], body: &str) -> CallOutcome {
         let mut map = HeaderMap::new();
         for (name, value) in headers {
             map.insert(*name, value.parse().expect("a header value"));
@@ -192,18 +192,19 @@ mod tests {
 
     #[test]
     fn success_returns_parsed_object() {
-        let CallOutcome::Success(Object::Intent(intent)) = classify_with(200, &[], INTENT) else {
+        let CallOutcome::Success(ProviderObject::Intent(intent)) = classify_response(200, &[], INTENT_JSON)
+        else {
             panic!("an intent")
         };
         assert_eq!((intent.id.as_str(), &intent.status), ("pi_1", &IntentStatus::RequiresCapture));
-        let unknown = classify_with(200, &[], r#"{"id": "pi_1", "status": "pondering"}"#);
-        let CallOutcome::Success(Object::Intent(intent)) = unknown else { panic!("an intent") };
+        let unknown = classify_response(200, &[], r#"{"id": "pi_1", "status": "pondering"}"#);
+        let CallOutcome::Success(ProviderObject::Intent(intent)) = unknown else { panic!("an intent") };
         assert_eq!(intent.status, IntentStatus::Unknown("pondering".to_owned()));
         for garbage in
             ["", "{}", "null", "<html>", r#"{"id": 7, "status": "succeeded"}"#, r#"{"id": "pi_1"}"#]
         {
             assert_eq!(
-                classify_with(200, &[], garbage),
+                classify_response(200, &[], garbage),
                 CallOutcome::retry(RetryReason::InvalidResponse),
                 "{garbage}"
             );
@@ -264,7 +265,7 @@ mod tests {
         ] {
             let headers: Vec<_> = header.into_iter().collect();
             assert_eq!(
-                classify_with(status, &headers, body),
+                classify_response(status, &headers, body),
                 CallOutcome::retry(reason),
                 "{status} {header:?} {body}"
             );
@@ -275,17 +276,17 @@ mod tests {
     fn stored_failure_exhausts_key() {
         let api_error = error_body("api_error", "");
         assert_eq!(
-            classify_with(500, &[("idempotent-replayed", "true")], &api_error),
+            classify_response(500, &[("idempotent-replayed", "true")], &api_error),
             CallOutcome::KeyExhausted { status: 500 }
         );
         assert_eq!(
-            classify_with(502, &[("stripe-should-retry", "false")], ""),
+            classify_response(502, &[("stripe-should-retry", "false")], ""),
             CallOutcome::KeyExhausted { status: 502 }
         );
         let reused = error_body("idempotency_error", "");
-        assert_eq!(classify_with(400, &[], &reused), CallOutcome::KeyExhausted { status: 400 });
+        assert_eq!(classify_response(400, &[], &reused), CallOutcome::KeyExhausted { status: 400 });
         let should_retry = [("idempotent-replayed", "true"), ("stripe-should-retry", "true")];
-        let replayed = classify_with(500, &should_retry, &api_error);
+        let replayed = classify_response(500, &should_retry, &api_error);
         assert_eq!(
             replayed,
             CallOutcome::KeyExhausted { status: 500 },
@@ -297,11 +298,11 @@ mod tests {
     fn decline_carries_code_and_intent() {
         let body = r#"{"error": {"type": "card_error", "code": "card_declined", "decline_code": "insufficient_funds",
             "payment_intent": {"id": "pi_1", "status": "requires_payment_method"}}}"#;
-        let CallOutcome::Declined(decline) = classify_with(402, &[], body) else { panic!("a decline") };
+        let CallOutcome::Declined(decline) = classify_response(402, &[], body) else { panic!("a decline") };
         assert_eq!(decline.code, "insufficient_funds");
         let intent = decline.intent.expect("the intent");
         assert_eq!(intent.status, IntentStatus::RequiresPaymentMethod);
-        let without_intent = classify_with(402, &[], &error_body("card_error", "expired_card"));
+        let without_intent = classify_response(402, &[], &error_body("card_error", "expired_card"));
         assert_eq!(
             without_intent,
             CallOutcome::Declined(Decline { code: "expired_card".to_owned(), intent: None })
@@ -321,15 +322,15 @@ mod tests {
             message: None,
             request_id: None,
         };
-        assert_eq!(classify_with(404, &[], body), CallOutcome::Refused(refused));
+        assert_eq!(classify_response(404, &[], body), CallOutcome::Refused(refused));
         let no_retry = [("stripe-should-retry", "false")];
-        let conflict = classify_with(409, &no_retry, &error_body("invalid_request_error", "conflict"));
+        let conflict = classify_response(409, &no_retry, &error_body("invalid_request_error", "conflict"));
         assert!(matches!(conflict, CallOutcome::Refused(RefusedRequest { status: 409, .. })), "{conflict:?}");
     }
 
     #[test]
     fn retry_after_is_honoured_up_to_one_minute() {
-        let retry_after = |text| match classify_with(503, &[("retry-after", text)], "") {
+        let retry_after = |text| match classify_response(503, &[("retry-after", text)], "") {
             CallOutcome::Retry(retry) => retry.after,
             other => panic!("{other:?}"),
         };

@@ -21,23 +21,23 @@ const PUBLISHABLE_PREFIX: &str = "pk_";
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct AccountRateLimits {
     /// Limit across all endpoints.
-    pub account: f64,
+    pub per_account: f64,
     /// Limit per endpoint.
-    pub endpoint: f64,
+    pub per_endpoint: f64,
 }
 
 impl Default for AccountRateLimits {
     /// Returns Stripe's limits for live mode.
     fn default() -> AccountRateLimits {
-        AccountRateLimits { account: 100.0, endpoint: 25.0 }
+        AccountRateLimits { per_account: 100.0, per_endpoint: 25.0 }
     }
 }
 
 impl AccountRateLimits {
     /// Returns Stripe's limits for the mode of `secret_key`.
-    pub fn default_for(secret_key: &Secret) -> AccountRateLimits {
-        match KeyMode::of(secret_key.expose()) {
-            Some(KeyMode::Test) => AccountRateLimits { account: 25.0, endpoint: 25.0 },
+    pub fn default_for_key(secret_key: &Secret) -> AccountRateLimits {
+        match KeyMode::from_key(secret_key.expose()) {
+            Some(KeyMode::Test) => AccountRateLimits { per_account: 25.0, per_endpoint: 25.0 },
             Some(KeyMode::Live) | None => AccountRateLimits::default(),
         }
     }
@@ -52,7 +52,7 @@ pub enum KeyMode {
 
 impl KeyMode {
     /// Reads the mode from a prefix such as `sk_test_`. Returns `None` for a key of another form.
-    fn of(key: &str) -> Option<KeyMode> {
+    fn from_key(key: &str) -> Option<KeyMode> {
         match key.get(..8)? {
             "sk_test_" | "rk_test_" | "pk_test_" => Some(KeyMode::Test),
             "sk_live_" | "rk_live_" | "pk_live_" => Some(KeyMode::Live),
@@ -77,18 +77,18 @@ pub struct Account {
     pub secret_key: Secret,
     /// Public key for tokenising buyers' cards.
     pub publishable_key: String,
-    pub rates: AccountRateLimits,
+    pub rate_limits: AccountRateLimits,
     /// Whether the account is closed to new buyers. Its existing payments continue.
     pub is_retired: bool,
 }
 
 impl Account {
     pub fn secret_key_mode(&self) -> Option<KeyMode> {
-        KeyMode::of(self.secret_key.expose())
+        KeyMode::from_key(self.secret_key.expose())
     }
 
     pub fn publishable_key_mode(&self) -> Option<KeyMode> {
-        KeyMode::of(&self.publishable_key)
+        KeyMode::from_key(&self.publishable_key)
     }
 }
 
@@ -137,7 +137,7 @@ impl Accounts {
         }
         let mut by_name = BTreeMap::new();
         for account in accounts {
-            let rates = [account.rates.account, account.rates.endpoint];
+            let rates = [account.rate_limits.per_account, account.rate_limits.per_endpoint];
             if !rates.iter().all(|rate| (0.01..=100_000.0).contains(rate)) {
                 return Err(AccountsError::InvalidRateLimit(account.name));
             }
@@ -219,7 +219,7 @@ mod tests {
             name: AccountName::new(name).expect("a name"),
             secret_key: Secret::new(&format!("sk_test_{name}")).expect("a secret"),
             publishable_key: "pk_test_1".to_owned(),
-            rates: AccountRateLimits::default(),
+            rate_limits: AccountRateLimits::default(),
             is_retired: false,
         }
     }
@@ -304,8 +304,8 @@ mod tests {
         let duplicates = Accounts::new(vec![account("a"), account("a")]);
         assert!(matches!(duplicates, Err(AccountsError::DuplicateName(_))));
         for rate in [0.0, -1.0, f64::NAN, f64::INFINITY] {
-            let rates = AccountRateLimits { account: 100.0, endpoint: rate };
-            let result = Accounts::new(vec![Account { rates, ..account("a") }]);
+            let rate_limits = AccountRateLimits { per_account: 100.0, per_endpoint: rate };
+            let result = Accounts::new(vec![Account { rate_limits, ..account("a") }]);
             assert!(matches!(result, Err(AccountsError::InvalidRateLimit(_))), "{rate}");
         }
         let too_many = (0..65).map(|n| account(&n.to_string())).collect();

@@ -29,7 +29,7 @@ pub struct Config {
     /// Interval between polls of a succeeded refund, which can still fail at the bank.
     pub refund_recheck_interval: Duration,
     /// Time that a buyer has to authorize a payment, including 3-D Secure.
-    pub window: Duration,
+    pub payment_window: Duration,
     /// Interval at which the cluster lists each account's refund and dispute events, in case webhooks are lost.
     pub event_poll_interval: Duration,
 }
@@ -48,7 +48,7 @@ pub struct Timeouts {
     /// Timeout for confirming an intent, which contacts the bank while the buyer waits.
     pub confirm: Duration,
     /// Timeout for capturing, cancelling or refunding.
-    pub settle: Duration,
+    pub settlement: Duration,
 }
 
 impl Default for Timeouts {
@@ -58,7 +58,7 @@ impl Default for Timeouts {
             read: Duration::from_secs(20),
             create: Duration::from_secs(20),
             confirm: Duration::from_secs(60),
-            settle: Duration::from_secs(80),
+            settlement: Duration::from_secs(80),
         }
     }
 }

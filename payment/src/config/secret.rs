@@ -3,7 +3,7 @@
 use std::fmt;
 
 /// Maximum length of a secret, in bytes.
-const LENGTH_MAX: usize = 256;
+const SECRET_BYTES_MAX: usize = 256;
 
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 #[error("a secret must be 1 to 256 visible ASCII characters")]
@@ -21,7 +21,7 @@ impl Secret {
     /// characters.
     pub fn new(text: &str) -> Result<Secret, InvalidSecret> {
         let is_valid =
-            (1..=LENGTH_MAX).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic());
+            (1..=SECRET_BYTES_MAX).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic());
         if is_valid { Ok(Secret(text.to_owned())) } else { Err(InvalidSecret) }
     }
 

@@ -10,7 +10,7 @@ const CATCH_UP_MAX: Duration = Duration::from_millis(20);
 /// Factor applied to the rate after a 429 response.
 const DECREASE_FACTOR: f64 = 0.5;
 /// Lowest rate, as a fraction of the maximum. Some calls must go through to detect recovery.
-const RATE_FLOOR: f64 = 1.0 / 32.0;
+const MIN_RATE_FRACTION: f64 = 1.0 / 32.0;
 /// Fraction of the maximum rate that is regained per second without a 429.
 const RECOVERY_PER_SECOND: f64 = 0.05;
 /// Minimum time between two rate decreases. The 429 responses within this time count as a single response,
@@ -63,7 +63,7 @@ impl TokenBucket {
         }
         self.decreased_at = Some(now);
         self.recovery_starts_at = now + DECREASE_WINDOW;
-        self.rate = (self.rate * DECREASE_FACTOR).max(self.max_rate * RATE_FLOOR);
+        self.rate = (self.rate * DECREASE_FACTOR).max(self.max_rate * MIN_RATE_FRACTION);
         self.next_token_at = self.next_token_at.max(now + self.interval());
     }
 

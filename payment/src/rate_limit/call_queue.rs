@@ -9,14 +9,14 @@ use std::time::Duration;
 
 use engine::types::text::AccountName;
 
-use super::endpoint_queues::{DEADLINE_SHARE, EndpointQueues, QueueKey, has_deadline};
+use super::endpoint_queues::{DEADLINE_PERMIT_SHARE, EndpointQueues, QueueKey, has_deadline};
 use super::start_queue::{ExpectedArrivals, StartQueue};
 use crate::client::{Endpoint, RateLimitScope};
 use crate::config::Accounts;
 
 /// Maximum number of waiters per account. Waiters with and without a deadline are counted separately, so that
 /// neither kind blocks the other. A longer queue would not drain before its payments' 15-minute deadline.
-const WAITING_MAX: usize = 50_000;
+const WAITERS_PER_ACCOUNT_MAX: usize = 50_000;
 /// Time that a payment needs besides waiting for permits: Raft commits and two provider round trips.
 const PAYMENT_OVERHEAD: Duration = Duration::from_secs(3);
 
@@ -41,10 +41,10 @@ pub(super) enum PermitRequest {
 
 #[derive(Debug)]
 struct AccountQueue<W> {
-    starts: StartQueue<W>,
-    endpoints: EndpointQueues<W>,
-    /// Payments that were admitted but have not joined `starts` yet.
-    admitted: ExpectedArrivals,
+    start_queue: StartQueue<W>,
+    endpoint_queues: EndpointQueues<W>,
+    /// Payments that were admitted but have not joined `start_queue` yet.
+    admitted_payments: ExpectedArrivals,
 }
 
 /// Waiters of all accounts. `W` is the handle that wakes a waiter. Times are monotonic and relative to an
@@ -57,12 +57,12 @@ pub(super) struct CallQueue<W> {
 
 impl<W> CallQueue<W> {
     pub(super) fn new(accounts: &Accounts) -> CallQueue<W> {
-        let account = |account: &crate::config::Account| {
-            let endpoints = EndpointQueues::new(account.rates);
-            let (starts, admitted) = (StartQueue::new(), ExpectedArrivals::default());
-            (account.name.clone(), AccountQueue { starts, endpoints, admitted })
+        let new_account_queue = |account: &crate::config::Account| {
+            let endpoint_queues = EndpointQueues::new(account.rate_limits);
+            let (start_queue, admitted_payments) = (StartQueue::new(), ExpectedArrivals::default());
+            (account.name.clone(), AccountQueue { start_queue, endpoint_queues, admitted_payments })
         };
-        CallQueue { accounts: accounts.iter().map(account).collect(), arrival_count: 0 }
+        CallQueue { accounts: accounts.iter().map(new_account_queue).collect(), arrival_count: 0 }
     }
 
     /// Queues `waiter` and returns its key.
@@ -81,14 +81,14 @@ impl<W> CallQueue<W> {
         }
         match request {
             PermitRequest::Start => {
-                account.admitted.pop();
-                account.starts.enqueue(key, waiter);
+                account.admitted_payments.pop();
+                account.start_queue.enqueue(key, waiter);
             }
             PermitRequest::Call(endpoint) => {
                 if endpoint == Endpoint::CreateIntent {
-                    account.starts.on_first_call();
+                    account.start_queue.on_first_call();
                 }
-                account.endpoints.enqueue(endpoint, key, waiter);
+                account.endpoint_queues.enqueue(endpoint, key, waiter);
             }
         }
         Ok(key)
@@ -97,8 +97,8 @@ impl<W> CallQueue<W> {
     pub(super) fn remove(&mut self, account: &str, request: PermitRequest, key: QueueKey) {
         let Some(account) = self.accounts.get_mut(account) else { return };
         match request {
-            PermitRequest::Start => account.starts.remove(key),
-            PermitRequest::Call(endpoint) => account.endpoints.remove(endpoint, key),
+            PermitRequest::Start => account.start_queue.remove(key),
+            PermitRequest::Call(endpoint) => account.endpoint_queues.remove(endpoint, key),
         }
     }
 
@@ -109,8 +109,9 @@ impl<W> CallQueue<W> {
 
     /// Returns the earliest time at which another permit can be granted.
     pub(super) fn next_grant_at(&self) -> Option<Duration> {
-        let grant_times =
-            |account: &AccountQueue<W>| [account.endpoints.next_grant_at(), account.starts.next_grant_at()];
+        let grant_times = |account: &AccountQueue<W>| {
+            [account.endpoint_queues.next_grant_at(), account.start_queue.next_grant_at()]
+        };
         self.accounts.values().flat_map(grant_times).flatten().min()
     }
 
@@ -125,9 +126,9 @@ impl<W> CallQueue<W> {
     ) {
         let Some(account) = self.accounts.get_mut(account) else { return };
         match scope {
-            RateLimitScope::Account => account.endpoints.bucket.throttle(now, retry_after),
+            RateLimitScope::Account => account.endpoint_queues.bucket.throttle(now, retry_after),
             RateLimitScope::Endpoint => {
-                account.endpoints.queue_mut(endpoint).bucket.throttle(now, retry_after)
+                account.endpoint_queues.queue_mut(endpoint).bucket.throttle(now, retry_after)
             }
             // The limit applies to a single object, so only the affected call backs off.
             RateLimitScope::Resource => {}
@@ -137,7 +138,7 @@ impl<W> CallQueue<W> {
     pub(super) fn waiter_count(&self, account: &str) -> usize {
         self.accounts
             .get(account)
-            .map_or(0, |account| account.endpoints.waiter_count + account.starts.waiter_count())
+            .map_or(0, |account| account.endpoint_queues.waiter_count + account.start_queue.waiter_count())
     }
 
     /// Admits a payment that can be authorized by `deadline`, or returns how late it would be.
@@ -152,30 +153,33 @@ impl<W> CallQueue<W> {
         if authorized_at > deadline || account.is_full(true) {
             return Err(authorized_at.saturating_sub(deadline));
         }
-        account.admitted.push(now);
+        account.admitted_payments.push(now);
         Ok(())
     }
 
     /// Releases the capacity of an admitted payment that will not be made.
     pub(super) fn release(&mut self, account: &str) {
         if let Some(account) = self.accounts.get_mut(account) {
-            account.admitted.pop();
+            account.admitted_payments.pop();
         }
     }
 }
 
 impl<W> AccountQueue<W> {
     fn is_full(&self, has_deadline: bool) -> bool {
-        let EndpointQueues { waiter_count: total, deadline_count, .. } = self.endpoints;
-        let count =
-            if has_deadline { deadline_count + self.starts.waiter_count() } else { total - deadline_count };
-        count >= WAITING_MAX
+        let EndpointQueues { waiter_count: total, deadline_waiter_count, .. } = self.endpoint_queues;
+        let count = if has_deadline {
+            deadline_waiter_count + self.start_queue.waiter_count()
+        } else {
+            total - deadline_waiter_count
+        };
+        count >= WAITERS_PER_ACCOUNT_MAX
     }
 
     fn grant(&mut self, now: Duration) -> Option<W> {
-        self.endpoints.grant(now).or_else(|| {
-            let creates = self.endpoints.queue(Endpoint::CreateIntent);
-            self.starts.grant(now, creates.waiting.len(), creates.bucket.rate(now))
+        self.endpoint_queues.grant(now).or_else(|| {
+            let creates = self.endpoint_queues.queue(Endpoint::CreateIntent);
+            self.start_queue.grant(now, creates.waiters.len(), creates.bucket.rate(now))
         })
     }
 
@@ -185,16 +189,18 @@ impl<W> AccountQueue<W> {
     /// their full share of the account's rate. Every create call is expected to be followed by a confirm
     /// call.
     fn estimate_latency(&mut self, now: Duration) -> Duration {
-        let expected_payments =
-            self.admitted.count(now) + self.starts.waiter_count() + self.starts.started_count(now) + 1;
-        let queue_len = |endpoint| self.endpoints.queue(endpoint).waiting.len();
+        let expected_payments = self.admitted_payments.count(now)
+            + self.start_queue.waiter_count()
+            + self.start_queue.started_count(now)
+            + 1;
+        let queue_len = |endpoint| self.endpoint_queues.queue(endpoint).waiters.len();
         let creates = queue_len(Endpoint::CreateIntent) + expected_payments;
         let confirms = queue_len(Endpoint::ConfirmIntent) + creates;
-        let deadline_calls = self.endpoints.deadline_count + expected_payments + creates;
+        let deadline_calls = self.endpoint_queues.deadline_waiter_count + expected_payments + creates;
         let backlogs = [
-            (creates, self.endpoints.queue(Endpoint::CreateIntent).bucket.rate(now)),
-            (confirms, self.endpoints.queue(Endpoint::ConfirmIntent).bucket.rate(now)),
-            (deadline_calls, self.endpoints.bucket.rate(now) * DEADLINE_SHARE),
+            (creates, self.endpoint_queues.queue(Endpoint::CreateIntent).bucket.rate(now)),
+            (confirms, self.endpoint_queues.queue(Endpoint::ConfirmIntent).bucket.rate(now)),
+            (deadline_calls, self.endpoint_queues.bucket.rate(now) * DEADLINE_PERMIT_SHARE),
         ];
         let longest_drain = backlogs.into_iter().map(|(calls, rate)| drain_time(calls, rate)).max();
         longest_drain.unwrap_or_default() + PAYMENT_OVERHEAD

@@ -18,22 +18,22 @@ const NO_DEADLINE: QueueKey = (Duration::MAX, 0);
 /// hold.
 const DEADLINE_STREAK_MAX: u32 = 7;
 /// Share of an account's permits that is guaranteed to calls with a deadline.
-pub(super) const DEADLINE_SHARE: f64 = 7.0 / 8.0;
+pub(super) const DEADLINE_PERMIT_SHARE: f64 = 7.0 / 8.0;
 
 /// Rate limit and waiters of one endpoint.
 #[derive(Debug)]
 pub(super) struct EndpointQueue<W> {
     pub(super) bucket: TokenBucket,
-    pub(super) waiting: BTreeMap<QueueKey, W>,
+    pub(super) waiters: BTreeMap<QueueKey, W>,
 }
 
 impl<W> EndpointQueue<W> {
     /// Returns the first key at or after `from`, if the endpoint has a token at `now`.
-    fn head(&self, now: Duration, from: QueueKey) -> Option<QueueKey> {
+    fn first_ready_key(&self, now: Duration, from: QueueKey) -> Option<QueueKey> {
         if self.bucket.ready_at() > now {
             return None;
         }
-        self.waiting.range(from..).next().map(|(key, _)| *key)
+        self.waiters.range(from..).next().map(|(key, _)| *key)
     }
 }
 
@@ -44,7 +44,7 @@ pub(super) struct EndpointQueues<W> {
     queues: [EndpointQueue<W>; Endpoint::COUNT],
     pub(super) waiter_count: usize,
     /// Number of waiters that have a deadline.
-    pub(super) deadline_count: usize,
+    pub(super) deadline_waiter_count: usize,
     /// Number of consecutive permits granted to waiters with a deadline.
     deadline_streak: u32,
 }
@@ -52,12 +52,12 @@ pub(super) struct EndpointQueues<W> {
 impl<W> EndpointQueues<W> {
     pub(super) fn new(rates: AccountRateLimits) -> EndpointQueues<W> {
         let new_queue =
-            |_| EndpointQueue { bucket: TokenBucket::new(rates.endpoint), waiting: BTreeMap::new() };
+            |_| EndpointQueue { bucket: TokenBucket::new(rates.per_endpoint), waiters: BTreeMap::new() };
         EndpointQueues {
-            bucket: TokenBucket::new(rates.account),
+            bucket: TokenBucket::new(rates.per_account),
             queues: Endpoint::ALL.map(new_queue),
             waiter_count: 0,
-            deadline_count: 0,
+            deadline_waiter_count: 0,
             deadline_streak: 0,
         }
     }
@@ -71,13 +71,13 @@ impl<W> EndpointQueues<W> {
     }
 
     pub(super) fn enqueue(&mut self, endpoint: Endpoint, key: QueueKey, waiter: W) {
-        self.queue_mut(endpoint).waiting.insert(key, waiter);
+        self.queue_mut(endpoint).waiters.insert(key, waiter);
         self.waiter_count += 1;
-        self.deadline_count += usize::from(has_deadline(key));
+        self.deadline_waiter_count += usize::from(has_deadline(key));
     }
 
     pub(super) fn remove(&mut self, endpoint: Endpoint, key: QueueKey) {
-        if self.queue_mut(endpoint).waiting.remove(&key).is_some() {
+        if self.queue_mut(endpoint).waiters.remove(&key).is_some() {
             self.decrement_counts(key);
         }
     }
@@ -92,7 +92,7 @@ impl<W> EndpointQueues<W> {
         let without_deadline = if is_streak_over { self.first_ready(now, NO_DEADLINE) } else { None };
         let (key, index) = without_deadline.or_else(|| self.first_ready(now, (Duration::ZERO, 0)))?;
         let queue = self.queues.get_mut(index)?;
-        let waiter = queue.waiting.remove(&key)?;
+        let waiter = queue.waiters.remove(&key)?;
         queue.bucket.take(now);
         self.bucket.take(now);
         self.decrement_counts(key);
@@ -102,17 +102,17 @@ impl<W> EndpointQueues<W> {
 
     fn first_ready(&self, now: Duration, from: QueueKey) -> Option<(QueueKey, usize)> {
         let queues = self.queues.iter().enumerate();
-        queues.filter_map(|(index, queue)| Some((queue.head(now, from)?, index))).min()
+        queues.filter_map(|(index, queue)| Some((queue.first_ready_key(now, from)?, index))).min()
     }
 
     fn decrement_counts(&mut self, key: QueueKey) {
         self.waiter_count -= 1;
-        self.deadline_count -= usize::from(has_deadline(key));
+        self.deadline_waiter_count -= usize::from(has_deadline(key));
     }
 
     /// Returns the earliest time at which another permit can be granted.
     pub(super) fn next_grant_at(&self) -> Option<Duration> {
-        let non_empty = self.queues.iter().filter(|queue| !queue.waiting.is_empty());
+        let non_empty = self.queues.iter().filter(|queue| !queue.waiters.is_empty());
         let earliest = non_empty.map(|queue| queue.bucket.ready_at()).min()?;
         Some(earliest.max(self.bucket.ready_at()))
     }

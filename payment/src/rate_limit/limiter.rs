@@ -17,14 +17,14 @@ use crate::config::Accounts;
 
 /// State shared by the limiter task, its callers and admission control.
 #[derive(Debug)]
-struct Shared {
+struct LimiterState {
     queue: Mutex<CallQueue<oneshot::Sender<()>>>,
     waiter_added: Notify,
     epoch: Instant,
 }
 
-impl Shared {
-    fn queue(&self) -> MutexGuard<'_, CallQueue<oneshot::Sender<()>>> {
+impl LimiterState {
+    fn lock_queue(&self) -> MutexGuard<'_, CallQueue<oneshot::Sender<()>>> {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -39,7 +39,7 @@ impl Shared {
     /// Grants all available permits and returns when the next one can be granted.
     fn grant_permits(&self) -> Option<Instant> {
         let now = self.now();
-        let mut queue = self.queue();
+        let mut queue = self.lock_queue();
         while let Some(waiter) = queue.grant(now) {
             // If the waiter was just dropped, its permit is wasted. That errs on the side of fewer calls.
             let _result = waiter.send(());
@@ -52,7 +52,7 @@ impl Shared {
 /// [`CallRateLimiter::shutdown`].
 #[derive(Debug)]
 pub struct CallRateLimiter {
-    shared: Arc<Shared>,
+    state: Arc<LimiterState>,
     shutdown: CancellationToken,
     /// Cancelled when the background task exits for any reason.
     stopped: CancellationToken,
@@ -63,16 +63,16 @@ impl CallRateLimiter {
     /// Creates a limiter for `accounts`. Must be called within a Tokio runtime with timers enabled.
     pub fn new(accounts: &Accounts) -> CallRateLimiter {
         let queue = Mutex::new(CallQueue::new(accounts));
-        let shared = Arc::new(Shared { queue, waiter_added: Notify::new(), epoch: Instant::now() });
+        let state = Arc::new(LimiterState { queue, waiter_added: Notify::new(), epoch: Instant::now() });
         let shutdown = CancellationToken::new();
-        let (run_loop, task_shutdown) = (run(Arc::clone(&shared)), shutdown.clone());
+        let (run_loop, task_shutdown) = (run_grant_loop(Arc::clone(&state)), shutdown.clone());
         let stopped = CancellationToken::new();
         let stopped_guard = stopped.clone().drop_guard();
         let task = tokio::spawn(async move {
             task_shutdown.run_until_cancelled(run_loop).await;
             drop(stopped_guard);
         });
-        CallRateLimiter { shared, shutdown, stopped, task: Mutex::new(Some(task)) }
+        CallRateLimiter { state, shutdown, stopped, task: Mutex::new(Some(task)) }
     }
 
     /// Waits until a payment may start, which is when its first call is about to get a permit. Earlier
@@ -85,7 +85,7 @@ impl CallRateLimiter {
         account: &AccountName,
         deadline: Option<Instant>,
     ) -> Result<(), PermitError> {
-        self.wait(account, PermitRequest::Start, deadline).await
+        self.wait_for_permit(account, PermitRequest::Start, deadline).await
     }
 
     /// Waits for a permit to call `endpoint`. Earlier deadlines go first. Dropping the future removes the
@@ -99,10 +99,10 @@ impl CallRateLimiter {
         endpoint: Endpoint,
         deadline: Option<Instant>,
     ) -> Result<(), PermitError> {
-        self.wait(account, PermitRequest::Call(endpoint), deadline).await
+        self.wait_for_permit(account, PermitRequest::Call(endpoint), deadline).await
     }
 
-    async fn wait(
+    async fn wait_for_permit(
         &self,
         account: &AccountName,
         request: PermitRequest,
@@ -111,11 +111,11 @@ impl CallRateLimiter {
         if self.shutdown.is_cancelled() {
             return Err(PermitError::ShutDown);
         }
-        let deadline = deadline.map_or(Duration::MAX, |deadline| self.shared.since_epoch(deadline));
+        let deadline = deadline.map_or(Duration::MAX, |deadline| self.state.since_epoch(deadline));
         let (sender, permit) = oneshot::channel();
-        let key = self.shared.queue().enqueue(account, request, deadline, sender)?;
-        let _guard = QueueGuard { shared: &self.shared, account, request, key };
-        self.shared.waiter_added.notify_one();
+        let key = self.state.lock_queue().enqueue(account, request, deadline, sender)?;
+        let _guard = QueueGuard { state: &self.state, account, request, key };
+        self.state.waiter_added.notify_one();
         tokio::select! {
             permit = permit => permit.map_err(|_| PermitError::ShutDown),
             () = self.shutdown.cancelled() => Err(PermitError::ShutDown),
@@ -130,11 +130,11 @@ impl CallRateLimiter {
         scope: RateLimitScope,
         retry_after: Option<Duration>,
     ) {
-        self.shared.queue().on_rate_limited(account, endpoint, scope, self.shared.now(), retry_after);
+        self.state.lock_queue().on_rate_limited(account, endpoint, scope, self.state.now(), retry_after);
     }
 
-    pub fn admission(&self) -> Admission {
-        Admission { shared: Arc::clone(&self.shared) }
+    pub fn admission_control(&self) -> AdmissionControl {
+        AdmissionControl { state: Arc::clone(&self.state) }
     }
 
     /// Waits until the limiter stops, after [`CallRateLimiter::shutdown`] or a panic.
@@ -143,7 +143,7 @@ impl CallRateLimiter {
     }
 
     pub fn waiter_count(&self, account: &str) -> usize {
-        self.shared.queue().waiter_count(account)
+        self.state.lock_queue().waiter_count(account)
     }
 
     /// Stops granting permits and fails all waiters.
@@ -156,21 +156,21 @@ impl CallRateLimiter {
     }
 }
 
-async fn run(shared: Arc<Shared>) {
+async fn run_grant_loop(state: Arc<LimiterState>) {
     loop {
-        match shared.grant_permits() {
+        match state.grant_permits() {
             Some(next_grant_at) => tokio::select! {
                 () = sleep_until(next_grant_at) => {}
-                () = shared.waiter_added.notified() => {}
+                () = state.waiter_added.notified() => {}
             },
-            None => shared.waiter_added.notified().await,
+            None => state.waiter_added.notified().await,
         }
     }
 }
 
 /// Removes a waiter from the queue when dropped.
 struct QueueGuard<'a> {
-    shared: &'a Shared,
+    state: &'a LimiterState,
     account: &'a str,
     request: PermitRequest,
     key: QueueKey,
@@ -178,7 +178,7 @@ struct QueueGuard<'a> {
 
 impl Drop for QueueGuard<'_> {
     fn drop(&mut self) {
-        self.shared.queue().remove(self.account, self.request, self.key);
+        self.state.lock_queue().remove(self.account, self.request, self.key);
     }
 }
 
@@ -190,11 +190,11 @@ pub struct RetryAfter(pub Duration);
 /// Handle that admits payments based on this node's call queue. It is cheap to clone, and a check holds a
 /// lock for about a microsecond.
 #[derive(Clone, Debug)]
-pub struct Admission {
-    shared: Arc<Shared>,
+pub struct AdmissionControl {
+    state: Arc<LimiterState>,
 }
 
-impl Admission {
+impl AdmissionControl {
     /// Admits a payment if it can be created and confirmed by `deadline`, after all queued and previously
     /// admitted payments.
     ///
@@ -203,13 +203,13 @@ impl Admission {
     /// # Errors
     /// Returns [`RetryAfter`] with the time by which the payment would miss `deadline`.
     pub fn try_admit(&self, account: &str, deadline: Instant) -> Result<(), RetryAfter> {
-        let now = self.shared.now();
-        let deadline = self.shared.since_epoch(deadline);
-        self.shared.queue().try_admit(account, now, deadline).map_err(RetryAfter)
+        let now = self.state.now();
+        let deadline = self.state.since_epoch(deadline);
+        self.state.lock_queue().try_admit(account, now, deadline).map_err(RetryAfter)
     }
 
     /// Releases the capacity of an admitted payment that will not be made.
     pub fn release(&self, account: &str) {
-        self.shared.queue().release(account);
+        self.state.lock_queue().release(account);
     }
 }

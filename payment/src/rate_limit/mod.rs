@@ -12,4 +12,4 @@ mod start_queue;
 mod tests;
 
 pub use call_queue::PermitError;
-pub use limiter::{Admission, CallRateLimiter, RetryAfter};
+pub use limiter::{AdmissionControl, CallRateLimiter, RetryAfter};

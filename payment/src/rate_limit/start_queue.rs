@@ -7,58 +7,59 @@ use super::endpoint_queues::QueueKey;
 
 /// How many seconds before its first provider call a payment may start. The start must be committed to the
 /// Raft log before that call. Without this lead time, call permits would go unused during the commit.
-const LOOKAHEAD_SECONDS: f64 = 2.0;
+const START_LEAD_TIME_SECS: f64 = 2.0;
 
 /// Payments waiting to start. A payment's time limit runs from its start, so it starts only when its first
 /// call is about to get a permit.
 #[derive(Debug)]
 pub(super) struct StartQueue<W> {
-    waiting: BTreeMap<QueueKey, W>,
-    started: ExpectedArrivals,
+    waiters: BTreeMap<QueueKey, W>,
+    started_payments: ExpectedArrivals,
 }
 
 impl<W> StartQueue<W> {
     pub(super) fn new() -> StartQueue<W> {
-        StartQueue { waiting: BTreeMap::new(), started: ExpectedArrivals::default() }
+        StartQueue { waiters: BTreeMap::new(), started_payments: ExpectedArrivals::default() }
     }
 
     pub(super) fn waiter_count(&self) -> usize {
-        self.waiting.len()
+        self.waiters.len()
     }
 
     /// Returns the number of started payments whose first call is not queued yet.
     pub(super) fn started_count(&mut self, now: Duration) -> usize {
-        self.started.count(now)
+        self.started_payments.count(now)
     }
 
     pub(super) fn enqueue(&mut self, key: QueueKey, waiter: W) {
-        self.waiting.insert(key, waiter);
+        self.waiters.insert(key, waiter);
     }
 
     pub(super) fn remove(&mut self, key: QueueKey) {
-        self.waiting.remove(&key);
+        self.waiters.remove(&key);
     }
 
     /// Records that the first call of a started payment was queued.
     pub(super) fn on_first_call(&mut self) {
-        self.started.pop();
+        self.started_payments.pop();
     }
 
     /// Returns the next waiter that may start at `now`, given `queued_creates` create calls that drain at
     /// `rate` per second.
     pub(super) fn grant(&mut self, now: Duration, queued_creates: usize, rate: f64) -> Option<W> {
-        let backlog = f64::from(u32::try_from(queued_creates + self.started.count(now)).unwrap_or(u32::MAX));
-        if backlog >= (rate * LOOKAHEAD_SECONDS).max(1.0) {
+        let backlog =
+            f64::from(u32::try_from(queued_creates + self.started_payments.count(now)).unwrap_or(u32::MAX));
+        if backlog >= (rate * START_LEAD_TIME_SECS).max(1.0) {
             return None;
         }
-        let (_, waiter) = self.waiting.pop_first()?;
-        self.started.push(now);
+        let (_, waiter) = self.waiters.pop_first()?;
+        self.started_payments.push(now);
         Some(waiter)
     }
 
     /// Returns when the oldest started payment stops being counted, which lets a waiting payment start.
     pub(super) fn next_grant_at(&self) -> Option<Duration> {
-        if self.waiting.is_empty() { None } else { self.started.next_expiry() }
+        if self.waiters.is_empty() { None } else { self.started_payments.next_expiry() }
     }
 }
 

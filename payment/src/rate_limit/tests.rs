@@ -16,16 +16,16 @@ use crate::config::{Account, AccountRateLimits, Accounts, Secret};
 
 const ORDER_CALLS: [Endpoint; 3] = [Endpoint::CreateIntent, Endpoint::ConfirmIntent, Endpoint::CaptureIntent];
 
-fn name(text: &str) -> AccountName {
+fn account_name(text: &str) -> AccountName {
     AccountName::new(text).expect("a name")
 }
 
 fn accounts(names: &[&str]) -> Accounts {
     let account = |&text: &&str| Account {
-        name: name(text),
+        name: account_name(text),
         secret_key: Secret::new(&format!("sk_test_{text}")).expect("a secret"),
         publishable_key: "pk_test_1".to_owned(),
-        rates: AccountRateLimits::default(),
+        rate_limits: AccountRateLimits::default(),
         is_retired: false,
     };
     Accounts::new(names.iter().map(account).collect()).expect("valid accounts")
@@ -37,7 +37,7 @@ fn new_limiter(names: &[&str]) -> Arc<CallRateLimiter> {
 
 /// Waits for a permit without a deadline at account "a".
 async fn acquire_permit(limiter: &CallRateLimiter, endpoint: Endpoint) {
-    limiter.acquire(&name("a"), endpoint, None).await.expect("a permit");
+    limiter.acquire(&account_name("a"), endpoint, None).await.expect("a permit");
 }
 
 type PermitLog = Arc<Mutex<BTreeMap<(AccountName, Endpoint), Vec<Duration>>>>;
@@ -48,7 +48,7 @@ const CAPTURE_WINDOW: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 /// Acquires the permits for one order, with the deadlines that the saga uses, and logs when each was granted.
 /// Panics if a permit is late. The create and confirm calls are due at the end of `PAYMENT_WINDOW` or at
 /// `release_by` (when the reserved stock is released), whichever is earlier.
-async fn run_order(
+async fn acquire_order_permits(
     limiter: Arc<CallRateLimiter>,
     log: PermitLog,
     account: AccountName,
@@ -82,17 +82,23 @@ fn max_per_second(times: &[Duration]) -> usize {
 async fn orders_drain_at_rate_limit_and_meet_deadlines() {
     let names = ["a", "b", "c", "d", "e"];
     let limiter = new_limiter(&names);
-    let (admission, log, started_at) = (limiter.admission(), PermitLog::default(), Instant::now());
+    let (admission, log, started_at) = (limiter.admission_control(), PermitLog::default(), Instant::now());
     let mut orders = JoinSet::new();
     for n in 0..10_000_u64 {
-        let account = name(names[usize::try_from(n % 5).expect("fits in usize")]);
+        let account = account_name(names[usize::try_from(n % 5).expect("fits in usize")]);
         // Allow only half a second more than admission requires (24.5 payments per second plus 3 s of
         // overhead), so that there is no slack for reordering.
         let position = u32::try_from(n / 5).expect("fits in u32");
         let release_by =
             started_at + Duration::from_millis(3_500) + Duration::from_secs(2) * (position + 1) / 49;
         admission.try_admit(&account, release_by).expect("every order is admitted");
-        orders.spawn(run_order(Arc::clone(&limiter), Arc::clone(&log), account, release_by, started_at));
+        orders.spawn(acquire_order_permits(
+            Arc::clone(&limiter),
+            Arc::clone(&log),
+            account,
+            release_by,
+            started_at,
+        ));
     }
     orders.join_all().await;
     let seconds = started_at.elapsed().as_secs_f64();
@@ -137,11 +143,11 @@ async fn earliest_deadline_first_and_dropped_waiter_leaves_queue() {
         let (limiter, grant_order) = (Arc::clone(&limiter), Arc::clone(&grant_order));
         calls.spawn(async move {
             let due_at = deadline.map(|deadline| started_at + Duration::from_secs(deadline));
-            limiter.acquire(&name("a"), Endpoint::CreateIntent, due_at).await.expect("a permit");
+            limiter.acquire(&account_name("a"), Endpoint::CreateIntent, due_at).await.expect("a permit");
             grant_order.lock().expect("the order").push(deadline);
         });
     }
-    let account = name("a");
+    let account = account_name("a");
     let dropped = limiter.acquire(&account, Endpoint::CreateIntent, Some(started_at));
     let timed_out = tokio::time::timeout(Duration::from_millis(1), dropped).await;
     assert!(timed_out.is_err(), "the next permit is not available yet");
@@ -158,12 +164,12 @@ async fn throttling_affects_only_one_account() {
     let time_twenty_calls = async |account: &str| {
         let started_at = Instant::now();
         for _ in 0..20 {
-            limiter.acquire(&name(account), Endpoint::ConfirmIntent, None).await.expect("a permit");
+            limiter.acquire(&account_name(account), Endpoint::ConfirmIntent, None).await.expect("a permit");
         }
         started_at.elapsed()
     };
     let before = time_twenty_calls("a").await;
-    limiter.on_rate_limited(&name("a"), Endpoint::ConfirmIntent, RateLimitScope::Endpoint, None);
+    limiter.on_rate_limited(&account_name("a"), Endpoint::ConfirmIntent, RateLimitScope::Endpoint, None);
     let (after, other_account) = (time_twenty_calls("a").await, time_twenty_calls("b").await);
     assert!(after > before.mul_f64(1.7), "{before:?}, then {after:?}");
     assert!(
@@ -182,7 +188,7 @@ async fn throttling_affects_only_one_account() {
 #[tokio::test(start_paused = true)]
 async fn admission_refuses_late_payment() {
     let limiter = new_limiter(&["a", "b"]);
-    let admission = limiter.admission();
+    let admission = limiter.admission_control();
     let deadline = Instant::now() + Duration::from_secs(120);
     let admitted = (0..10_000).filter(|_| admission.try_admit("a", deadline).is_ok()).count();
     // Just under 25 payments per second are admitted for the 117 s that remain after the fixed overhead.
@@ -199,7 +205,7 @@ async fn admission_refuses_late_payment() {
 #[tokio::test(start_paused = true)]
 async fn release_frees_capacity_for_one_payment() {
     let limiter = new_limiter(&["a", "b"]);
-    let admission = limiter.admission();
+    let admission = limiter.admission_control();
     let deadline = Instant::now() + Duration::from_secs(10);
     let admit = |account| admission.try_admit(account, deadline).is_ok();
     assert!((0..1_000).filter(|_| admit("a")).count() > 100);
@@ -210,8 +216,8 @@ async fn release_frees_capacity_for_one_payment() {
     assert_eq!((0..10).filter(|_| admit("a")).count(), 3);
     // Releasing without an admitted payment has no effect.
     let idle_limiter = new_limiter(&["a"]);
-    ["a", "none"].iter().for_each(|account| idle_limiter.admission().release(account));
-    assert!(idle_limiter.admission().try_admit("a", deadline).is_ok());
+    ["a", "none"].iter().for_each(|account| idle_limiter.admission_control().release(account));
+    assert!(idle_limiter.admission_control().try_admit("a", deadline).is_ok());
     limiter.shutdown().await;
     idle_limiter.shutdown().await;
 }
@@ -219,7 +225,7 @@ async fn release_frees_capacity_for_one_payment() {
 #[tokio::test(start_paused = true)]
 async fn admitted_payments_meet_deadline() {
     let limiter = new_limiter(&["a"]);
-    let (admission, log, started_at) = (limiter.admission(), PermitLog::default(), Instant::now());
+    let (admission, log, started_at) = (limiter.admission_control(), PermitLog::default(), Instant::now());
     let deadline = started_at + Duration::from_secs(40);
     let mut orders = JoinSet::new();
     let mut refused = 0;
@@ -227,7 +233,13 @@ async fn admitted_payments_meet_deadline() {
     for _ in 0..30 * 40 {
         sleep(Duration::from_millis(25)).await;
         if admission.try_admit("a", deadline).is_ok() {
-            orders.spawn(run_order(Arc::clone(&limiter), Arc::clone(&log), name("a"), deadline, started_at));
+            orders.spawn(acquire_order_permits(
+                Arc::clone(&limiter),
+                Arc::clone(&log),
+                account_name("a"),
+                deadline,
+                started_at,
+            ));
         } else {
             refused += 1;
         }
@@ -235,7 +247,7 @@ async fn admitted_payments_meet_deadline() {
     orders.join_all().await;
     limiter.shutdown().await;
     let log = log.lock().expect("the log");
-    let confirmed = &log[&(name("a"), Endpoint::ConfirmIntent)];
+    let confirmed = &log[&(account_name("a"), Endpoint::ConfirmIntent)];
     assert!(confirmed.iter().all(|at| *at <= Duration::from_secs(40)), "{:?}", confirmed.last());
     assert_eq!(refused + confirmed.len(), 1_200);
     assert!(confirmed.len() >= 880, "{} confirmed of about 900 possible", confirmed.len());
@@ -250,13 +262,13 @@ async fn payment_starts_shortly_before_first_call() {
         let limiter = Arc::clone(&limiter);
         orders.spawn(async move {
             let deadline = started_at + Duration::from_secs(900) + Duration::from_millis(n);
-            limiter.acquire_start(&name("a"), Some(deadline)).await.expect("a start permit");
+            limiter.acquire_start(&account_name("a"), Some(deadline)).await.expect("a start permit");
             // Simulate the log commit that records the start.
             sleep(Duration::from_millis(200)).await;
             let payment_started_at = Instant::now();
             let pay_by = payment_started_at + Duration::from_secs(120);
             for endpoint in &ORDER_CALLS[..2] {
-                limiter.acquire(&name("a"), *endpoint, Some(pay_by)).await.expect("a permit");
+                limiter.acquire(&account_name("a"), *endpoint, Some(pay_by)).await.expect("a permit");
             }
             payment_started_at.elapsed()
         });
@@ -274,7 +286,7 @@ async fn started_payments_that_never_call_expire() {
     let limiter = new_limiter(&["a"]);
     let started_at = Instant::now();
     for _ in 0..100 {
-        limiter.acquire_start(&name("a"), None).await.expect("a start permit");
+        limiter.acquire_start(&account_name("a"), None).await.expect("a start permit");
     }
     let elapsed = started_at.elapsed();
     assert!(elapsed >= Duration::from_secs(5), "payments started faster than they could call: {elapsed:?}");
@@ -291,8 +303,9 @@ async fn calls_without_deadline_are_not_starved() {
     for n in 0..4 * 2_000 {
         let (limiter, endpoint) = (Arc::clone(&limiter), Endpoint::ALL[n % 4]);
         backlog.spawn(async move {
-            let _result =
-                limiter.acquire(&name("a"), endpoint, Some(started_at + Duration::from_secs(60))).await;
+            let _result = limiter
+                .acquire(&account_name("a"), endpoint, Some(started_at + Duration::from_secs(60)))
+                .await;
         });
     }
     tokio::task::yield_now().await;
@@ -331,15 +344,20 @@ async fn shutdown_fails_waiters() {
     acquire_permit(&limiter, Endpoint::GetIntent).await;
     let shared_limiter = Arc::clone(&limiter);
     let waiter =
-        tokio::spawn(async move { shared_limiter.acquire(&name("a"), Endpoint::GetIntent, None).await });
+        tokio::spawn(
+            async move { shared_limiter.acquire(&account_name("a"), Endpoint::GetIntent, None).await },
+        );
     tokio::task::yield_now().await;
     limiter.shutdown().await;
     assert_eq!(waiter.await.expect("no panic"), Err(PermitError::ShutDown));
-    assert_eq!(limiter.acquire(&name("a"), Endpoint::GetIntent, None).await, Err(PermitError::ShutDown));
+    assert_eq!(
+        limiter.acquire(&account_name("a"), Endpoint::GetIntent, None).await,
+        Err(PermitError::ShutDown)
+    );
     assert_eq!(limiter.waiter_count("a"), 0);
     let running_limiter = new_limiter(&["a"]);
     assert_eq!(
-        running_limiter.acquire(&name("x"), Endpoint::GetIntent, None).await,
+        running_limiter.acquire(&account_name("x"), Endpoint::GetIntent, None).await,
         Err(PermitError::UnknownAccount)
     );
     running_limiter.shutdown().await;
@@ -349,21 +367,26 @@ async fn shutdown_fails_waiters() {
 async fn adapts_to_lower_provider_limit() {
     let limiter = new_limiter(&["a"]);
     let started_at = Instant::now();
-    let (mut accepted, mut refused) = (Vec::<Duration>::new(), 0_u32);
+    let (mut accepted_times, mut refused) = (Vec::<Duration>::new(), 0_u32);
     // The provider accepts 10 calls per second although 25 are configured, as if another node were also
     // calling it.
     while started_at.elapsed() < Duration::from_secs(120) {
         acquire_permit(&limiter, Endpoint::ConfirmIntent).await;
         let now = started_at.elapsed();
-        let recent = accepted.iter().rev().take_while(|at| **at + Duration::from_secs(1) > now).count();
+        let recent = accepted_times.iter().rev().take_while(|at| **at + Duration::from_secs(1) > now).count();
         if recent < 10 {
-            accepted.push(now);
+            accepted_times.push(now);
         } else {
             refused += 1;
-            limiter.on_rate_limited(&name("a"), Endpoint::ConfirmIntent, RateLimitScope::Endpoint, None);
+            limiter.on_rate_limited(
+                &account_name("a"),
+                Endpoint::ConfirmIntent,
+                RateLimitScope::Endpoint,
+                None,
+            );
         }
     }
-    assert!(accepted.len() >= 120 * 6, "{} accepted of 1,200 possible", accepted.len());
+    assert!(accepted_times.len() >= 120 * 6, "{} accepted of 1,200 possible", accepted_times.len());
     assert!(refused <= 60, "{refused} refused");
     limiter.shutdown().await;
 }

@@ -5,27 +5,28 @@ use engine::OrderId;
 use engine::types::text::AccountName;
 
 use super::difference::Difference;
-use super::order_source::{CaptureState, SaleRecord};
+use super::order_source::{CaptureState, PaidOrder};
 use crate::client::{Intent, IntentStatus, Refund, RefundState};
 
 /// Returns the differences between an order and its intent.
-pub(super) fn check_sale(
+pub(super) fn check_paid_order(
     account: &AccountName,
-    sale: &SaleRecord,
+    paid_order: &PaidOrder,
     intent: &Intent,
     refunds: RefundTotals,
 ) -> Vec<Difference> {
-    match (sale.capture, &intent.status) {
+    match (paid_order.capture, &intent.status) {
         (CaptureState::Failed, _) => {
-            let reservation = sale.reservation.to_string();
-            check_orphan(account, reservation, Some(sale.order), intent).into_iter().collect()
+            let reservation = paid_order.reservation.to_string();
+            check_orphan(account, reservation, Some(paid_order.order), intent).into_iter().collect()
         }
-        (_, IntentStatus::Succeeded) => {
-            check_amount(sale, intent).into_iter().chain(check_refunds(sale, intent, refunds)).collect()
-        }
+        (_, IntentStatus::Succeeded) => check_amount(paid_order, intent)
+            .into_iter()
+            .chain(check_refunds(paid_order, intent, refunds))
+            .collect(),
         // The saga has yet to capture the funds.
         (CaptureState::Pending, IntentStatus::RequiresCapture) => Vec::new(),
-        (_, status) => vec![missing_charge(sale, Some(status.as_str().to_owned()))],
+        (_, status) => vec![missing_charge(paid_order, Some(status.as_str().to_owned()))],
     }
 }
 
@@ -37,7 +38,7 @@ pub(super) fn check_orphan(
     order: Option<OrderId>,
     intent: &Intent,
 ) -> Option<Difference> {
-    let (account, net_captured, held) = (account.clone(), net_captured(intent), uncaptured(intent));
+    let (account, net_captured, held) = (account.clone(), net_captured(intent), uncaptured_amount(intent));
     let intent = intent.id.clone();
     if net_captured > 0 {
         Some(Difference::ExtraCharge { account, intent, reservation, net_captured })
@@ -48,19 +49,20 @@ pub(super) fn check_orphan(
     }
 }
 
-pub(super) fn missing_charge(sale: &SaleRecord, status: Option<String>) -> Difference {
-    Difference::MissingCharge { order: sale.order, intent: sale.intent.to_string(), status }
+pub(super) fn missing_charge(paid_order: &PaidOrder, status: Option<String>) -> Difference {
+    Difference::MissingCharge { order: paid_order.order, intent: paid_order.intent.to_string(), status }
 }
 
-fn check_amount(sale: &SaleRecord, intent: &Intent) -> Option<Difference> {
-    let currency = intent.currency.clone().unwrap_or_else(|| sale.price.currency.to_string());
-    let (expected, captured) = (sale.price.to_string(), format!("{} {currency}", gross_captured(intent)));
-    let (order, intent) = (sale.order, intent.id.clone());
+fn check_amount(paid_order: &PaidOrder, intent: &Intent) -> Option<Difference> {
+    let currency = intent.currency.clone().unwrap_or_else(|| paid_order.price.currency.to_string());
+    let (expected, captured) =
+        (paid_order.price.to_string(), format!("{} {currency}", gross_captured(intent)));
+    let (order, intent) = (paid_order.order, intent.id.clone());
     (expected != captured).then_some(Difference::WrongAmount { order, intent, expected, captured })
 }
 
-fn check_refunds(sale: &SaleRecord, intent: &Intent, refunds: RefundTotals) -> Option<Difference> {
-    let (order, intent, expected) = (sale.order, intent.id.clone(), sale.refunded);
+fn check_refunds(paid_order: &PaidOrder, intent: &Intent, refunds: RefundTotals) -> Option<Difference> {
+    let (order, intent, expected) = (paid_order.order, intent.id.clone(), paid_order.refunded);
     let refunded = refunds.total();
     (!refunds.is_consistent_with(expected)).then_some(Difference::WrongRefund {
         order,
@@ -77,21 +79,21 @@ fn gross_captured(intent: &Intent) -> u64 {
 }
 
 /// Returns the sum of succeeded and pending refunds, which the intent does not distinguish.
-fn refunded(intent: &Intent) -> u64 {
-    intent.charge().and_then(|charge| charge.amount_refunded).unwrap_or(0)
+fn refunded_amount(intent: &Intent) -> u64 {
+    intent.expanded_charge().and_then(|charge| charge.amount_refunded).unwrap_or(0)
 }
 
 /// Returns the amount that was captured and not refunded.
 pub(super) fn net_captured(intent: &Intent) -> u64 {
     if intent.status == IntentStatus::Succeeded {
-        gross_captured(intent).saturating_sub(refunded(intent))
+        gross_captured(intent).saturating_sub(refunded_amount(intent))
     } else {
         0
     }
 }
 
 /// Returns the amount that is authorized but not captured.
-pub(super) fn uncaptured(intent: &Intent) -> u64 {
+pub(super) fn uncaptured_amount(intent: &Intent) -> u64 {
     if intent.status == IntentStatus::RequiresCapture { intent.amount.unwrap_or(0) } else { 0 }
 }
 
@@ -106,12 +108,12 @@ pub(super) struct RefundTotals {
 impl RefundTotals {
     /// Derives the totals from the intent alone, counting every refund as succeeded.
     pub(super) fn from_intent(intent: &Intent) -> RefundTotals {
-        RefundTotals { succeeded: refunded(intent), pending: 0 }
+        RefundTotals { succeeded: refunded_amount(intent), pending: 0 }
     }
 
     /// Adds `refund` to the totals, unless it failed or was cancelled.
     pub(super) fn with_refund(self, refund: &Refund, is_pending: bool) -> RefundTotals {
-        let amount = refund.amount.filter(|_| refund.is_active()).unwrap_or(0);
+        let amount = refund.amount.filter(|_| refund.has_not_failed()).unwrap_or(0);
         match is_pending {
             true => RefundTotals { pending: self.pending.saturating_add(amount), ..self },
             false => RefundTotals { succeeded: self.succeeded.saturating_add(amount), ..self },

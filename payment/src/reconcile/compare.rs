@@ -6,25 +6,28 @@ use std::collections::BTreeMap;
 use engine::OrderId;
 use engine::types::text::AccountName;
 
-use super::check::{self, RefundTotals, net_captured, uncaptured};
-use super::difference::{Difference, Reconciliation};
-use super::order_source::{CaptureState, ReservationProgress, SaleRecord};
+use super::check::{self, RefundTotals, net_captured, uncaptured_amount};
+use super::difference::{Difference, ReconciliationReport};
+use super::order_source::{CaptureState, PaidOrder, ReservationProgress};
 use crate::client::Intent;
 
 /// State of a running reconciliation. Memory use is proportional to the number of sales not yet seen in the
 /// ledger.
 #[derive(Debug)]
 pub(super) struct Comparison {
-    unmatched_sales: BTreeMap<String, SaleRecord>,
-    report: Reconciliation,
+    unmatched_orders: BTreeMap<String, PaidOrder>,
+    report: ReconciliationReport,
 }
 
 impl Comparison {
-    pub(super) fn new(sales: impl IntoIterator<Item = SaleRecord>) -> Comparison {
-        let with_intent_id = |sale: SaleRecord| (sale.intent.to_string(), sale);
-        let sales: BTreeMap<_, _> = sales.into_iter().map(with_intent_id).collect();
-        let orders = u64::try_from(sales.len()).unwrap_or(u64::MAX);
-        Comparison { unmatched_sales: sales, report: Reconciliation { orders, ..Reconciliation::default() } }
+    pub(super) fn new(paid_orders: impl IntoIterator<Item = PaidOrder>) -> Comparison {
+        let with_intent_id = |paid_order: PaidOrder| (paid_order.intent.to_string(), paid_order);
+        let paid_orders: BTreeMap<_, _> = paid_orders.into_iter().map(with_intent_id).collect();
+        let order_count = u64::try_from(paid_orders.len()).unwrap_or(u64::MAX);
+        Comparison {
+            unmatched_orders: paid_orders,
+            report: ReconciliationReport { order_count, ..ReconciliationReport::default() },
+        }
     }
 
     /// Matches one intent from the ledger. Returns a suspected difference, which the caller must verify
@@ -34,37 +37,37 @@ impl Comparison {
         account: &AccountName,
         intent: &Intent,
     ) -> Option<SuspectedDifference> {
-        let sale = self.unmatched_sales.remove(&intent.id);
-        match (sale, intent.metadata("reservation")) {
-            (Some(sale), _) => {
-                self.report.intents += 1;
+        let paid_order = self.unmatched_orders.remove(&intent.id);
+        match (paid_order, intent.metadata("reservation")) {
+            (Some(paid_order), _) => {
+                self.report.intent_count += 1;
                 let differences =
-                    check::check_sale(account, &sale, intent, RefundTotals::from_intent(intent));
-                (!differences.is_empty()).then(|| SuspectedDifference::Sale(Box::new(sale)))
+                    check::check_paid_order(account, &paid_order, intent, RefundTotals::from_intent(intent));
+                (!differences.is_empty()).then(|| SuspectedDifference::PaidOrder(Box::new(paid_order)))
             }
             (None, Some(reservation)) => {
-                self.report.intents += 1;
-                let has_funds = net_captured(intent) > 0 || uncaptured(intent) > 0;
+                self.report.intent_count += 1;
+                let has_funds = net_captured(intent) > 0 || uncaptured_amount(intent) > 0;
                 has_funds
                     .then(|| SuspectedDifference::Orphan(OrphanIntent::new(intent, reservation.to_owned())))
             }
             (None, None) => {
-                self.report.foreign_intents += 1;
+                self.report.foreign_intent_count += 1;
                 None
             }
         }
     }
 
-    pub(super) fn record(&mut self, verified: Vec<Difference>) {
+    pub(super) fn record_differences(&mut self, verified: Vec<Difference>) {
         verified.into_iter().for_each(|difference| self.report.push(difference));
     }
 
     /// Reports the unmatched sales as missing charges. They need no verification: the sales were read before
     /// the ledger, so their intents already existed.
-    pub(super) fn finish(mut self) -> Reconciliation {
-        for sale in std::mem::take(&mut self.unmatched_sales).into_values() {
-            if sale.is_in_period && sale.capture != CaptureState::Failed {
-                self.report.push(check::missing_charge(&sale, None));
+    pub(super) fn finish(mut self) -> ReconciliationReport {
+        for paid_order in std::mem::take(&mut self.unmatched_orders).into_values() {
+            if paid_order.is_in_period && paid_order.capture != CaptureState::Failed {
+                self.report.push(check::missing_charge(&paid_order, None));
             }
         }
         self.report
@@ -75,7 +78,7 @@ impl Comparison {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum SuspectedDifference {
     /// The intent does not match its order, which was read earlier.
-    Sale(Box<SaleRecord>),
+    PaidOrder(Box<PaidOrder>),
     /// The intent has captured or authorized funds but matches no listed order.
     Orphan(OrphanIntent),
 }
@@ -109,8 +112,8 @@ impl OrphanIntent {
             ReservationProgress::InProgress { attempt } => {
                 self.attempt.is_some_and(|intent_attempt| intent_attempt > *attempt).then_some(self)
             }
-            ReservationProgress::Sold(sale) if *sale.intent == *intent.id => {
-                let SaleRecord { order, capture, .. } = sale;
+            ReservationProgress::Sold(paid_order) if *paid_order.intent == *intent.id => {
+                let PaidOrder { order, capture, .. } = paid_order;
                 (*capture == CaptureState::Failed).then_some(OrphanIntent { order: Some(*order), ..self })
             }
             ReservationProgress::Sold(_) | ReservationProgress::Closed => Some(self),
@@ -125,12 +128,12 @@ mod tests {
 
     use super::*;
 
-    fn eu() -> AccountName {
+    fn eu_account() -> AccountName {
         "eu".parse().expect("a name")
     }
 
-    fn sale(n: u64, capture: CaptureState, refunded: u64) -> SaleRecord {
-        SaleRecord {
+    fn paid_order_record(n: u64, capture: CaptureState, refunded: u64) -> PaidOrder {
+        PaidOrder {
             order: OrderId::new(ShardId(1), 1, n),
             reservation: ReservationId::new(ShardId(1), 2, n),
             intent: format!("pi_{n}").parse().expect("an id"),
@@ -151,42 +154,47 @@ mod tests {
     }
 
     /// Runs a comparison in which every reservation query returns `progress`.
-    fn compare_with(
-        sales: &[SaleRecord],
+    fn compare_with_progress(
+        paid_orders: &[PaidOrder],
         intents: &[Intent],
         progress: &ReservationProgress,
-    ) -> Reconciliation {
-        let mut comparison = Comparison::new(sales.to_vec());
+    ) -> ReconciliationReport {
+        let mut comparison = Comparison::new(paid_orders.to_vec());
         for intent in intents {
-            let verified = match comparison.match_intent(&eu(), intent) {
+            let verified = match comparison.match_intent(&eu_account(), intent) {
                 None => Vec::new(),
-                Some(SuspectedDifference::Sale(sale)) => {
-                    check::check_sale(&eu(), &sale, intent, RefundTotals::from_intent(intent))
-                }
+                Some(SuspectedDifference::PaidOrder(paid_order)) => check::check_paid_order(
+                    &eu_account(),
+                    &paid_order,
+                    intent,
+                    RefundTotals::from_intent(intent),
+                ),
                 Some(SuspectedDifference::Orphan(orphan)) => orphan
                     .unexplained_by(intent, progress)
-                    .and_then(|orphan| check::check_orphan(&eu(), orphan.reservation, orphan.order, intent))
+                    .and_then(|orphan| {
+                        check::check_orphan(&eu_account(), orphan.reservation, orphan.order, intent)
+                    })
                     .into_iter()
                     .collect(),
             };
-            comparison.record(verified);
+            comparison.record_differences(verified);
         }
         comparison.finish()
     }
 
-    fn compare(sales: &[SaleRecord], intents: &[Intent]) -> Reconciliation {
-        compare_with(sales, intents, &ReservationProgress::Closed)
+    fn compare(paid_orders: &[PaidOrder], intents: &[Intent]) -> ReconciliationReport {
+        compare_with_progress(paid_orders, intents, &ReservationProgress::Closed)
     }
 
     #[test]
     fn matching_records_have_no_differences() {
         let sales = [
-            sale(1, CaptureState::Captured, 0),
-            sale(2, CaptureState::Captured, 200),
-            sale(3, CaptureState::Pending, 0),
-            sale(4, CaptureState::Pending, 0),
-            sale(5, CaptureState::Failed, 0),
-            sale(6, CaptureState::Failed, 0),
+            paid_order_record(1, CaptureState::Captured, 0),
+            paid_order_record(2, CaptureState::Captured, 200),
+            paid_order_record(3, CaptureState::Pending, 0),
+            paid_order_record(4, CaptureState::Pending, 0),
+            paid_order_record(5, CaptureState::Failed, 0),
+            paid_order_record(6, CaptureState::Failed, 0),
         ];
         let mut foreign = intent(9, "succeeded", 700, 0);
         foreign.metadata = None;
@@ -202,7 +210,7 @@ mod tests {
         ];
         let report = compare(&sales, &intents);
         assert!(report.is_clean(), "{report:?}");
-        assert_eq!((report.orders, report.intents, report.foreign_intents), (6, 7, 1));
+        assert_eq!((report.order_count, report.intent_count, report.foreign_intent_count), (6, 7, 1));
     }
 
     #[test]
@@ -214,22 +222,23 @@ mod tests {
             status: status.map(str::to_owned),
         };
         let extra = |reservation: &str, net_captured| Difference::ExtraCharge {
-            account: eu(),
+            account: eu_account(),
             intent: id(),
             reservation: reservation.to_owned(),
             net_captured,
         };
         let held = |reservation: &str, order| Difference::HeldCharge {
-            account: eu(),
+            account: eu_account(),
             intent: id(),
             reservation: reservation.to_owned(),
             order,
             held: 500,
         };
-        let failed_sale = sale(1, CaptureState::Failed, 0);
-        let failed_reservation = failed_sale.reservation.to_string();
-        let (captured, pending) = (sale(1, CaptureState::Captured, 0), sale(1, CaptureState::Pending, 0));
-        let refunded = sale(1, CaptureState::Captured, 100);
+        let failed_order = paid_order_record(1, CaptureState::Failed, 0);
+        let failed_reservation = failed_order.reservation.to_string();
+        let (captured, pending) =
+            (paid_order_record(1, CaptureState::Captured, 0), paid_order_record(1, CaptureState::Pending, 0));
+        let refunded = paid_order_record(1, CaptureState::Captured, 100);
         let (canceled, authorized) = (intent(1, "canceled", 0, 0), intent(1, "requires_capture", 0, 0));
         let charged = |received, refunded| intent(1, "succeeded", received, refunded);
         let wrong_amount = Difference::WrongAmount {
@@ -239,24 +248,27 @@ mod tests {
             captured: "499 usd".to_owned(),
         };
         let wrong_refund = Difference::WrongRefund { order, intent: id(), expected: 100, refunded: 0 };
-        for (sale, intent, expected) in [
+        for (paid_order, intent, expected) in [
             (Some(&captured), None, missing(None)),
             (Some(&pending), Some(&canceled), missing(Some("canceled"))),
             (Some(&captured), Some(&authorized), missing(Some("requires_capture"))),
             (None, Some(&charged(500, 100)), extra("r", 400)),
-            (Some(&failed_sale), Some(&charged(500, 0)), extra(&failed_reservation, 500)),
+            (Some(&failed_order), Some(&charged(500, 0)), extra(&failed_reservation, 500)),
             (None, Some(&authorized), held("r", None)),
-            (Some(&failed_sale), Some(&authorized), held(&failed_reservation, Some(order))),
+            (Some(&failed_order), Some(&authorized), held(&failed_reservation, Some(order))),
             (Some(&captured), Some(&charged(499, 0)), wrong_amount),
             (Some(&refunded), Some(&charged(500, 0)), wrong_refund),
         ] {
-            assert_eq!(compare(sale.cloned().as_slice(), intent.cloned().as_slice()).differences, [expected]);
+            assert_eq!(
+                compare(paid_order.cloned().as_slice(), intent.cloned().as_slice()).differences,
+                [expected]
+            );
         }
     }
 
     #[test]
     fn intent_explained_by_current_state_is_no_difference() {
-        let sold = |n, capture| ReservationProgress::Sold(sale(n, capture, 0));
+        let sold = |n, capture| ReservationProgress::Sold(paid_order_record(n, capture, 0));
         for (progress, is_difference) in [
             (ReservationProgress::InProgress { attempt: 2 }, false),
             // The cancellation or refund of an earlier payment attempt may still be running.
@@ -269,19 +281,23 @@ mod tests {
             (ReservationProgress::Closed, true),
         ] {
             for status in ["requires_capture", "succeeded"] {
-                let report = compare_with(&[], &[intent(1, status, 500, 0)], &progress);
+                let report = compare_with_progress(&[], &[intent(1, status, 500, 0)], &progress);
                 assert_eq!(!report.is_clean(), is_difference, "{status} {progress:?}: {report:?}");
             }
             for status in ["requires_action", "processing", "canceled", "requires_payment_method"] {
-                assert!(compare_with(&[], &[intent(1, status, 0, 0)], &progress).is_clean(), "{status}");
+                assert!(
+                    compare_with_progress(&[], &[intent(1, status, 0, 0)], &progress).is_clean(),
+                    "{status}"
+                );
             }
         }
     }
 
     #[test]
     fn payment_that_may_predate_period_is_not_missing() {
-        let early_sale = SaleRecord { is_in_period: false, ..sale(1, CaptureState::Captured, 0) };
-        assert!(compare(std::slice::from_ref(&early_sale), &[]).is_clean());
-        assert!(!compare(&[early_sale], &[intent(1, "canceled", 0, 0)]).is_clean());
+        let early_order =
+            PaidOrder { is_in_period: false, ..paid_order_record(1, CaptureState::Captured, 0) };
+        assert!(compare(std::slice::from_ref(&early_order), &[]).is_clean());
+        assert!(!compare(&[early_order], &[intent(1, "canceled", 0, 0)]).is_clean());
     }
 }

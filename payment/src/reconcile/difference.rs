@@ -58,20 +58,20 @@ pub enum Difference {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Reconciliation {
+pub struct ReconciliationReport {
     /// The first 10,000 differences.
     pub differences: Vec<Difference>,
     /// Number of differences beyond those in `differences`.
-    pub unlisted: u64,
+    pub unlisted_difference_count: u64,
     /// Number of orders compared.
-    pub orders: u64,
+    pub order_count: u64,
     /// Number of the provider's listed intents that were created by flashsale.
-    pub intents: u64,
+    pub intent_count: u64,
     /// Number of intents that other software created with the same accounts.
-    pub foreign_intents: u64,
+    pub foreign_intent_count: u64,
 }
 
-impl Reconciliation {
+impl ReconciliationReport {
     pub fn is_clean(&self) -> bool {
         self.differences.is_empty()
     }
@@ -80,7 +80,7 @@ impl Reconciliation {
         if self.differences.len() < DIFFERENCES_MAX {
             self.differences.push(difference);
         } else {
-            self.unlisted += 1;
+            self.unlisted_difference_count += 1;
         }
     }
 }

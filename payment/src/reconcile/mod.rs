@@ -3,11 +3,11 @@
 mod check;
 mod compare;
 mod difference;
-mod ledger;
+mod ledger_reader;
 mod order_source;
 mod run;
 
-pub use difference::{Difference, Reconciliation};
-pub use ledger::{LedgerReadError, Period};
-pub use order_source::{CaptureState, OrderSource, ReservationProgress, SaleRecord};
+pub use difference::{Difference, ReconciliationReport};
+pub use ledger_reader::{LedgerReadError, ReconcilePeriod};
+pub use order_source::{CaptureState, OrderSource, PaidOrder, ReservationProgress};
 pub use run::{ReconcileError, reconcile};

@@ -14,7 +14,7 @@ pub enum ReservationProgress {
         attempt: u8,
     },
     /// The reservation became an order.
-    Sold(SaleRecord),
+    Sold(PaidOrder),
 }
 
 /// Source of flashsale's current state. Reconciliation lists the orders before it reads the provider's
@@ -30,7 +30,10 @@ pub trait OrderSource {
 
     /// Returns the current record of a previously listed order, or `None` if it no longer counts as a sale
     /// (an order paid through the provider).
-    fn sale(&self, order: OrderId) -> impl Future<Output = Result<Option<SaleRecord>, Self::Error>> + Send;
+    fn paid_order(
+        &self,
+        order: OrderId,
+    ) -> impl Future<Output = Result<Option<PaidOrder>, Self::Error>> + Send;
 
     /// Returns whether flashsale knows `refund` and has recorded it as neither succeeded nor failed. The id
     /// comes from the provider's metadata and may be invalid.
@@ -49,7 +52,7 @@ pub enum CaptureState {
 
 /// An order that was paid through the provider.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SaleRecord {
+pub struct PaidOrder {
     pub order: OrderId,
     /// Reservation that became the order.
     pub reservation: ReservationId,

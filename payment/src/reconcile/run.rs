@@ -4,9 +4,9 @@ use engine::types::text::IntentId;
 
 use super::check::{self, RefundTotals};
 use super::compare::{Comparison, OrphanIntent, SuspectedDifference};
-use super::difference::{Difference, Reconciliation};
-use super::ledger::{Ledger, LedgerReadError, Period};
-use super::order_source::{CaptureState, OrderSource, SaleRecord};
+use super::difference::{Difference, ReconciliationReport};
+use super::ledger_reader::{LedgerReadError, LedgerReader, ReconcilePeriod};
+use super::order_source::{CaptureState, OrderSource, PaidOrder};
 use crate::client::{Intent, IntentStatus};
 use crate::provider::Provider;
 
@@ -18,31 +18,32 @@ pub enum ReconcileError<E> {
     Orders(E),
 }
 
-/// Compares `sales` with the ledgers of all accounts, reading pages of 100 intents sequentially.
+/// Compares `paid_orders` with the ledgers of all accounts, reading pages of 100 intents sequentially.
 ///
-/// Read `sales` *before* calling this function, so that a sale absent from the ledger is known to be missing.
-/// Extra or mismatched intents are verified against `orders` and fetched again. Payments in progress, changes
-/// made since `sales` was read, and pending refunds are therefore not reported.
+/// Read `paid_orders` *before* calling this function, so that a sale absent from the ledger is known to be missing.
+/// Extra or mismatched intents are verified against `order_source` and fetched again. Payments in progress, changes
+/// made since `paid_orders` was read, and pending refunds are therefore not reported.
 ///
 /// # Errors
-/// Returns [`ReconcileError`] if a provider request still fails after retries, or if `orders` cannot be
+/// Returns [`ReconcileError`] if a provider request still fails after retries, or if `order_source` cannot be
 /// queried.
 pub async fn reconcile<S: OrderSource + Sync>(
     provider: &Provider,
-    sales: impl IntoIterator<Item = SaleRecord>,
-    orders: &S,
-    period: Period,
-) -> Result<Reconciliation, ReconcileError<S::Error>> {
-    let mut comparison = Comparison::new(sales);
+    paid_orders: impl IntoIterator<Item = PaidOrder>,
+    order_source: &S,
+    period: ReconcilePeriod,
+) -> Result<ReconciliationReport, ReconcileError<S::Error>> {
+    let mut comparison = Comparison::new(paid_orders);
     for account in provider.accounts().iter() {
-        let ledger = Ledger { provider, account: &account.name };
+        let ledger = LedgerReader { provider, account: &account.name };
         let mut after: Option<String> = None;
         loop {
-            let page = ledger.intents_page(period, after.as_deref()).await?;
+            let page = ledger.fetch_intents_page(period, after.as_deref()).await?;
             for intent in &page.data {
                 if let Some(suspected) = comparison.match_intent(&account.name, intent) {
-                    let verified = DifferenceVerifier { ledger, orders }.verify(suspected, intent).await?;
-                    comparison.record(verified);
+                    let verified =
+                        DifferenceVerifier { ledger, order_source }.verify(suspected, intent).await?;
+                    comparison.record_differences(verified);
                 }
             }
             match page.data.into_iter().next_back() {
@@ -56,13 +57,13 @@ pub async fn reconcile<S: OrderSource + Sync>(
 
 /// Maximum number of times that an order and its intent are re-read. Re-reading stops early once they match
 /// or show the same difference twice in a row.
-const ROUNDS_MAX: u32 = 5;
+const VERIFY_ROUNDS_MAX: u32 = 5;
 
 /// Verifies a suspected difference by reading both sides again. The first reads happened at different times,
 /// and sales may have continued in between.
 struct DifferenceVerifier<'a, S> {
-    ledger: Ledger<'a>,
-    orders: &'a S,
+    ledger: LedgerReader<'a>,
+    order_source: &'a S,
 }
 
 impl<S: OrderSource> DifferenceVerifier<'_, S> {
@@ -73,7 +74,7 @@ impl<S: OrderSource> DifferenceVerifier<'_, S> {
         intent: &Intent,
     ) -> Result<Vec<Difference>, ReconcileError<S::Error>> {
         match suspected {
-            SuspectedDifference::Sale(sale) => self.verify_sale(&sale).await,
+            SuspectedDifference::PaidOrder(paid_order) => self.verify_paid_order(&paid_order).await,
             SuspectedDifference::Orphan(orphan) => {
                 Ok(self.verify_orphan(orphan, intent).await?.into_iter().collect())
             }
@@ -87,24 +88,30 @@ impl<S: OrderSource> DifferenceVerifier<'_, S> {
         orphan: OrphanIntent,
         intent: &Intent,
     ) -> Result<Option<Difference>, ReconcileError<S::Error>> {
-        let progress =
-            self.orders.reservation_progress(&orphan.reservation).await.map_err(ReconcileError::Orders)?;
+        let progress = self
+            .order_source
+            .reservation_progress(&orphan.reservation)
+            .await
+            .map_err(ReconcileError::Orders)?;
         let Some(orphan) = orphan.unexplained_by(intent, &progress) else { return Ok(None) };
         let OrphanIntent { reservation, order, .. } = orphan;
         let account = self.ledger.account;
         let Ok(id) = IntentId::new(&intent.id) else {
             return Ok(check::check_orphan(account, reservation, order, intent));
         };
-        let current = self.ledger.intent(&id).await?;
+        let current = self.ledger.fetch_intent(&id).await?;
         Ok(check::check_orphan(account, reservation, order, &current))
     }
 
-    /// Re-reads the previously `listed` sale and its intent until the result is stable. State can change
+    /// Re-reads the previously `listed_order` sale and its intent until the result is stable. State can change
     /// between the two reads of one round, so a single round does not prove a difference.
-    async fn verify_sale(&self, listed: &SaleRecord) -> Result<Vec<Difference>, ReconcileError<S::Error>> {
+    async fn verify_paid_order(
+        &self,
+        listed_order: &PaidOrder,
+    ) -> Result<Vec<Difference>, ReconcileError<S::Error>> {
         let mut previous = Vec::new();
-        for _ in 0..ROUNDS_MAX {
-            let differences = self.compare_once(listed).await?;
+        for _ in 0..VERIFY_ROUNDS_MAX {
+            let differences = self.compare_once(listed_order).await?;
             if differences.is_empty() || differences == previous {
                 return Ok(differences);
             }
@@ -113,32 +120,37 @@ impl<S: OrderSource> DifferenceVerifier<'_, S> {
         Ok(previous)
     }
 
-    async fn compare_once(&self, listed: &SaleRecord) -> Result<Vec<Difference>, ReconcileError<S::Error>> {
-        let sale = self.orders.sale(listed.order).await.map_err(ReconcileError::Orders)?;
-        let sale = sale.unwrap_or_else(|| listed.clone());
-        let intent = self.ledger.intent(&sale.intent).await?;
-        let totals = self.refund_totals(&sale, &intent).await?;
-        Ok(check::check_sale(self.ledger.account, &sale, &intent, totals))
+    async fn compare_once(
+        &self,
+        listed_order: &PaidOrder,
+    ) -> Result<Vec<Difference>, ReconcileError<S::Error>> {
+        let paid_order =
+            self.order_source.paid_order(listed_order.order).await.map_err(ReconcileError::Orders)?;
+        let paid_order = paid_order.unwrap_or_else(|| listed_order.clone());
+        let intent = self.ledger.fetch_intent(&paid_order.intent).await?;
+        let totals = self.refund_totals(&paid_order, &intent).await?;
+        Ok(check::check_paid_order(self.ledger.account, &paid_order, &intent, totals))
     }
 
     /// Returns the refund totals. The intent's refunded amount includes pending refunds, but the local amount
     /// does not. If the two differ, lists the refunds to find out which are pending.
     async fn refund_totals(
         &self,
-        sale: &SaleRecord,
+        paid_order: &PaidOrder,
         intent: &Intent,
     ) -> Result<RefundTotals, ReconcileError<S::Error>> {
         let from_intent = RefundTotals::from_intent(intent);
-        let is_captured = sale.capture != CaptureState::Failed && intent.status == IntentStatus::Succeeded;
-        if !is_captured || from_intent.is_consistent_with(sale.refunded) {
+        let is_captured =
+            paid_order.capture != CaptureState::Failed && intent.status == IntentStatus::Succeeded;
+        if !is_captured || from_intent.is_consistent_with(paid_order.refunded) {
             return Ok(from_intent);
         }
         let mut totals = RefundTotals::default();
-        for refund in self.ledger.refunds(&sale.intent).await? {
+        for refund in self.ledger.fetch_refunds(&paid_order.intent).await? {
             let is_pending = match refund.metadata("refund") {
                 _ if check::is_pending(&refund) => true,
-                Some(refund_id) if refund.is_active() => {
-                    self.orders.is_refund_pending(refund_id).await.map_err(ReconcileError::Orders)?
+                Some(refund_id) if refund.has_not_failed() => {
+                    self.order_source.is_refund_pending(refund_id).await.map_err(ReconcileError::Orders)?
                 }
                 _ => false,
             };

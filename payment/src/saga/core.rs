@@ -1,4 +1,4 @@
-//! Sans-I/O core of the payment saga. Runs each [`Task`] (a provider operation that the replicated state
+//! Sans-I/O core of the payment saga. Runs each [`PaymentTask`] (a provider operation that the replicated state
 //! requires) and reports its result to the Raft log.
 //!
 //! A job is one payment attempt, refund or sync (a read of an order's refunds and disputes), across its
@@ -7,22 +7,22 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-use engine::types::saga::{ProviderResult, SagaTasks, Task, TaskReport};
+use engine::types::saga::{PaymentTask, PaymentTaskReport, ProviderResult, SagaTasks};
 use engine::types::text::AccountName;
 use engine::{LogDuration, LogTime, ReservationId, ShardId};
 
 use super::dispatch;
-use super::entry::{TaskEntry, TaskState};
-use super::journal::{ReportError, ReportStatus};
-use super::outcome_handler::{Alarm, Decision, OutcomeHandler};
+use super::outcome_handler::{Alarm, OutcomeHandler, TaskDecision};
 use super::phase::PaymentPhase;
 use super::plan::{self, NextStep};
-use super::retry_policy::{Jitter, RetryPolicy};
+use super::report_writer::{ReportError, ReportStatus};
+use super::retry_policy::{JitterRng, RetryPolicy};
+use super::task_entry::{TaskEntry, TaskState};
 use super::task_table::{JobId, TaskTable};
-use crate::client::{Call, CallOutcome};
+use crate::client::{CallOutcome, ProviderCall};
 
-const RESERVATION_MIN: ReservationId = ReservationId([0; 16]);
-const RESERVATION_MAX: ReservationId = ReservationId([0xff; 16]);
+const RESERVATION_ID_MIN: ReservationId = ReservationId([0; 16]);
+const RESERVATION_ID_MAX: ReservationId = ReservationId([0xff; 16]);
 
 /// Identifies one operation: a provider call, a report, or a request for a permit to start a payment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -43,14 +43,14 @@ impl OperationId {
 
 /// Side effect that the core requests from its driver.
 #[derive(Debug)]
-pub enum Action {
+pub enum SagaAction {
     /// Wait until the rate limiter lets a payment start, given this account and deadline, then call
     /// [`SagaCore::on_start_permit`].
     AwaitStart(OperationId, AccountName, LogTime),
     /// Send this call, prioritized by its deadline, then call [`SagaCore::on_call_outcome`].
-    Call(OperationId, Box<Call>, LogTime),
+    Call(OperationId, Box<ProviderCall>, LogTime),
     /// Record this report in the Raft log, then call [`SagaCore::on_report_result`].
-    Report(OperationId, TaskReport),
+    Report(OperationId, PaymentTaskReport),
     /// Cancel this permit request or call. A call that has already been sent is not interrupted.
     Cancel(OperationId),
     /// Alert an operator.
@@ -65,9 +65,9 @@ pub struct SagaCore {
     entries: TaskTable,
     timers: BTreeMap<ShardId, BTreeSet<(LogTime, JobId)>>,
     policy: RetryPolicy,
-    jitter: Jitter,
+    jitter: JitterRng,
     last_sequence: u64,
-    actions: Vec<Action>,
+    actions: Vec<SagaAction>,
 }
 
 impl SagaCore {
@@ -78,16 +78,16 @@ impl SagaCore {
             entries: TaskTable::default(),
             timers: BTreeMap::new(),
             policy,
-            jitter: Jitter::new(seed),
+            jitter: JitterRng::new(seed),
             last_sequence: 0,
             actions: Vec::new(),
         }
     }
 
     /// Starts running the tasks of `shard`, which this node now leads. `tasks` is the complete list.
-    pub fn on_leader_elected(&mut self, now: LogTime, shard: ShardId, tasks: Vec<Task>) {
+    pub fn on_leader_elected(&mut self, now: LogTime, shard: ShardId, tasks: Vec<PaymentTask>) {
         self.led_shards.insert(shard);
-        let all_jobs = JobId::range(shard, RESERVATION_MIN, RESERVATION_MAX);
+        let all_jobs = JobId::range(shard, RESERVATION_ID_MIN, RESERVATION_ID_MAX);
         self.replace_tasks(now, all_jobs, tasks);
     }
 
@@ -104,7 +104,11 @@ impl SagaCore {
     /// Drops all tasks of `shard`. The outcomes of calls still in flight are ignored.
     pub fn on_leader_lost(&mut self, shard: ShardId) {
         self.led_shards.remove(&shard);
-        self.replace_tasks(LogTime(0), JobId::range(shard, RESERVATION_MIN, RESERVATION_MAX), Vec::new());
+        self.replace_tasks(
+            LogTime(0),
+            JobId::range(shard, RESERVATION_ID_MIN, RESERVATION_ID_MAX),
+            Vec::new(),
+        );
         self.timers.remove(&shard);
     }
 
@@ -128,20 +132,20 @@ impl SagaCore {
             let (reservation, attempt) = (entry.task.reservation, entry.task.attempt);
             let is_repeat = entry.last_alarm.as_ref() == Some(&cause);
             entry.last_alarm = Some(cause.clone());
-            self.actions.push(Action::Alarm(Alarm { reservation, attempt, cause, is_repeat }));
+            self.actions.push(SagaAction::Alarm(Alarm { reservation, attempt, cause, is_repeat }));
         }
         match decision {
-            Decision::Report(results) => {
+            TaskDecision::Report(results) => {
                 entry.queue_results(results);
                 self.report_or_poll(now, job, entry);
             }
-            Decision::Continue => self.advance(now, job, entry),
-            Decision::Retry(min_delay) => {
+            TaskDecision::Continue => self.advance(now, job, entry),
+            TaskDecision::Retry(min_delay) => {
                 let min_delay =
                     min_delay.map_or(0, |min_delay| u64::try_from(min_delay.as_millis()).unwrap_or(u64::MAX));
                 self.retry_later(now, job, entry, LogDuration(min_delay));
             }
-            Decision::PollLater => {
+            TaskDecision::PollLater => {
                 entry.queue_results(Vec::new());
                 self.report_or_poll(now, job, entry);
             }
@@ -181,7 +185,7 @@ impl SagaCore {
         self.led_shards.iter().copied()
     }
 
-    pub fn take_actions(&mut self) -> Vec<Action> {
+    pub fn take_actions(&mut self) -> Vec<SagaAction> {
         std::mem::take(&mut self.actions)
     }
 
@@ -201,15 +205,16 @@ impl SagaCore {
     }
 
     /// Replaces all jobs in `range` with those of `tasks`.
-    fn replace_tasks(&mut self, now: LogTime, range: RangeInclusive<JobId>, tasks: Vec<Task>) {
-        let tasks: BTreeMap<JobId, Task> =
+    fn replace_tasks(&mut self, now: LogTime, range: RangeInclusive<JobId>, tasks: Vec<PaymentTask>) {
+        let tasks: BTreeMap<JobId, PaymentTask> =
             tasks.into_iter().map(|task| (JobId::for_task(range.start().shard, &task), task)).collect();
-        let obsolete: Vec<JobId> = self.entries.jobs(range).filter(|job| !tasks.contains_key(job)).collect();
+        let obsolete: Vec<JobId> =
+            self.entries.jobs_in_range(range).filter(|job| !tasks.contains_key(job)).collect();
         obsolete.into_iter().for_each(|job| self.remove(job));
         tasks.into_iter().for_each(|(job, task)| self.upsert(now, job, task));
     }
 
-    fn upsert(&mut self, now: LogTime, job: JobId, task: Task) {
+    fn upsert(&mut self, now: LogTime, job: JobId, task: PaymentTask) {
         let Some(mut entry) = self.entries.remove(&job) else {
             return self.start(now, job, TaskEntry::new(task, None, now));
         };
@@ -221,7 +226,7 @@ impl SagaCore {
         match entry.state {
             TaskState::Waiting(wake_at) if has_new_event => {
                 self.cancel_timer(wake_at, job);
-                entry.progress.polls = 0;
+                entry.progress.poll_count = 0;
                 entry.progress.require_fetch();
                 self.advance(now, job, entry);
             }
@@ -236,8 +241,8 @@ impl SagaCore {
             return self.advance(now, job, entry);
         }
         let delay = self.jitter.full_jitter(self.policy.poll_interval(&entry.task, 0));
-        entry.progress.polls = 1;
-        self.wait(now, job, entry, delay);
+        entry.progress.poll_count = 1;
+        self.schedule_wakeup(now, job, entry, delay);
     }
 
     fn remove(&mut self, job: JobId) {
@@ -251,7 +256,7 @@ impl SagaCore {
         match entry.state {
             TaskState::Waiting(wake_at) => self.cancel_timer(wake_at, job),
             TaskState::AwaitingStart { sequence } | TaskState::Calling { sequence, .. } => {
-                self.actions.push(Action::Cancel(OperationId { job, sequence }));
+                self.actions.push(SagaAction::Cancel(OperationId { job, sequence }));
             }
             TaskState::Reporting { .. } => {}
         }
@@ -272,11 +277,15 @@ impl SagaCore {
     /// Advances a task: reports a pending result if there is one, and otherwise runs the next planned step.
     fn advance(&mut self, now: LogTime, job: JobId, mut entry: TaskEntry) {
         if entry.pending_results.is_empty() {
-            match plan::next(&entry.task, &entry.progress, now) {
+            match plan::next_step(&entry.task, &entry.progress, now) {
                 NextStep::AwaitStart => {
                     let op_id = self.next_op_id(job);
                     entry.state = TaskState::AwaitingStart { sequence: op_id.sequence };
-                    self.actions.push(Action::AwaitStart(op_id, entry.task.account.clone(), entry.task.due));
+                    self.actions.push(SagaAction::AwaitStart(
+                        op_id,
+                        entry.task.account.clone(),
+                        entry.task.deadline,
+                    ));
                     return self.entries.insert(job, entry);
                 }
                 NextStep::Report(result) => entry.pending_results.push_back(result),
@@ -286,8 +295,8 @@ impl SagaCore {
                     entry.state = TaskState::Calling { sequence: op_id.sequence, endpoint: call.endpoint };
                     entry.on_call(&call, now);
                     // Rechecks have the lowest priority.
-                    let deadline = if entry.is_recheck() { LogTime::NEVER } else { entry.task.due };
-                    self.actions.push(Action::Call(op_id, Box::new(call), deadline));
+                    let deadline = if entry.is_recheck() { LogTime::NEVER } else { entry.task.deadline };
+                    self.actions.push(SagaAction::Call(op_id, Box::new(call), deadline));
                     return self.entries.insert(job, entry);
                 }
             }
@@ -300,15 +309,15 @@ impl SagaCore {
         let Some(report) = entry.next_report() else { return self.poll_later(now, job, entry) };
         let op_id = self.next_op_id(job);
         entry.state = TaskState::Reporting { sequence: op_id.sequence };
-        self.actions.push(Action::Report(op_id, report));
+        self.actions.push(SagaAction::Report(op_id, report));
         self.entries.insert(job, entry);
     }
 
     /// Schedules a retry with exponential backoff.
     fn retry_later(&mut self, now: LogTime, job: JobId, mut entry: TaskEntry, min_delay: LogDuration) {
-        entry.progress.failures = entry.progress.failures.saturating_add(1);
-        let delay = self.jitter.equal_jitter(self.policy.backoff(&entry.task, entry.progress.failures));
-        self.wait(now, job, entry, delay.max(min_delay));
+        entry.progress.failure_count = entry.progress.failure_count.saturating_add(1);
+        let delay = self.jitter.equal_jitter(self.policy.backoff(&entry.task, entry.progress.failure_count));
+        self.schedule_wakeup(now, job, entry, delay.max(min_delay));
     }
 
     /// Schedules the next poll, which reads the intent or refund again. Polls immediately if a new webhook
@@ -318,14 +327,15 @@ impl SagaCore {
             entry.restart_fetch();
             return self.advance(now, job, entry);
         }
-        let delay = self.jitter.equal_jitter(self.policy.poll_interval(&entry.task, entry.progress.polls));
-        entry.progress.polls = entry.progress.polls.saturating_add(1);
-        (entry.progress.failures, entry.progress.must_back_off) = (0, false);
+        let delay =
+            self.jitter.equal_jitter(self.policy.poll_interval(&entry.task, entry.progress.poll_count));
+        entry.progress.poll_count = entry.progress.poll_count.saturating_add(1);
+        (entry.progress.failure_count, entry.progress.must_back_off) = (0, false);
         entry.progress.require_fetch();
-        self.wait(now, job, entry, delay);
+        self.schedule_wakeup(now, job, entry, delay);
     }
 
-    fn wait(&mut self, now: LogTime, job: JobId, mut entry: TaskEntry, wait: LogDuration) {
+    fn schedule_wakeup(&mut self, now: LogTime, job: JobId, mut entry: TaskEntry, wait: LogDuration) {
         let wake_at = now.after(wait).min(entry.final_check_at().unwrap_or(LogTime::NEVER));
         entry.state = TaskState::Waiting(wake_at);
         self.timers.entry(job.shard).or_default().insert((wake_at, job));

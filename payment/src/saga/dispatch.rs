@@ -1,22 +1,22 @@
 //! Passes the outcome of a provider call to the handler for intents or for refunds. A fetch is a read call.
 
-use engine::types::saga::TaskStep;
+use engine::types::saga::PaymentTaskStep;
 
-use super::outcome_handler::{Decision, OutcomeHandler};
+use super::outcome_handler::{OutcomeHandler, TaskDecision};
 use super::{intent, refund, sync};
-use crate::client::{CallOutcome, Endpoint, Object, RetryReason};
+use crate::client::{CallOutcome, Endpoint, ProviderObject, RetryReason};
 
 /// Decides what to do after a call to `endpoint`.
 pub(super) fn on_outcome(
     handler: &mut OutcomeHandler<'_>,
     endpoint: Endpoint,
     outcome: CallOutcome,
-) -> Decision {
+) -> TaskDecision {
     let is_fetch = endpoint.is_read();
-    let is_sync = matches!(handler.task.step, TaskStep::Sync { .. });
+    let is_sync = matches!(handler.task.step, PaymentTaskStep::Sync { .. });
     let is_refund = matches!(
         handler.task.step,
-        TaskStep::Compensate { .. } | TaskStep::Refund { .. } | TaskStep::Recheck { .. }
+        PaymentTaskStep::Compensate { .. } | PaymentTaskStep::Refund { .. } | PaymentTaskStep::Recheck { .. }
     );
     match outcome {
         CallOutcome::Retry(retry)
@@ -24,16 +24,18 @@ pub(super) fn on_outcome(
         {
             sync::on_disputes_forbidden(handler)
         }
-        CallOutcome::Retry(retry) => handler.retry(&retry),
+        CallOutcome::Retry(retry) => handler.on_retryable_error(&retry),
         CallOutcome::KeyExhausted { status } => handler.on_key_exhausted(is_fetch, status),
         CallOutcome::Success(object) => match object {
-            Object::Intent(intent) if is_sync => sync::on_intent(handler, &intent),
-            Object::Intent(intent) if is_refund => refund::on_intent(handler, &intent),
-            Object::Intent(intent) => intent::on_intent(handler, is_fetch, &intent),
-            Object::Refund(refund) => refund::on_refund(handler, &refund),
-            Object::Refunds(page) => refund::on_refund_page(handler, page),
-            Object::Disputes(page) => sync::on_disputes(handler, &page.data),
-            Object::Intents(_) | Object::Events(_) => handler.invalid_response("unexpected list"),
+            ProviderObject::Intent(intent) if is_sync => sync::on_intent(handler, &intent),
+            ProviderObject::Intent(intent) if is_refund => refund::on_intent(handler, &intent),
+            ProviderObject::Intent(intent) => intent::on_intent(handler, is_fetch, &intent),
+            ProviderObject::Refund(refund) => refund::on_refund(handler, &refund),
+            ProviderObject::Refunds(page) => refund::on_refund_page(handler, page),
+            ProviderObject::Disputes(page) => sync::on_disputes(handler, &page.data),
+            ProviderObject::Intents(_) | ProviderObject::Events(_) => {
+                handler.on_invalid_response("unexpected list")
+            }
         },
         CallOutcome::Refused(refused) => match refused.error.code_or_kind() {
             code if is_fetch => handler.on_fetch_refused(code),

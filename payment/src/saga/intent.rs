@@ -2,10 +2,10 @@
 //! intent.
 
 use engine::LogTime;
-use engine::types::saga::{ProviderResult, Task, TaskStep};
+use engine::types::saga::{PaymentTask, PaymentTaskStep, ProviderResult};
 use engine::types::text::{DeclineCode, IntentId};
 
-use super::outcome_handler::{AlarmCause, Decision, OutcomeHandler};
+use super::outcome_handler::{AlarmCause, OutcomeHandler, TaskDecision};
 use super::progress::StepRefusal;
 use super::sanitize;
 use crate::client::{Intent, IntentStatus, RefusedRequest};
@@ -17,50 +17,52 @@ const CHARGE_EXPIRED: &str = "charge_expired_for_capture";
 const ALREADY_CAPTURED: &str = "charge_already_captured";
 
 /// Handles a response that contains the intent.
-pub(super) fn on_intent(handler: &mut OutcomeHandler<'_>, is_fetch: bool, intent: &Intent) -> Decision {
+pub(super) fn on_intent(handler: &mut OutcomeHandler<'_>, is_fetch: bool, intent: &Intent) -> TaskDecision {
     if is_cancel_complete(handler.task, intent) {
-        return Decision::Report(vec![ProviderResult::Cancelled]);
+        return TaskDecision::Report(vec![ProviderResult::Cancelled]);
     }
     if !matches_task(handler.task, intent) {
         handler.alarms.push(AlarmCause::ObjectMismatch(intent.id.clone()));
         return match handler.task.step {
-            TaskStep::Create { .. } => {
-                Decision::Report(vec![ProviderResult::Rejected(sanitize::decline_code("intent_mismatch"))])
-            }
-            _ => Decision::Retry(None),
+            PaymentTaskStep::Create { .. } => TaskDecision::Report(vec![ProviderResult::Rejected(
+                sanitize::decline_code("intent_mismatch"),
+            )]),
+            _ => TaskDecision::Retry(None),
         };
     }
     if let IntentStatus::Unknown(status) = &intent.status {
         handler.alarms.push(AlarmCause::UnknownStatus(status.clone()));
-        if !matches!(handler.task.step, TaskStep::Create { .. }) {
-            return Decision::PollLater;
+        if !matches!(handler.task.step, PaymentTaskStep::Create { .. }) {
+            return TaskDecision::PollLater;
         }
     }
     match handler.task.step {
-        TaskStep::Create { .. } => on_created(handler, intent),
-        TaskStep::Confirm { .. } | TaskStep::Poll { .. } => while_authorizing(handler, is_fetch, intent),
-        TaskStep::Capture { .. } => while_capturing(handler, is_fetch, intent),
-        TaskStep::Cancel { .. } => while_cancelling(handler, is_fetch, intent),
-        TaskStep::Start
-        | TaskStep::Compensate { .. }
-        | TaskStep::Refund { .. }
-        | TaskStep::Recheck { .. }
-        | TaskStep::Sync { .. } => handler.invalid_response("unexpected intent for this step"),
+        PaymentTaskStep::Create { .. } => on_created(handler, intent),
+        PaymentTaskStep::Confirm { .. } | PaymentTaskStep::Poll { .. } => {
+            on_intent_while_authorizing(handler, is_fetch, intent)
+        }
+        PaymentTaskStep::Capture { .. } => on_intent_while_capturing(handler, is_fetch, intent),
+        PaymentTaskStep::Cancel { .. } => on_intent_while_cancelling(handler, is_fetch, intent),
+        PaymentTaskStep::Start
+        | PaymentTaskStep::Compensate { .. }
+        | PaymentTaskStep::Refund { .. }
+        | PaymentTaskStep::Recheck { .. }
+        | PaymentTaskStep::Sync { .. } => handler.on_invalid_response("unexpected intent for this step"),
     }
 }
 
 /// Handles a step that the provider refused.
-pub(super) fn on_refused(handler: &mut OutcomeHandler<'_>, code: &str) -> Decision {
+pub(super) fn on_refused(handler: &mut OutcomeHandler<'_>, code: &str) -> TaskDecision {
     match handler.task.step {
-        TaskStep::Create { .. } => {
-            Decision::Report(vec![ProviderResult::Rejected(sanitize::decline_code(code))])
+        PaymentTaskStep::Create { .. } => {
+            TaskDecision::Report(vec![ProviderResult::Rejected(sanitize::decline_code(code))])
         }
-        TaskStep::Capture { .. } | TaskStep::Cancel { .. } => {
+        PaymentTaskStep::Capture { .. } | PaymentTaskStep::Cancel { .. } => {
             if !matches!(code, UNEXPECTED_STATE | CHARGE_EXPIRED | ALREADY_CAPTURED) {
                 handler.alarms.push(AlarmCause::Refused(code.to_owned()));
             }
             // The provider stores the refusal under this idempotency key, so a later retry needs a new key.
-            handler.progress.exhausted_keys = handler.progress.exhausted_keys.saturating_add(1);
+            handler.progress.exhausted_key_count = handler.progress.exhausted_key_count.saturating_add(1);
             handler.progress.must_back_off = true;
             handler.fetch_after_refusal(code, code == CHARGE_EXPIRED)
         }
@@ -69,34 +71,38 @@ pub(super) fn on_refused(handler: &mut OutcomeHandler<'_>, code: &str) -> Decisi
 }
 
 /// Returns whether `refused` ends a payment attempt for a reason other than the buyer's input.
-pub(super) fn is_request_failure(task: &Task, refused: &RefusedRequest) -> bool {
-    matches!(task.step, TaskStep::Create { .. } | TaskStep::Confirm { .. })
+pub(super) fn is_request_failure(task: &PaymentTask, refused: &RefusedRequest) -> bool {
+    matches!(task.step, PaymentTaskStep::Create { .. } | PaymentTaskStep::Confirm { .. })
         && refused.error.code_or_kind() != UNEXPECTED_STATE
         && !refused.is_caused_by_buyer()
 }
 
 /// Raises an alarm and fails the attempt. A refused confirmation is verified by a fetch first, because an
 /// earlier confirmation may have succeeded.
-pub(super) fn on_request_failure(handler: &mut OutcomeHandler<'_>, refused: RefusedRequest) -> Decision {
+pub(super) fn on_request_failure(handler: &mut OutcomeHandler<'_>, refused: RefusedRequest) -> TaskDecision {
     let code = sanitize::decline_code(refused.error.code_or_kind());
     handler.alarms.push(AlarmCause::RequestFailed(Box::new(refused)));
-    if matches!(handler.task.step, TaskStep::Create { .. }) {
-        return Decision::Report(vec![ProviderResult::RequestFailed(code)]);
+    if matches!(handler.task.step, PaymentTaskStep::Create { .. }) {
+        return TaskDecision::Report(vec![ProviderResult::RequestFailed(code)]);
     }
     handler.progress.refusal = Some(StepRefusal { code, is_final: false, is_request_failure: true });
     handler.progress.require_fetch();
-    Decision::Continue
+    TaskDecision::Continue
 }
 
-pub(super) fn on_declined(handler: &mut OutcomeHandler<'_>, code: &str, intent: Option<&Intent>) -> Decision {
+pub(super) fn on_declined(
+    handler: &mut OutcomeHandler<'_>,
+    code: &str,
+    intent: Option<&Intent>,
+) -> TaskDecision {
     match handler.task.step {
-        TaskStep::Confirm { .. } => match intent {
+        PaymentTaskStep::Confirm { .. } => match intent {
             Some(intent) if matches_task(handler.task, intent) && !can_follow_decline(&intent.status) => {
-                while_authorizing(handler, false, intent)
+                on_intent_while_authorizing(handler, false, intent)
             }
-            _ => Decision::Report(vec![ProviderResult::Declined(sanitize::decline_code(code))]),
+            _ => TaskDecision::Report(vec![ProviderResult::Declined(sanitize::decline_code(code))]),
         },
-        TaskStep::Capture { .. } => handler.fetch_after_refusal(code, true),
+        PaymentTaskStep::Capture { .. } => handler.fetch_after_refusal(code, true),
         _ => on_refused(handler, code),
     }
 }
@@ -109,16 +115,20 @@ fn can_follow_decline(status: &IntentStatus) -> bool {
     )
 }
 
-fn on_created(handler: &mut OutcomeHandler<'_>, intent: &Intent) -> Decision {
+fn on_created(handler: &mut OutcomeHandler<'_>, intent: &Intent) -> TaskDecision {
     match IntentId::new(&intent.id) {
-        Ok(id) => Decision::Report(vec![ProviderResult::Created(id)]),
-        Err(_) => handler.invalid_response("invalid intent id"),
+        Ok(id) => TaskDecision::Report(vec![ProviderResult::Created(id)]),
+        Err(_) => handler.on_invalid_response("invalid intent id"),
     }
 }
 
-fn while_authorizing(handler: &mut OutcomeHandler<'_>, is_fetch: bool, intent: &Intent) -> Decision {
+fn on_intent_while_authorizing(
+    handler: &mut OutcomeHandler<'_>,
+    is_fetch: bool,
+    intent: &Intent,
+) -> TaskDecision {
     // Only a read that started after the deadline proves that the buyer did not finish in time.
-    let is_final_check = is_fetch && handler.progress.last_read_at >= handler.task.due;
+    let is_final_check = is_fetch && handler.progress.last_read_at >= handler.task.deadline;
     let result = match &intent.status {
         IntentStatus::RequiresAction | IntentStatus::Processing if is_final_check => ProviderResult::TimedOut,
         IntentStatus::RequiresCapture => {
@@ -126,7 +136,7 @@ fn while_authorizing(handler: &mut OutcomeHandler<'_>, is_fetch: bool, intent: &
         }
         IntentStatus::RequiresAction => match sanitize::next_action(intent) {
             Some(action) => ProviderResult::ActionRequired(action),
-            None => return Decision::PollLater,
+            None => return TaskDecision::PollLater,
         },
         IntentStatus::Processing => ProviderResult::Processing,
         IntentStatus::Succeeded => capture_result(handler.task, intent),
@@ -138,9 +148,9 @@ fn while_authorizing(handler: &mut OutcomeHandler<'_>, is_fetch: bool, intent: &
             ProviderResult::Declined(failure_code(handler, intent.decline_code(), "payment_failed"))
         }
         IntentStatus::RequiresConfirmation => return on_unconfirmed(handler, is_fetch),
-        IntentStatus::Unknown(_) => return Decision::PollLater,
+        IntentStatus::Unknown(_) => return TaskDecision::PollLater,
     };
-    Decision::Report(vec![result])
+    TaskDecision::Report(vec![result])
 }
 
 /// Returns whether an intent without a payment method is unconfirmed rather than declined. An intent that waits
@@ -153,52 +163,60 @@ fn is_unconfirmed(handler: &OutcomeHandler<'_>, intent: &Intent) -> bool {
 
 /// Returns the result for a captured intent. A capture in the provider's dashboard can be for less than the
 /// total.
-fn capture_result(task: &Task, intent: &Intent) -> ProviderResult {
+fn capture_result(task: &PaymentTask, intent: &Intent) -> ProviderResult {
     let partial = intent.amount_received.filter(|received| (1..task.price.amount).contains(received));
     partial.map_or(ProviderResult::Captured, ProviderResult::PartiallyCaptured)
 }
 
 /// Handles an intent that has not been confirmed.
-fn on_unconfirmed(handler: &mut OutcomeHandler<'_>, is_fetch: bool) -> Decision {
+fn on_unconfirmed(handler: &mut OutcomeHandler<'_>, is_fetch: bool) -> TaskDecision {
     match (&handler.task.step, &handler.progress.refusal) {
-        (TaskStep::Poll { .. }, _) => Decision::PollLater,
+        (PaymentTaskStep::Poll { .. }, _) => TaskDecision::PollLater,
         (_, Some(refusal)) if refusal.is_request_failure => {
-            Decision::Report(vec![ProviderResult::RequestFailed(refusal.code.clone())])
+            TaskDecision::Report(vec![ProviderResult::RequestFailed(refusal.code.clone())])
         }
-        (_, Some(refusal)) => Decision::Report(vec![ProviderResult::Rejected(refusal.code.clone())]),
-        _ if !is_fetch => Decision::Retry(None),
-        _ if handler.progress.last_read_at >= handler.task.due => {
-            Decision::Report(vec![ProviderResult::TimedOut])
+        (_, Some(refusal)) => TaskDecision::Report(vec![ProviderResult::Rejected(refusal.code.clone())]),
+        _ if !is_fetch => TaskDecision::Retry(None),
+        _ if handler.progress.last_read_at >= handler.task.deadline => {
+            TaskDecision::Report(vec![ProviderResult::TimedOut])
         }
-        _ if handler.now >= handler.task.due => Decision::PollLater,
+        _ if handler.now >= handler.task.deadline => TaskDecision::PollLater,
         _ => handler.proceed_to_write(),
     }
 }
 
-fn while_capturing(handler: &mut OutcomeHandler<'_>, is_fetch: bool, intent: &Intent) -> Decision {
+fn on_intent_while_capturing(
+    handler: &mut OutcomeHandler<'_>,
+    is_fetch: bool,
+    intent: &Intent,
+) -> TaskDecision {
     let is_refusal_final = handler.progress.refusal.as_ref().is_some_and(|refusal| refusal.is_final);
     let code = match &intent.status {
-        IntentStatus::Succeeded => return Decision::Report(vec![capture_result(handler.task, intent)]),
-        IntentStatus::Processing | IntentStatus::Unknown(_) => return Decision::PollLater,
+        IntentStatus::Succeeded => return TaskDecision::Report(vec![capture_result(handler.task, intent)]),
+        IntentStatus::Processing | IntentStatus::Unknown(_) => return TaskDecision::PollLater,
         IntentStatus::RequiresCapture if !is_refusal_final => {
-            return if is_fetch { handler.proceed_to_write() } else { Decision::Retry(None) };
+            return if is_fetch { handler.proceed_to_write() } else { TaskDecision::Retry(None) };
         }
         IntentStatus::Canceled => failure_code(handler, intent.cancellation_reason.as_deref(), "canceled"),
         _ => failure_code(handler, intent.decline_code(), "hold_lost"),
     };
     handler.alarms.push(AlarmCause::CaptureFailed(code.to_string()));
-    Decision::Report(vec![ProviderResult::CaptureFailed(code)])
+    TaskDecision::Report(vec![ProviderResult::CaptureFailed(code)])
 }
 
-fn while_cancelling(handler: &mut OutcomeHandler<'_>, is_fetch: bool, intent: &Intent) -> Decision {
+fn on_intent_while_cancelling(
+    handler: &mut OutcomeHandler<'_>,
+    is_fetch: bool,
+    intent: &Intent,
+) -> TaskDecision {
     match &intent.status {
-        IntentStatus::Canceled => Decision::Report(vec![ProviderResult::Cancelled]),
-        IntentStatus::Succeeded => Decision::Report(vec![ProviderResult::Captured]),
-        IntentStatus::Processing | IntentStatus::Unknown(_) => Decision::PollLater,
+        IntentStatus::Canceled => TaskDecision::Report(vec![ProviderResult::Cancelled]),
+        IntentStatus::Succeeded => TaskDecision::Report(vec![ProviderResult::Captured]),
+        IntentStatus::Processing | IntentStatus::Unknown(_) => TaskDecision::PollLater,
         _ if is_fetch => handler.proceed_to_write(),
         _ => {
             handler.progress.require_fetch();
-            Decision::Retry(None)
+            TaskDecision::Retry(None)
         }
     }
 }
@@ -220,19 +238,19 @@ fn capture_before(intent: &Intent) -> Option<LogTime> {
 
 /// Returns whether `task` cancels this intent and the intent is now cancelled. Ignores the amount, which may
 /// have been changed outside flashsale.
-fn is_cancel_complete(task: &Task, intent: &Intent) -> bool {
+fn is_cancel_complete(task: &PaymentTask, intent: &Intent) -> bool {
     let is_same_intent =
-        matches!(&task.step, TaskStep::Cancel { intent: expected } if **expected == *intent.id);
+        matches!(&task.step, PaymentTaskStep::Cancel { intent: expected } if **expected == *intent.id);
     is_same_intent && intent.status == IntentStatus::Canceled
 }
 
 /// Returns whether the intent's id, amount and currency match the task, where present.
-fn matches_task(task: &Task, intent: &Intent) -> bool {
+fn matches_task(task: &PaymentTask, intent: &Intent) -> bool {
     let expected_id = match &task.step {
-        TaskStep::Confirm { intent, .. }
-        | TaskStep::Poll { intent }
-        | TaskStep::Capture { intent, .. }
-        | TaskStep::Cancel { intent } => Some(intent),
+        PaymentTaskStep::Confirm { intent, .. }
+        | PaymentTaskStep::Poll { intent }
+        | PaymentTaskStep::Capture { intent, .. }
+        | PaymentTaskStep::Cancel { intent } => Some(intent),
         _ => None,
     };
     let currency = task.price.currency.to_string();

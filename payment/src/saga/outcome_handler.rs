@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use engine::types::saga::{ProviderResult, Task, TaskStep};
+use engine::types::saga::{PaymentTask, PaymentTaskStep, ProviderResult};
 use engine::{LogTime, ReservationId};
 
 use super::progress::{FetchState, StepRefusal, TaskProgress};
@@ -15,78 +15,78 @@ use crate::client::{RefusedRequest, Retry};
 /// Context for handling one call outcome. Does no I/O; it updates the task's progress and collects alarms.
 #[derive(Debug)]
 pub(super) struct OutcomeHandler<'a> {
-    pub(super) task: &'a Task,
+    pub(super) task: &'a PaymentTask,
     pub(super) progress: &'a mut TaskProgress,
     pub(super) now: LogTime,
     pub(super) alarms: Vec<AlarmCause>,
 }
 
 impl OutcomeHandler<'_> {
-    pub(super) fn retry(&mut self, retry: &Retry) -> Decision {
+    pub(super) fn on_retryable_error(&mut self, retry: &Retry) -> TaskDecision {
         if retry.reason.needs_operator() {
             self.alarms.push(AlarmCause::Misconfigured(retry.reason.name()));
         }
         self.progress.invalidate_fetch();
-        Decision::Retry(retry.after)
+        TaskDecision::Retry(retry.after)
     }
 
     /// Handles an unusable idempotency key by moving on to the next key. Unless the write creates the intent,
     /// the object is fetched first, to see whether the write took effect.
-    pub(super) fn on_key_exhausted(&mut self, is_fetch: bool, status: u16) -> Decision {
+    pub(super) fn on_key_exhausted(&mut self, is_fetch: bool, status: u16) -> TaskDecision {
         if status < 500 {
             self.alarms.push(AlarmCause::Refused("idempotency_error".to_owned()));
         }
         if is_fetch {
-            return Decision::Retry(None);
+            return TaskDecision::Retry(None);
         }
-        self.progress.exhausted_keys = self.progress.exhausted_keys.saturating_add(1);
+        self.progress.exhausted_key_count = self.progress.exhausted_key_count.saturating_add(1);
         self.progress.require_fetch();
-        if matches!(self.task.step, TaskStep::Create { .. }) {
-            return Decision::Retry(None);
+        if matches!(self.task.step, PaymentTaskStep::Create { .. }) {
+            return TaskDecision::Retry(None);
         }
         self.progress.must_back_off = true;
-        Decision::Continue
+        TaskDecision::Continue
     }
 
     /// Handles a refused read of an object that is known to exist. The API key may be wrong, so the refusal
     /// says nothing about the payment.
-    pub(super) fn on_fetch_refused(&mut self, code: &str) -> Decision {
+    pub(super) fn on_fetch_refused(&mut self, code: &str) -> TaskDecision {
         self.alarms.push(AlarmCause::Refused(code.to_owned()));
         self.progress.invalidate_fetch();
-        Decision::Retry(None)
+        TaskDecision::Retry(None)
     }
 
     /// Raises an alarm for an invalid response and retries, starting with a fetch.
-    pub(super) fn invalid_response(&mut self, detail: &'static str) -> Decision {
+    pub(super) fn on_invalid_response(&mut self, detail: &'static str) -> TaskDecision {
         self.alarms.push(AlarmCause::InvalidResponse(detail));
         self.progress.require_fetch();
-        Decision::Retry(None)
+        TaskDecision::Retry(None)
     }
 
     /// Remembers a refusal and fetches the object to learn its state. `is_final` means no retry can succeed.
-    pub(super) fn fetch_after_refusal(&mut self, code: &str, is_final: bool) -> Decision {
+    pub(super) fn fetch_after_refusal(&mut self, code: &str, is_final: bool) -> TaskDecision {
         self.progress.refusal =
             Some(StepRefusal { code: sanitize::decline_code(code), is_final, is_request_failure: false });
         self.progress.require_fetch();
-        Decision::Continue
+        TaskDecision::Continue
     }
 
     /// Proceeds with the write after a fetch has shown that it is needed. Backs off first if the previous
     /// write failed.
-    pub(super) fn proceed_to_write(&mut self) -> Decision {
-        self.progress.fetch = FetchState::Fresh;
+    pub(super) fn proceed_to_write(&mut self) -> TaskDecision {
+        self.progress.fetch_state = FetchState::Fresh;
         self.progress.refusal = None;
         if std::mem::take(&mut self.progress.must_back_off) {
-            Decision::Retry(None)
+            TaskDecision::Retry(None)
         } else {
-            Decision::Continue
+            TaskDecision::Continue
         }
     }
 }
 
 /// A task's next action after a call.
 #[derive(Debug, PartialEq)]
-pub(super) enum Decision {
+pub(super) enum TaskDecision {
     /// Report these definite results, in order.
     Report(Vec<ProviderResult>),
     /// Run the next planned step immediately: a fetch, the next page, or the write.

@@ -2,7 +2,7 @@
 //! operations).
 
 use engine::LogTime;
-use engine::types::saga::{Task, TaskStep};
+use engine::types::saga::{PaymentTask, PaymentTaskStep};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum PaymentPhase {
@@ -43,18 +43,18 @@ impl PaymentPhase {
     }
 
     /// Returns the phase of `task`, or `None` if the task only polls a finished payment or refund.
-    pub(super) fn for_task(task: &Task) -> Option<PaymentPhase> {
+    pub(super) fn for_task(task: &PaymentTask) -> Option<PaymentPhase> {
         match task.step {
-            TaskStep::Start => Some(PaymentPhase::Queue),
-            TaskStep::Poll { .. } if task.due == LogTime::NEVER => None,
-            TaskStep::Create { .. } | TaskStep::Confirm { .. } | TaskStep::Poll { .. } => {
-                Some(PaymentPhase::Authorize)
-            }
-            TaskStep::Capture { .. } => Some(PaymentPhase::Capture),
-            TaskStep::Cancel { .. } => Some(PaymentPhase::Cancel),
-            TaskStep::Compensate { .. } | TaskStep::Refund { .. } => Some(PaymentPhase::Refund),
-            TaskStep::Sync { .. } => Some(PaymentPhase::Sync),
-            TaskStep::Recheck { .. } => None,
+            PaymentTaskStep::Start => Some(PaymentPhase::Queue),
+            PaymentTaskStep::Poll { .. } if task.deadline == LogTime::NEVER => None,
+            PaymentTaskStep::Create { .. }
+            | PaymentTaskStep::Confirm { .. }
+            | PaymentTaskStep::Poll { .. } => Some(PaymentPhase::Authorize),
+            PaymentTaskStep::Capture { .. } => Some(PaymentPhase::Capture),
+            PaymentTaskStep::Cancel { .. } => Some(PaymentPhase::Cancel),
+            PaymentTaskStep::Compensate { .. } | PaymentTaskStep::Refund { .. } => Some(PaymentPhase::Refund),
+            PaymentTaskStep::Sync { .. } => Some(PaymentPhase::Sync),
+            PaymentTaskStep::Recheck { .. } => None,
         }
     }
 }

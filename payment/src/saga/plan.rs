@@ -1,13 +1,13 @@
-//! Chooses a payment task's next step from its progress and the current time. See [`TaskStep`] for the kinds
+//! Chooses a payment task's next step from its progress and the current time. See [`PaymentTaskStep`] for the kinds
 //! of task.
 
 use engine::LogTime;
-use engine::types::saga::{ProviderResult, Task, TaskStep};
+use engine::types::saga::{PaymentTask, PaymentTaskStep, ProviderResult};
 use engine::types::text::IntentId;
 
 use super::progress::{FetchState, TaskProgress, keys_may_have_expired};
 use super::sanitize;
-use crate::client::Call;
+use crate::client::ProviderCall;
 
 #[derive(Debug)]
 pub(super) enum NextStep {
@@ -16,80 +16,93 @@ pub(super) enum NextStep {
     /// Report a result that needs no provider call.
     Report(ProviderResult),
     /// Call the provider.
-    Call(Call),
+    Call(ProviderCall),
     /// Do nothing until the next poll.
     PollLater,
 }
 
 /// Returns the next step. Request bodies of writes depend only on `task`; `progress` selects which request to
 /// send and which idempotency key it uses.
-pub(super) fn next(task: &Task, progress: &TaskProgress, now: LogTime) -> NextStep {
-    let (is_overdue, exhausted_keys) = (now >= task.due, progress.exhausted_keys);
+pub(super) fn next_step(task: &PaymentTask, progress: &TaskProgress, now: LogTime) -> NextStep {
+    let (is_overdue, exhausted_keys) = (now >= task.deadline, progress.exhausted_key_count);
     match &task.step {
         // The engine abandons a payment attempt at its deadline, so starting it now is pointless.
-        TaskStep::Start if is_overdue => NextStep::PollLater,
-        TaskStep::Start => NextStep::AwaitStart,
+        PaymentTaskStep::Start if is_overdue => NextStep::PollLater,
+        PaymentTaskStep::Start => NextStep::AwaitStart,
         // The idempotency key may have expired. Any intent created under it was never confirmed, so the
         // payment attempt can be rejected safely.
-        TaskStep::Create { .. } if keys_may_have_expired(task, now) => {
+        PaymentTaskStep::Create { .. } if keys_may_have_expired(task, now) => {
             NextStep::Report(ProviderResult::Rejected(sanitize::decline_code("try_too_old")))
         }
-        TaskStep::Create { .. } if is_overdue => NextStep::PollLater,
-        TaskStep::Create { method } => NextStep::Call(Call::create(task, method, exhausted_keys)),
+        PaymentTaskStep::Create { .. } if is_overdue => NextStep::PollLater,
+        PaymentTaskStep::Create { method } => {
+            NextStep::Call(ProviderCall::create_intent(task, method, exhausted_keys))
+        }
         // Never confirm past the deadline, but still fetch the result of an earlier confirmation.
-        TaskStep::Confirm { intent, .. } if is_overdue || progress.must_fetch(task, now) => {
+        PaymentTaskStep::Confirm { intent, .. } if is_overdue || progress.must_fetch(task, now) => {
             fetch_intent(task, intent)
         }
-        TaskStep::Confirm { intent, method, return_url } => {
-            NextStep::Call(Call::confirm(task, intent, method, return_url.as_ref(), exhausted_keys))
-        }
-        TaskStep::Poll { intent } => fetch_intent(task, intent),
-        TaskStep::Capture { intent, .. } | TaskStep::Cancel { intent } if progress.must_fetch(task, now) => {
+        PaymentTaskStep::Confirm { intent, method, return_url } => NextStep::Call(
+            ProviderCall::confirm_intent(task, intent, method, return_url.as_ref(), exhausted_keys),
+        ),
+        PaymentTaskStep::Poll { intent } => fetch_intent(task, intent),
+        PaymentTaskStep::Capture { intent, .. } | PaymentTaskStep::Cancel { intent }
+            if progress.must_fetch(task, now) =>
+        {
             fetch_intent(task, intent)
         }
-        TaskStep::Capture { intent, order } => {
-            NextStep::Call(Call::capture(task, intent, *order, exhausted_keys))
+        PaymentTaskStep::Capture { intent, order } => {
+            NextStep::Call(ProviderCall::capture_intent(task, intent, *order, exhausted_keys))
         }
-        TaskStep::Cancel { intent } => NextStep::Call(Call::cancel(task, intent, exhausted_keys)),
-        TaskStep::Recheck { .. } if is_overdue => NextStep::PollLater,
-        TaskStep::Compensate { intent, .. } if progress.fetch == FetchState::GetIntent => {
+        PaymentTaskStep::Cancel { intent } => {
+            NextStep::Call(ProviderCall::cancel_intent(task, intent, exhausted_keys))
+        }
+        PaymentTaskStep::Recheck { .. } if is_overdue => NextStep::PollLater,
+        PaymentTaskStep::Compensate { intent, .. } if progress.fetch_state == FetchState::GetIntent => {
             fetch_intent(task, intent)
         }
-        TaskStep::Compensate { intent, .. } if progress.fetch == FetchState::ListRefunds => {
+        PaymentTaskStep::Compensate { intent, .. } if progress.fetch_state == FetchState::ListRefunds => {
             list_refunds(task, intent, progress)
         }
-        TaskStep::Compensate { provider_refund: Some(provider_refund), .. }
-        | TaskStep::Refund { provider_refund: Some(provider_refund), .. }
-        | TaskStep::Recheck { provider_refund, .. } => {
-            NextStep::Call(Call::get_refund(&task.account, provider_refund))
+        PaymentTaskStep::Compensate { provider_refund: Some(provider_refund), .. }
+        | PaymentTaskStep::Refund { provider_refund: Some(provider_refund), .. }
+        | PaymentTaskStep::Recheck { provider_refund, .. } => {
+            NextStep::Call(ProviderCall::get_refund(&task.account, provider_refund))
         }
         // Always list the refunds first, because the idempotency key of a new refund depends on how many
         // refunds exist.
-        TaskStep::Compensate { intent, provider_refund: None } if progress.fetch != FetchState::Fresh => {
+        PaymentTaskStep::Compensate { intent, provider_refund: None }
+            if progress.fetch_state != FetchState::Fresh =>
+        {
             list_refunds(task, intent, progress)
         }
-        TaskStep::Compensate { intent, provider_refund: None } => {
-            NextStep::Call(Call::compensate(task, intent, progress.refunds.len(), exhausted_keys))
+        PaymentTaskStep::Compensate { intent, provider_refund: None } => {
+            NextStep::Call(ProviderCall::create_compensating_refund(
+                task,
+                intent,
+                progress.listed_refunds.len(),
+                exhausted_keys,
+            ))
         }
-        TaskStep::Refund { intent, provider_refund: None, .. } if progress.must_fetch(task, now) => {
+        PaymentTaskStep::Refund { intent, provider_refund: None, .. } if progress.must_fetch(task, now) => {
             list_refunds(task, intent, progress)
         }
-        TaskStep::Refund { refund, intent, amount, provider_refund: None, .. } => {
-            NextStep::Call(Call::refund(task, *refund, intent, *amount, exhausted_keys))
+        PaymentTaskStep::Refund { refund, intent, amount, provider_refund: None, .. } => {
+            NextStep::Call(ProviderCall::create_refund(task, *refund, intent, *amount, exhausted_keys))
         }
-        TaskStep::Sync { intent, .. } => match progress.fetch {
+        PaymentTaskStep::Sync { intent, .. } => match progress.fetch_state {
             FetchState::ListRefunds => list_refunds(task, intent, progress),
-            FetchState::ListDisputes => NextStep::Call(Call::list_disputes(&task.account, intent)),
+            FetchState::ListDisputes => NextStep::Call(ProviderCall::list_disputes(&task.account, intent)),
             _ => fetch_intent(task, intent),
         },
     }
 }
 
-fn fetch_intent(task: &Task, intent: &IntentId) -> NextStep {
-    NextStep::Call(Call::get_intent(&task.account, intent))
+fn fetch_intent(task: &PaymentTask, intent: &IntentId) -> NextStep {
+    NextStep::Call(ProviderCall::get_intent(&task.account, intent))
 }
 
-fn list_refunds(task: &Task, intent: &IntentId, progress: &TaskProgress) -> NextStep {
-    let after = progress.refunds.last().map(|refund| refund.id.as_str());
-    NextStep::Call(Call::list_refunds(&task.account, intent, after))
+fn list_refunds(task: &PaymentTask, intent: &IntentId, progress: &TaskProgress) -> NextStep {
+    let after = progress.listed_refunds.last().map(|refund| refund.id.as_str());
+    NextStep::Call(ProviderCall::list_refunds(&task.account, intent, after))
 }

@@ -3,7 +3,7 @@
 //!
 //! A fetch reads the current state of the task's intent or refunds, and may take several requests.
 
-use engine::types::saga::Task;
+use engine::types::saga::PaymentTask;
 use engine::types::text::DeclineCode;
 use engine::{LogDuration, LogTime};
 
@@ -46,21 +46,21 @@ pub(super) struct StepRefusal {
 #[derive(Clone, Debug, Default)]
 pub(super) struct TaskProgress {
     /// Number of this step's idempotency keys to skip, because the provider only replays a failure for them.
-    pub(super) exhausted_keys: u32,
+    pub(super) exhausted_key_count: u32,
     /// Number of consecutive failures.
-    pub(super) failures: u32,
+    pub(super) failure_count: u32,
     /// Whether to back off before the next write, even if the fetched state allows it.
     pub(super) must_back_off: bool,
     /// Number of consecutive polls since the last webhook event.
-    pub(super) polls: u32,
-    pub(super) fetch: FetchState,
+    pub(super) poll_count: u32,
+    pub(super) fetch_state: FetchState,
     /// Most recent refusal, kept until the object has been fetched.
     pub(super) refusal: Option<StepRefusal>,
     /// Refunds of the intent that have been listed so far.
-    pub(super) refunds: Vec<Refund>,
+    pub(super) listed_refunds: Vec<Refund>,
     /// The intent's captured amount, read earlier in the current fetch.
-    pub(super) captured: u64,
-    /// Whether the intent's charge is disputed, read together with `captured`.
+    pub(super) captured_amount: u64,
+    /// Whether the intent's charge is disputed, read together with `captured_amount`.
     pub(super) is_disputed: bool,
     /// When the latest read was requested.
     pub(super) last_read_at: LogTime,
@@ -69,8 +69,8 @@ pub(super) struct TaskProgress {
 impl TaskProgress {
     /// Returns whether to fetch the object before writing to it. After 23 hours every write needs a fetch,
     /// because the provider may have expired the key and would execute a repeated request again.
-    pub(super) fn must_fetch(&self, task: &Task, now: LogTime) -> bool {
-        match self.fetch {
+    pub(super) fn must_fetch(&self, task: &PaymentTask, now: LogTime) -> bool {
+        match self.fetch_state {
             FetchState::Required
             | FetchState::ListRefunds
             | FetchState::GetIntent
@@ -82,28 +82,28 @@ impl TaskProgress {
 
     /// Forces a fetch and discards any refunds listed so far.
     pub(super) fn require_fetch(&mut self) {
-        self.fetch = FetchState::Required;
-        self.refunds.clear();
+        self.fetch_state = FetchState::Required;
+        self.listed_refunds.clear();
     }
 
     /// Returns whether the next read continues a fetch that takes several requests.
     pub(super) fn is_mid_fetch(&self) -> bool {
-        matches!(self.fetch, FetchState::ListRefunds | FetchState::GetIntent | FetchState::ListDisputes)
-            || !self.refunds.is_empty()
+        matches!(self.fetch_state, FetchState::ListRefunds | FetchState::GetIntent | FetchState::ListDisputes)
+            || !self.listed_refunds.is_empty()
     }
 
     /// Marks the fetched state as stale.
     pub(super) fn invalidate_fetch(&mut self) {
         if matches!(
-            self.fetch,
+            self.fetch_state,
             FetchState::Fresh | FetchState::ListRefunds | FetchState::GetIntent | FetchState::ListDisputes
         ) {
-            self.fetch = FetchState::AsNeeded;
-            self.refunds.clear();
+            self.fetch_state = FetchState::AsNeeded;
+            self.listed_refunds.clear();
         }
     }
 }
 
-pub(super) fn keys_may_have_expired(task: &Task, now: LogTime) -> bool {
+pub(super) fn keys_may_have_expired(task: &PaymentTask, now: LogTime) -> bool {
     now.since(task.step_started_at) >= KEY_REUSE_AGE_MAX
 }

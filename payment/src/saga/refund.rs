@@ -2,10 +2,10 @@
 //! returns funds that were captured without an order.
 
 use engine::RefundId;
-use engine::types::saga::{ProviderResult, TaskStep};
+use engine::types::saga::{PaymentTaskStep, ProviderResult};
 use engine::types::text::ProviderRefundId;
 
-use super::outcome_handler::{AlarmCause, Decision, OutcomeHandler};
+use super::outcome_handler::{AlarmCause, OutcomeHandler, TaskDecision};
 use super::progress::FetchState;
 use super::sanitize;
 use crate::client::{Intent, IntentStatus, Page, Refund, RefundState};
@@ -27,9 +27,9 @@ enum RefundKind {
 }
 
 /// Handles a response that contains a refund.
-pub(super) fn on_refund(handler: &mut OutcomeHandler<'_>, refund: &Refund) -> Decision {
+pub(super) fn on_refund(handler: &mut OutcomeHandler<'_>, refund: &Refund) -> TaskDecision {
     let Some(kind) = refund_kind(handler) else {
-        return handler.invalid_response("unexpected refund for this step");
+        return handler.on_invalid_response("unexpected refund for this step");
     };
     let is_full = refund.amount.is_none_or(|amount| amount >= handler.task.price.amount);
     match kind {
@@ -42,28 +42,28 @@ pub(super) fn on_refund(handler: &mut OutcomeHandler<'_>, refund: &Refund) -> De
 
 /// Handles a succeeded refund of less than the price. Only the other refunds and the intent show whether the
 /// whole captured amount has been returned.
-fn on_partial_refund(handler: &mut OutcomeHandler<'_>, is_recorded: bool, refund: &Refund) -> Decision {
+fn on_partial_refund(handler: &mut OutcomeHandler<'_>, is_recorded: bool, refund: &Refund) -> TaskDecision {
     if is_recheck(&handler.task.step) {
-        return Decision::PollLater;
+        return TaskDecision::PollLater;
     }
     if is_recorded {
         handler.progress.require_fetch();
-        handler.progress.fetch = FetchState::ListRefunds;
-        return Decision::Continue;
+        handler.progress.fetch_state = FetchState::ListRefunds;
+        return TaskDecision::Continue;
     }
     match ProviderRefundId::new(&refund.id) {
-        Ok(id) => Decision::Report(vec![ProviderResult::CompensationCreated(id)]),
-        Err(_) => handler.invalid_response("invalid refund id"),
+        Ok(id) => TaskDecision::Report(vec![ProviderResult::CompensationCreated(id)]),
+        Err(_) => handler.on_invalid_response("invalid refund id"),
     }
 }
 
 /// Reports this refund's status as the task's result; no other refund needs checking.
-fn report_refund(handler: &mut OutcomeHandler<'_>, kind: &RefundKind, refund: &Refund) -> Decision {
+fn report_refund(handler: &mut OutcomeHandler<'_>, kind: &RefundKind, refund: &Refund) -> TaskDecision {
     if let RefundState::Unknown(status) = &refund.status {
         handler.alarms.push(AlarmCause::UnknownStatus(status.clone()));
     }
     let Ok(id) = ProviderRefundId::new(&refund.id) else {
-        return handler.invalid_response("invalid refund id");
+        return handler.on_invalid_response("invalid refund id");
     };
     let mut results = Vec::with_capacity(2);
     match kind {
@@ -76,7 +76,7 @@ fn report_refund(handler: &mut OutcomeHandler<'_>, kind: &RefundKind, refund: &R
         _ => {}
     }
     results.extend(final_result(handler, kind, refund));
-    if results.is_empty() { Decision::PollLater } else { Decision::Report(results) }
+    if results.is_empty() { TaskDecision::PollLater } else { TaskDecision::Report(results) }
 }
 
 /// Returns the result to report if the refund has reached a final status.
@@ -97,8 +97,8 @@ fn final_result(
 }
 
 /// Returns whether this step only polls a succeeded refund, in case the bank returns it.
-fn is_recheck(step: &TaskStep) -> bool {
-    matches!(step, TaskStep::Recheck { .. })
+fn is_recheck(step: &PaymentTaskStep) -> bool {
+    matches!(step, PaymentTaskStep::Recheck { .. })
 }
 
 /// Raises an alarm for a failed refund and returns the result to report.
@@ -110,50 +110,49 @@ fn on_failed(handler: &mut OutcomeHandler<'_>, kind: &RefundKind, reason: &str) 
     }
 }
 
-pub(super) fn on_refund_page(handler: &mut OutcomeHandler<'_>, page: Page<Refund>) -> Decision {
+pub(super) fn on_refund_page(handler: &mut OutcomeHandler<'_>, page: Page<Refund>) -> TaskDecision {
     let has_more = page.has_more && !page.data.is_empty();
-    handler.progress.refunds.extend(page.data);
-    if has_more && handler.progress.refunds.len() < REFUNDS_MAX {
-        return Decision::Continue;
+    handler.progress.listed_refunds.extend(page.data);
+    if has_more && handler.progress.listed_refunds.len() < REFUNDS_MAX {
+        return TaskDecision::Continue;
     }
     if has_more {
-        return handler.invalid_response("more than a thousand refunds of one intent");
+        return handler.on_invalid_response("more than a thousand refunds of one intent");
     }
-    if matches!(handler.task.step, TaskStep::Sync { .. }) {
-        handler.progress.fetch = FetchState::ListDisputes;
-        return Decision::Continue;
+    if matches!(handler.task.step, PaymentTaskStep::Sync { .. }) {
+        handler.progress.fetch_state = FetchState::ListDisputes;
+        return TaskDecision::Continue;
     }
     match refund_kind(handler) {
         Some(RefundKind::Compensation { is_recorded }) => check_compensation(handler, is_recorded),
         Some(RefundKind::Operator { id, .. }) => find_operator_refund(handler, id),
-        None => handler.invalid_response("unexpected list of refunds for this step"),
+        None => handler.on_invalid_response("unexpected list of refunds for this step"),
     }
 }
 
 /// Continues a compensation once all refunds are listed. If any has succeeded or may still succeed, fetches
 /// the intent to learn the captured amount.
-fn check_compensation(handler: &mut OutcomeHandler<'_>, is_recorded: bool) -> Decision {
-    if handler.progress.refunds.iter().any(Refund::is_active) {
-        handler.progress.fetch = FetchState::GetIntent;
-        return Decision::Continue;
+fn check_compensation(handler: &mut OutcomeHandler<'_>, is_recorded: bool) -> TaskDecision {
+    if handler.progress.listed_refunds.iter().any(Refund::has_not_failed) {
+        handler.progress.fetch_state = FetchState::GetIntent;
+        return TaskDecision::Continue;
     }
-    on_incomplete(handler, is_recorded)
+    on_incomplete_compensation(handler, is_recorded)
 }
 
 /// Handles the intent of a compensation: checks whether the refunds that have not failed cover the captured
 /// amount. That may be less than the price after a partial capture in the provider's dashboard.
-pub(super) fn on_intent(handler: &mut OutcomeHandler<'_>, intent: &Intent) -> Decision {
+pub(super) fn on_intent(handler: &mut OutcomeHandler<'_>, intent: &Intent) -> TaskDecision {
     let is_recorded = match (refund_kind(handler), &handler.task.step) {
-        (Some(RefundKind::Compensation { is_recorded }), TaskStep::Compensate { intent: expected, .. })
-            if **expected == *intent.id =>
-        {
-            is_recorded
-        }
-        _ => return handler.invalid_response("unexpected intent for this step"),
+        (
+            Some(RefundKind::Compensation { is_recorded }),
+            PaymentTaskStep::Compensate { intent: expected, .. },
+        ) if **expected == *intent.id => is_recorded,
+        _ => return handler.on_invalid_response("unexpected intent for this step"),
     };
     let received = intent.amount_received.filter(|_| intent.status == IntentStatus::Succeeded);
     let captured = received.unwrap_or(handler.task.price.amount);
-    let active = || handler.progress.refunds.iter().filter(|refund| refund.is_active());
+    let active = || handler.progress.listed_refunds.iter().filter(|refund| refund.has_not_failed());
     let refunded: u64 = active().map(|refund| refund.amount.unwrap_or(0)).fold(0, u64::saturating_add);
     let refund_to_report = active().min_by_key(|refund| refund.status == RefundState::Succeeded).cloned();
     match refund_to_report.filter(|_| refunded >= captured) {
@@ -161,54 +160,54 @@ pub(super) fn on_intent(handler: &mut OutcomeHandler<'_>, intent: &Intent) -> De
             handler.progress.require_fetch();
             report_refund(handler, &RefundKind::Compensation { is_recorded }, &refund)
         }
-        None => on_incomplete(handler, is_recorded),
+        None => on_incomplete_compensation(handler, is_recorded),
     }
 }
 
 /// Handles a compensation whose refunds do not cover the captured amount. If a refund is recorded in the
 /// replicated state, reports it as failed, which allows a new one. Otherwise creates a refund, after a
 /// backoff that grows with the number of earlier refunds.
-fn on_incomplete(handler: &mut OutcomeHandler<'_>, is_recorded: bool) -> Decision {
+fn on_incomplete_compensation(handler: &mut OutcomeHandler<'_>, is_recorded: bool) -> TaskDecision {
     if is_recorded {
-        return Decision::Report(vec![on_failed(
+        return TaskDecision::Report(vec![on_failed(
             handler,
             &RefundKind::Compensation { is_recorded },
             REFUND_INCOMPLETE,
         )]);
     }
-    let earlier_refunds = u32::try_from(handler.progress.refunds.len()).unwrap_or(u32::MAX);
-    handler.progress.failures = handler.progress.failures.max(earlier_refunds);
+    let earlier_refunds = u32::try_from(handler.progress.listed_refunds.len()).unwrap_or(u32::MAX);
+    handler.progress.failure_count = handler.progress.failure_count.max(earlier_refunds);
     handler.progress.must_back_off |= earlier_refunds > 0;
     handler.proceed_to_write()
 }
 
 /// Searches the listed refunds for the one that the operator requested.
-fn find_operator_refund(handler: &mut OutcomeHandler<'_>, id: RefundId) -> Decision {
+fn find_operator_refund(handler: &mut OutcomeHandler<'_>, id: RefundId) -> TaskDecision {
     let id_text = id.to_string();
     let is_match = |refund: &&Refund| refund.metadata("refund") == Some(&id_text);
-    if let Some(refund) = handler.progress.refunds.iter().find(is_match).cloned() {
+    if let Some(refund) = handler.progress.listed_refunds.iter().find(is_match).cloned() {
         return on_refund(handler, &refund);
     }
     let Some(refusal) = handler.progress.refusal.take() else { return handler.proceed_to_write() };
     if let Some(amount) = reduced_amount(handler) {
-        return Decision::Report(vec![ProviderResult::RefundReduced(id, amount)]);
+        return TaskDecision::Report(vec![ProviderResult::RefundReduced(id, amount)]);
     }
     handler.alarms.push(AlarmCause::RefundFailed(refusal.code.to_string()));
-    Decision::Report(vec![ProviderResult::RefundFailed(id, refusal.code)])
+    TaskDecision::Report(vec![ProviderResult::RefundFailed(id, refusal.code)])
 }
 
 /// Returns what is left to refund, if the operator asked for the remainder and the listed refunds leave less
 /// than the task's amount.
 fn reduced_amount(handler: &OutcomeHandler<'_>) -> Option<u64> {
-    let TaskStep::Refund { amount, remainder_of: Some(captured), .. } = handler.task.step else {
+    let PaymentTaskStep::Refund { amount, remainder_of: Some(captured), .. } = handler.task.step else {
         return None;
     };
-    let active = handler.progress.refunds.iter().filter(|refund| refund.is_active());
+    let active = handler.progress.listed_refunds.iter().filter(|refund| refund.has_not_failed());
     let remaining = active.filter_map(|refund| refund.amount).fold(captured, u64::saturating_sub);
     (1..amount).contains(&remaining).then_some(remaining)
 }
 
-pub(super) fn on_refused(handler: &mut OutcomeHandler<'_>, code: &str) -> Decision {
+pub(super) fn on_refused(handler: &mut OutcomeHandler<'_>, code: &str) -> TaskDecision {
     let is_recorded = match refund_kind(handler) {
         Some(RefundKind::Operator { .. }) if code != RESOURCE_MISSING => {
             return handler.fetch_after_refusal(code, true);
@@ -216,7 +215,7 @@ pub(super) fn on_refused(handler: &mut OutcomeHandler<'_>, code: &str) -> Decisi
         Some(RefundKind::Compensation { is_recorded } | RefundKind::Operator { is_recorded, .. }) => {
             is_recorded
         }
-        None => return handler.invalid_response("unexpected refund for this step"),
+        None => return handler.on_invalid_response("unexpected refund for this step"),
     };
     if code != ALREADY_REFUNDED {
         handler.alarms.push(AlarmCause::Refused(code.to_owned()));
@@ -224,24 +223,24 @@ pub(super) fn on_refused(handler: &mut OutcomeHandler<'_>, code: &str) -> Decisi
     if !is_recorded {
         // The provider stores the refusal under this idempotency key. List the refunds, then use the next key
         // if a refund is still needed.
-        handler.progress.exhausted_keys = handler.progress.exhausted_keys.saturating_add(1);
+        handler.progress.exhausted_key_count = handler.progress.exhausted_key_count.saturating_add(1);
         handler.progress.require_fetch();
     }
-    Decision::Retry(None)
+    TaskDecision::Retry(None)
 }
 
 fn refund_kind(handler: &OutcomeHandler<'_>) -> Option<RefundKind> {
     match &handler.task.step {
-        TaskStep::Compensate { provider_refund, .. } => {
+        PaymentTaskStep::Compensate { provider_refund, .. } => {
             Some(RefundKind::Compensation { is_recorded: provider_refund.is_some() })
         }
-        TaskStep::Refund { refund: refund_id, provider_refund, .. } => {
+        PaymentTaskStep::Refund { refund: refund_id, provider_refund, .. } => {
             Some(RefundKind::Operator { id: *refund_id, is_recorded: provider_refund.is_some() })
         }
-        TaskStep::Recheck { refund: Some(refund_id), .. } => {
+        PaymentTaskStep::Recheck { refund: Some(refund_id), .. } => {
             Some(RefundKind::Operator { id: *refund_id, is_recorded: true })
         }
-        TaskStep::Recheck { refund: None, .. } => Some(RefundKind::Compensation { is_recorded: true }),
+        PaymentTaskStep::Recheck { refund: None, .. } => Some(RefundKind::Compensation { is_recorded: true }),
         _ => None,
     }
 }

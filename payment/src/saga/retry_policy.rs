@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use engine::types::saga::{Task, TaskStep};
+use engine::types::saga::{PaymentTask, PaymentTaskStep};
 use engine::{LogDuration, LogTime};
 
 use crate::config::Config;
@@ -14,17 +14,17 @@ pub struct RetryPolicy {
     /// Backoff after the first failure. Doubles with each further failure.
     pub initial_backoff: LogDuration,
     /// Maximum backoff while a buyer is waiting.
-    pub authorize_cap: LogDuration,
+    pub authorize_backoff_max: LogDuration,
     /// Maximum backoff for captures, cancellations and refunds.
-    pub settle_cap: LogDuration,
+    pub settlement_backoff_max: LogDuration,
     /// Initial interval between polls of an object in progress. Doubles with each poll.
     pub initial_poll_interval: LogDuration,
     /// Maximum interval between polls of an intent. Webhook events trigger earlier polls.
-    pub intent_poll_cap: LogDuration,
+    pub intent_poll_interval_max: LogDuration,
     /// Maximum interval between polls of a refund, which may be pending for days.
-    pub refund_poll_cap: LogDuration,
+    pub refund_poll_interval_max: LogDuration,
     /// Interval between polls of a succeeded refund.
-    pub recheck_interval: LogDuration,
+    pub refund_recheck_interval: LogDuration,
     /// Time that a buyer has to authorize a payment. It has no jitter.
     pub payment_window: LogDuration,
 }
@@ -33,63 +33,66 @@ impl Default for RetryPolicy {
     fn default() -> RetryPolicy {
         RetryPolicy {
             initial_backoff: LogDuration(500),
-            authorize_cap: LogDuration::from_secs(5),
-            settle_cap: LogDuration::from_secs(60),
+            authorize_backoff_max: LogDuration::from_secs(5),
+            settlement_backoff_max: LogDuration::from_secs(60),
             initial_poll_interval: LogDuration::from_secs(2),
-            intent_poll_cap: LogDuration::from_secs(20),
-            refund_poll_cap: LogDuration::from_secs(600),
-            recheck_interval: LogDuration::from_secs(24 * 3_600),
+            intent_poll_interval_max: LogDuration::from_secs(20),
+            refund_poll_interval_max: LogDuration::from_secs(600),
+            refund_recheck_interval: LogDuration::from_secs(24 * 3_600),
             payment_window: engine::limits::PAYMENT_WINDOW,
         }
     }
 }
 
 impl RetryPolicy {
-    /// Returns the default policy with the configured `recheck_interval` and payment window.
+    /// Returns the default policy with the configured `refund_recheck_interval` and payment window.
     pub fn from_config(config: &Config) -> RetryPolicy {
         let convert =
             |duration: Duration| LogDuration(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX));
         RetryPolicy {
-            recheck_interval: convert(config.refund_recheck_interval),
-            payment_window: convert(config.window),
+            refund_recheck_interval: convert(config.refund_recheck_interval),
+            payment_window: convert(config.payment_window),
             ..RetryPolicy::default()
         }
     }
 
     /// Returns the backoff after `failures` consecutive failures, counted from 1.
-    pub(super) fn backoff(&self, task: &Task, failures: u32) -> LogDuration {
+    pub(super) fn backoff(&self, task: &PaymentTask, failures: u32) -> LogDuration {
         let cap = match task.step {
             // No buyer is waiting: a webhook event arrived for a finished payment.
-            TaskStep::Poll { .. } if task.due == LogTime::NEVER => self.settle_cap,
-            TaskStep::Start | TaskStep::Create { .. } | TaskStep::Confirm { .. } | TaskStep::Poll { .. } => {
-                self.authorize_cap
-            }
+            PaymentTaskStep::Poll { .. } if task.deadline == LogTime::NEVER => self.settlement_backoff_max,
+            PaymentTaskStep::Start
+            | PaymentTaskStep::Create { .. }
+            | PaymentTaskStep::Confirm { .. }
+            | PaymentTaskStep::Poll { .. } => self.authorize_backoff_max,
             // A succeeded refund is polled for 30 days, in case the bank returns it. If the account is closed
             // during that time, every call fails, so retry less often.
-            TaskStep::Recheck { .. } => self.refund_poll_cap,
-            _ => self.settle_cap,
+            PaymentTaskStep::Recheck { .. } => self.refund_poll_interval_max,
+            _ => self.settlement_backoff_max,
         };
-        exponential(self.initial_backoff, failures.saturating_sub(1), cap)
+        exponential_delay(self.initial_backoff, failures.saturating_sub(1), cap)
     }
 
     /// Returns the interval before the next poll, given the number of earlier `polls`.
-    pub(super) fn poll_interval(&self, task: &Task, polls: u32) -> LogDuration {
+    pub(super) fn poll_interval(&self, task: &PaymentTask, polls: u32) -> LogDuration {
         let cap = match task.step {
-            TaskStep::Recheck { .. } => return self.recheck_interval,
-            TaskStep::Refund { .. } | TaskStep::Compensate { .. } => self.refund_poll_cap,
-            _ => self.intent_poll_cap,
+            PaymentTaskStep::Recheck { .. } => return self.refund_recheck_interval,
+            PaymentTaskStep::Refund { .. } | PaymentTaskStep::Compensate { .. } => {
+                self.refund_poll_interval_max
+            }
+            _ => self.intent_poll_interval_max,
         };
-        exponential(self.initial_poll_interval, polls, cap)
+        exponential_delay(self.initial_poll_interval, polls, cap)
     }
 }
 
 /// Deterministic random number generator: SplitMix64 (Steele, Lea and Flood, 2014).
 #[derive(Clone, Debug)]
-pub(super) struct Jitter(u64);
+pub(super) struct JitterRng(u64);
 
-impl Jitter {
-    pub(super) fn new(seed: u64) -> Jitter {
-        Jitter(seed)
+impl JitterRng {
+    pub(super) fn new(seed: u64) -> JitterRng {
+        JitterRng(seed)
     }
 
     /// Returns a random duration between half of `delay` and `delay`.
@@ -113,7 +116,7 @@ impl Jitter {
 }
 
 /// Returns `initial * 2^exponent`, limited to `cap`.
-fn exponential(initial: LogDuration, exponent: u32, cap: LogDuration) -> LogDuration {
+fn exponential_delay(initial: LogDuration, exponent: u32, cap: LogDuration) -> LogDuration {
     let factor = 1_u64.checked_shl(exponent).unwrap_or(u64::MAX);
     LogDuration(initial.0.saturating_mul(factor).min(cap.0))
 }
@@ -125,14 +128,14 @@ mod tests {
     #[test]
     fn backoff_doubles_up_to_cap() {
         let waits = [0, 1, 2, 3, 4, 63, 64, 1_000]
-            .map(|exponent| exponential(LogDuration(500), exponent, LogDuration(5_000)).0);
+            .map(|exponent| exponential_delay(LogDuration(500), exponent, LogDuration(5_000)).0);
         assert_eq!(waits, [500, 1_000, 2_000, 4_000, 5_000, 5_000, 5_000, 5_000]);
     }
 
     #[test]
     fn equal_jitter_is_bounded_and_deterministic() {
         let sample = |seed| {
-            let mut jitter = Jitter::new(seed);
+            let mut jitter = JitterRng::new(seed);
             (0..1_000).map(|_| jitter.equal_jitter(LogDuration(1_000)).0).collect::<Vec<_>>()
         };
         let waits = sample(7);

@@ -7,7 +7,7 @@ use crate::client::Intent;
 
 const CODE_LENGTH_MAX: usize = 64;
 /// Action type that only the provider's SDK can perform, in the buyer's browser.
-const USE_SDK: &str = "use_stripe_sdk";
+const SDK_ACTION_TYPE: &str = "use_stripe_sdk";
 
 /// Converts a provider error code, dropping invalid characters and truncating it.
 pub(super) fn decline_code(raw: &str) -> DeclineCode {
@@ -24,7 +24,7 @@ pub(super) fn decline_code(raw: &str) -> DeclineCode {
 pub(super) fn next_action(intent: &Intent) -> Option<NextAction> {
     let action = intent.next_action.as_ref()?.expose();
     let type_only = json!({ "type": action.get("type") });
-    let secret = intent.client_secret.as_ref().filter(|_| type_only["type"] == USE_SDK);
+    let secret = intent.client_secret.as_ref().filter(|_| type_only["type"] == SDK_ACTION_TYPE);
     let with_secret = |mut action: Value| {
         if let (Some(secret), Some(fields)) = (secret, action.as_object_mut()) {
             fields.insert("client_secret".to_owned(), json!(secret.expose()));

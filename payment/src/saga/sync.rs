@@ -1,48 +1,54 @@
 //! Reads an order's payment from the provider, to find refunds and disputes that were made outside flashsale.
 //! The calls are, in order: get the intent, list its refunds, and list its disputes.
 
-use engine::saga::{ObservedPayment, ObservedRefund, ProviderResult, TaskStep};
+use engine::saga::{ObservedPayment, ObservedRefund, PaymentTaskStep, ProviderResult};
 use engine::view::{self, RefundStatus};
 use engine::{DisputeCode, LogTime};
 
-use super::outcome_handler::{AlarmCause, Decision, OutcomeHandler};
+use super::outcome_handler::{AlarmCause, OutcomeHandler, TaskDecision};
 use super::progress::FetchState;
 use super::sanitize;
 use crate::client::{Dispute, Intent, IntentStatus, Refund, RefundState};
 
-pub(super) fn on_intent(handler: &mut OutcomeHandler<'_>, intent: &Intent) -> Decision {
-    let is_expected = matches!(&handler.task.step, TaskStep::Sync { intent: id, .. } if **id == *intent.id);
+pub(super) fn on_intent(handler: &mut OutcomeHandler<'_>, intent: &Intent) -> TaskDecision {
+    let is_expected =
+        matches!(&handler.task.step, PaymentTaskStep::Sync { intent: id, .. } if **id == *intent.id);
     if !is_expected || intent.status != IntentStatus::Succeeded {
-        return handler.invalid_response("the intent of a captured order is not captured");
+        return handler.on_invalid_response("the intent of a captured order is not captured");
     }
-    handler.progress.captured = intent.amount_received.unwrap_or(handler.task.price.amount);
-    handler.progress.is_disputed = intent.charge().and_then(|charge| charge.disputed) == Some(true);
-    handler.progress.fetch = FetchState::ListRefunds;
-    Decision::Continue
+    handler.progress.captured_amount = intent.amount_received.unwrap_or(handler.task.price.amount);
+    handler.progress.is_disputed = intent.expanded_charge().and_then(|charge| charge.disputed) == Some(true);
+    handler.progress.fetch_state = FetchState::ListRefunds;
+    TaskDecision::Continue
 }
 
 /// Handles the list of disputes, which is the last of the three reads, and reports everything that was read.
-pub(super) fn on_disputes(handler: &mut OutcomeHandler<'_>, disputes: &[Dispute]) -> Decision {
-    let refunds = handler.progress.refunds.iter().rev().map(observed_refund).collect();
+pub(super) fn on_disputes(handler: &mut OutcomeHandler<'_>, disputes: &[Dispute]) -> TaskDecision {
+    let refunds = handler.progress.listed_refunds.iter().rev().map(observed_refund).collect();
     let disputes = disputes.iter().rev().map(observed_dispute).collect();
-    let (TaskStep::Sync { order, .. }, Some(refunds), Some(disputes)) =
+    let (PaymentTaskStep::Sync { order, .. }, Some(refunds), Some(disputes)) =
         (&handler.task.step, refunds, disputes)
     else {
-        return handler.invalid_response("invalid refund or dispute");
+        return handler.on_invalid_response("invalid refund or dispute");
     };
-    let payment = ObservedPayment { order: *order, captured: handler.progress.captured, refunds, disputes };
+    let payment = ObservedPayment {
+        order: *order,
+        captured_amount: handler.progress.captured_amount,
+        refunds,
+        disputes,
+    };
     handler.progress.require_fetch();
-    Decision::Report(vec![ProviderResult::Synced(Box::new(payment))])
+    TaskDecision::Report(vec![ProviderResult::Synced(Box::new(payment))])
 }
 
 /// Handles an API key that lacks the permission to list disputes. Refunds must still be recorded, or the shop
 /// would ship a refunded order. So the payment is reported without disputes, unless its charge is disputed.
 /// In that case the task retries until the key has the permission.
-pub(super) fn on_disputes_forbidden(handler: &mut OutcomeHandler<'_>) -> Decision {
+pub(super) fn on_disputes_forbidden(handler: &mut OutcomeHandler<'_>) -> TaskDecision {
     handler.alarms.push(AlarmCause::Misconfigured("the key may not read disputes"));
     if handler.progress.is_disputed {
         handler.progress.require_fetch();
-        return Decision::Retry(None);
+        return TaskDecision::Retry(None);
     }
     on_disputes(handler, &[])
 }
@@ -56,7 +62,7 @@ fn observed_refund(refund: &Refund) -> Option<ObservedRefund> {
     let reason = refund.failure_reason.as_deref().unwrap_or("refund_failed");
     Some(ObservedRefund {
         id: refund.id.parse().ok()?,
-        requested_as: refund.metadata("refund").and_then(|id| id.parse().ok()),
+        own_refund_id: refund.metadata("refund").and_then(|id| id.parse().ok()),
         amount: refund.amount?,
         status,
         error: (status == RefundStatus::Failed).then(|| sanitize::decline_code(reason)),

@@ -4,11 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-use engine::types::saga::{Task, TaskStep};
+use engine::types::saga::{PaymentTask, PaymentTaskStep};
 use engine::{LogTime, OrderId, RefundId, ReservationId, ShardId};
 
-use super::entry::TaskEntry;
 use super::phase::PaymentPhase;
+use super::task_entry::TaskEntry;
 
 /// Identifies a job across its successive tasks. A job is a payment attempt, a refund, or a sync (a read of
 /// an order's refunds and disputes from the provider). A reservation can have several jobs at once: a
@@ -31,12 +31,11 @@ impl JobId {
     const MIN: JobId =
         JobId { shard: ShardId(0), reservation: ReservationId([0; 16]), kind: JobKind::Attempt(0) };
 
-    pub(super) fn for_task(shard: ShardId, task: &Task) -> JobId {
+    pub(super) fn for_task(shard: ShardId, task: &PaymentTask) -> JobId {
         let kind = match &task.step {
-            TaskStep::Refund { refund, .. } | TaskStep::Recheck { refund: Some(refund), .. } => {
-                JobKind::Refund(*refund)
-            }
-            TaskStep::Sync { order, .. } => JobKind::Sync(*order),
+            PaymentTaskStep::Refund { refund, .. }
+            | PaymentTaskStep::Recheck { refund: Some(refund), .. } => JobKind::Refund(*refund),
+            PaymentTaskStep::Sync { order, .. } => JobKind::Sync(*order),
             _ => JobKind::Attempt(task.attempt),
         };
         JobId { shard, reservation: task.reservation, kind }
@@ -79,7 +78,7 @@ impl TaskTable {
         self.by_job.get(job)
     }
 
-    pub(super) fn jobs(&self, range: RangeInclusive<JobId>) -> impl Iterator<Item = JobId> {
+    pub(super) fn jobs_in_range(&self, range: RangeInclusive<JobId>) -> impl Iterator<Item = JobId> {
         self.by_job.range(range).map(|(job, _)| *job)
     }
 

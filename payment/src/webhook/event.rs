@@ -42,7 +42,7 @@ pub(super) fn parse_event(body: &[u8]) -> Option<VerifiedEvent> {
 
 impl VerifiedEvent {
     /// Converts an event that was read from the event list of `account`. Returns `None` if it has no valid id.
-    pub fn from_list(account: &AccountName, event: &Event) -> Option<VerifiedEvent> {
+    pub fn from_listed_event(account: &AccountName, event: &Event) -> Option<VerifiedEvent> {
         Some(VerifiedEvent { account: Some(account.clone()), ..extract_ids(event)? })
     }
 }

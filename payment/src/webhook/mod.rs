@@ -8,4 +8,4 @@ mod signature;
 mod verifier;
 
 pub use event::{ProviderEventKind, VerifiedEvent};
-pub use verifier::{BODY_MAX, VerifyError, WebhookVerifier};
+pub use verifier::{EVENT_BYTES_MAX, VerifyError, WebhookVerifier};

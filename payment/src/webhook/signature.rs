@@ -64,12 +64,12 @@ fn decode_hex<const N: usize>(text: &str) -> Option<[u8; N]> {
     let mut bytes = [0; N];
     for (byte, pair) in bytes.iter_mut().zip(digits.chunks_exact(2)) {
         let [high, low] = pair else { return None };
-        *byte = nibble(*high)? << 4 | nibble(*low)?;
+        *byte = hex_digit_value(*high)? << 4 | hex_digit_value(*low)?;
     }
     Some(bytes)
 }
 
-fn nibble(digit: u8) -> Option<u8> {
+fn hex_digit_value(digit: u8) -> Option<u8> {
     u8::try_from(char::from(digit).to_digit(16)?).ok()
 }
 
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn decodes_either_case() {
+    fn hex_decodes_in_either_case_and_rejects_malformed_input() {
         assert_eq!(decode_hex("00fFa5"), Some([0, 0xff, 0xa5]));
         for malformed in ["", "00ff", "00ffa5a5", "00fg00", "00ff0", "ääa"] {
             assert_eq!(decode_hex::<3>(malformed), None, "{malformed}");

@@ -5,16 +5,16 @@ use super::signature::SignatureHeader;
 use crate::config::WebhookSecret;
 
 /// Maximum size of an event body, in bytes. The HTTP layer should stop reading at this limit.
-pub const BODY_MAX: usize = 256 << 10;
+pub const EVENT_BYTES_MAX: usize = 256 << 10;
 /// Maximum difference between an event's timestamp and the local clock. The provider signs each redelivery
 /// again.
-const TOLERANCE_SECS: u64 = 300;
+const TIMESTAMP_TOLERANCE_SECS: u64 = 300;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum VerifyError {
     #[error("no webhook secret is configured: set payment.webhook_secrets")]
     NoSecret,
-    #[error("the event is longer than {BODY_MAX} bytes")]
+    #[error("the event is longer than {EVENT_BYTES_MAX} bytes")]
     TooLong,
     #[error("the Stripe-Signature header must have the form t=TIME,v1=SIGNATURE")]
     BadHeader,
@@ -49,14 +49,14 @@ impl WebhookVerifier {
         if self.0.is_empty() {
             return Err(VerifyError::NoSecret);
         }
-        if body.len() > BODY_MAX {
+        if body.len() > EVENT_BYTES_MAX {
             return Err(VerifyError::TooLong);
         }
         let parsed_header = SignatureHeader::parse(header).ok_or(VerifyError::BadHeader)?;
         // Check the timestamp first. That is cheap, whereas the signature check hashes the body once per
         // secret.
         let skew = now.abs_diff(parsed_header.timestamp);
-        if skew > TOLERANCE_SECS {
+        if skew > TIMESTAMP_TOLERANCE_SECS {
             return Err(VerifyError::Stale(skew));
         }
         let signer = self.0.iter().find(|signer| parsed_header.is_signed_by(&signer.secret, body));
@@ -141,7 +141,7 @@ mod tests {
     #[test]
     fn oversized_or_malformed_bodies_are_rejected() {
         let header = format!("t={SIGNED_AT},v1={NEW_SIGNATURE}");
-        assert_eq!(verify(&header, &" ".repeat(BODY_MAX + 1), SIGNED_AT), Err(VerifyError::TooLong));
+        assert_eq!(verify(&header, &" ".repeat(EVENT_BYTES_MAX + 1), SIGNED_AT), Err(VerifyError::TooLong));
         let signed = format!(
             "t={SIGNED_AT},v1={}",
             "cbdfd3063f174849b7eebe7c4cd2203c141200ad874ff03109e943cd2690391f"

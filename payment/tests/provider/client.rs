@@ -3,66 +3,68 @@
 use std::time::Duration;
 
 use payment::client::{
-    API_VERSION, Call, CallOutcome, Client, Endpoint, HttpTransport, Object, RateLimitScope, Retry,
-    RetryReason,
+    API_VERSION, CallOutcome, Endpoint, HttpTransport, ProviderCall, ProviderClient, ProviderObject,
+    RateLimitScope, Retry, RetryReason,
 };
 use payment::config;
 use tokio_util::sync::CancellationToken;
 
-use crate::fixtures::{self, SECRET};
+use crate::fixtures::{self, SECRET_KEY};
 use crate::server::{MockResponse, MockServer};
 
-fn confirm() -> Call {
-    let task = fixtures::task(fixtures::confirm());
+fn confirm_call() -> ProviderCall {
+    let task = fixtures::task(fixtures::confirm_step());
     let (intent, method) = ("pi_1".parse().expect("an id"), "pm_card_visa".parse().expect("a card"));
-    Call::confirm(&task, &intent, &method, None, 0)
+    ProviderCall::confirm_intent(&task, &intent, &method, None, 0)
 }
 
-fn client(config: &config::Config) -> Client {
-    Client::new(fixtures::transport(config), config)
+fn client(config: &config::Config) -> ProviderClient {
+    ProviderClient::new(fixtures::transport(config), config)
 }
 
-async fn outcome_of(response: MockResponse) -> CallOutcome {
+async fn outcome_for_response(response: MockResponse) -> CallOutcome {
     let server = MockServer::start(vec![response]).await;
-    client(&fixtures::config(&server)).send(&confirm()).await
+    client(&fixtures::config(&server)).send(&confirm_call()).await
 }
 
 #[tokio::test]
 async fn requests_have_required_headers_and_body() {
     let server = MockServer::start(vec![
-        MockResponse::ok(&fixtures::intent("requires_capture")),
-        MockResponse::ok(&fixtures::intent("requires_capture")),
+        MockResponse::ok(&fixtures::intent_json("requires_capture")),
+        MockResponse::ok(&fixtures::intent_json("requires_capture")),
     ])
     .await;
     let client = client(&fixtures::config(&server));
-    let confirmed = client.send(&confirm()).await;
-    assert!(matches!(confirmed, CallOutcome::Success(Object::Intent(_))), "{confirmed:?}");
-    let fetched = client.send(&Call::get_intent(&fixtures::eu(), &"pi_1".parse().expect("an id"))).await;
+    let confirmed = client.send(&confirm_call()).await;
+    assert!(matches!(confirmed, CallOutcome::Success(ProviderObject::Intent(_))), "{confirmed:?}");
+    let fetched = client
+        .send(&ProviderCall::get_intent(&fixtures::eu_account(), &"pi_1".parse().expect("an id")))
+        .await;
     assert_eq!(fetched, confirmed);
     let requests = server.requests();
-    assert_eq!(requests[0].line, "POST /v1/payment_intents/pi_1/confirm");
+    assert_eq!(requests[0].request_line, "POST /v1/payment_intents/pi_1/confirm");
     assert_eq!(
         requests[0].body,
         "payment_method=pm_card_visa&use_stripe_sdk=true&expand%5B0%5D=latest_charge"
     );
-    assert_eq!(requests[0].key(), format!("eu:{}:confirm:1", fixtures::reservation()));
+    assert_eq!(requests[0].idempotency_key(), format!("eu:{}:confirm:1", fixtures::reservation_id()));
     assert_eq!(requests[0].header("content-type"), Some("application/x-www-form-urlencoded"));
-    assert_eq!(requests[1].line, "GET /v1/payment_intents/pi_1?expand%5B0%5D=latest_charge");
+    assert_eq!(requests[1].request_line, "GET /v1/payment_intents/pi_1?expand%5B0%5D=latest_charge");
     assert_eq!((requests[1].header("idempotency-key"), requests[1].body.as_str()), (None, ""));
     for request in &requests {
-        assert_eq!(request.header("authorization"), Some(format!("Bearer {SECRET}").as_str()));
+        assert_eq!(request.header("authorization"), Some(format!("Bearer {SECRET_KEY}").as_str()));
         assert_eq!(request.header("stripe-version"), Some(API_VERSION));
-        assert_eq!(request.connection, 0, "the connection is reused");
+        assert_eq!(request.connection_index, 0, "the connection is reused");
     }
 }
 
 #[tokio::test]
-async fn indefinite_failures_are_retryable() {
+async fn transport_failures_and_invalid_responses_are_retryable() {
     for (response, reason) in [
-        (MockResponse::ResetBefore, RetryReason::Reset),
-        (MockResponse::ResetAfter, RetryReason::Reset),
+        (MockResponse::ResetBeforeRead, RetryReason::Reset),
+        (MockResponse::CloseAfterRead, RetryReason::Reset),
         (MockResponse::Stall, RetryReason::TimedOut),
-        (MockResponse::Endless, RetryReason::InvalidResponse),
+        (MockResponse::EndlessBody, RetryReason::InvalidResponse),
         (MockResponse::ok("<html>a proxy's page</html>"), RetryReason::InvalidResponse),
         (MockResponse::ok(&" ".repeat(300 << 10)), RetryReason::InvalidResponse),
         (MockResponse::Raw("HTTP/1.1 200 OK\r\ncontent-length: 100\r\n\r\n{".to_owned()), RetryReason::Reset),
@@ -70,25 +72,28 @@ async fn indefinite_failures_are_retryable() {
         (MockResponse::Raw("220 mail.example ESMTP\r\n".to_owned()), RetryReason::Reset),
         (MockResponse::Raw(String::new()), RetryReason::Reset),
     ] {
-        assert_eq!(outcome_of(response.clone()).await, CallOutcome::retry(reason), "{response:?}");
+        assert_eq!(outcome_for_response(response.clone()).await, CallOutcome::retry(reason), "{response:?}");
     }
 }
 
 #[tokio::test]
 async fn errors_are_classified_using_headers() {
     let replayed = vec![("Idempotent-Replayed", "true")];
-    let exhausted = outcome_of(MockResponse::Http(500, replayed, String::new())).await;
+    let exhausted = outcome_for_response(MockResponse::Http(500, replayed, String::new())).await;
     assert_eq!(exhausted, CallOutcome::KeyExhausted { status: 500 });
     let limited = vec![("Stripe-Rate-Limited-Reason", "global-rate"), ("Retry-After", "3")];
     let retry = Retry {
         after: Some(Duration::from_secs(3)),
         reason: RetryReason::RateLimited(RateLimitScope::Account),
     };
-    assert_eq!(outcome_of(MockResponse::Http(429, limited, String::new())).await, CallOutcome::Retry(retry));
-    let declined = outcome_of(MockResponse::error(402, "card_error", "card_declined")).await;
+    assert_eq!(
+        outcome_for_response(MockResponse::Http(429, limited, String::new())).await,
+        CallOutcome::Retry(retry)
+    );
+    let declined = outcome_for_response(MockResponse::error(402, "card_error", "card_declined")).await;
     assert!(matches!(declined, CallOutcome::Declined(_)), "{declined:?}");
     let redirect = vec![("Location", "http://127.0.0.1:1/")];
-    let redirected = outcome_of(MockResponse::Http(302, redirect, String::new())).await;
+    let redirected = outcome_for_response(MockResponse::Http(302, redirect, String::new())).await;
     assert_eq!(
         redirected,
         CallOutcome::retry(RetryReason::UnexpectedStatus(302)),
@@ -103,21 +108,21 @@ async fn refused_connection_is_unreachable() {
     drop(server);
     tokio::task::yield_now().await;
     let client = client(&config);
-    assert_eq!(client.send(&confirm()).await, CallOutcome::retry(RetryReason::Unreachable));
+    assert_eq!(client.send(&confirm_call()).await, CallOutcome::retry(RetryReason::Unreachable));
 }
 
 #[tokio::test]
 async fn redirects_are_not_followed_and_failures_are_not_retried() {
     let redirect = MockResponse::Http(307, vec![("location", "/v1/elsewhere")], String::new());
     for (response, reason) in
-        [(redirect, RetryReason::UnexpectedStatus(307)), (MockResponse::ResetAfter, RetryReason::Reset)]
+        [(redirect, RetryReason::UnexpectedStatus(307)), (MockResponse::CloseAfterRead, RetryReason::Reset)]
     {
-        let success = || MockResponse::ok(&fixtures::intent("requires_capture"));
+        let success = || MockResponse::ok(&fixtures::intent_json("requires_capture"));
         let server = MockServer::start(vec![success(), response, success()]).await;
         let client = client(&fixtures::config(&server));
         // The second call reuses the connection, which is when HTTP clients tend to retry.
-        client.send(&confirm()).await;
-        assert_eq!(client.send(&confirm()).await, CallOutcome::retry(reason));
+        client.send(&confirm_call()).await;
+        assert_eq!(client.send(&confirm_call()).await, CallOutcome::retry(reason));
         assert_eq!(server.requests().len(), 2);
     }
 }
@@ -126,13 +131,13 @@ async fn redirects_are_not_followed_and_failures_are_not_retried() {
 async fn refused_proxy_tunnel_is_unreachable_and_reveals_no_key() {
     let proxy = MockServer::start(vec![MockResponse::Http(407, Vec::new(), String::new())]).await;
     let provider = MockServer::start(Vec::new()).await;
-    let config = fixtures::config_at(&format!("https://{}", provider.address));
+    let config = fixtures::config_with_base_url(&format!("https://{}", provider.address));
     let via_proxy = reqwest::Proxy::all(format!("http://{}", proxy.address)).expect("a URL");
     let transport = HttpTransport::build(fixtures::client_builder().proxy(via_proxy), &config);
-    let client = Client::new(transport.expect("a transport"), &config);
-    assert_eq!(client.send(&confirm()).await, CallOutcome::retry(RetryReason::Unreachable));
+    let client = ProviderClient::new(transport.expect("a transport"), &config);
+    assert_eq!(client.send(&confirm_call()).await, CallOutcome::retry(RetryReason::Unreachable));
     let [tunnel] = &proxy.requests()[..] else { panic!("{:?}", proxy.requests()) };
-    assert!(tunnel.line.starts_with(&format!("CONNECT {}", provider.address)), "{tunnel:?}");
+    assert!(tunnel.request_line.starts_with(&format!("CONNECT {}", provider.address)), "{tunnel:?}");
     assert_eq!(tunnel.header("authorization"), None);
 }
 
@@ -141,7 +146,7 @@ async fn unknown_account_sends_nothing() {
     let server = MockServer::start(Vec::new()).await;
     let client = client(&fixtures::config(&server));
     let unknown_account = "us".parse().expect("a name");
-    let call = Call::get_intent(&unknown_account, &"pi_1".parse().expect("an id"));
+    let call = ProviderCall::get_intent(&unknown_account, &"pi_1".parse().expect("an id"));
     assert_eq!(client.send(&call).await, CallOutcome::retry(RetryReason::UnknownAccount));
     assert!(server.requests().is_empty());
 }
@@ -149,8 +154,8 @@ async fn unknown_account_sends_nothing() {
 #[tokio::test]
 async fn https_requires_server_certificate() {
     let server = MockServer::start(Vec::new()).await;
-    let config = fixtures::config_at(&format!("https://{}", server.address));
-    let outcome = client(&config).send(&confirm()).await;
+    let config = fixtures::config_with_base_url(&format!("https://{}", server.address));
+    let outcome = client(&config).send(&confirm_call()).await;
     let expected = [RetryReason::Unreachable, RetryReason::TimedOut].map(CallOutcome::retry);
     assert!(expected.contains(&outcome), "{outcome:?}");
     assert!(server.requests().is_empty());
@@ -158,7 +163,7 @@ async fn https_requires_server_certificate() {
 
 #[tokio::test]
 async fn debug_output_contains_no_secrets() {
-    let server = MockServer::start(vec![MockResponse::ok(&fixtures::intent("succeeded"))]).await;
+    let server = MockServer::start(vec![MockResponse::ok(&fixtures::intent_json("succeeded"))]).await;
     let config = config::Config {
         webhook_secrets: vec![config::WebhookSecret {
             account: None,
@@ -167,8 +172,8 @@ async fn debug_output_contains_no_secrets() {
         ..fixtures::config(&server)
     };
     let provider = fixtures::provider(&config);
-    let outcome = provider.call(&confirm(), None, &CancellationToken::new()).await;
-    let debug_output = format!("{config:?} {provider:?} {outcome:?} {:?}", confirm());
+    let outcome = provider.call(&confirm_call(), None, &CancellationToken::new()).await;
+    let debug_output = format!("{config:?} {provider:?} {outcome:?} {:?}", confirm_call());
     assert!(debug_output.contains("pi_1") && !debug_output.contains("very_secret"), "{debug_output}");
     provider.shutdown().await;
 }
@@ -179,21 +184,21 @@ async fn calls_are_counted_and_cancelled_after_shutdown() {
     let server = MockServer::start(vec![
         limited(),
         MockResponse::error(429, "invalid_request_error", "lock_timeout"),
-        MockResponse::ok(&fixtures::intent("requires_capture")),
+        MockResponse::ok(&fixtures::intent_json("requires_capture")),
     ])
     .await;
     let provider = fixtures::provider(&fixtures::config(&server));
     let never_cancelled = CancellationToken::new();
     for _ in 0..3 {
-        provider.call(&confirm(), None, &never_cancelled).await;
+        provider.call(&confirm_call(), None, &never_cancelled).await;
     }
     let metrics = provider.metrics();
     let results = ["rate_limited", "lock_timeout", "done"].map(|result| metrics.calls_with_result(result));
     assert_eq!(results, [1, 1, 1]);
     let latencies = &metrics.latencies[&Endpoint::ConfirmIntent];
     assert_eq!(latencies.count(), 3);
-    assert_eq!(metrics.waiting[&fixtures::eu()], 0);
+    assert_eq!(metrics.waiting_calls[&fixtures::eu_account()], 0);
     provider.shutdown().await;
-    let cancelled = provider.call(&confirm(), None, &never_cancelled).await;
+    let cancelled = provider.call(&confirm_call(), None, &never_cancelled).await;
     assert_eq!(cancelled, CallOutcome::retry(RetryReason::Cancelled));
 }

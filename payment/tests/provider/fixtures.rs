@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::types::saga::{Task, TaskStep};
+use engine::types::saga::{PaymentTask, PaymentTaskStep};
 use engine::types::text::AccountName;
 use engine::{BuyerId, LogTime, Money, ProductId, ReservationId, ShardId};
 use payment::client::{HttpTransport, Transport};
@@ -12,70 +12,76 @@ use payment::config::{Account, AccountRateLimits, Accounts, BaseUrl, Config, Sec
 use crate::server::MockServer;
 
 pub(crate) const SHARD: ShardId = ShardId(7);
-pub(crate) const SECRET: &str = "sk_test_very_secret";
+pub(crate) const SECRET_KEY: &str = "sk_test_very_secret";
 
-pub(crate) fn intent(status: &str) -> String {
+pub(crate) fn intent_json(status: &str) -> String {
     format!(
         r#"{{"id": "pi_1", "object": "payment_intent", "status": "{status}", "amount": 99900, "currency": "usd"}}"#
     )
 }
 
-pub(crate) fn eu() -> AccountName {
+pub(crate) fn eu_account() -> AccountName {
     "eu".parse().expect("a name")
 }
 
-pub(crate) fn reservation() -> ReservationId {
+pub(crate) fn reservation_id() -> ReservationId {
     ReservationId::new(SHARD, 1_763_856_000_000, 1)
 }
 
-pub(crate) fn task(step: TaskStep) -> Task {
-    Task {
-        reservation: reservation(),
+pub(crate) fn task(step: PaymentTaskStep) -> PaymentTask {
+    PaymentTask {
+        reservation: reservation_id(),
         attempt: 1,
-        account: eu(),
+        account: eu_account(),
         product: ProductId::new("iphone-17").expect("an id"),
         buyer: BuyerId::new("b-1").expect("an id"),
         price: Money { amount: 99_900, currency: "usd".parse().expect("a currency") },
         step_started_at: LogTime(0),
-        due: LogTime(120_000),
+        deadline: LogTime(120_000),
         pending_event: None,
         intent_options: None,
         step,
     }
 }
 
-pub(crate) fn create() -> TaskStep {
-    TaskStep::Create { method: "pm_card_visa".parse().expect("a card") }
+pub(crate) fn create_step() -> PaymentTaskStep {
+    PaymentTaskStep::Create { method: "pm_card_visa".parse().expect("a card") }
 }
 
-pub(crate) fn confirm() -> TaskStep {
+pub(crate) fn confirm_step() -> PaymentTaskStep {
     let method = "pm_card_visa".parse().expect("a card");
-    TaskStep::Confirm { intent: "pi_1".parse().expect("an id"), method, return_url: None }
+    PaymentTaskStep::Confirm { intent: "pi_1".parse().expect("an id"), method, return_url: None }
 }
 
-pub(crate) fn config_at(base_url: &str) -> Config {
+pub(crate) fn config_with_base_url(base_url: &str) -> Config {
     let account = Account {
-        name: eu(),
-        secret_key: Secret::new(SECRET).expect("a secret"),
+        name: eu_account(),
+        secret_key: Secret::new(SECRET_KEY).expect("a secret"),
         publishable_key: "pk_test_1".to_owned(),
-        rates: AccountRateLimits { account: 10_000.0, endpoint: 10_000.0 },
+        rate_limits: AccountRateLimits { per_account: 10_000.0, per_endpoint: 10_000.0 },
         is_retired: false,
     };
-    let short = Duration::from_millis(150);
-    let timeouts = Timeouts { connect: short, read: short, create: short, confirm: short, settle: short };
+    let short_timeout = Duration::from_millis(150);
+    let timeouts = Timeouts {
+        connect: short_timeout,
+        read: short_timeout,
+        create: short_timeout,
+        confirm: short_timeout,
+        settlement: short_timeout,
+    };
     Config {
         base_url: BaseUrl::new(base_url, false).expect("a base URL"),
         accounts: Accounts::new(vec![account]).expect("valid accounts"),
         webhook_secrets: Vec::new(),
         timeouts,
         refund_recheck_interval: Duration::from_secs(86_400),
-        window: Duration::from_secs(120),
+        payment_window: Duration::from_secs(120),
         event_poll_interval: Duration::from_secs(300),
     }
 }
 
 pub(crate) fn config(server: &MockServer) -> Config {
-    config_at(&format!("http://{}", server.address))
+    config_with_base_url(&format!("http://{}", server.address))
 }
 
 /// Returns a builder for a client that trusts no certificate.

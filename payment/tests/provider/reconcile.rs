@@ -4,22 +4,22 @@ use std::time::Duration;
 
 use engine::{OrderId, ReservationId};
 use payment::reconcile::{
-    CaptureState, Difference, OrderSource, Period, ReconcileError, Reconciliation, ReservationProgress,
-    SaleRecord, reconcile,
+    CaptureState, Difference, OrderSource, PaidOrder, ReconcileError, ReconcilePeriod, ReconciliationReport,
+    ReservationProgress, reconcile,
 };
 use tokio::time::timeout;
 
 use crate::fixtures::{self, SHARD};
 use crate::server::{MockResponse, MockServer, RecordedRequest};
 
-const PERIOD: Period = Period { since: 1_763_850_000, until: 1_763_860_000 };
+const PERIOD: ReconcilePeriod = ReconcilePeriod { since: 1_763_850_000, until: 1_763_860_000 };
 
-pub(crate) fn sale(n: u64) -> SaleRecord {
-    SaleRecord {
+pub(crate) fn captured_sale(n: u64) -> PaidOrder {
+    PaidOrder {
         order: OrderId::new(SHARD, 1, n),
         reservation: ReservationId::new(SHARD, 1, n),
         intent: format!("pi_{n}").parse().expect("an id"),
-        price: fixtures::task(fixtures::create()).price,
+        price: fixtures::task(fixtures::create_step()).price,
         capture: CaptureState::Captured,
         refunded: 0,
         is_in_period: true,
@@ -27,11 +27,11 @@ pub(crate) fn sale(n: u64) -> SaleRecord {
 }
 
 /// Order source that returns the same progress for every reservation and expects no other queries.
-struct FixedProgress(Result<ReservationProgress, &'static str>);
+struct FixedProgressSource(Result<ReservationProgress, &'static str>);
 
-const CLOSED: FixedProgress = FixedProgress(Ok(ReservationProgress::Closed));
+const ALL_RESERVATIONS_CLOSED: FixedProgressSource = FixedProgressSource(Ok(ReservationProgress::Closed));
 
-impl OrderSource for FixedProgress {
+impl OrderSource for FixedProgressSource {
     type Error = &'static str;
 
     async fn reservation_progress(&self, reservation: &str) -> Result<ReservationProgress, &'static str> {
@@ -39,7 +39,7 @@ impl OrderSource for FixedProgress {
         self.0.clone()
     }
 
-    async fn sale(&self, order: OrderId) -> Result<Option<SaleRecord>, &'static str> {
+    async fn paid_order(&self, order: OrderId) -> Result<Option<PaidOrder>, &'static str> {
         panic!("unexpected query for order {order}")
     }
 
@@ -49,27 +49,27 @@ impl OrderSource for FixedProgress {
 }
 
 fn intent_json(n: u64) -> String {
-    fixtures::intent("succeeded").replace("pi_1", &format!("pi_{n}")).replace(
+    fixtures::intent_json("succeeded").replace("pi_1", &format!("pi_{n}")).replace(
         "\"amount\": 99900",
         "\"amount\": 99900, \"amount_received\": 99900, \"metadata\": {\"reservation\": \"r\"}",
     )
 }
 
 /// Returns a list response that contains the JSON objects `items`.
-pub(crate) fn list(items: &str, has_more: bool) -> MockResponse {
+pub(crate) fn list_response(items: &str, has_more: bool) -> MockResponse {
     MockResponse::ok(&format!(r#"{{"object": "list", "data": [{items}], "has_more": {has_more}}}"#))
 }
 
-fn page(ids: &[u64], has_more: bool) -> MockResponse {
-    list(&ids.iter().map(|n| intent_json(*n)).collect::<Vec<_>>().join(","), has_more)
+fn intent_page(ids: &[u64], has_more: bool) -> MockResponse {
+    list_response(&ids.iter().map(|n| intent_json(*n)).collect::<Vec<_>>().join(","), has_more)
 }
 
 /// Reconciles `sales` against the scripted responses. Also returns the requests that were made.
-pub(crate) async fn run<S: OrderSource + Sync>(
-    sales: &[SaleRecord],
+pub(crate) async fn reconcile_against_mock<S: OrderSource + Sync>(
+    sales: &[PaidOrder],
     orders: S,
     responses: Vec<MockResponse>,
-) -> (Result<Reconciliation, ReconcileError<S::Error>>, Vec<RecordedRequest>) {
+) -> (Result<ReconciliationReport, ReconcileError<S::Error>>, Vec<RecordedRequest>) {
     let server = MockServer::start(responses).await;
     let provider = fixtures::provider(&fixtures::config(&server));
     let result = reconcile(&provider, sales.to_vec(), &orders, PERIOD).await;
@@ -80,19 +80,25 @@ pub(crate) async fn run<S: OrderSource + Sync>(
 #[tokio::test]
 async fn reads_all_pages_and_retries_failed_page() {
     let refetched = MockResponse::ok(&intent_json(4));
-    let responses = vec![page(&[4, 3], true), refetched, MockResponse::ResetAfter, page(&[2], false)];
-    let (report, requests) = run(&[sale(1), sale(2), sale(3)], CLOSED, responses).await;
+    let responses =
+        vec![intent_page(&[4, 3], true), refetched, MockResponse::CloseAfterRead, intent_page(&[2], false)];
+    let (report, requests) = reconcile_against_mock(
+        &[captured_sale(1), captured_sale(2), captured_sale(3)],
+        ALL_RESERVATIONS_CLOSED,
+        responses,
+    )
+    .await;
     let report = report.expect("the ledger");
-    assert_eq!((report.orders, report.intents), (3, 3));
+    assert_eq!((report.order_count, report.intent_count), (3, 3));
     assert_eq!(report.differences.len(), 2, "{report:?}");
     assert!(matches!(&report.differences[0], Difference::ExtraCharge { intent, .. } if intent == "pi_4"));
     assert!(matches!(&report.differences[1], Difference::MissingCharge { intent, .. } if intent == "pi_1"));
     assert_eq!(
-        requests[0].line,
+        requests[0].request_line,
         "GET /v1/payment_intents?created%5Bgte%5D=1763850000&created%5Blte%5D=1763860000&limit=100\
          &expand%5B0%5D=data.latest_charge"
     );
-    assert!(requests[3].line.ends_with("&starting_after=pi_3"), "{}", requests[3].line);
+    assert!(requests[3].request_line.ends_with("&starting_after=pi_3"), "{}", requests[3].request_line);
 }
 
 #[tokio::test]
@@ -106,10 +112,14 @@ async fn unreadable_ledger_fails_promptly_and_names_the_remedy() {
         (wrong_key, "cannot be read: unauthorized; check the account's key and the base URL"),
     ] {
         let attempts = responses.len();
-        let finished = timeout(Duration::from_secs(30), run(&[sale(1)], CLOSED, responses)).await;
+        let finished = timeout(
+            Duration::from_secs(30),
+            reconcile_against_mock(&[captured_sale(1)], ALL_RESERVATIONS_CLOSED, responses),
+        )
+        .await;
         let (result, requests) = finished.expect("no wait after the last attempt");
         let Err(ReconcileError::Ledger(error)) = &result else { panic!("{result:?}") };
-        assert_eq!((&error.account, requests.len()), (&fixtures::eu(), attempts));
+        assert_eq!((&error.account, requests.len()), (&fixtures::eu_account(), attempts));
         assert!(error.to_string().ends_with(message_suffix), "{error}");
     }
 }
@@ -121,8 +131,12 @@ async fn orphan_cancelled_before_refetch_is_no_difference() {
         .replace("\"amount_received\": 99900", "\"a\": 0");
     for (refetched, differs) in [(held.clone(), true), (held.replace("requires_capture", "canceled"), false)]
     {
-        let (report, requests) =
-            run(&[], CLOSED, vec![list(&held, false), MockResponse::ok(&refetched)]).await;
+        let (report, requests) = reconcile_against_mock(
+            &[],
+            ALL_RESERVATIONS_CLOSED,
+            vec![list_response(&held, false), MockResponse::ok(&refetched)],
+        )
+        .await;
         let report = report.expect("the ledger");
         let [Difference::HeldCharge { intent, held: 99_900, order: None, .. }] = &report.differences[..]
         else {
@@ -130,7 +144,7 @@ async fn orphan_cancelled_before_refetch_is_no_difference() {
             continue;
         };
         assert!(differs && intent == "pi_4", "{report:?}");
-        assert_eq!(requests[1].line, "GET /v1/payment_intents/pi_4?expand%5B0%5D=latest_charge");
+        assert_eq!(requests[1].request_line, "GET /v1/payment_intents/pi_4?expand%5B0%5D=latest_charge");
     }
 }
 
@@ -140,7 +154,8 @@ async fn payment_in_progress_or_order_query_error_skips_refetch() {
         (Ok(ReservationProgress::InProgress { attempt: 1 }), Ok(true)),
         (Err("no node answers"), Err(ReconcileError::Orders("no node answers"))),
     ] {
-        let (report, requests) = run(&[], FixedProgress(progress), vec![page(&[4], false)]).await;
+        let (report, requests) =
+            reconcile_against_mock(&[], FixedProgressSource(progress), vec![intent_page(&[4], false)]).await;
         assert_eq!(report.map(|report| report.is_clean()), expected);
         assert_eq!(requests.len(), 1);
     }

@@ -1,18 +1,18 @@
 //! Tests that reconciliation re-reads a mismatched order and intent before it reports a difference.
 
 use engine::OrderId;
-use payment::reconcile::{CaptureState, Difference, OrderSource, ReservationProgress, SaleRecord};
+use payment::reconcile::{CaptureState, Difference, OrderSource, PaidOrder, ReservationProgress};
 
 use crate::server::MockResponse;
 use crate::{fixtures, reconcile};
 
-fn sale(capture: CaptureState, refunded: u64) -> SaleRecord {
-    SaleRecord { capture, refunded, ..reconcile::sale(1) }
+fn sale_record(capture: CaptureState, refunded: u64) -> PaidOrder {
+    PaidOrder { capture, refunded, ..reconcile::captured_sale(1) }
 }
 
 /// Current local state: the order, and whether the refund with id "ours" is pending.
 struct CurrentOrders {
-    sale: SaleRecord,
+    sale: PaidOrder,
     refund_pending: bool,
 }
 
@@ -23,7 +23,7 @@ impl OrderSource for CurrentOrders {
         panic!("unexpected query for reservation {reservation}")
     }
 
-    async fn sale(&self, order: OrderId) -> Result<Option<SaleRecord>, &'static str> {
+    async fn paid_order(&self, order: OrderId) -> Result<Option<PaidOrder>, &'static str> {
         assert_eq!(order, self.sale.order);
         Ok(Some(self.sale.clone()))
     }
@@ -33,29 +33,29 @@ impl OrderSource for CurrentOrders {
     }
 }
 
-fn intent(status: &str, refunded: u64) -> String {
+fn intent_with_refund(status: &str, refunded: u64) -> String {
     let charge = format!(r#""latest_charge": {{"id": "ch_1", "amount_refunded": {refunded}}}"#);
     let received = if status == "succeeded" { 99_900 } else { 0 };
     let fields = format!(r#""amount": 99900, "amount_received": {received}, {charge}"#);
-    fixtures::intent(status).replace(r#""amount": 99900"#, &fields)
+    fixtures::intent_json(status).replace(r#""amount": 99900"#, &fields)
 }
 
-fn page(item: &str) -> MockResponse {
-    reconcile::list(item, false)
+fn single_item_page(item: &str) -> MockResponse {
+    reconcile::list_response(item, false)
 }
 
-fn refund(status: &str, metadata: &str) -> String {
+fn refund_json(status: &str, metadata: &str) -> String {
     format!(r#"{{"id": "re_1", "status": "{status}", "amount": 100, "metadata": {metadata}}}"#)
 }
 
 /// Reconciles the `listed` order against the scripted responses. Returns the differences and the number of
 /// requests.
 async fn run_reconcile(
-    listed: SaleRecord,
+    listed: PaidOrder,
     current: CurrentOrders,
     responses: Vec<MockResponse>,
 ) -> (Vec<Difference>, usize) {
-    let (report, requests) = reconcile::run(&[listed], current, responses).await;
+    let (report, requests) = reconcile::reconcile_against_mock(&[listed], current, responses).await;
     (report.expect("both sides are readable").differences, requests.len())
 }
 
@@ -63,11 +63,19 @@ async fn run_reconcile(
 async fn change_since_listing_is_no_difference() {
     for (listed, current, intent_json) in [
         // A refund succeeded, or a capture failed.
-        (sale(CaptureState::Captured, 0), sale(CaptureState::Captured, 100), intent("succeeded", 100)),
-        (sale(CaptureState::Pending, 0), sale(CaptureState::Failed, 0), intent("canceled", 0)),
+        (
+            sale_record(CaptureState::Captured, 0),
+            sale_record(CaptureState::Captured, 100),
+            intent_with_refund("succeeded", 100),
+        ),
+        (
+            sale_record(CaptureState::Pending, 0),
+            sale_record(CaptureState::Failed, 0),
+            intent_with_refund("canceled", 0),
+        ),
     ] {
         let current = CurrentOrders { sale: current, refund_pending: false };
-        let responses = vec![page(&intent_json), MockResponse::ok(&intent_json)];
+        let responses = vec![single_item_page(&intent_json), MockResponse::ok(&intent_json)];
         assert_eq!(run_reconcile(listed, current, responses).await, (Vec::new(), 2));
     }
 }
@@ -75,34 +83,36 @@ async fn change_since_listing_is_no_difference() {
 #[tokio::test]
 async fn only_stable_difference_is_reported() {
     let missing = |status: &str| Difference::MissingCharge {
-        order: reconcile::sale(1).order,
+        order: reconcile::captured_sale(1).order,
         intent: "pi_1".to_owned(),
         status: Some(status.to_owned()),
     };
-    let (record, canceled) = (sale(CaptureState::Captured, 0), intent("canceled", 0));
+    let (record, canceled) = (sale_record(CaptureState::Captured, 0), intent_with_refund("canceled", 0));
     let current = CurrentOrders { sale: record.clone(), refund_pending: false };
-    let responses = vec![page(&canceled), MockResponse::ok(&canceled), MockResponse::ok(&canceled)];
+    let responses =
+        vec![single_item_page(&canceled), MockResponse::ok(&canceled), MockResponse::ok(&canceled)];
     assert_eq!(run_reconcile(record.clone(), current, responses).await, (vec![missing("canceled")], 3));
     // The intent changes between reads and finally matches.
-    let (held, captured) = (intent("requires_capture", 0), intent("succeeded", 0));
+    let (held, captured) = (intent_with_refund("requires_capture", 0), intent_with_refund("succeeded", 0));
     let current = CurrentOrders { sale: record.clone(), refund_pending: false };
-    let responses = vec![page(&canceled), MockResponse::ok(&held), MockResponse::ok(&captured)];
+    let responses = vec![single_item_page(&canceled), MockResponse::ok(&held), MockResponse::ok(&captured)];
     assert_eq!(run_reconcile(record, current, responses).await, (Vec::new(), 3));
 }
 
 #[tokio::test]
 async fn refund_pending_on_either_side_is_no_difference() {
-    let (ours, theirs) = (r#"{"refund": "ours"}"#, "{}");
+    let (operator_metadata, dashboard_metadata) = (r#"{"refund": "ours"}"#, "{}");
     for (status, metadata, refund_pending, differs) in [
-        ("pending", ours, true, false),
-        ("succeeded", ours, true, false),
-        ("pending", theirs, false, false),
-        ("succeeded", theirs, true, true),
-        ("succeeded", ours, false, true),
+        ("pending", operator_metadata, true, false),
+        ("succeeded", operator_metadata, true, false),
+        ("pending", dashboard_metadata, false, false),
+        ("succeeded", dashboard_metadata, true, true),
+        ("succeeded", operator_metadata, false, true),
     ] {
-        let (record, intent_json) = (sale(CaptureState::Captured, 0), intent("succeeded", 100));
-        let round = || [MockResponse::ok(&intent_json), page(&refund(status, metadata))];
-        let responses = [page(&intent_json)].into_iter().chain(round()).chain(round()).collect();
+        let (record, intent_json) =
+            (sale_record(CaptureState::Captured, 0), intent_with_refund("succeeded", 100));
+        let round = || [MockResponse::ok(&intent_json), single_item_page(&refund_json(status, metadata))];
+        let responses = [single_item_page(&intent_json)].into_iter().chain(round()).chain(round()).collect();
         let current = CurrentOrders { sale: record.clone(), refund_pending };
         let expected = Difference::WrongRefund {
             order: record.order,

@@ -16,13 +16,13 @@ pub(crate) enum MockResponse {
     /// Reads the request, writes these bytes and closes the connection.
     Raw(String),
     /// Resets the connection without reading the request.
-    ResetBefore,
+    ResetBeforeRead,
     /// Reads the request, then closes the connection.
-    ResetAfter,
+    CloseAfterRead,
     /// Reads the request and never responds.
     Stall,
     /// Responds with an infinite body.
-    Endless,
+    EndlessBody,
 }
 
 impl MockResponse {
@@ -38,11 +38,11 @@ impl MockResponse {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RecordedRequest {
-    pub(crate) line: String,
+    pub(crate) request_line: String,
     headers: Vec<(String, String)>,
     pub(crate) body: String,
     /// Index of the connection, starting at 0.
-    pub(crate) connection: usize,
+    pub(crate) connection_index: usize,
 }
 
 impl RecordedRequest {
@@ -50,7 +50,7 @@ impl RecordedRequest {
         self.headers.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str())
     }
 
-    pub(crate) fn key(&self) -> &str {
+    pub(crate) fn idempotency_key(&self) -> &str {
         self.header("idempotency-key").expect("a key")
     }
 }
@@ -72,7 +72,7 @@ impl MockServer {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address");
         let script = Arc::new(Mutex::new(Script { responses: responses.into(), requests: Vec::new() }));
-        let task = tokio::spawn(accept(listener, Arc::clone(&script)));
+        let task = tokio::spawn(accept_loop(listener, Arc::clone(&script)));
         MockServer { address, script, task }
     }
 
@@ -87,7 +87,7 @@ impl Drop for MockServer {
     }
 }
 
-async fn accept(listener: TcpListener, script: Arc<Mutex<Script>>) {
+async fn accept_loop(listener: TcpListener, script: Arc<Mutex<Script>>) {
     let mut connections = JoinSet::new();
     for number in 0.. {
         let (stream, _) = listener.accept().await.expect("a connection");
@@ -107,19 +107,19 @@ async fn serve_connection(mut stream: TcpStream, number: usize, script: Arc<Mute
         }
         let response = script.lock().expect("the script").responses.pop_front();
         let response = response.unwrap_or_else(|| panic!("no scripted response left for this request"));
-        if matches!(response, MockResponse::ResetBefore) {
+        if matches!(response, MockResponse::ResetBeforeRead) {
             return;
         }
         let Some(recorded) = read_request(&mut stream, number).await else { return };
         script.lock().expect("the script").requests.push(recorded);
-        if !play(&mut stream, response).await {
+        if !send_scripted_response(&mut stream, response).await {
             return;
         }
     }
 }
 
 /// Plays `response` and returns whether to keep the connection open.
-async fn play(stream: &mut TcpStream, response: MockResponse) -> bool {
+async fn send_scripted_response(stream: &mut TcpStream, response: MockResponse) -> bool {
     match response {
         MockResponse::Http(status, headers, body) => {
             let headers: String =
@@ -131,9 +131,9 @@ async fn play(stream: &mut TcpStream, response: MockResponse) -> bool {
             let _sent = stream.write_all(bytes.as_bytes()).await;
             false
         }
-        MockResponse::ResetBefore | MockResponse::ResetAfter => false,
+        MockResponse::ResetBeforeRead | MockResponse::CloseAfterRead => false,
         MockResponse::Stall => std::future::pending().await,
-        MockResponse::Endless => {
+        MockResponse::EndlessBody => {
             let head = "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n";
             let mut is_open = stream.write_all(head.as_bytes()).await.is_ok();
             while is_open {
@@ -158,14 +158,15 @@ async fn read_request(stream: &mut TcpStream, connection: usize) -> Option<Recor
     }
 }
 
-fn parse_request(bytes: &[u8], connection: usize) -> Option<RecordedRequest> {
+fn parse_request(bytes: &[u8], connection_index: usize) -> Option<RecordedRequest> {
     let mut headers = [httparse::EMPTY_HEADER; 32];
     let mut request = httparse::Request::new(&mut headers);
     let httparse::Status::Complete(head_len) = request.parse(bytes).expect("a request") else { return None };
     let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).expect("text");
     let headers = request.headers.iter().map(|header| (header.name.to_lowercase(), text(header.value)));
-    let line = format!("{} {}", request.method.expect("a method"), request.path.expect("a path"));
-    let mut recorded = RecordedRequest { line, headers: headers.collect(), body: String::new(), connection };
+    let request_line = format!("{} {}", request.method.expect("a method"), request.path.expect("a path"));
+    let mut recorded =
+        RecordedRequest { request_line, headers: headers.collect(), body: String::new(), connection_index };
     let length = recorded.header("content-length").map_or(0, |length| length.parse().expect("a length"));
     recorded.body = text(bytes.get(head_len..head_len + length)?);
     Some(recorded)

@@ -25,7 +25,7 @@ pub(super) fn memory_limit(cgroups: &str, root: &Path) -> Option<u64> {
 mod tests {
     use super::*;
 
-    fn limit(cgroups: &str, files: &[(&str, &str)]) -> Option<u64> {
+    fn limit_with_files(cgroups: &str, files: &[(&str, &str)]) -> Option<u64> {
         let root = tempfile::tempdir().expect("a directory");
         for (name, text) in files {
             let file = root.path().join(name);
@@ -38,15 +38,15 @@ mod tests {
     #[test]
     fn lowest_limit_of_cgroup_and_ancestors_wins() {
         let files = [("a/b/memory.max", "max\n"), ("a/memory.max", "700\n"), ("a/c/memory.high", "500\n")];
-        assert_eq!(limit("0::/a/b\n", &files), Some(700));
-        assert_eq!(limit("0::/a/c\n", &files), Some(500));
-        assert_eq!(limit("0::/d\n", &files), None);
+        assert_eq!(limit_with_files("0::/a/b\n", &files), Some(700));
+        assert_eq!(limit_with_files("0::/a/c\n", &files), Some(500));
+        assert_eq!(limit_with_files("0::/d\n", &files), None);
     }
 
     #[test]
     fn container_limit_is_read_from_root() {
-        assert_eq!(limit("0::/\n", &[("memory.max", "900\n")]), Some(900));
+        assert_eq!(limit_with_files("0::/\n", &[("memory.max", "900\n")]), Some(900));
         let cgroup_v1 = "5:cpu,cpuacct:/pod\n4:memory:/pod\n";
-        assert_eq!(limit(cgroup_v1, &[("memory/memory.limit_in_bytes", "800\n")]), Some(800));
+        assert_eq!(limit_with_files(cgroup_v1, &[("memory/memory.limit_in_bytes", "800\n")]), Some(800));
     }
 }

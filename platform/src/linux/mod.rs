@@ -22,7 +22,7 @@ use procfs::process::Process;
 use rustix::fs::OFlags;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use crate::{Platform, ProcessUsage, boot_micros};
+use crate::{Platform, ProcessUsage, micros_since_boot};
 
 /// Maximum unsent bytes in a socket (`TCP_NOTSENT_LOWAT`). The default allows megabytes.
 const UNSENT_BYTES_MAX: u32 = 4 << 10;
@@ -83,7 +83,7 @@ impl Platform for Linux {
 
     /// Uses the original path and arguments. This preserves the process name, and the dynamic loader if it
     /// was invoked explicitly.
-    fn own_command(&self) -> io::Result<Command> {
+    fn reexec_command(&self) -> io::Result<Command> {
         let cmdline = fs::read("/proc/self/cmdline")?;
         let mut args =
             cmdline.strip_suffix(&[0]).unwrap_or(&cmdline).split(|&byte| byte == 0).map(OsStr::from_bytes);
@@ -104,7 +104,7 @@ fn read_usage() -> ProcResult<ProcessUsage> {
         resident_bytes: stat.rss * procfs::page_size(),
         threads: u64::try_from(stat.num_threads).ok(),
         open_files: Some(process.fd_count()? as u64),
-        age: Some(Duration::from_micros(boot_micros()).saturating_sub(from_ticks(stat.starttime))),
+        uptime: Some(Duration::from_micros(micros_since_boot()).saturating_sub(from_ticks(stat.starttime))),
     })
 }
 
@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn direct_file_has_the_flag() {
+    fn open_direct_sets_o_direct_where_supported() {
         let file = tempfile::NamedTempFile::new().expect("create file");
         // Not every file system supports direct I/O.
         let is_supported = rustix::fs::fcntl_setfl(&file, OFlags::DIRECT).is_ok();

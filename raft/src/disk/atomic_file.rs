@@ -9,7 +9,7 @@ use super::Disk;
 
 /// Maximum file size. It is large enough for the largest cluster layout (the record of the cluster's nodes
 /// and each shard's preferred leader).
-const BYTES_MAX: usize = 2 << 20;
+const FILE_BYTES_MAX: usize = 2 << 20;
 /// Size of the magic bytes and checksum that precede the content.
 const HEADER_BYTES: usize = 12;
 
@@ -49,7 +49,7 @@ impl AtomicFile {
         };
         let corrupt = |reason: String| Error::Corrupt { path: path.clone(), reason };
         let len = file.len().map_err(io_error("stat", path))?;
-        let len = usize::try_from(len).ok().filter(|len| (HEADER_BYTES..=BYTES_MAX).contains(len));
+        let len = usize::try_from(len).ok().filter(|len| (HEADER_BYTES..=FILE_BYTES_MAX).contains(len));
         let len = len.ok_or_else(|| corrupt("invalid file length".to_owned()))?;
         let mut bytes = vec![0; len];
         file.read_at(0, &mut bytes).map_err(io_error("read", path))?;
@@ -68,7 +68,7 @@ impl AtomicFile {
     pub fn write<T: bincode::Encode>(&self, disk: &dyn Disk, content: &T) -> Result<(), Error> {
         let encoded = codec::encode(content);
         let bytes = [&self.magic[..], &crc32c::crc32c(&encoded).to_le_bytes(), &encoded].concat();
-        assert!(bytes.len() <= BYTES_MAX, "atomic file content exceeds the size limit");
+        assert!(bytes.len() <= FILE_BYTES_MAX, "atomic file content exceeds the size limit");
         let mut temp_path = self.path.clone().into_os_string();
         temp_path.push(".unfinished");
         let temp_path = PathBuf::from(temp_path);

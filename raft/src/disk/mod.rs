@@ -68,7 +68,7 @@ pub trait Disk: Send + Sync + 'static {
     ///
     /// # Errors
     /// Returns `WouldBlock` if another process or guard holds the lock.
-    fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>>;
+    fn lock(&self, path: &Path) -> io::Result<Box<dyn FileLockGuard>>;
 }
 
 /// An open file with positional reads and writes. It can be used from several threads at once.
@@ -125,4 +125,4 @@ pub(crate) fn is_out_of_space(error: &io::Error) -> bool {
 }
 
 /// A guard that releases a file lock when dropped.
-pub trait Lock: Send + Sync {}
+pub trait FileLockGuard: Send + Sync {}

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::{fs, io};
 
 use super::direct::DirectFile;
-use super::{Disk, File, Lock};
+use super::{Disk, File, FileLockGuard};
 
 /// The operating system's file system. Uses positional I/O, direct writes for whole blocks, `fdatasync`,
 /// directory `fsync` and `flock`. On macOS, the standard library uses `F_FULLFSYNC` for both kinds of sync.
@@ -66,7 +66,7 @@ impl Disk for RealDisk {
         Ok(Some(stats.f_bavail.saturating_mul(stats.f_frsize)))
     }
 
-    fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>> {
+    fn lock(&self, path: &Path) -> io::Result<Box<dyn FileLockGuard>> {
         let file = fs::File::options().read(true).write(true).create(true).truncate(false).open(path)?;
         match file.try_lock() {
             Ok(()) => Ok(Box::new(RealLock { _file: file })),
@@ -119,4 +119,4 @@ struct RealLock {
     _file: fs::File,
 }
 
-impl Lock for RealLock {}
+impl FileLockGuard for RealLock {}

@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 use super::error::Error;
 use super::high_water_mark::SegmentHighWaterMark;
-use super::segment::{self, Header, Segment};
+use super::segment::{self, Segment, SegmentHeader};
 use crate::disk::{Disk, File};
 use crate::io_throttle::{IoThrottle, ThrottleBypass, WRITE_CHUNK_BYTES};
 
@@ -29,8 +29,8 @@ pub(super) struct SegmentAllocator {
     next_number: u64,
     high_water_mark: SegmentHighWaterMark,
     /// A segment that was created but could not be recorded in `high_water_mark` yet.
-    unrecorded: Option<Segment>,
-    spare: Option<Arc<dyn File>>,
+    unrecorded_segment: Option<Segment>,
+    spare_file: Option<Arc<dyn File>>,
     throttle_bypass: ThrottleBypass,
 }
 
@@ -57,8 +57,8 @@ impl SegmentAllocator {
             segment_bytes,
             next_number,
             high_water_mark,
-            unrecorded: None,
-            spare: None,
+            unrecorded_segment: None,
+            spare_file: None,
             throttle_bypass,
         })
     }
@@ -75,20 +75,20 @@ impl SegmentAllocator {
     /// Returns `true` if an allocation that failed for lack of space is worth retrying. Retrying without
     /// enough space would briefly fill the disk again.
     pub(super) fn may_have_space(&self) -> bool {
-        self.spare.is_some()
-            || self.unrecorded.is_some()
+        self.spare_file.is_some()
+            || self.unrecorded_segment.is_some()
             || !matches!(self.disk.available_space(&self.dir), Ok(Some(available)) if available < self.segment_bytes.into())
     }
 
     /// Allocates the whole next segment, so that log writes only overwrite existing blocks. Then records its
     /// number in the high-water mark file, so that recovery notices if the segment goes missing.
     pub(super) fn allocate(&mut self) -> Result<Segment, Error> {
-        let segment = match self.unrecorded.take() {
+        let segment = match self.unrecorded_segment.take() {
             Some(segment) => segment,
             None => self.create_segment()?,
         };
         if let Err(error) = self.high_water_mark.write(segment.number) {
-            self.unrecorded = Some(segment);
+            self.unrecorded_segment = Some(segment);
             return Err(error);
         }
         self.next_number += 1;
@@ -99,7 +99,7 @@ impl SegmentAllocator {
     fn create_segment(&mut self) -> Result<Segment, Error> {
         let (temp_path, file) = self.spare_or_new_file()?;
         let salt = Uuid::new_v4().as_u64_pair().0;
-        let header = Header { number: self.next_number, bytes: self.segment_bytes, salt };
+        let header = SegmentHeader { number: self.next_number, size_bytes: self.segment_bytes, salt };
         file.write_at(0, &header.encode()).map_err(Error::write("write", &temp_path))?;
         file.sync().map_err(Error::sync(&temp_path))?;
         let path = segment::path(&self.dir, self.next_number);
@@ -109,7 +109,7 @@ impl SegmentAllocator {
     }
 
     fn spare_or_new_file(&mut self) -> Result<(PathBuf, Arc<dyn File>), Error> {
-        if let Some(file) = self.spare.take() {
+        if let Some(file) = self.spare_file.take() {
             return Ok((self.dir.join(SPARE_NAME), file));
         }
         let path = self.dir.join(TEMP_NAME);
@@ -152,9 +152,9 @@ impl SegmentAllocator {
         let path = segment.path.clone();
         // Do not recycle a segment that a reader still holds.
         match Arc::into_inner(segment) {
-            Some(segment) if self.spare.is_none() && segment.bytes == self.segment_bytes => {
+            Some(segment) if self.spare_file.is_none() && segment.size_bytes == self.segment_bytes => {
                 self.disk.rename(&path, &self.dir.join(SPARE_NAME)).map_err(Error::io("rename", &path))?;
-                self.spare = Some(segment.file);
+                self.spare_file = Some(segment.file);
             }
             _ => self.disk.remove(&path).map_err(Error::io("remove", &path))?,
         }

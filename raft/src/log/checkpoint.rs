@@ -3,7 +3,7 @@
 
 use bincode::{Decode, Encode};
 
-use super::extent::Extent;
+use super::entry_range::EntryRange;
 use crate::types::LogId;
 use crate::wire_types;
 
@@ -17,23 +17,23 @@ pub(super) struct Checkpoint {
     first_index: u64,
     next_index: u64,
     /// The first log id of each run of entries from the same leader.
-    leaders: Vec<wire_types::LogId>,
+    leader_run_starts: Vec<wire_types::LogId>,
 }
 
 impl Checkpoint {
     pub(super) fn new(
         vote: Option<wire_types::Vote>,
         committed: Option<LogId>,
-        extent: &Extent,
+        extent: &EntryRange,
     ) -> Checkpoint {
         let leaders = extent.leader_runs.iter().map(|&(index, leader_id)| LogId { leader_id, index }.into());
         Checkpoint {
             vote,
             committed: committed.map(Into::into),
-            purged: extent.purged.map(Into::into),
-            first_index: extent.first,
-            next_index: extent.next,
-            leaders: leaders.collect(),
+            purged: extent.last_purged.map(Into::into),
+            first_index: extent.first_index,
+            next_index: extent.next_index,
+            leader_run_starts: leaders.collect(),
         }
     }
 
@@ -45,12 +45,13 @@ impl Checkpoint {
         self.committed.map(Into::into)
     }
 
-    pub(super) fn extent(&self) -> Extent {
-        let leaders = self.leaders.iter().map(|&id| LogId::from(id)).map(|id| (id.index, id.leader_id));
-        Extent {
-            purged: self.purged.map(Into::into),
-            first: self.first_index,
-            next: self.next_index,
+    pub(super) fn entry_range(&self) -> EntryRange {
+        let leaders =
+            self.leader_run_starts.iter().map(|&id| LogId::from(id)).map(|id| (id.index, id.leader_id));
+        EntryRange {
+            last_purged: self.purged.map(Into::into),
+            first_index: self.first_index,
+            next_index: self.next_index,
             leader_runs: leaders.collect(),
         }
     }

@@ -3,29 +3,29 @@
 
 use std::sync::Arc;
 
-use super::frame_builder::Placement;
+use super::frame_builder::PendingLocation;
 use super::read;
-use super::record::Record;
+use super::record::WalRecord;
 use super::segment::Segment;
-use super::shard::{EntrySource, Shard};
-use super::view::{SegmentSpan, ShardView};
+use super::shard::{EntrySource, SharedShardState};
 use super::writer::Writer;
+use super::written_state::{SegmentSpan, WrittenShardState};
 use crate::types::Entry;
 
 /// Minimum number of segments at which cleaning is worthwhile.
-const SEGMENTS_MIN: usize = 4;
+const CLEANING_SEGMENTS_MIN: usize = 4;
 /// Fixed part of the limit on bytes copied per frame: cleaning may grow a frame by half its size plus this
 /// many bytes. The limit bounds the added write latency, but is high enough to free segments faster than they
 /// fill.
-const FRAME_BUDGET_BYTES: usize = 128 << 10;
+const COPY_BYTES_PER_FRAME: usize = 128 << 10;
 
 impl Writer {
     /// Enables cleaning while less than half of the stored bytes are live. At that ratio, each copied byte
     /// reclaims at least one dead byte.
     pub(super) fn update_cleaning(&mut self) {
-        let stored_bytes: u64 = self.segments.iter().map(|segment| u64::from(segment.bytes)).sum();
-        let live_bytes: u64 = self.views.values().map(ShardView::live_bytes).sum();
-        self.is_cleaning = self.segments.len() >= SEGMENTS_MIN && live_bytes < stored_bytes / 2;
+        let stored_bytes: u64 = self.segments.iter().map(|segment| u64::from(segment.size_bytes)).sum();
+        let live_bytes: u64 = self.written_states.values().map(WrittenShardState::live_bytes).sum();
+        self.is_cleaning = self.segments.len() >= CLEANING_SEGMENTS_MIN && live_bytes < stored_bytes / 2;
     }
 
     /// Adds live entries from the oldest segment to the frame, if cleaning is enabled and they fit.
@@ -34,33 +34,35 @@ impl Writer {
             return;
         }
         let oldest = Arc::clone(&self.segments[0]);
-        let frame_len_max = self.builder.len() + self.builder.len() / 2 + FRAME_BUDGET_BYTES;
-        for (shard, span) in self.spans_in(&oldest) {
-            for index in span.first..span.next {
-                if self.builder.len() >= frame_len_max || !self.relocate(&shard, index, &oldest) {
+        let frame_len_max = self.frame_builder.len() + self.frame_builder.len() / 2 + COPY_BYTES_PER_FRAME;
+        for (shard, span) in self.spans_in_segment(&oldest) {
+            for index in span.first_index..span.next_index {
+                if self.frame_builder.len() >= frame_len_max || !self.relocate(&shard, index, &oldest) {
                     break;
                 }
             }
         }
-        self.builder.may_free_segments = true;
+        self.frame_builder.may_free_segments = true;
     }
 
-    fn spans_in(&self, segment: &Segment) -> Vec<(Arc<Shard>, SegmentSpan)> {
-        let all_spans =
-            self.views.iter().flat_map(|(shard, view)| view.spans.iter().map(move |span| (*shard, *span)));
+    fn spans_in_segment(&self, segment: &Segment) -> Vec<(Arc<SharedShardState>, SegmentSpan)> {
+        let all_spans = self
+            .written_states
+            .iter()
+            .flat_map(|(shard, view)| view.spans.iter().map(move |span| (*shard, *span)));
         let in_segment = all_spans.filter(|(_, span)| span.segment == segment.number);
         in_segment.map(|(shard, span)| (self.shared.shard(shard), span)).collect()
     }
 
     /// Copies one entry into the frame. Returns `false` if it does not fit, is unreadable or is about to be
     /// removed.
-    fn relocate(&mut self, shard: &Arc<Shard>, index: u64, segment: &Arc<Segment>) -> bool {
+    fn relocate(&mut self, shard: &Arc<SharedShardState>, index: u64, segment: &Arc<Segment>) -> bool {
         // A removed entry needs no copy: the purge or truncation that releases its space is already queued.
         let Some(entry) = load_entry(shard, index, segment) else { return false };
-        let Some((offset, bytes)) = self.add_record(shard.id, &Record::Relocated(entry)) else {
+        let Some((offset, bytes)) = self.add_record(shard.id, &WalRecord::Relocated(entry)) else {
             return false;
         };
-        self.builder.placements.push(Placement {
+        self.frame_builder.pending_locations.push(PendingLocation {
             shard: Arc::clone(shard),
             index,
             append_id: None,
@@ -72,7 +74,7 @@ impl Writer {
     }
 }
 
-fn load_entry(shard: &Shard, index: u64, segment: &Segment) -> Option<Entry> {
+fn load_entry(shard: &SharedShardState, index: u64, segment: &Segment) -> Option<Entry> {
     let source = shard.state().find_in_segment(index, segment.number)?;
     match source {
         EntrySource::Cached(entry) => Some(entry),

@@ -7,13 +7,13 @@ use std::thread::{self, JoinHandle};
 
 use super::error::Error;
 use super::options::WriteMode;
-use super::shared::Shared;
+use super::shared::SharedLogState;
 use super::writer::Writer;
 use crate::blocking::lock;
 
 /// Passes queued records to the writer. Shared by a log and its shards.
-pub(super) struct Driver {
-    pub(super) shared: Arc<Shared>,
+pub(super) struct WriterDriver {
+    pub(super) shared: Arc<SharedLogState>,
     /// The writer, unless it runs on its own thread.
     writer: Mutex<Option<Writer>>,
     thread: Mutex<Option<JoinHandle<()>>>,
@@ -22,21 +22,29 @@ pub(super) struct Driver {
     record_queued: Arc<tokio::sync::Notify>,
 }
 
-impl Driver {
-    pub(super) fn start(shared: Arc<Shared>, writer: Writer, dir: &Path) -> Result<Driver, Error> {
+impl WriterDriver {
+    pub(super) fn start(
+        shared: Arc<SharedLogState>,
+        writer: Writer,
+        dir: &Path,
+    ) -> Result<WriterDriver, Error> {
         if shared.options.write_mode != WriteMode::Threads {
-            return Ok(Driver::new(shared, Some(writer), None));
+            return Ok(WriterDriver::new(shared, Some(writer), None));
         }
         let guard = PanicGuard { shared: Arc::clone(&shared), dir: dir.to_owned() };
         let thread = thread::Builder::new()
             .name("log-writer".to_owned())
             .spawn(move || run_writer(guard, writer))
             .map_err(|source| Error::ThreadSpawn { source })?;
-        Ok(Driver::new(shared, None, Some(thread)))
+        Ok(WriterDriver::new(shared, None, Some(thread)))
     }
 
-    fn new(shared: Arc<Shared>, writer: Option<Writer>, thread: Option<JoinHandle<()>>) -> Driver {
-        Driver {
+    fn new(
+        shared: Arc<SharedLogState>,
+        writer: Option<Writer>,
+        thread: Option<JoinHandle<()>>,
+    ) -> WriterDriver {
+        WriterDriver {
             shared,
             writer: Mutex::new(writer),
             thread: Mutex::new(thread),
@@ -47,7 +55,7 @@ impl Driver {
 
     /// Spawns the task that writes queued records in [`WriteMode::Deferred`]. Does nothing in other modes.
     #[cfg(feature = "simulation")]
-    pub(super) fn spawn_deferred_writer(self: &Arc<Driver>) {
+    pub(super) fn spawn_deferred_writer(self: &Arc<WriterDriver>) {
         if self.shared.options.write_mode != WriteMode::Deferred {
             return;
         }
@@ -76,7 +84,7 @@ impl Driver {
         let mut writer = lock(&self.writer);
         let Some(active_writer) = writer.as_mut() else { return };
         let mut batch = VecDeque::new();
-        while self.shared.queue.try_take(&mut batch) {
+        while self.shared.queue.try_take_batch(&mut batch) {
             if let Err(error) = active_writer.write(&mut batch) {
                 writer.take();
                 return self.shared.fail(&error);
@@ -103,7 +111,7 @@ impl Driver {
 /// sync.
 fn run_writer(guard: PanicGuard, mut writer: Writer) {
     let mut batch = VecDeque::new();
-    while guard.shared.queue.take(&mut batch) {
+    while guard.shared.queue.wait_for_batch(&mut batch) {
         if let Err(error) = writer.write(&mut batch) {
             return guard.shared.fail(&error);
         }
@@ -113,7 +121,7 @@ fn run_writer(guard: PanicGuard, mut writer: Writer) {
 
 /// Fails the log if the writer thread panics, so that pending callers receive an error.
 struct PanicGuard {
-    shared: Arc<Shared>,
+    shared: Arc<SharedLogState>,
     dir: PathBuf,
 }
 

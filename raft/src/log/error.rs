@@ -31,24 +31,24 @@ pub enum Error {
     #[error(
         "{path} is corrupt at byte {offset}: {reason}; the node cannot start because this file holds \
          acknowledged writes; {remedy}",
-        remedy = remedy::DAMAGED
+        remedy = remedy::FOR_CORRUPT_FILES
     )]
     Corrupt { path: PathBuf, offset: u64, reason: String },
     /// A file that records where the log must end is corrupt (see `shutdown_marker` and `high_water_mark`).
     #[error(
         "{path}, which records where the log must end, is corrupt: {reason}; the node cannot start because \
          other files may also be corrupt; {remedy}",
-        remedy = remedy::DAMAGED
+        remedy = remedy::FOR_CORRUPT_FILES
     )]
     CorruptMarker { path: PathBuf, reason: &'static str },
     /// A segment is missing from the middle or the end of the log.
-    #[error("log segment {path} is missing; {remedy}", remedy = remedy::MISSING)]
+    #[error("log segment {path} is missing; {remedy}", remedy = remedy::FOR_MISSING_FILES)]
     MissingSegment { path: PathBuf },
     /// An entry is not in any remaining segment.
     #[error(
         "entry {index} of shard {shard} is not in any segment in {path} because the oldest segments are \
          missing; {remedy}",
-        remedy = remedy::MISSING
+        remedy = remedy::FOR_MISSING_FILES
     )]
     MissingEntry { shard: ShardId, index: u64, path: PathBuf },
     #[error("{path} has format {found}, but this version supports format {supported}; run a newer version")]

@@ -10,7 +10,7 @@ const MAGIC: u32 = u32::from_le_bytes(*b"FRAM");
 /// A frame header. Layout (little-endian): magic, record count, sequence number, body length, flags, body
 /// checksum, header checksum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Header {
+pub(super) struct FrameHeader {
     /// Frame sequence number. Increases by one per frame, across segments.
     pub(super) sequence: u64,
     pub(super) record_count: u32,
@@ -18,14 +18,14 @@ pub(super) struct Header {
     pub(super) body_bytes: u32,
     /// Whether this is the first frame of its segment file. Such a frame starts with a summary of every
     /// shard's log state (checkpoint).
-    pub(super) opens_segment: bool,
+    pub(super) is_first_in_segment: bool,
     body_crc: u32,
 }
 
-impl Header {
+impl FrameHeader {
     /// Decodes a header. Returns `None` unless `bytes` starts with a header that is valid under `seed`, the
     /// segment's checksum seed.
-    pub(super) fn decode(bytes: &[u8], seed: u32) -> Option<Header> {
+    pub(super) fn decode(bytes: &[u8], seed: u32) -> Option<FrameHeader> {
         let bytes: &[u8; HEADER_BYTES] = bytes.first_chunk()?;
         let read_u32 =
             |pos: usize| u32::from_le_bytes([bytes[pos], bytes[pos + 1], bytes[pos + 2], bytes[pos + 3]]);
@@ -36,12 +36,12 @@ impl Header {
             return None;
         }
         let sequence = u64::from(read_u32(8)) | u64::from(read_u32(12)) << 32;
-        let opens_segment = read_u32(20) == 1;
-        Some(Header {
+        let is_first_in_segment = read_u32(20) == 1;
+        Some(FrameHeader {
             sequence,
             record_count: read_u32(4),
             body_bytes: read_u32(16),
-            opens_segment,
+            is_first_in_segment,
             body_crc: read_u32(24),
         })
     }
@@ -51,7 +51,7 @@ impl Header {
         (HEADER_BYTES as u64 + u64::from(self.body_bytes)).next_multiple_of(u64::from(PAGE_BYTES))
     }
 
-    /// Returns `true` if the body checksum matches. `frame` must be [`Header::frame_bytes`] long.
+    /// Returns `true` if the body checksum matches. `frame` must be [`FrameHeader::frame_bytes`] long.
     pub(super) fn is_body_intact(&self, frame: &[u8], seed: u32) -> bool {
         crc32c::crc32c_append(seed, &frame[HEADER_BYTES..]) == self.body_crc
     }
@@ -95,7 +95,7 @@ mod tests {
     fn frame_is_page_aligned_and_round_trips() {
         let frame = frame();
         assert_eq!(frame.len(), PAGE_BYTES as usize);
-        let header = Header::decode(&frame, 99).expect("header is valid");
+        let header = FrameHeader::decode(&frame, 99).expect("header is valid");
         assert_eq!((header.sequence, header.record_count, header.body_bytes), (7, 1, 7));
         assert!(header.is_body_intact(&frame, 99));
     }
@@ -106,7 +106,7 @@ mod tests {
             let mut frame = frame();
             frame[bit / 8] ^= 1 << (bit % 8);
             assert!(
-                !Header::decode(&frame, 99).is_some_and(|header| header.is_body_intact(&frame, 99)),
+                !FrameHeader::decode(&frame, 99).is_some_and(|header| header.is_body_intact(&frame, 99)),
                 "bit {bit}"
             );
         }
@@ -114,6 +114,6 @@ mod tests {
 
     #[test]
     fn frame_from_another_segment_is_rejected() {
-        assert_eq!(Header::decode(&frame(), 98), None);
+        assert_eq!(FrameHeader::decode(&frame(), 98), None);
     }
 }

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use primitives::ShardId;
 
 use super::frame;
-use super::queue::Waiter;
-use super::record::Record;
-use super::shard::Shard;
+use super::queue::SyncWaiter;
+use super::record::WalRecord;
+use super::shard::SharedShardState;
 
 /// Maximum buffer capacity retained between frames.
 const RETAINED_BYTES_MAX: usize = 8 << 20;
@@ -21,13 +21,13 @@ pub(super) struct FrameBuilder {
     pub(super) has_requests: bool,
     /// Whether a segment may become unused once the frame is synced.
     pub(super) may_free_segments: bool,
-    pub(super) placements: Vec<Placement>,
-    pub(super) waiters: Vec<Waiter>,
+    pub(super) pending_locations: Vec<PendingLocation>,
+    pub(super) waiters: Vec<SyncWaiter>,
 }
 
 /// The position that an entry will have in the segment once the frame is synced.
-pub(super) struct Placement {
-    pub(super) shard: Arc<Shard>,
+pub(super) struct PendingLocation {
+    pub(super) shard: Arc<SharedShardState>,
     pub(super) index: u64,
     /// For a new entry, the id returned by [`super::shard::State::append`]. `None` for an entry copied from
     /// an older segment.
@@ -42,7 +42,7 @@ impl FrameBuilder {
         self.buffer.shrink_to(RETAINED_BYTES_MAX);
         self.buffer.resize(frame::HEADER_BYTES, 0);
         (self.record_count, self.has_requests, self.may_free_segments) = (0, false, false);
-        self.placements.clear();
+        self.pending_locations.clear();
         self.waiters.clear();
     }
 
@@ -51,7 +51,7 @@ impl FrameBuilder {
         self.buffer.len()
     }
 
-    pub(super) fn add(&mut self, shard: ShardId, record: &Record, seed: u32) {
+    pub(super) fn add(&mut self, shard: ShardId, record: &WalRecord, seed: u32) {
         record.encode(shard, seed, &mut self.buffer);
         self.record_count += 1;
     }

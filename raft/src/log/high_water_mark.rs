@@ -24,17 +24,17 @@ const FILE_BYTES: u64 = 2 * SLOT_BYTES;
 pub(super) struct SegmentHighWaterMark {
     path: PathBuf,
     file: Arc<dyn File>,
-    latest: Slot,
+    latest_slot: MarkSlot,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Slot {
+struct MarkSlot {
     /// Update counter. The slot with the higher generation is current.
     generation: u64,
     newest_segment: u64,
 }
 
-impl Slot {
+impl MarkSlot {
     /// Encodes the slot. Layout (little-endian): magic (8 bytes), generation (8), segment (8), checksum (4).
     fn encode(self) -> [u8; ENCODED_BYTES] {
         let mut bytes = [0; ENCODED_BYTES];
@@ -46,10 +46,10 @@ impl Slot {
         bytes
     }
 
-    fn decode(bytes: &[u8; ENCODED_BYTES]) -> Option<Slot> {
+    fn decode(bytes: &[u8; ENCODED_BYTES]) -> Option<MarkSlot> {
         let read_u64 = |pos: usize| u64::from_le_bytes(bytes[pos..pos + 8].try_into().expect("eight bytes"));
         let is_intact = bytes[..8] == MAGIC && bytes[24..] == crc32c::crc32c(&bytes[..24]).to_le_bytes();
-        is_intact.then(|| Slot { generation: read_u64(8), newest_segment: read_u64(16) })
+        is_intact.then(|| MarkSlot { generation: read_u64(8), newest_segment: read_u64(16) })
     }
 
     fn offset(self) -> u64 {
@@ -83,15 +83,15 @@ impl SegmentHighWaterMark {
         for offset in [0, SLOT_BYTES] {
             let mut bytes = [0; ENCODED_BYTES];
             file.read_at(offset, &mut bytes).map_err(Error::io("read", &path))?;
-            latest = latest.max(Slot::decode(&bytes));
+            latest = latest.max(MarkSlot::decode(&bytes));
         }
-        let latest = latest.ok_or_else(|| corrupt("checksum mismatch"))?;
-        if latest.newest_segment > newest_on_disk {
+        let latest_slot = latest.ok_or_else(|| corrupt("checksum mismatch"))?;
+        if latest_slot.newest_segment > newest_on_disk {
             return Err(Error::MissingSegment { path: segment::path(dir, newest_on_disk + 1) });
         }
-        let mut high_water_mark = SegmentHighWaterMark { path, file, latest };
+        let mut high_water_mark = SegmentHighWaterMark { path, file, latest_slot };
         // Either the node crashed between creating a segment and recording it, or the newer slot is corrupt.
-        if latest.newest_segment < newest_on_disk {
+        if latest_slot.newest_segment < newest_on_disk {
             high_water_mark.write(newest_on_disk)?;
         }
         Ok(high_water_mark)
@@ -100,21 +100,21 @@ impl SegmentHighWaterMark {
     fn create(disk: &dyn Disk, dir: &Path, newest_segment: u64) -> Result<SegmentHighWaterMark, Error> {
         let (temp_path, path) = (dir.join(TEMP_NAME), dir.join(FILE_NAME));
         let file = disk.create(&temp_path).map_err(Error::io("create", &temp_path))?;
-        let latest = Slot { generation: 0, newest_segment };
+        let latest_slot = MarkSlot { generation: 0, newest_segment };
         file.zero_fill(0, FILE_BYTES).map_err(Error::io("allocate", &temp_path))?;
-        file.write_at(latest.offset(), &latest.encode()).map_err(Error::io("write", &temp_path))?;
+        file.write_at(latest_slot.offset(), &latest_slot.encode()).map_err(Error::io("write", &temp_path))?;
         file.sync().map_err(Error::sync(&temp_path))?;
         disk.rename(&temp_path, &path).map_err(Error::io("rename", &temp_path))?;
         disk.sync_dir(dir).map_err(Error::sync(dir))?;
-        Ok(SegmentHighWaterMark { path, file, latest })
+        Ok(SegmentHighWaterMark { path, file, latest_slot })
     }
 
     /// Durably updates the mark. Costs one sync and needs no additional disk space.
     pub(super) fn write(&mut self, newest_segment: u64) -> Result<(), Error> {
-        let next = Slot { generation: self.latest.generation + 1, newest_segment };
+        let next = MarkSlot { generation: self.latest_slot.generation + 1, newest_segment };
         self.file.write_at(next.offset(), &next.encode()).map_err(Error::io("write", &self.path))?;
         self.file.sync().map_err(Error::sync(&self.path))?;
-        self.latest = next;
+        self.latest_slot = next;
         Ok(())
     }
 }

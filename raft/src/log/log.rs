@@ -8,15 +8,15 @@ use primitives::ShardId;
 use tokio::sync::watch;
 
 use super::allocator::SegmentAllocator;
-use super::driver::Driver;
+use super::driver::WriterDriver;
 use super::error::Error;
 use super::high_water_mark::SegmentHighWaterMark;
 use super::options::Options;
-use super::recovery::{Recovered, recover};
+use super::recovery::{RecoveredLog, recover};
 use super::segment::{self, Segment};
 use super::segment_pool::SegmentPool;
 use super::shard_log::ShardLog;
-use super::shared::Shared;
+use super::shared::SharedLogState;
 use super::shutdown_marker::CleanShutdownMarker;
 use super::stats::Stats;
 use super::writer::{ResumeState, Writer};
@@ -26,7 +26,7 @@ use crate::disk::Disk;
 /// A node's write-ahead log, shared by all of its shards. Dropping it has the effect of [`Log::close`] but
 /// blocks the thread.
 pub struct Log {
-    driver: Arc<Driver>,
+    driver: Arc<WriterDriver>,
 }
 
 impl Log {
@@ -44,14 +44,14 @@ impl Log {
         let recovered = recover(&*disk, dir)?;
         let marker = CleanShutdownMarker::new(Arc::clone(&disk), dir);
         marker.check(recovered.end, recovered.torn_at)?;
-        let Recovered { mut replay, mut segments, mut preallocated, mut offset, end, torn_at } = recovered;
+        let RecoveredLog { mut replay, mut segments, mut preallocated, mut offset, end, torn_at } = recovered;
         warn_if_torn(dir, torn_at);
         let last_used_number = segments.back().map_or(0, |segment| segment.number);
         let newest_number = |preallocated: &VecDeque<Segment>| {
             preallocated.back().map_or(last_used_number, |segment| segment.number)
         };
         let mut high_water_mark = SegmentHighWaterMark::open(&*disk, dir, newest_number(&preallocated))?;
-        if preallocated.iter().any(|segment| segment.bytes != options.segment_bytes) {
+        if preallocated.iter().any(|segment| segment.size_bytes != options.segment_bytes) {
             high_water_mark.write(last_used_number)?;
             remove_preallocated(&*disk, dir, &mut preallocated)?;
         }
@@ -69,15 +69,16 @@ impl Log {
             segments.push_back(Arc::new(first));
             offset = segment::PAGE_BYTES;
         }
-        let shared = Shared::new(options, replay.build_shards(dir)?);
+        let shared = SharedLogState::new(options, replay.build_shards(dir)?);
         // Remove the shutdown marker before the first write, which moves the end of the log.
         marker.remove()?;
         let pool = SegmentPool::start(allocator, preallocated, Arc::clone(&shared))?;
-        let sequence = replay.next_sequence.unwrap_or(1);
+        let next_sequence = replay.next_sequence.unwrap_or(1);
         let end = end.filter(|_| torn_at.is_none());
-        let resume_state = ResumeState { segments, offset, sequence, end, views: replay.views };
+        let resume_state =
+            ResumeState { segments, offset, next_sequence, end, written_states: replay.written_states };
         let writer = Writer::new(Arc::clone(&shared), pool, marker, resume_state);
-        let driver = Arc::new(Driver::start(shared, writer, dir)?);
+        let driver = Arc::new(WriterDriver::start(shared, writer, dir)?);
         #[cfg(feature = "simulation")]
         driver.spawn_deferred_writer();
         Ok(Log { driver })

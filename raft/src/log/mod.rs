@@ -8,7 +8,7 @@
 //! was never acknowledged. After a clean shutdown, a torn frame is treated as corruption too.
 //!
 //! - `segment`, `frame`, `record`: the on-disk format, from outermost to innermost.
-//! - `extent`, `view`: the state that results from applying records.
+//! - `entry_range`, `written_state`: the state that results from applying records.
 //! - `writer`, `recovery`: the write path and the startup path.
 //! - `shutdown_marker`: where the log ended at the last clean shutdown.
 //! - `high_water_mark`: the newest segment that must exist.
@@ -17,8 +17,8 @@ mod allocator;
 mod checkpoint;
 mod cleaner;
 mod driver;
+mod entry_range;
 mod error;
-mod extent;
 mod frame;
 mod frame_builder;
 mod high_water_mark;
@@ -38,12 +38,12 @@ mod shard_log;
 mod shared;
 mod shutdown_marker;
 mod stats;
-mod view;
 mod writer;
+mod written_state;
 
 pub use error::Error;
 pub use log::Log;
-pub use options::{OnFatal, Options, WriteMode};
+pub use options::{FatalErrorHook, Options, WriteMode};
 #[cfg(feature = "fuzzing")]
 pub(crate) use record::is_valid_body as is_record_body;
 pub use segment::PAGE_BYTES;

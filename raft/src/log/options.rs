@@ -25,7 +25,7 @@ pub struct Options {
     pub write_mode: WriteMode,
     /// Hook that runs once, before pending callers are notified, if a write or sync fails or the writer
     /// thread panics. Default: log the error and exit with code 1.
-    pub on_fatal: OnFatal,
+    pub on_fatal: FatalErrorHook,
 }
 
 /// Where the log's writes run.
@@ -42,20 +42,20 @@ pub enum WriteMode {
 
 /// A hook that is called when the log fails permanently.
 #[derive(Clone)]
-pub struct OnFatal(Arc<dyn Fn(&Error) + Send + Sync>);
+pub struct FatalErrorHook(Arc<dyn Fn(&Error) + Send + Sync>);
 
-impl OnFatal {
+impl FatalErrorHook {
     /// Creates a hook that calls `hook` instead of exiting the process. After it returns, every write to the
     /// log fails.
-    pub fn new(hook: impl Fn(&Error) + Send + Sync + 'static) -> OnFatal {
-        OnFatal(Arc::new(hook))
+    pub fn new(hook: impl Fn(&Error) + Send + Sync + 'static) -> FatalErrorHook {
+        FatalErrorHook(Arc::new(hook))
     }
 
     /// Creates a hook that logs the error and exits with code 1, so that the node acknowledges nothing
     /// further.
-    pub fn exit_process() -> OnFatal {
-        OnFatal::new(|error| {
-            process::fail(&format!("fatal write-ahead log error, exiting: {error}"));
+    pub fn exit_process() -> FatalErrorHook {
+        FatalErrorHook::new(|error| {
+            process::exit_with_error(&format!("fatal write-ahead log error, exiting: {error}"));
         })
     }
 
@@ -64,9 +64,9 @@ impl OnFatal {
     }
 }
 
-impl fmt::Debug for OnFatal {
+impl fmt::Debug for FatalErrorHook {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("OnFatal")
+        f.write_str("FatalErrorHook")
     }
 }
 
@@ -78,7 +78,7 @@ impl Default for Options {
             queue_bytes: 64 << 20,
             frame_bytes_max: 4 << 20,
             write_mode: WriteMode::Threads,
-            on_fatal: OnFatal::exit_process(),
+            on_fatal: FatalErrorHook::exit_process(),
         }
     }
 }

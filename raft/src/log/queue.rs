@@ -7,30 +7,30 @@ use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use openraft::storage::IOFlushed;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::record::Record;
-use super::shard::Shard;
+use super::record::WalRecord;
+use super::shard::SharedShardState;
 use crate::blocking::lock;
-use crate::types::Types;
+use crate::types::RaftTypes;
 
 /// A record to write. If several records are queued together, only the last has a waiter.
-pub(super) struct Request {
-    pub(super) shard: Arc<Shard>,
-    pub(super) record: Record,
+pub(super) struct WriteRequest {
+    pub(super) shard: Arc<SharedShardState>,
+    pub(super) record: WalRecord,
     /// For an entry, the id returned by [`super::shard::State::append`]. Otherwise 0.
     pub(super) append_id: u64,
-    pub(super) waiter: Option<Waiter>,
+    pub(super) waiter: Option<SyncWaiter>,
 }
 
 /// Holds the callback to run, and the queue capacity to release, once a record is synced. The callback always
 /// runs, even if the writer panics.
-pub(super) struct Waiter {
-    callback: Option<IOFlushed<Types>>,
+pub(super) struct SyncWaiter {
+    callback: Option<IOFlushed<RaftTypes>>,
     _permit: OwnedSemaphorePermit,
 }
 
-impl Waiter {
-    pub(super) fn new(callback: Option<IOFlushed<Types>>, permit: OwnedSemaphorePermit) -> Waiter {
-        Waiter { callback, _permit: permit }
+impl SyncWaiter {
+    pub(super) fn new(callback: Option<IOFlushed<RaftTypes>>, permit: OwnedSemaphorePermit) -> SyncWaiter {
+        SyncWaiter { callback, _permit: permit }
     }
 
     pub(super) fn complete(mut self, result: io::Result<()>) {
@@ -40,7 +40,7 @@ impl Waiter {
     }
 }
 
-impl Drop for Waiter {
+impl Drop for SyncWaiter {
     fn drop(&mut self) {
         if let Some(callback) = self.callback.take() {
             callback.io_completed(Err(io::Error::other("the log stopped before this record was written")));
@@ -49,24 +49,24 @@ impl Drop for Waiter {
 }
 
 /// Requests waiting for the writer.
-pub(super) struct Queue {
-    inner: Mutex<Inner>,
+pub(super) struct WriteQueue {
+    inner: Mutex<QueueState>,
     not_empty: Condvar,
     capacity: Arc<Semaphore>,
     capacity_bytes: u32,
 }
 
 #[derive(Default)]
-struct Inner {
-    requests: VecDeque<Request>,
+struct QueueState {
+    requests: VecDeque<WriteRequest>,
     is_closed: bool,
     is_writer_waiting: bool,
 }
 
-impl Queue {
-    pub(super) fn new(capacity_bytes: u32) -> Queue {
+impl WriteQueue {
+    pub(super) fn new(capacity_bytes: u32) -> WriteQueue {
         let capacity = Arc::new(Semaphore::new(capacity_bytes as usize));
-        Queue { inner: Mutex::default(), not_empty: Condvar::new(), capacity, capacity_bytes }
+        WriteQueue { inner: Mutex::default(), not_empty: Condvar::new(), capacity, capacity_bytes }
     }
 
     /// Waits until `bytes` of capacity are available and reserves them. A request larger than the queue
@@ -80,12 +80,12 @@ impl Queue {
     }
 
     /// Returns the number of bytes queued or being written.
-    pub(super) fn bytes(&self) -> usize {
+    pub(super) fn queued_bytes(&self) -> usize {
         self.capacity_bytes as usize - self.capacity.available_permits().min(self.capacity_bytes as usize)
     }
 
     /// Appends `requests`. If the queue is closed, drops them, which fails their waiters.
-    pub(super) fn push(&self, requests: impl IntoIterator<Item = Request>) {
+    pub(super) fn push(&self, requests: impl IntoIterator<Item = WriteRequest>) {
         let mut inner = lock(&self.inner);
         if inner.is_closed {
             return;
@@ -99,7 +99,7 @@ impl Queue {
 
     /// Waits for a request, then moves all queued requests into `batch`, which must be empty. Returns `false`
     /// once the queue is closed and drained.
-    pub(super) fn take(&self, batch: &mut VecDeque<Request>) -> bool {
+    pub(super) fn wait_for_batch(&self, batch: &mut VecDeque<WriteRequest>) -> bool {
         let mut inner = lock(&self.inner);
         while inner.requests.is_empty() && !inner.is_closed {
             inner.is_writer_waiting = true;
@@ -111,7 +111,7 @@ impl Queue {
 
     /// Moves all queued requests into `batch`, which must be empty, without waiting. Returns `false` if there
     /// were none.
-    pub(super) fn try_take(&self, batch: &mut VecDeque<Request>) -> bool {
+    pub(super) fn try_take_batch(&self, batch: &mut VecDeque<WriteRequest>) -> bool {
         std::mem::swap(&mut lock(&self.inner).requests, batch);
         !batch.is_empty()
     }

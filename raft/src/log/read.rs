@@ -6,8 +6,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use primitives::ShardId;
 
-use super::record::Record;
-use super::shard::{EntrySource, Location};
+use super::record::WalRecord;
+use super::shard::{EntryLocation, EntrySource};
 use crate::types::Entry;
 
 /// Maximum size of one coalesced read of neighbouring entries.
@@ -18,33 +18,33 @@ const GAP_BYTES_MAX: u32 = 16 << 10;
 /// Resolves `sources` to entries, with blocking reads for entries that are not cached.
 pub(super) fn load_entries(shard: ShardId, sources: Vec<EntrySource>) -> io::Result<Vec<Entry>> {
     let mut entries = Vec::with_capacity(sources.len());
-    let mut run: Vec<(u64, Location)> = Vec::new();
+    let mut run: Vec<(u64, EntryLocation)> = Vec::new();
     for source in sources {
         match source {
             EntrySource::Stored(index, location) => {
                 if !can_coalesce(&run, &location) {
-                    read_run(shard, &mut run, &mut entries)?;
+                    read_adjacent_entries(shard, &mut run, &mut entries)?;
                 }
                 run.push((index, location));
             }
             EntrySource::Cached(entry) => {
-                read_run(shard, &mut run, &mut entries)?;
+                read_adjacent_entries(shard, &mut run, &mut entries)?;
                 entries.push(entry);
             }
         }
     }
-    read_run(shard, &mut run, &mut entries)?;
+    read_adjacent_entries(shard, &mut run, &mut entries)?;
     Ok(entries)
 }
 
 /// Reads one entry with blocking I/O.
-pub(super) fn read_entry(shard: ShardId, index: u64, location: &Location) -> io::Result<Entry> {
+pub(super) fn read_entry(shard: ShardId, index: u64, location: &EntryLocation) -> io::Result<Entry> {
     let bytes = read_bytes(location, location.offset, location.bytes)?;
-    decode(shard, index, location, &bytes)
+    decode_entry(shard, index, location, &bytes)
 }
 
 /// Returns `true` if `location` is close enough to the entries in `run` for one read to cover them all.
-fn can_coalesce(run: &[(u64, Location)], location: &Location) -> bool {
+fn can_coalesce(run: &[(u64, EntryLocation)], location: &EntryLocation) -> bool {
     let (Some((_, first)), Some((_, last))) = (run.first(), run.last()) else { return true };
     let gap = location.offset.checked_sub(last.offset + last.bytes);
     Arc::ptr_eq(&last.segment, &location.segment)
@@ -53,19 +53,23 @@ fn can_coalesce(run: &[(u64, Location)], location: &Location) -> bool {
 }
 
 /// Reads all neighbouring entries in `run` with one read, adds them to `entries` and empties `run`.
-fn read_run(shard: ShardId, run: &mut Vec<(u64, Location)>, entries: &mut Vec<Entry>) -> io::Result<()> {
+fn read_adjacent_entries(
+    shard: ShardId,
+    run: &mut Vec<(u64, EntryLocation)>,
+    entries: &mut Vec<Entry>,
+) -> io::Result<()> {
     let (Some((_, first)), Some((_, last))) = (run.first(), run.last()) else { return Ok(()) };
     let start = first.offset;
     let bytes = read_bytes(first, start, last.offset + last.bytes - start)?;
     for (index, location) in run.drain(..) {
         let from = (location.offset - start) as usize;
         let record = bytes.slice(from..from + location.bytes as usize);
-        entries.push(decode(shard, index, &location, &record)?);
+        entries.push(decode_entry(shard, index, &location, &record)?);
     }
     Ok(())
 }
 
-fn read_bytes(location: &Location, offset: u32, len: u32) -> io::Result<Bytes> {
+fn read_bytes(location: &EntryLocation, offset: u32, len: u32) -> io::Result<Bytes> {
     let segment = &location.segment;
     let mut buffer = vec![0; len as usize];
     segment.file.read_at(offset.into(), &mut buffer).map_err(|error| {
@@ -77,13 +81,13 @@ fn read_bytes(location: &Location, offset: u32, len: u32) -> io::Result<Bytes> {
     Ok(buffer.into())
 }
 
-fn decode(shard: ShardId, index: u64, location: &Location, record: &Bytes) -> io::Result<Entry> {
+fn decode_entry(shard: ShardId, index: u64, location: &EntryLocation, record: &Bytes) -> io::Result<Entry> {
     let corrupt = |reason: String| {
-        let error = location.segment.corrupt(location.offset, reason);
+        let error = location.segment.corruption_error(location.offset, reason);
         io::Error::new(io::ErrorKind::InvalidData, error.to_string())
     };
-    match Record::decode(record, location.segment.seed).map_err(corrupt)? {
-        (record_shard, Record::Append(entry) | Record::Relocated(entry), _)
+    match WalRecord::decode(record, location.segment.checksum_seed).map_err(corrupt)? {
+        (record_shard, WalRecord::Append(entry) | WalRecord::Relocated(entry), _)
             if record_shard == shard && entry.log_id.index == index =>
         {
             Ok(entry)

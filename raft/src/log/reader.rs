@@ -10,10 +10,10 @@ use openraft::storage::RaftLogReader;
 
 use super::options::WriteMode;
 use super::read;
-use super::shard::{EntrySource, State, entry_bytes};
+use super::shard::{EntrySource, ShardLogState, entry_bytes};
 use super::shard_log::ShardLog;
 use crate::blocking;
-use crate::types::{Entry, LogId, Types, Vote};
+use crate::types::{Entry, LogId, RaftTypes, Vote};
 
 /// Maximum bytes returned by [`RaftLogReader::limited_get_log_entries`] or read per stream batch. A single
 /// larger entry is still returned.
@@ -23,7 +23,7 @@ impl ShardLog {
     /// Reads the available entries in `from..to`, in order, up to `bytes_max` bytes. The first entry is
     /// returned even if it exceeds the limit.
     async fn read(&self, from: u64, to: u64, bytes_max: usize) -> io::Result<Vec<Entry>> {
-        let sources = locate(&self.shard.state(), from, to, bytes_max);
+        let sources = locate_entries(&self.shard.state(), from, to, bytes_max);
         let cached_count = sources.iter().filter(|source| matches!(source, EntrySource::Cached(_))).count();
         let uncached_count = sources.len() - cached_count;
         self.driver.shared.counters.record_rereads(uncached_count);
@@ -47,11 +47,11 @@ impl ShardLog {
 }
 
 /// Locates entries without doing I/O, because the caller holds the shard's lock.
-fn locate(state: &State, from: u64, to: u64, bytes_max: usize) -> Vec<EntrySource> {
+fn locate_entries(state: &ShardLogState, from: u64, to: u64, bytes_max: usize) -> Vec<EntrySource> {
     let mut bytes = 0;
     let mut sources = Vec::new();
-    for index in from.max(state.extent.first)..to.min(state.extent.next) {
-        let source = state.find(index).expect("every index in the log's range has an entry");
+    for index in from.max(state.entry_range.first_index)..to.min(state.entry_range.next_index) {
+        let source = state.find_entry(index).expect("every index in the log's range has an entry");
         bytes += match &source {
             EntrySource::Cached(entry) => entry_bytes(entry),
             EntrySource::Stored(_, location) => location.bytes as usize,
@@ -65,7 +65,7 @@ fn locate(state: &State, from: u64, to: u64, bytes_max: usize) -> Vec<EntrySourc
 }
 
 /// Converts `range` to the bounds of a half-open range.
-fn half_open(range: &impl RangeBounds<u64>) -> (u64, u64) {
+fn to_half_open_bounds(range: &impl RangeBounds<u64>) -> (u64, u64) {
     let from = match range.start_bound() {
         Bound::Included(from) => *from,
         Bound::Excluded(before) => before.saturating_add(1),
@@ -79,13 +79,13 @@ fn half_open(range: &impl RangeBounds<u64>) -> (u64, u64) {
     (from, to)
 }
 
-impl RaftLogReader<Types> for ShardLog {
+impl RaftLogReader<RaftTypes> for ShardLog {
     /// Reads uncached entries from segments on a blocking thread.
     async fn try_get_log_entries<RB>(&mut self, range: RB) -> io::Result<Vec<Entry>>
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
-        let (from, to) = half_open(&range);
+        let (from, to) = to_half_open_bounds(&range);
         self.read(from, to, usize::MAX).await
     }
 
@@ -102,7 +102,7 @@ impl RaftLogReader<Types> for ShardLog {
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
-        let (from, to) = half_open(&range);
+        let (from, to) = to_half_open_bounds(&range);
         let log = self.clone();
         let batches = stream::try_unfold((log, from, false), move |(log, next, has_started)| async move {
             let entries = log.next_batch(next, to, has_started).await?;
@@ -115,6 +115,6 @@ impl RaftLogReader<Types> for ShardLog {
     /// Needs no I/O, because the shard's in-memory state records the leader of each entry.
     async fn get_key_log_ids(&mut self, range: RangeInclusive<LogId>) -> io::Result<Vec<LogId>> {
         let (first, last) = (*range.start(), *range.end());
-        Ok(self.shard.state().extent.last_of_each_leader(first.index, last.index))
+        Ok(self.shard.state().entry_range.last_log_id_per_leader(first.index, last.index))
     }
 }

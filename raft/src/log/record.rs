@@ -15,21 +15,21 @@ use crate::wire_types::{InvalidMembership, Membership, RaftMembership};
 pub(super) const HEADER_BYTES: usize = 12;
 
 /// Flag in the kind byte for an entry copied out of an older segment.
-const RELOCATED: u8 = 0x80;
+const RELOCATED_FLAG: u8 = 0x80;
 
-const VOTE: u8 = 1;
-const COMMITTED: u8 = 2;
-const BLANK: u8 = 3;
-const NORMAL: u8 = 4;
-const MEMBERSHIP: u8 = 5;
-const TRUNCATE_AFTER: u8 = 6;
-const PURGE: u8 = 7;
-const CHECKPOINT: u8 = 8;
-const RESET: u8 = 9;
+const KIND_VOTE: u8 = 1;
+const KIND_COMMITTED: u8 = 2;
+const KIND_BLANK: u8 = 3;
+const KIND_NORMAL: u8 = 4;
+const KIND_MEMBERSHIP: u8 = 5;
+const KIND_TRUNCATE_AFTER: u8 = 6;
+const KIND_PURGE: u8 = 7;
+const KIND_CHECKPOINT: u8 = 8;
+const KIND_RESET: u8 = 9;
 
 /// One change in a shard's ordered record stream.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Record {
+pub(super) enum WalRecord {
     Vote(Vote),
     Committed(Option<LogId>),
     /// A new entry at the end of the log.
@@ -43,22 +43,22 @@ pub(super) enum Record {
     Reset,
 }
 
-impl Record {
+impl WalRecord {
     fn kind(&self) -> u8 {
         let entry_kind = |entry: &Entry| match entry.payload {
-            EntryPayload::Blank => BLANK,
-            EntryPayload::Normal(_) => NORMAL,
-            EntryPayload::Membership(_) => MEMBERSHIP,
+            EntryPayload::Blank => KIND_BLANK,
+            EntryPayload::Normal(_) => KIND_NORMAL,
+            EntryPayload::Membership(_) => KIND_MEMBERSHIP,
         };
         match self {
-            Record::Vote(_) => VOTE,
-            Record::Committed(_) => COMMITTED,
-            Record::Append(entry) => entry_kind(entry),
-            Record::Relocated(entry) => entry_kind(entry) | RELOCATED,
-            Record::TruncateAfter(_) => TRUNCATE_AFTER,
-            Record::Purge(_) => PURGE,
-            Record::Checkpoint(_) => CHECKPOINT,
-            Record::Reset => RESET,
+            WalRecord::Vote(_) => KIND_VOTE,
+            WalRecord::Committed(_) => KIND_COMMITTED,
+            WalRecord::Append(entry) => entry_kind(entry),
+            WalRecord::Relocated(entry) => entry_kind(entry) | RELOCATED_FLAG,
+            WalRecord::TruncateAfter(_) => KIND_TRUNCATE_AFTER,
+            WalRecord::Purge(_) => KIND_PURGE,
+            WalRecord::Checkpoint(_) => KIND_CHECKPOINT,
+            WalRecord::Reset => KIND_RESET,
         }
     }
 
@@ -78,19 +78,19 @@ impl Record {
 
     fn encode_body(&self, buffer: &mut Vec<u8>) {
         match self {
-            Record::Vote(vote) => {
+            WalRecord::Vote(vote) => {
                 encode_leader(vote.leader_id, buffer);
                 buffer.push(vote.committed.into());
             }
-            Record::Committed(id) | Record::TruncateAfter(id) => {
+            WalRecord::Committed(id) | WalRecord::TruncateAfter(id) => {
                 if let Some(id) = id {
                     encode_log_id(*id, buffer);
                 }
             }
-            Record::Purge(last) => encode_log_id(*last, buffer),
-            Record::Append(entry) | Record::Relocated(entry) => encode_entry(entry, buffer),
-            Record::Checkpoint(checkpoint) => buffer.extend_from_slice(&codec::encode(checkpoint)),
-            Record::Reset => {}
+            WalRecord::Purge(last) => encode_log_id(*last, buffer),
+            WalRecord::Append(entry) | WalRecord::Relocated(entry) => encode_entry(entry, buffer),
+            WalRecord::Checkpoint(checkpoint) => buffer.extend_from_slice(&codec::encode(checkpoint)),
+            WalRecord::Reset => {}
         }
     }
 
@@ -98,7 +98,7 @@ impl Record {
     ///
     /// # Errors
     /// Describes why the record is invalid. Arbitrary input is safe.
-    pub(super) fn decode(bytes: &Bytes, seed: u32) -> Result<(ShardId, Record, usize), String> {
+    pub(super) fn decode(bytes: &Bytes, seed: u32) -> Result<(ShardId, WalRecord, usize), String> {
         let header: &[u8; HEADER_BYTES] = bytes.first_chunk().ok_or("truncated record header")?;
         let len = HEADER_BYTES + u32::from_le_bytes([header[4], header[5], header[6], header[7]]) as usize;
         if len > bytes.len() {
@@ -117,22 +117,24 @@ fn checksum(seed: u32, record: &[u8]) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c_append(seed, &record[..8]), &record[HEADER_BYTES..])
 }
 
-fn decode_body(kind: u8, mut body: Bytes) -> Result<Record, String> {
+fn decode_body(kind: u8, mut body: Bytes) -> Result<WalRecord, String> {
     let record = match kind {
-        VOTE => {
+        KIND_VOTE => {
             let leader_id = decode_leader(&mut body)?;
-            Record::Vote(Vote { leader_id, committed: take::<1>(&mut body)? == [1] })
+            WalRecord::Vote(Vote { leader_id, committed: take_bytes::<1>(&mut body)? == [1] })
         }
-        COMMITTED => Record::Committed(decode_optional_log_id(&mut body)?),
-        TRUNCATE_AFTER => Record::TruncateAfter(decode_optional_log_id(&mut body)?),
-        PURGE => Record::Purge(decode_log_id(&mut body)?),
-        RESET => Record::Reset,
-        BLANK | NORMAL | MEMBERSHIP => Record::Append(decode_entry(kind, &mut body)?),
-        CHECKPOINT => {
+        KIND_COMMITTED => WalRecord::Committed(decode_optional_log_id(&mut body)?),
+        KIND_TRUNCATE_AFTER => WalRecord::TruncateAfter(decode_optional_log_id(&mut body)?),
+        KIND_PURGE => WalRecord::Purge(decode_log_id(&mut body)?),
+        KIND_RESET => WalRecord::Reset,
+        KIND_BLANK | KIND_NORMAL | KIND_MEMBERSHIP => WalRecord::Append(decode_entry(kind, &mut body)?),
+        KIND_CHECKPOINT => {
             let encoded = body.split_to(body.len());
-            Record::Checkpoint(codec::decode(&encoded).map_err(|error| error.to_string())?)
+            WalRecord::Checkpoint(codec::decode(&encoded).map_err(|error| error.to_string())?)
         }
-        _ if kind & RELOCATED != 0 => Record::Relocated(decode_entry(kind & !RELOCATED, &mut body)?),
+        _ if kind & RELOCATED_FLAG != 0 => {
+            WalRecord::Relocated(decode_entry(kind & !RELOCATED_FLAG, &mut body)?)
+        }
         _ => return Err(format!("unknown record kind {kind}")),
     };
     if body.is_empty() { Ok(record) } else { Err(format!("{} trailing bytes in record", body.len())) }
@@ -159,9 +161,9 @@ fn decode_entry(kind: u8, body: &mut Bytes) -> Result<Entry, String> {
     let log_id = decode_log_id(body)?;
     let rest = body.split_to(body.len());
     let payload = match kind {
-        BLANK if rest.is_empty() => EntryPayload::Blank,
-        NORMAL => EntryPayload::Normal(Payload::from(rest)),
-        MEMBERSHIP => {
+        KIND_BLANK if rest.is_empty() => EntryPayload::Blank,
+        KIND_NORMAL => EntryPayload::Normal(Payload::from(rest)),
+        KIND_MEMBERSHIP => {
             let decoded: Membership = codec::decode(&rest).map_err(|error| error.to_string())?;
             let membership: RaftMembership =
                 decoded.try_into().map_err(|error: InvalidMembership| error.to_string())?;
@@ -178,8 +180,8 @@ fn encode_leader(leader: LeaderId, buffer: &mut Vec<u8>) {
 }
 
 fn decode_leader(body: &mut Bytes) -> Result<LeaderId, String> {
-    let term = u64::from_le_bytes(take(body)?);
-    Ok(LeaderId { term, node_id: u64::from_le_bytes(take(body)?) })
+    let term = u64::from_le_bytes(take_bytes(body)?);
+    Ok(LeaderId { term, node_id: u64::from_le_bytes(take_bytes(body)?) })
 }
 
 fn encode_log_id(id: LogId, buffer: &mut Vec<u8>) {
@@ -189,14 +191,14 @@ fn encode_log_id(id: LogId, buffer: &mut Vec<u8>) {
 
 fn decode_log_id(body: &mut Bytes) -> Result<LogId, String> {
     let leader_id = decode_leader(body)?;
-    Ok(LogId { leader_id, index: u64::from_le_bytes(take(body)?) })
+    Ok(LogId { leader_id, index: u64::from_le_bytes(take_bytes(body)?) })
 }
 
 fn decode_optional_log_id(body: &mut Bytes) -> Result<Option<LogId>, String> {
     if body.is_empty() { Ok(None) } else { decode_log_id(body).map(Some) }
 }
 
-fn take<const N: usize>(body: &mut Bytes) -> Result<[u8; N], String> {
+fn take_bytes<const N: usize>(body: &mut Bytes) -> Result<[u8; N], String> {
     let taken = *body.first_chunk().ok_or("truncated record body")?;
     bytes::Buf::advance(body, N);
     Ok(taken)
@@ -206,13 +208,13 @@ fn take<const N: usize>(body: &mut Bytes) -> Result<[u8; N], String> {
 mod tests {
     use super::*;
 
-    /// Pins the encoding of `Record::Reset`, which the sample log in `tests/samples` does not contain.
+    /// Pins the encoding of `WalRecord::Reset`, which the sample log in `tests/samples` does not contain.
     #[test]
     fn reset_encoding_is_stable() {
         let stored = Bytes::from_static(b"\x09\x00\x01\x02\x00\x00\x00\x00\x32\x7a\x64\xe2");
         let mut encoded = Vec::new();
-        Record::Reset.encode(ShardId(513), 7, &mut encoded);
+        WalRecord::Reset.encode(ShardId(513), 7, &mut encoded);
         assert_eq!(stored, encoded);
-        assert_eq!(Record::decode(&stored, 7), Ok((ShardId(513), Record::Reset, HEADER_BYTES)));
+        assert_eq!(WalRecord::decode(&stored, 7), Ok((ShardId(513), WalRecord::Reset, HEADER_BYTES)));
     }
 }

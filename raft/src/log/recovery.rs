@@ -9,14 +9,14 @@ use bytes::Bytes;
 
 use super::error::Error;
 use super::frame;
-use super::replay::{Replay, frame_at};
+use super::replay::{ReplayState, verified_frame_at};
 use super::segment::{self, PAGE_BYTES, Segment};
 use super::shutdown_marker::LogEnd;
 use crate::disk::Disk;
 
 /// The result of reading a log to its end.
-pub(super) struct Recovered {
-    pub(super) replay: Replay,
+pub(super) struct RecoveredLog {
+    pub(super) replay: ReplayState,
     /// Segments that contain frames, oldest first. Writing resumes in the last one. Empty for a new log.
     pub(super) segments: VecDeque<Arc<Segment>>,
     /// Unused segments that follow `segments`.
@@ -34,12 +34,12 @@ pub(super) struct Recovered {
 ///
 /// # Errors
 /// Fails if any synced data is corrupt or missing.
-pub(super) fn recover(disk: &dyn Disk, dir: &Path) -> Result<Recovered, Error> {
+pub(super) fn recover(disk: &dyn Disk, dir: &Path) -> Result<RecoveredLog, Error> {
     let numbers = segment::list_numbers(disk, dir)?;
     let segments = numbers.into_iter().map(|number| Segment::open(disk, dir, number).map(Arc::new));
     let segments = segments.collect::<Result<Vec<_>, Error>>()?;
-    let replay = Replay::default();
-    let mut scanner = Scanner {
+    let replay = ReplayState::default();
+    let mut scanner = SegmentScanner {
         segments: &segments,
         replay,
         segment_index: 0,
@@ -49,16 +49,16 @@ pub(super) fn recover(disk: &dyn Disk, dir: &Path) -> Result<Recovered, Error> {
     };
     scanner.read_all()?;
     disk.sync_dir(dir).map_err(Error::sync(dir))?;
-    let Scanner { replay, segment_index, offset, end, torn_at, .. } = scanner;
+    let SegmentScanner { replay, segment_index, offset, end, torn_at, .. } = scanner;
     let used_count = if replay.next_sequence.is_some() { segment_index + 1 } else { 0 };
     let mut segments = VecDeque::from(segments);
     let preallocated = segments.split_off(used_count).into_iter().filter_map(Arc::into_inner).collect();
-    Ok(Recovered { replay, segments, preallocated, offset, end, torn_at })
+    Ok(RecoveredLog { replay, segments, preallocated, offset, end, torn_at })
 }
 
-struct Scanner<'a> {
+struct SegmentScanner<'a> {
     segments: &'a [Arc<Segment>],
-    replay: Replay,
+    replay: ReplayState,
     /// Index of the segment that contains the last frame read.
     segment_index: usize,
     /// Offset just past that frame.
@@ -67,13 +67,13 @@ struct Scanner<'a> {
     torn_at: Option<(u64, u32)>,
 }
 
-impl Scanner<'_> {
+impl SegmentScanner<'_> {
     fn read_all(&mut self) -> Result<(), Error> {
         let mut bytes = Bytes::new();
         for (index, segment) in self.segments.iter().enumerate() {
             bytes = read_from_device(segment, bytes)?;
-            if frame_at(segment, &bytes, PAGE_BYTES, self.replay.next_sequence).is_none() {
-                return self.check_ends_before(index, bytes);
+            if verified_frame_at(segment, &bytes, PAGE_BYTES, self.replay.next_sequence).is_none() {
+                return self.check_log_ends_before_segment(index, bytes);
             }
             (self.segment_index, self.offset) = (index, PAGE_BYTES);
             self.read_segment(segment, &bytes)?;
@@ -83,7 +83,7 @@ impl Scanner<'_> {
 
     /// Replays a segment's frames up to the first offset that has no valid frame.
     fn read_segment(&mut self, segment: &Arc<Segment>, bytes: &Bytes) -> Result<(), Error> {
-        while let Some(frame) = frame_at(segment, bytes, self.offset, self.replay.next_sequence) {
+        while let Some(frame) = verified_frame_at(segment, bytes, self.offset, self.replay.next_sequence) {
             self.replay.apply(&frame)?;
             self.offset += u32::try_from(frame.bytes.len()).expect("frame fits in its segment");
             self.end = Some(LogEnd {
@@ -94,7 +94,7 @@ impl Scanner<'_> {
             });
             self.torn_at = None;
         }
-        self.check_nothing_follows(segment, bytes, self.offset)
+        self.check_no_later_frame(segment, bytes, self.offset)
     }
 
     /// Checks that no frame at or after offset `from` has a higher sequence number than expected. If a header
@@ -102,13 +102,15 @@ impl Scanner<'_> {
     ///
     /// Frame n + 1 is written only after frame n is synced, so a higher number means that synced data was
     /// lost. Only headers are checked, because the later frame's body may be corrupt too.
-    fn check_nothing_follows(&mut self, segment: &Segment, bytes: &Bytes, from: u32) -> Result<(), Error> {
-        let header = bytes.get(from as usize..).and_then(|bytes| frame::Header::decode(bytes, segment.seed));
+    fn check_no_later_frame(&mut self, segment: &Segment, bytes: &Bytes, from: u32) -> Result<(), Error> {
+        let header = bytes
+            .get(from as usize..)
+            .and_then(|bytes| frame::FrameHeader::decode(bytes, segment.checksum_seed));
         if header.is_some_and(|header| header.sequence == self.expected_sequence()) {
             self.torn_at.get_or_insert((segment.number, from));
         }
         match self.first_later_frame(segment, bytes, from) {
-            Some((offset, sequence)) => Err(self.corrupt(format!(
+            Some((offset, sequence)) => Err(self.corruption_error(format!(
                 "no valid frame at this offset, but {} contains later frame {sequence} at byte {offset}",
                 segment.path.display()
             ))),
@@ -123,22 +125,24 @@ impl Scanner<'_> {
 
     fn first_later_frame(&self, segment: &Segment, bytes: &Bytes, from: u32) -> Option<(u32, u64)> {
         let expected = self.expected_sequence();
-        (from..segment.bytes).step_by(PAGE_BYTES as usize).find_map(|offset| {
-            let header = frame::Header::decode(&bytes[offset as usize..], segment.seed)?;
+        (from..segment.size_bytes).step_by(PAGE_BYTES as usize).find_map(|offset| {
+            let header = frame::FrameHeader::decode(&bytes[offset as usize..], segment.checksum_seed)?;
             (header.sequence > expected).then_some((offset, header.sequence))
         })
     }
 
-    fn corrupt(&self, reason: String) -> Error {
-        self.segments[self.segment_index].corrupt(self.offset, reason)
+    fn corruption_error(&self, reason: String) -> Error {
+        self.segments[self.segment_index].corruption_error(self.offset, reason)
     }
 
     /// Checks that the log ends before the segment at `index`: no frame in it or in a newer segment may have
     /// a higher sequence number than expected. `bytes` holds the contents of that segment.
-    fn check_ends_before(&mut self, index: usize, mut bytes: Bytes) -> Result<(), Error> {
+    fn check_log_ends_before_segment(&mut self, index: usize, mut bytes: Bytes) -> Result<(), Error> {
         let is_log_empty = self.replay.next_sequence.is_none();
         if is_log_empty && self.segments[0].number != 1 {
-            return Err(self.corrupt("the oldest segment does not start with a valid frame".to_owned()));
+            return Err(
+                self.corruption_error("the oldest segment does not start with a valid frame".to_owned())
+            );
         }
         for (position, segment) in self.segments.iter().enumerate().skip(index) {
             if position > index {
@@ -149,7 +153,7 @@ impl Scanner<'_> {
                 // Only the start of this segment is unreadable, so blame it instead of the previous segment.
                 (self.segment_index, self.offset) = (index, PAGE_BYTES);
             }
-            self.check_nothing_follows(segment, &bytes, PAGE_BYTES)?;
+            self.check_no_later_frame(segment, &bytes, PAGE_BYTES)?;
         }
         Ok(())
     }
@@ -163,8 +167,8 @@ impl Scanner<'_> {
 /// later syncs skip it.
 fn read_from_device(segment: &Segment, previous: Bytes) -> Result<Bytes, Error> {
     let mut bytes = Vec::from(previous);
-    if bytes.len() != segment.bytes as usize {
-        bytes = vec![0; segment.bytes as usize];
+    if bytes.len() != segment.size_bytes as usize {
+        bytes = vec![0; segment.size_bytes as usize];
     }
     segment.file.sync().map_err(Error::sync(&segment.path))?;
     segment.file.drop_cache().map_err(Error::io("drop cached pages of", &segment.path))?;

@@ -12,15 +12,15 @@ use primitives::ShardId;
 
 use super::error::Error;
 use super::frame;
-use super::record::Record;
+use super::record::WalRecord;
 use super::segment::{PAGE_BYTES, Segment};
-use super::shard::{Location, Shard, State};
-use super::view::ShardView;
+use super::shard::{EntryLocation, ShardLogState, SharedShardState};
+use super::written_state::WrittenShardState;
 
 /// The state produced by the frames replayed so far.
 #[derive(Default)]
-pub(super) struct Replay {
-    pub(super) views: BTreeMap<ShardId, ShardView>,
+pub(super) struct ReplayState {
+    pub(super) written_states: BTreeMap<ShardId, WrittenShardState>,
     entry_locations: BTreeMap<ShardId, EntryLocations>,
     /// Required sequence number of the next frame, or `None` before the first frame.
     pub(super) next_sequence: Option<u64>,
@@ -31,40 +31,41 @@ pub(super) struct Replay {
 #[derive(Default)]
 struct EntryLocations {
     first_index: u64,
-    locations: VecDeque<Option<Location>>,
+    locations: VecDeque<Option<EntryLocation>>,
 }
 
 /// A frame whose checksum has been verified.
-pub(super) struct Frame<'a> {
+pub(super) struct VerifiedFrame<'a> {
     pub(super) segment: &'a Arc<Segment>,
     pub(super) offset: u32,
-    pub(super) header: frame::Header,
+    pub(super) header: frame::FrameHeader,
     pub(super) bytes: Bytes,
 }
 
-impl Replay {
+impl ReplayState {
     /// Applies the next frame. Fails if its records are inconsistent with earlier ones, which means that
     /// synced data was lost or altered.
-    pub(super) fn apply(&mut self, frame: &Frame<'_>) -> Result<(), Error> {
-        let corrupt = |pos: usize, reason: String| frame.segment.corrupt(frame.offset + to_u32(pos), reason);
+    pub(super) fn apply(&mut self, frame: &VerifiedFrame<'_>) -> Result<(), Error> {
+        let corrupt =
+            |pos: usize, reason: String| frame.segment.corruption_error(frame.offset + to_u32(pos), reason);
         let end = frame::HEADER_BYTES + frame.header.body_bytes as usize;
         let mut pos = frame::HEADER_BYTES;
         let mut missing_checkpoints = self.required_checkpoints(frame);
         for _ in 0..frame.header.record_count {
             let rest = frame.bytes.slice(pos..end);
-            let (shard, record, len) =
-                Record::decode(&rest, frame.segment.seed).map_err(|reason| corrupt(pos, reason))?;
+            let (shard, record, len) = WalRecord::decode(&rest, frame.segment.checksum_seed)
+                .map_err(|reason| corrupt(pos, reason))?;
             match record {
-                Record::Checkpoint(_) if !frame.header.opens_segment => {
+                WalRecord::Checkpoint(_) if !frame.header.is_first_in_segment => {
                     return Err(corrupt(pos, "checkpoint outside the first frame of the segment".to_owned()));
                 }
-                Record::Checkpoint(checkpoint) => {
-                    let view = ShardView::from_checkpoint(&checkpoint);
+                WalRecord::Checkpoint(checkpoint) => {
+                    let view = WrittenShardState::from_checkpoint(&checkpoint);
                     self.apply_checkpoint(shard, view).map_err(|reason| corrupt(pos, reason))?;
                     missing_checkpoints.remove(&shard);
                 }
                 record => {
-                    let location = Location {
+                    let location = EntryLocation {
                         segment: Arc::clone(frame.segment),
                         offset: frame.offset + to_u32(pos),
                         bytes: to_u32(len),
@@ -85,20 +86,24 @@ impl Replay {
     }
 
     /// Returns the shards for which `frame` must contain a checkpoint.
-    fn required_checkpoints(&self, frame: &Frame<'_>) -> BTreeSet<ShardId> {
-        if frame.header.opens_segment { self.views.keys().copied().collect() } else { BTreeSet::new() }
+    fn required_checkpoints(&self, frame: &VerifiedFrame<'_>) -> BTreeSet<ShardId> {
+        if frame.header.is_first_in_segment {
+            self.written_states.keys().copied().collect()
+        } else {
+            BTreeSet::new()
+        }
     }
 
     /// Initializes a shard from a checkpoint in the oldest segment, or checks a later checkpoint against the
     /// state replayed so far.
-    fn apply_checkpoint(&mut self, shard: ShardId, checkpoint_view: ShardView) -> Result<(), String> {
+    fn apply_checkpoint(&mut self, shard: ShardId, checkpoint_view: WrittenShardState) -> Result<(), String> {
         if self.next_sequence.is_none() {
-            let entries = EntryLocations::unlocated(&checkpoint_view);
+            let entries = EntryLocations::all_unknown(&checkpoint_view);
             self.entry_locations.insert(shard, entries);
-            self.views.insert(shard, checkpoint_view);
+            self.written_states.insert(shard, checkpoint_view);
             return Ok(());
         }
-        let replayed = self.views.get(&shard).cloned().unwrap_or_default();
+        let replayed = self.written_states.get(&shard).cloned().unwrap_or_default();
         if replayed.checkpoint() == checkpoint_view.checkpoint() {
             Ok(())
         } else {
@@ -106,15 +111,20 @@ impl Replay {
         }
     }
 
-    fn apply_record(&mut self, shard: ShardId, record: &Record, location: Location) -> Result<(), String> {
-        let view = self.views.entry(shard).or_default();
+    fn apply_record(
+        &mut self,
+        shard: ShardId,
+        record: &WalRecord,
+        location: EntryLocation,
+    ) -> Result<(), String> {
+        let view = self.written_states.entry(shard).or_default();
         view.apply(record, location.segment.number, location.bytes.into())?;
         let entries = self.entry_locations.entry(shard).or_default();
-        if matches!(record, Record::Reset) {
+        if matches!(record, WalRecord::Reset) {
             entries.locations.clear();
         }
         entries.resize_to(view);
-        if let Record::Append(entry) | Record::Relocated(entry) = record {
+        if let WalRecord::Append(entry) | WalRecord::Relocated(entry) = record {
             entries.set(entry.log_id.index, location);
         }
         Ok(())
@@ -124,19 +134,23 @@ impl Replay {
     ///
     /// # Errors
     /// Fails if an entry in a shard's index range is not in any segment.
-    pub(super) fn build_shards(&mut self, dir: &Path) -> Result<BTreeMap<ShardId, Arc<Shard>>, Error> {
+    pub(super) fn build_shards(
+        &mut self,
+        dir: &Path,
+    ) -> Result<BTreeMap<ShardId, Arc<SharedShardState>>, Error> {
         let mut shards = BTreeMap::new();
-        for (&id, view) in &self.views {
+        for (&id, view) in &self.written_states {
             let entries = self.entry_locations.remove(&id).unwrap_or_default();
             let first = entries.first_index;
-            let locations: Option<Vec<Location>> = entries.locations.iter().cloned().collect();
+            let locations: Option<Vec<EntryLocation>> = entries.locations.iter().cloned().collect();
             let locations = locations.ok_or_else(|| {
                 let located_count =
                     entries.locations.iter().take_while(|location| location.is_some()).count();
                 Error::MissingEntry { shard: id, index: first + located_count as u64, path: dir.to_owned() }
             })?;
-            let state = State::recovered(view.vote, view.committed, view.extent.clone(), locations);
-            shards.insert(id, Shard::new(id, state));
+            let state =
+                ShardLogState::from_recovery(view.vote, view.committed, view.entry_range.clone(), locations);
+            shards.insert(id, SharedShardState::new(id, state));
         }
         Ok(shards)
     }
@@ -146,15 +160,16 @@ impl EntryLocations {
     /// Marks the location of each entry in `view` as unknown. `view` is the oldest segment's checkpoint.
     /// Those entries were in segments that have been freed, so a later record must copy or remove each of
     /// them.
-    fn unlocated(view: &ShardView) -> EntryLocations {
-        let mut entries = EntryLocations { first_index: view.extent.first, locations: VecDeque::new() };
+    fn all_unknown(view: &WrittenShardState) -> EntryLocations {
+        let mut entries =
+            EntryLocations { first_index: view.entry_range.first_index, locations: VecDeque::new() };
         entries.resize_to(view);
         entries
     }
 
     /// Resizes to the view's index range: drops removed entries and adds `None` for appended ones.
-    fn resize_to(&mut self, view: &ShardView) {
-        let (first, next) = (view.extent.first, view.extent.next);
+    fn resize_to(&mut self, view: &WrittenShardState) {
+        let (first, next) = (view.entry_range.first_index, view.entry_range.next_index);
         if self.locations.is_empty() {
             self.first_index = first;
         }
@@ -165,7 +180,7 @@ impl EntryLocations {
         self.locations.resize(usize::try_from(next - first).expect("entry count fits in usize"), None);
     }
 
-    fn set(&mut self, index: u64, location: Location) {
+    fn set(&mut self, index: u64, location: EntryLocation) {
         let pos = usize::try_from(index - self.first_index).expect("entry position fits in usize");
         self.locations[pos] = Some(location);
     }
@@ -173,21 +188,21 @@ impl EntryLocations {
 
 /// Returns the frame at `offset` if it is intact and has the `expected` sequence number (any, if `None`).
 /// `bytes` must be the full contents of `segment`.
-pub(super) fn frame_at<'a>(
+pub(super) fn verified_frame_at<'a>(
     segment: &'a Arc<Segment>,
     bytes: &Bytes,
     offset: u32,
     expected: Option<u64>,
-) -> Option<Frame<'a>> {
+) -> Option<VerifiedFrame<'a>> {
     let rest = bytes.get(offset as usize..)?;
-    let header = frame::Header::decode(rest, segment.seed)?;
+    let header = frame::FrameHeader::decode(rest, segment.checksum_seed)?;
     let len = usize::try_from(header.frame_bytes()).ok()?;
-    let is_intact = rest.get(..len).is_some_and(|frame| header.is_body_intact(frame, segment.seed));
+    let is_intact = rest.get(..len).is_some_and(|frame| header.is_body_intact(frame, segment.checksum_seed));
     let is_in_sequence = expected.is_none_or(|expected| expected == header.sequence);
-    let has_valid_position = header.opens_segment == (offset == PAGE_BYTES);
+    let has_valid_position = header.is_first_in_segment == (offset == PAGE_BYTES);
     (is_intact && is_in_sequence && has_valid_position).then(|| {
         let bytes = bytes.slice(offset as usize..offset as usize + len);
-        Frame { segment, offset, header, bytes }
+        VerifiedFrame { segment, offset, header, bytes }
     })
 }
 

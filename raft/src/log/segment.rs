@@ -11,49 +11,49 @@ use crate::disk::{Disk, File};
 pub const PAGE_BYTES: u32 = 4096;
 
 /// The format version that is written, and the newest that can be read.
-pub(super) const FORMAT: u32 = 1;
+pub(super) const FORMAT_VERSION: u32 = 1;
 
 const MAGIC: [u8; 8] = *b"FLASHLOG";
-const SUFFIX: &str = ".log";
+const FILE_SUFFIX: &str = ".log";
 
 /// An open segment file with a valid header.
 pub(super) struct Segment {
     /// Segment number. Numbers are consecutive and start at 1.
     pub(super) number: u64,
     /// File size.
-    pub(super) bytes: u32,
+    pub(super) size_bytes: u32,
     /// Seed of every frame and record checksum in this segment. It prevents stale data in a recycled file, or
     /// a payload crafted by a client, from being accepted as a frame.
-    pub(super) seed: u32,
+    pub(super) checksum_seed: u32,
     pub(super) path: PathBuf,
     pub(super) file: Arc<dyn File>,
 }
 
 /// The header in the first page of a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Header {
+pub(super) struct SegmentHeader {
     pub(super) number: u64,
-    pub(super) bytes: u32,
+    pub(super) size_bytes: u32,
     /// Random value that prevents a client from forging frames for a future segment.
     pub(super) salt: u64,
 }
 
-impl Header {
+impl SegmentHeader {
     /// Encodes the header page. Layout (little-endian): magic (8 bytes), format (4), number (8), size (4),
     /// salt (8), checksum (4), zero padding.
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut page = Vec::with_capacity(PAGE_BYTES as usize);
         page.extend_from_slice(&MAGIC);
-        page.extend_from_slice(&FORMAT.to_le_bytes());
+        page.extend_from_slice(&FORMAT_VERSION.to_le_bytes());
         page.extend_from_slice(&self.number.to_le_bytes());
-        page.extend_from_slice(&self.bytes.to_le_bytes());
+        page.extend_from_slice(&self.size_bytes.to_le_bytes());
         page.extend_from_slice(&self.salt.to_le_bytes());
         page.extend_from_slice(&crc32c::crc32c(&page).to_le_bytes());
         page.resize(PAGE_BYTES as usize, 0);
         page
     }
 
-    fn decode(page: &[u8], path: &Path) -> Result<Header, Error> {
+    fn decode(page: &[u8], path: &Path) -> Result<SegmentHeader, Error> {
         let corrupt =
             |reason: &str| Error::Corrupt { path: path.to_owned(), offset: 0, reason: reason.to_owned() };
         let (fields, rest) = page.split_at(32);
@@ -65,27 +65,33 @@ impl Header {
         }
         let read_u32 = |pos: usize| u32::from_le_bytes(fields[pos..pos + 4].try_into().expect("four bytes"));
         let read_u64 = |pos: usize| u64::from_le_bytes(fields[pos..pos + 8].try_into().expect("eight bytes"));
-        if read_u32(8) != FORMAT {
+        if read_u32(8) != FORMAT_VERSION {
             return Err(Error::UnknownFormat {
                 path: path.to_owned(),
                 found: read_u32(8),
-                supported: FORMAT,
+                supported: FORMAT_VERSION,
             });
         }
         if rest[4..].iter().any(|&byte| byte != 0) {
             return Err(corrupt("non-zero padding in the header page"));
         }
-        Ok(Header { number: read_u64(12), bytes: read_u32(20), salt: read_u64(24) })
+        Ok(SegmentHeader { number: read_u64(12), size_bytes: read_u32(20), salt: read_u64(24) })
     }
 
-    fn seed(&self) -> u32 {
+    fn checksum_seed(&self) -> u32 {
         crc32c::crc32c_append(crc32c::crc32c(&self.number.to_le_bytes()), &self.salt.to_le_bytes())
     }
 }
 
 impl Segment {
-    pub(super) fn new(header: Header, path: PathBuf, file: Arc<dyn File>) -> Segment {
-        Segment { number: header.number, bytes: header.bytes, seed: header.seed(), path, file }
+    pub(super) fn new(header: SegmentHeader, path: PathBuf, file: Arc<dyn File>) -> Segment {
+        Segment {
+            number: header.number,
+            size_bytes: header.size_bytes,
+            checksum_seed: header.checksum_seed(),
+            path,
+            file,
+        }
     }
 
     /// Opens segment `number` in `dir` and validates its header.
@@ -99,33 +105,33 @@ impl Segment {
         }
         let mut page = vec![0; PAGE_BYTES as usize];
         file.read_at(0, &mut page).map_err(Error::io("read", &path))?;
-        let header = Header::decode(&page, &path)?;
+        let header = SegmentHeader::decode(&page, &path)?;
         if header.number != number {
             return Err(corrupt(format!(
                 "file contains segment {}, which does not match its name",
                 header.number
             )));
         }
-        if len != u64::from(header.bytes) {
-            return Err(corrupt(format!("file is {len} bytes, expected {}", header.bytes)));
+        if len != u64::from(header.size_bytes) {
+            return Err(corrupt(format!("file is {len} bytes, expected {}", header.size_bytes)));
         }
         Ok(Segment::new(header, path, file))
     }
 
-    pub(super) fn corrupt(&self, offset: u32, reason: impl Into<String>) -> Error {
+    pub(super) fn corruption_error(&self, offset: u32, reason: impl Into<String>) -> Error {
         Error::Corrupt { path: self.path.clone(), offset: offset.into(), reason: reason.into() }
     }
 }
 
 pub(super) fn path(dir: &Path, number: u64) -> PathBuf {
-    dir.join(format!("{number:020}{SUFFIX}"))
+    dir.join(format!("{number:020}{FILE_SUFFIX}"))
 }
 
 /// Returns the sorted numbers of the segments in `dir`. Fails if there is a gap.
 pub(super) fn list_numbers(disk: &dyn Disk, dir: &Path) -> Result<Vec<u64>, Error> {
     let names = disk.list(dir).map_err(Error::io("list", dir))?;
     let mut numbers: Vec<u64> =
-        names.iter().filter_map(|name| name.strip_suffix(SUFFIX)?.parse().ok()).collect();
+        names.iter().filter_map(|name| name.strip_suffix(FILE_SUFFIX)?.parse().ok()).collect();
     numbers.sort_unstable();
     match numbers.windows(2).find(|pair| pair[0] + 1 != pair[1]) {
         Some(pair) => Err(Error::MissingSegment { path: path(dir, pair[0] + 1) }),
@@ -139,9 +145,12 @@ mod tests {
 
     #[test]
     fn checksum_seed_depends_on_number_and_salt() {
-        let header = Header { number: 7, bytes: 1 << 16, salt: 9 };
-        assert_eq!(Header::decode(&header.encode(), Path::new("seven")).expect("header is valid"), header);
-        assert_ne!(header.seed(), Header { number: 8, ..header }.seed());
-        assert_ne!(header.seed(), Header { salt: 10, ..header }.seed());
+        let header = SegmentHeader { number: 7, size_bytes: 1 << 16, salt: 9 };
+        assert_eq!(
+            SegmentHeader::decode(&header.encode(), Path::new("seven")).expect("header is valid"),
+            header
+        );
+        assert_ne!(header.checksum_seed(), SegmentHeader { number: 8, ..header }.checksum_seed());
+        assert_ne!(header.checksum_seed(), SegmentHeader { salt: 10, ..header }.checksum_seed());
     }
 }

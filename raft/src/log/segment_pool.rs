@@ -16,7 +16,7 @@ use super::allocator::SegmentAllocator;
 use super::error::Error;
 use super::options::WriteMode;
 use super::segment::Segment;
-use super::shared::Shared;
+use super::shared::SharedLogState;
 use crate::io_throttle::{BypassGuard, ThrottleBypass};
 
 /// Interval between allocation retries while the disk is full.
@@ -31,10 +31,10 @@ pub(super) struct SegmentPool {
     throttle_bypass: ThrottleBypass,
     /// Guard that bypasses the throttle while the current segment is nearly full.
     bypass_guard: Option<BypassGuard>,
-    source: Source,
+    source: SegmentSource,
 }
 
-enum Source {
+enum SegmentSource {
     Inline(Box<SegmentAllocator>),
     Thread {
         requests: Option<Sender<AllocatorRequest>>,
@@ -55,7 +55,7 @@ impl SegmentPool {
     pub(super) fn start(
         allocator: SegmentAllocator,
         preallocated: VecDeque<Segment>,
-        shared: Arc<Shared>,
+        shared: Arc<SharedLogState>,
     ) -> Result<SegmentPool, Error> {
         let (dir, throttle_bypass) = (allocator.dir().to_owned(), allocator.throttle_bypass().clone());
         if shared.options.write_mode != WriteMode::Threads {
@@ -64,7 +64,7 @@ impl SegmentPool {
                 dir,
                 throttle_bypass,
                 bypass_guard: None,
-                source: Source::Inline(Box::new(allocator)),
+                source: SegmentSource::Inline(Box::new(allocator)),
             });
         }
         let (requests, request_receiver) = channel();
@@ -75,10 +75,10 @@ impl SegmentPool {
             .name("log-segments".to_owned())
             .spawn(move || worker.run(&request_receiver))
             .map_err(|source| Error::ThreadSpawn { source })?;
-        let source = Source::Thread { requests: Some(requests), allocated, thread: Some(thread) };
+        let source = SegmentSource::Thread { requests: Some(requests), allocated, thread: Some(thread) };
         let pool = SegmentPool { preallocated, dir, throttle_bypass, bypass_guard: None, source };
         if pool.preallocated.is_empty() {
-            pool.request(AllocatorRequest::Allocate);
+            pool.send_to_allocator(AllocatorRequest::Allocate);
         }
         Ok(pool)
     }
@@ -98,20 +98,20 @@ impl SegmentPool {
     pub(super) fn next_segment(&mut self) -> Result<Segment, Error> {
         let segment = match self.preallocated.pop_front() {
             Some(segment) => segment,
-            None => self.receive()?,
+            None => self.wait_for_allocation()?,
         };
         self.bypass_guard = None;
         if self.preallocated.is_empty() {
-            self.request(AllocatorRequest::Allocate);
+            self.send_to_allocator(AllocatorRequest::Allocate);
         }
         Ok(segment)
     }
 
-    fn receive(&mut self) -> Result<Segment, Error> {
+    fn wait_for_allocation(&mut self) -> Result<Segment, Error> {
         let _bypass = self.throttle_bypass.engage();
         let received = match &mut self.source {
-            Source::Inline(allocator) => allocator.allocate(),
-            Source::Thread { requests, allocated, .. } => match allocated.try_recv() {
+            SegmentSource::Inline(allocator) => allocator.allocate(),
+            SegmentSource::Thread { requests, allocated, .. } => match allocated.try_recv() {
                 Err(TryRecvError::Empty) => {
                     // A failed send means that the thread has exited and reported the cause. `recv` then
                     // fails too.
@@ -134,17 +134,17 @@ impl SegmentPool {
     /// Releases a segment that the log no longer needs. Segments must be freed in ascending order.
     pub(super) fn free(&mut self, segment: Arc<Segment>) -> Result<(), Error> {
         match &mut self.source {
-            Source::Inline(allocator) => allocator.free(segment),
-            Source::Thread { .. } => {
-                self.request(AllocatorRequest::Free(segment));
+            SegmentSource::Inline(allocator) => allocator.free(segment),
+            SegmentSource::Thread { .. } => {
+                self.send_to_allocator(AllocatorRequest::Free(segment));
                 Ok(())
             }
         }
     }
 
-    fn request(&self, request: AllocatorRequest) {
-        if let Source::Thread { requests: Some(requests), .. } = &self.source {
-            // A failed send means that the thread has exited and reported the cause. `receive` then fails
+    fn send_to_allocator(&self, request: AllocatorRequest) {
+        if let SegmentSource::Thread { requests: Some(requests), .. } = &self.source {
+            // A failed send means that the thread has exited and reported the cause. `wait_for_allocation` then fails
             // too.
             let _thread_exited = requests.send(request);
         }
@@ -154,7 +154,7 @@ impl SegmentPool {
 impl Drop for SegmentPool {
     fn drop(&mut self) {
         let _bypass = self.throttle_bypass.engage();
-        if let Source::Thread { requests, thread, .. } = &mut self.source {
+        if let SegmentSource::Thread { requests, thread, .. } = &mut self.source {
             requests.take();
             if let Some(thread) = thread.take() {
                 let _panicked = thread.join();
@@ -166,7 +166,7 @@ impl Drop for SegmentPool {
 struct AllocatorThread {
     allocator: SegmentAllocator,
     allocated: Sender<Result<Segment, Error>>,
-    shared: Arc<Shared>,
+    shared: Arc<SharedLogState>,
     /// Whether a requested segment has not been delivered yet.
     has_pending_request: bool,
 }
@@ -239,8 +239,10 @@ mod tests {
     fn throttle_is_bypassed_from_last_quarter_until_rotation() {
         let allocator = test_allocator(&SimDisk::new());
         let throttle = IoThrottle::new(allocator.throttle_bypass());
-        let shared =
-            Shared::new(Options { write_mode: WriteMode::Caller, ..Options::default() }, BTreeMap::new());
+        let shared = SharedLogState::new(
+            Options { write_mode: WriteMode::Caller, ..Options::default() },
+            BTreeMap::new(),
+        );
         let mut pool =
             SegmentPool::start(allocator, VecDeque::new(), shared).expect("caller mode spawns no thread");
         pool.report_remaining(25, 100);

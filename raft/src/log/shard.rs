@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use openraft::EntryPayload;
 use primitives::ShardId;
 
-use super::extent::Extent;
+use super::entry_range::EntryRange;
 use super::record;
 use super::segment::Segment;
 use crate::blocking::lock;
@@ -19,40 +19,40 @@ use crate::types::{Entry, LogId, Vote};
 const ENTRY_OVERHEAD_BYTES: usize = record::HEADER_BYTES + 24;
 
 /// One shard's log state, shared by callers and the writer.
-pub(super) struct Shard {
+pub(super) struct SharedShardState {
     pub(super) id: ShardId,
-    state: Mutex<State>,
+    state: Mutex<ShardLogState>,
 }
 
 #[derive(Default)]
-pub(super) struct State {
+pub(super) struct ShardLogState {
     pub(super) vote: Option<Vote>,
     pub(super) committed: Option<LogId>,
     /// Whether `committed` has changed since it was last queued for writing.
     pub(super) is_committed_dirty: bool,
-    pub(super) extent: Extent,
+    pub(super) entry_range: EntryRange,
     /// The latest membership entry appended since the node started, even if it has since been removed.
     pub(super) latest_membership: Option<LogId>,
-    slots: VecDeque<Slot>,
-    /// The most recent entries in `extent`.
+    slots: VecDeque<EntrySlot>,
+    /// The most recent entries in `entry_range`.
     cache: VecDeque<Entry>,
     cached_bytes: usize,
     last_append_id: u64,
 }
 
 #[derive(Clone)]
-enum Slot {
+enum EntrySlot {
     /// Not yet durable. `append_id` is unique per append, so the write of a truncated entry is not mistaken
     /// for the write of its replacement at the same index.
     Queued {
         append_id: u64,
     },
-    Stored(Location),
+    Stored(EntryLocation),
 }
 
 /// The position of an entry's record in a segment. Holding it keeps the segment readable.
 #[derive(Clone)]
-pub(super) struct Location {
+pub(super) struct EntryLocation {
     pub(super) segment: Arc<Segment>,
     pub(super) offset: u32,
     pub(super) bytes: u32,
@@ -61,75 +61,85 @@ pub(super) struct Location {
 /// A cached entry, or the index and location of an entry that must be read from a segment.
 pub(super) enum EntrySource {
     Cached(Entry),
-    Stored(u64, Location),
+    Stored(u64, EntryLocation),
 }
 
-impl Shard {
-    pub(super) fn new(id: ShardId, state: State) -> Arc<Shard> {
-        Arc::new(Shard { id, state: Mutex::new(state) })
+impl SharedShardState {
+    pub(super) fn new(id: ShardId, state: ShardLogState) -> Arc<SharedShardState> {
+        Arc::new(SharedShardState { id, state: Mutex::new(state) })
     }
 
-    pub(super) fn state(&self) -> MutexGuard<'_, State> {
+    pub(super) fn state(&self) -> MutexGuard<'_, ShardLogState> {
         lock(&self.state)
     }
 }
 
-impl State {
-    /// Creates the state of a recovered shard. Requires one location for each entry in `extent`.
-    pub(super) fn recovered(
+impl ShardLogState {
+    /// Creates the state of a recovered shard. Requires one location for each entry in `entry_range`.
+    pub(super) fn from_recovery(
         vote: Option<Vote>,
         committed: Option<LogId>,
-        extent: Extent,
-        locations: impl IntoIterator<Item = Location>,
-    ) -> State {
-        let slots: VecDeque<Slot> = locations.into_iter().map(Slot::Stored).collect();
-        debug_assert_eq!(slots.len() as u64, extent.next - extent.first, "every entry must have a slot");
-        State { vote, committed, extent, slots, ..State::default() }
+        entry_range: EntryRange,
+        locations: impl IntoIterator<Item = EntryLocation>,
+    ) -> ShardLogState {
+        let slots: VecDeque<EntrySlot> = locations.into_iter().map(EntrySlot::Stored).collect();
+        debug_assert_eq!(
+            slots.len() as u64,
+            entry_range.next_index - entry_range.first_index,
+            "every entry must have a slot"
+        );
+        ShardLogState { vote, committed, entry_range, slots, ..ShardLogState::default() }
     }
 
-    /// Appends an entry and returns the append id to pass to [`State::mark_stored`].
+    /// Appends an entry and returns the append id to pass to [`ShardLogState::mark_stored`].
     ///
     /// # Errors
     /// Fails if the entry is out of sequence.
     pub(super) fn append(&mut self, entry: Entry) -> Result<u64, String> {
-        self.extent.append(entry.log_id)?;
+        self.entry_range.append(entry.log_id)?;
         if matches!(entry.payload, EntryPayload::Membership(_)) {
             self.latest_membership = Some(entry.log_id);
         }
         self.last_append_id += 1;
-        self.slots.push_back(Slot::Queued { append_id: self.last_append_id });
+        self.slots.push_back(EntrySlot::Queued { append_id: self.last_append_id });
         self.cached_bytes += entry_bytes(&entry);
         self.cache.push_back(entry);
         Ok(self.last_append_id)
     }
 
     pub(super) fn truncate_after(&mut self, last: Option<LogId>) {
-        self.extent.truncate_after(last);
-        self.trim_to_extent();
+        self.entry_range.truncate_after(last);
+        self.trim_to_entry_range();
     }
 
     pub(super) fn purge(&mut self, last: LogId) {
-        let old_first = self.extent.first;
-        self.extent.purge(last);
-        let purged_count =
-            usize::try_from(self.extent.first - old_first).unwrap_or(usize::MAX).min(self.slots.len());
+        let old_first = self.entry_range.first_index;
+        self.entry_range.purge(last);
+        let purged_count = usize::try_from(self.entry_range.first_index - old_first)
+            .unwrap_or(usize::MAX)
+            .min(self.slots.len());
         self.slots.drain(..purged_count);
-        self.trim_to_extent();
+        self.trim_to_entry_range();
     }
 
     /// Removes everything but the vote. Append ids stay unique, because earlier appends may still be queued.
     pub(super) fn reset(&mut self) {
-        *self = State { vote: self.vote, last_append_id: self.last_append_id, ..State::default() };
+        *self = ShardLogState {
+            vote: self.vote,
+            last_append_id: self.last_append_id,
+            ..ShardLogState::default()
+        };
     }
 
     /// Drops trailing slots and any cached entries that are outside the extent.
-    fn trim_to_extent(&mut self) {
-        let len = usize::try_from(self.extent.next - self.extent.first).expect("entry count fits in usize");
+    fn trim_to_entry_range(&mut self) {
+        let len = usize::try_from(self.entry_range.next_index - self.entry_range.first_index)
+            .expect("entry count fits in usize");
         self.slots.truncate(len);
-        while self.cache.back().is_some_and(|entry| entry.log_id.index >= self.extent.next) {
+        while self.cache.back().is_some_and(|entry| entry.log_id.index >= self.entry_range.next_index) {
             self.cached_bytes -= self.cache.pop_back().as_ref().map_or(0, entry_bytes);
         }
-        while self.cache.front().is_some_and(|entry| entry.log_id.index < self.extent.first) {
+        while self.cache.front().is_some_and(|entry| entry.log_id.index < self.entry_range.first_index) {
             self.evict_first();
         }
     }
@@ -140,43 +150,45 @@ impl State {
 
     /// Records that the entry at `index` with `append_id` is durable at `location`. Does nothing if the entry
     /// has been removed or replaced.
-    pub(super) fn mark_stored(&mut self, index: u64, append_id: u64, location: Location) {
+    pub(super) fn mark_stored(&mut self, index: u64, append_id: u64, location: EntryLocation) {
         if let Some(slot) = self.slot_mut(index)
-            && matches!(slot, Slot::Queued { append_id: queued_id } if *queued_id == append_id)
+            && matches!(slot, EntrySlot::Queued { append_id: queued_id } if *queued_id == append_id)
         {
-            *slot = Slot::Stored(location);
+            *slot = EntrySlot::Stored(location);
         }
     }
 
     /// Records that the entry at `index` was copied to `location`. Does nothing if the entry has been removed
     /// or replaced. A replacement is written after the copy, so its slot is still `Queued`.
-    pub(super) fn mark_relocated(&mut self, index: u64, location: Location) {
-        if let Some(slot @ Slot::Stored(_)) = self.slot_mut(index) {
-            *slot = Slot::Stored(location);
+    pub(super) fn mark_relocated(&mut self, index: u64, location: EntryLocation) {
+        if let Some(slot @ EntrySlot::Stored(_)) = self.slot_mut(index) {
+            *slot = EntrySlot::Stored(location);
         }
     }
 
-    fn slot_mut(&mut self, index: u64) -> Option<&mut Slot> {
-        let pos = index.checked_sub(self.extent.first)?;
+    fn slot_mut(&mut self, index: u64) -> Option<&mut EntrySlot> {
+        let pos = index.checked_sub(self.entry_range.first_index)?;
         self.slots.get_mut(usize::try_from(pos).ok()?)
     }
 
-    fn slot(&self, index: u64) -> Option<&Slot> {
-        let pos = index.checked_sub(self.extent.first)?;
+    fn slot(&self, index: u64) -> Option<&EntrySlot> {
+        let pos = index.checked_sub(self.entry_range.first_index)?;
         self.slots.get(usize::try_from(pos).ok()?)
     }
 
     /// Returns the entry at `index` if it is cached, or else its location.
-    pub(super) fn find(&self, index: u64) -> Option<EntrySource> {
+    pub(super) fn find_entry(&self, index: u64) -> Option<EntrySource> {
         let slot = self.slot(index)?;
-        let first_cached = self.extent.next - self.cache.len() as u64;
+        let first_cached = self.entry_range.next_index - self.cache.len() as u64;
         match (index.checked_sub(first_cached), slot) {
             (Some(pos), _) => {
                 let pos = usize::try_from(pos).ok()?;
                 self.cache.get(pos).cloned().map(EntrySource::Cached)
             }
-            (None, Slot::Stored(location)) => Some(EntrySource::Stored(index, location.clone())),
-            (None, Slot::Queued { .. }) => unreachable!("entries are evicted only after they are stored"),
+            (None, EntrySlot::Stored(location)) => Some(EntrySource::Stored(index, location.clone())),
+            (None, EntrySlot::Queued { .. }) => {
+                unreachable!("entries are evicted only after they are stored")
+            }
         }
     }
 
@@ -184,7 +196,9 @@ impl State {
     /// or replaced by an entry that is still queued.
     pub(super) fn find_in_segment(&self, index: u64, segment_number: u64) -> Option<EntrySource> {
         match self.slot(index)? {
-            Slot::Stored(location) if location.segment.number == segment_number => self.find(index),
+            EntrySlot::Stored(location) if location.segment.number == segment_number => {
+                self.find_entry(index)
+            }
             _ => None,
         }
     }
@@ -199,7 +213,7 @@ impl State {
         let initial_bytes = self.cached_bytes;
         while initial_bytes - self.cached_bytes < bytes {
             let Some(first) = self.cache.front().map(|entry| entry.log_id.index) else { break };
-            if !matches!(self.slot(first), Some(Slot::Stored(_))) {
+            if !matches!(self.slot(first), Some(EntrySlot::Stored(_))) {
                 break;
             }
             self.evict_first();

@@ -7,12 +7,12 @@ use openraft::OptionalSend;
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::type_config::TypeConfigExt;
 
-use super::driver::Driver;
-use super::extent::Extent;
-use super::queue::{Request, Waiter, closed_error};
-use super::record::Record;
-use super::shard::{Shard, State, entry_bytes};
-use crate::types::{Entry, LogId, Types, Vote};
+use super::driver::WriterDriver;
+use super::entry_range::EntryRange;
+use super::queue::{SyncWaiter, WriteRequest, closed_error};
+use super::record::WalRecord;
+use super::shard::{ShardLogState, SharedShardState, entry_bytes};
+use crate::types::{Entry, LogId, RaftTypes, Vote};
 
 /// Queue capacity reserved for a record that has no entry.
 const NON_ENTRY_BYTES: usize = 64;
@@ -25,8 +25,8 @@ const NON_ENTRY_BYTES: usize = 64;
 /// acknowledged.
 #[derive(Clone)]
 pub struct ShardLog {
-    pub(super) driver: Arc<Driver>,
-    pub(super) shard: Arc<Shard>,
+    pub(super) driver: Arc<WriterDriver>,
+    pub(super) shard: Arc<SharedShardState>,
 }
 
 impl ShardLog {
@@ -44,7 +44,7 @@ impl ShardLog {
 
     /// Returns the id of the last entry, even if it is purged.
     pub fn last_log_id(&self) -> Option<LogId> {
-        self.shard.state().extent.last_log_id()
+        self.shard.state().entry_range.last_log_id()
     }
 
     /// Durably removes everything but the vote, so that the log can start again at any index. No openraft
@@ -52,9 +52,9 @@ impl ShardLog {
     pub async fn reset(&self) -> io::Result<()> {
         let is_empty = {
             let state = self.shard.state();
-            state.extent == Extent::default() && state.committed.is_none()
+            state.entry_range == EntryRange::default() && state.committed.is_none()
         };
-        if is_empty { Ok(()) } else { self.update_synced(Record::Reset, State::reset).await }
+        if is_empty { Ok(()) } else { self.update_and_sync(WalRecord::Reset, ShardLogState::reset).await }
     }
 
     /// Atomically updates the shard and queues `record`. If the commit index has changed, queues it first.
@@ -62,36 +62,49 @@ impl ShardLog {
     /// The commit index needs no sync of its own, because it only tells the node how many entries it can
     /// reapply at startup. It must stay in order with the shard's other records, or recovery could associate
     /// it with the wrong entries.
-    fn update(&self, waiter: Waiter, record: Record, update: impl FnOnce(&mut State)) {
-        self.driver.shared.update(&self.shard, |state| {
+    fn update_and_enqueue(
+        &self,
+        waiter: SyncWaiter,
+        record: WalRecord,
+        update: impl FnOnce(&mut ShardLogState),
+    ) {
+        self.driver.shared.update_shard(&self.shard, |state| {
             update(state);
-            let request = self.request(record, 0, Some(waiter));
+            let request = self.write_request(record, 0, Some(waiter));
             self.driver.shared.queue.push(self.take_commit_request(state).into_iter().chain([request]));
         });
         self.driver.trigger_write();
     }
 
     /// Updates the shard, queues a record that has no entry, and waits until it is synced.
-    async fn update_synced(&self, record: Record, update: impl FnOnce(&mut State)) -> io::Result<()> {
-        let (sender, synced) = Types::oneshot();
-        let waiter = self.reserve(NON_ENTRY_BYTES, Some(IOFlushed::signal(sender))).await?;
-        self.update(waiter, record, update);
+    async fn update_and_sync(
+        &self,
+        record: WalRecord,
+        update: impl FnOnce(&mut ShardLogState),
+    ) -> io::Result<()> {
+        let (sender, synced) = RaftTypes::oneshot();
+        let waiter = self.reserve_queue_capacity(NON_ENTRY_BYTES, Some(IOFlushed::signal(sender))).await?;
+        self.update_and_enqueue(waiter, record, update);
         synced.await.map_err(|_| closed_error())?
     }
 
     /// Returns a request to write the commit index, if the index has changed since it was last queued.
-    fn take_commit_request(&self, state: &mut State) -> Option<Request> {
+    fn take_commit_request(&self, state: &mut ShardLogState) -> Option<WriteRequest> {
         let is_dirty = std::mem::take(&mut state.is_committed_dirty);
-        is_dirty.then(|| self.request(Record::Committed(state.committed), 0, None))
+        is_dirty.then(|| self.write_request(WalRecord::Committed(state.committed), 0, None))
     }
 
-    fn request(&self, record: Record, append_id: u64, waiter: Option<Waiter>) -> Request {
-        Request { shard: Arc::clone(&self.shard), record, append_id, waiter }
+    fn write_request(&self, record: WalRecord, append_id: u64, waiter: Option<SyncWaiter>) -> WriteRequest {
+        WriteRequest { shard: Arc::clone(&self.shard), record, append_id, waiter }
     }
 
-    async fn reserve(&self, bytes: usize, callback: Option<IOFlushed<Types>>) -> io::Result<Waiter> {
+    async fn reserve_queue_capacity(
+        &self,
+        bytes: usize,
+        callback: Option<IOFlushed<RaftTypes>>,
+    ) -> io::Result<SyncWaiter> {
         match self.driver.shared.queue.reserve(bytes).await {
-            Ok(permit) => Ok(Waiter::new(callback, permit)),
+            Ok(permit) => Ok(SyncWaiter::new(callback, permit)),
             Err(error) => {
                 if let Some(callback) = callback {
                     callback.io_completed(Err(closed_error()));
@@ -102,17 +115,17 @@ impl ShardLog {
     }
 
     /// Atomically makes `entries` readable and queues them. Appends none if they are out of sequence.
-    fn enqueue_entries(&self, entries: Vec<Entry>, waiter: Waiter) -> io::Result<()> {
+    fn enqueue_entries(&self, entries: Vec<Entry>, waiter: SyncWaiter) -> io::Result<()> {
         let mut waiter = Some(waiter);
         let mut requests = Vec::with_capacity(entries.len() + 1);
-        let result = self.driver.shared.update(&self.shard, |state| {
-            state.extent.check_contiguous(entries.iter().map(|entry| entry.log_id))?;
+        let result = self.driver.shared.update_shard(&self.shard, |state| {
+            state.entry_range.check_contiguous(entries.iter().map(|entry| entry.log_id))?;
             requests.extend(self.take_commit_request(state));
             let last_pos = entries.len() - 1;
             for (pos, entry) in entries.into_iter().enumerate() {
-                let record = Record::Append(entry.clone());
+                let record = WalRecord::Append(entry.clone());
                 let append_id = state.append(entry).expect("entries were checked to be contiguous");
-                requests.push(self.request(record, append_id, waiter.take_if(|_| pos == last_pos)));
+                requests.push(self.write_request(record, append_id, waiter.take_if(|_| pos == last_pos)));
             }
             self.driver.shared.queue.push(requests.drain(..));
             Ok(())
@@ -126,7 +139,7 @@ impl ShardLog {
         }
     }
 
-    fn reject(&self, waiter: Option<Waiter>, reason: String) -> io::Error {
+    fn reject(&self, waiter: Option<SyncWaiter>, reason: String) -> io::Error {
         let error =
             || io::Error::new(io::ErrorKind::InvalidInput, format!("shard {}: {reason}", self.shard.id));
         if let Some(waiter) = waiter {
@@ -136,12 +149,15 @@ impl ShardLog {
     }
 }
 
-impl RaftLogStorage<Types> for ShardLog {
+impl RaftLogStorage<RaftTypes> for ShardLog {
     type LogReader = ShardLog;
 
-    async fn get_log_state(&mut self) -> io::Result<LogState<Types>> {
+    async fn get_log_state(&mut self) -> io::Result<LogState<RaftTypes>> {
         let state = self.shard.state();
-        Ok(LogState { last_purged_log_id: state.extent.purged, last_log_id: state.extent.last_log_id() })
+        Ok(LogState {
+            last_purged_log_id: state.entry_range.last_purged,
+            last_log_id: state.entry_range.last_log_id(),
+        })
     }
 
     async fn get_log_reader(&mut self) -> ShardLog {
@@ -155,7 +171,7 @@ impl RaftLogStorage<Types> for ShardLog {
             self.shard.state().vote = Some(*vote);
             return Ok(());
         }
-        self.update_synced(Record::Vote(*vote), |state| state.vote = Some(*vote)).await
+        self.update_and_sync(WalRecord::Vote(*vote), |state| state.vote = Some(*vote)).await
     }
 
     /// Does no I/O. The commit index is written with the shard's next record.
@@ -172,7 +188,7 @@ impl RaftLogStorage<Types> for ShardLog {
 
     /// Makes the entries readable before returning. The writer calls `callback` once they are synced. Waits
     /// while the queue is full.
-    async fn append<I>(&mut self, entries: I, callback: IOFlushed<Types>) -> io::Result<()>
+    async fn append<I>(&mut self, entries: I, callback: IOFlushed<RaftTypes>) -> io::Result<()>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
@@ -183,7 +199,7 @@ impl RaftLogStorage<Types> for ShardLog {
             return Ok(());
         }
         let bytes = entries.iter().map(entry_bytes).sum();
-        let waiter = self.reserve(bytes, Some(callback)).await?;
+        let waiter = self.reserve_queue_capacity(bytes, Some(callback)).await?;
         let largest = entries.iter().map(entry_bytes).max().unwrap_or_default();
         let limit = self.driver.shared.options.entry_bytes_max();
         if largest > limit {
@@ -197,12 +213,12 @@ impl RaftLogStorage<Types> for ShardLog {
     /// Returns once the truncation is synced. Otherwise a snapshot that replaces these entries could become
     /// durable first, and after a crash it would conflict with the log.
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
-        self.update_synced(Record::TruncateAfter(last), |state| state.truncate_after(last)).await
+        self.update_and_sync(WalRecord::TruncateAfter(last), |state| state.truncate_after(last)).await
     }
 
     async fn purge(&mut self, last: LogId) -> io::Result<()> {
-        let waiter = self.reserve(NON_ENTRY_BYTES, None).await?;
-        self.update(waiter, Record::Purge(last), |state| state.purge(last));
+        let waiter = self.reserve_queue_capacity(NON_ENTRY_BYTES, None).await?;
+        self.update_and_enqueue(waiter, WalRecord::Purge(last), |state| state.purge(last));
         Ok(())
     }
 }

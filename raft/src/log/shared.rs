@@ -11,26 +11,29 @@ use tokio::sync::watch;
 
 use super::error::Error;
 use super::options::Options;
-use super::queue::{Queue, Request};
-use super::record::Record;
-use super::shard::{Shard, State};
+use super::queue::{WriteQueue, WriteRequest};
+use super::record::WalRecord;
+use super::shard::{ShardLogState, SharedShardState};
 use super::stats::{Counters, Stats};
 use crate::blocking::lock;
 
-pub(super) struct Shared {
+pub(super) struct SharedLogState {
     pub(super) options: Options,
-    pub(super) queue: Queue,
+    pub(super) queue: WriteQueue,
     pub(super) counters: Counters,
-    shards: Mutex<BTreeMap<ShardId, Arc<Shard>>>,
+    shards: Mutex<BTreeMap<ShardId, Arc<SharedShardState>>>,
     cached_bytes: AtomicUsize,
     has_failed: AtomicBool,
     allocation_error: watch::Sender<Option<Arc<str>>>,
 }
 
-impl Shared {
-    pub(super) fn new(options: Options, shards: BTreeMap<ShardId, Arc<Shard>>) -> Arc<Shared> {
-        Arc::new(Shared {
-            queue: Queue::new(options.queue_bytes),
+impl SharedLogState {
+    pub(super) fn new(
+        options: Options,
+        shards: BTreeMap<ShardId, Arc<SharedShardState>>,
+    ) -> Arc<SharedLogState> {
+        Arc::new(SharedLogState {
+            queue: WriteQueue::new(options.queue_bytes),
             options,
             counters: Counters::default(),
             shards: Mutex::new(shards),
@@ -41,13 +44,17 @@ impl Shared {
     }
 
     /// Returns shard `id`, creating an empty one if needed.
-    pub(super) fn shard(&self, id: ShardId) -> Arc<Shard> {
+    pub(super) fn shard(&self, id: ShardId) -> Arc<SharedShardState> {
         let mut shards = lock(&self.shards);
-        Arc::clone(shards.entry(id).or_insert_with(|| Shard::new(id, State::default())))
+        Arc::clone(shards.entry(id).or_insert_with(|| SharedShardState::new(id, ShardLogState::default())))
     }
 
     /// Updates a shard's state and adjusts the total cache size.
-    pub(super) fn update<T>(&self, shard: &Shard, update: impl FnOnce(&mut State) -> T) -> T {
+    pub(super) fn update_shard<T>(
+        &self,
+        shard: &SharedShardState,
+        update: impl FnOnce(&mut ShardLogState) -> T,
+    ) -> T {
         let mut state = shard.state();
         let before = state.cached_bytes();
         let result = update(&mut state);
@@ -58,7 +65,7 @@ impl Shared {
 
     /// Evicts entries if the cache is over its limit, starting with the shard that caches the most. Evicts
     /// down to seven eighths of the limit to amortize the scan of all shards.
-    pub(super) fn evict(&self) {
+    pub(super) fn evict_excess_cache(&self) {
         if self.cached_bytes.load(Relaxed) <= self.options.cache_bytes {
             return;
         }
@@ -70,7 +77,7 @@ impl Shared {
             if excess == 0 {
                 return;
             }
-            self.update(&shard, |state| state.evict(excess));
+            self.update_shard(&shard, |state| state.evict(excess));
         }
     }
 
@@ -79,8 +86,13 @@ impl Shared {
         for shard in lock(&self.shards).values() {
             let mut state = shard.state();
             if std::mem::take(&mut state.is_committed_dirty) {
-                let record = Record::Committed(state.committed);
-                self.queue.push([Request { shard: Arc::clone(shard), record, append_id: 0, waiter: None }]);
+                let record = WalRecord::Committed(state.committed);
+                self.queue.push([WriteRequest {
+                    shard: Arc::clone(shard),
+                    record,
+                    append_id: 0,
+                    waiter: None,
+                }]);
             }
         }
     }
@@ -93,7 +105,7 @@ impl Shared {
             self.options.on_fatal.report(error);
         }
         let mut queued = VecDeque::new();
-        self.queue.try_take(&mut queued);
+        self.queue.try_take_batch(&mut queued);
         for waiter in queued.into_iter().filter_map(|request| request.waiter) {
             waiter.complete(Err(io::Error::other(error.to_string())));
         }
@@ -118,6 +130,6 @@ impl Shared {
     }
 
     pub(super) fn stats(&self) -> Stats {
-        self.counters.stats(self.cached_bytes.load(Relaxed), self.queue.bytes())
+        self.counters.stats(self.cached_bytes.load(Relaxed), self.queue.queued_bytes())
     }
 }

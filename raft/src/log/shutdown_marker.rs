@@ -16,7 +16,7 @@ use super::segment;
 use crate::disk::Disk;
 
 /// The format version that is written, and the newest that can be read.
-const FORMAT: u32 = 1;
+const FORMAT_VERSION: u32 = 1;
 
 const MAGIC: [u8; 8] = *b"FLASHCLO";
 const ENCODED_BYTES: usize = 40;
@@ -41,7 +41,7 @@ impl LogEnd {
     fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(ENCODED_BYTES);
         bytes.extend_from_slice(&MAGIC);
-        bytes.extend_from_slice(&FORMAT.to_le_bytes());
+        bytes.extend_from_slice(&FORMAT_VERSION.to_le_bytes());
         bytes.extend_from_slice(&self.segment.to_le_bytes());
         bytes.extend_from_slice(&self.offset.to_le_bytes());
         bytes.extend_from_slice(&self.sequence.to_le_bytes());
@@ -54,13 +54,13 @@ impl LogEnd {
         let read_u32 = |pos: usize| u32::from_le_bytes(bytes[pos..pos + 4].try_into().expect("four bytes"));
         let read_u64 = |pos: usize| u64::from_le_bytes(bytes[pos..pos + 8].try_into().expect("eight bytes"));
         if bytes[..8] != MAGIC || read_u32(36) != crc32c::crc32c(&bytes[..36]) {
-            return Err(corrupt_marker(path, "checksum mismatch"));
+            return Err(corrupt_marker_error(path, "checksum mismatch"));
         }
-        if read_u32(8) != FORMAT {
+        if read_u32(8) != FORMAT_VERSION {
             return Err(Error::UnknownFormat {
                 path: path.to_owned(),
                 found: read_u32(8),
-                supported: FORMAT,
+                supported: FORMAT_VERSION,
             });
         }
         Ok(LogEnd {
@@ -92,7 +92,7 @@ impl CleanShutdownMarker {
         let Some(expected) = self.read()? else { return Ok(()) };
         let prefix = format!("the log was shut down cleanly after frame {}", expected.sequence);
         let Some(actual) = actual else {
-            return Err(self.corrupt_segment(
+            return Err(self.corrupt_segment_error(
                 (expected.segment, expected.offset),
                 format!("{prefix}, but now contains no frames"),
             ));
@@ -116,10 +116,10 @@ impl CleanShutdownMarker {
                 format!("{prefix} ({expected_position}), but now ends with a different frame"),
             ),
         };
-        Err(self.corrupt_segment(pos, reason))
+        Err(self.corrupt_segment_error(pos, reason))
     }
 
-    fn corrupt_segment(&self, (number, offset): (u64, u32), reason: String) -> Error {
+    fn corrupt_segment_error(&self, (number, offset): (u64, u32), reason: String) -> Error {
         Error::Corrupt { path: segment::path(&self.dir, number), offset: offset.into(), reason }
     }
 
@@ -131,7 +131,7 @@ impl CleanShutdownMarker {
         };
         let mut bytes = [0; ENCODED_BYTES];
         if file.len().map_err(Error::io("stat", &path))? != ENCODED_BYTES as u64 {
-            return Err(corrupt_marker(&path, "invalid file length"));
+            return Err(corrupt_marker_error(&path, "invalid file length"));
         }
         file.read_at(0, &mut bytes).map_err(Error::io("read", &path))?;
         LogEnd::decode(&bytes, &path).map(Some)
@@ -163,6 +163,6 @@ impl CleanShutdownMarker {
     }
 }
 
-fn corrupt_marker(path: &Path, reason: &'static str) -> Error {
+fn corrupt_marker_error(path: &Path, reason: &'static str) -> Error {
     Error::CorruptMarker { path: path.to_owned(), reason }
 }

@@ -4,11 +4,11 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use telemetry::metrics::{Histogram, HistogramSnapshot, Scale};
+use telemetry::metrics::{BucketLayout, Histogram, HistogramSnapshot};
 
 /// Histogram buckets for sync latency, from a fraction of a millisecond on a healthy disk to seconds on a
 /// failing one.
-const SYNC_BUCKETS: Scale = Scale::micros(&[
+const SYNC_BUCKETS: BucketLayout = BucketLayout::micros(&[
     50, 100, 150, 200, 300, 500, 750, 1_000, 2_000, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000,
     1_000_000, 5_000_000,
 ]);

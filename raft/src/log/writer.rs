@@ -12,32 +12,32 @@ use primitives::ShardId;
 
 use super::error::Error;
 use super::frame;
-use super::frame_builder::{FrameBuilder, Placement};
-use super::queue::Request;
-use super::record::Record;
+use super::frame_builder::{FrameBuilder, PendingLocation};
+use super::queue::WriteRequest;
+use super::record::WalRecord;
 use super::segment::{PAGE_BYTES, Segment};
 use super::segment_pool::SegmentPool;
-use super::shard::Location;
-use super::shared::Shared;
+use super::shard::EntryLocation;
+use super::shared::SharedLogState;
 use super::shutdown_marker::{CleanShutdownMarker, LogEnd};
-use super::view::ShardView;
+use super::written_state::WrittenShardState;
 
 /// The log's single writer. `Driver` decides which thread it runs on.
 pub(super) struct Writer {
-    pub(super) shared: Arc<Shared>,
+    pub(super) shared: Arc<SharedLogState>,
     pool: SegmentPool,
     /// Segments in use, oldest first. New frames go to the last one.
     pub(super) segments: VecDeque<Arc<Segment>>,
     /// Offset of the next frame in the last segment.
     offset: u32,
     /// Sequence number of the next frame.
-    sequence: u64,
+    next_sequence: u64,
     /// Position of the last frame. `None` if the log is empty or a torn frame has not been overwritten yet.
     end: Option<LogEnd>,
-    marker: CleanShutdownMarker,
+    shutdown_marker: CleanShutdownMarker,
     /// Each shard's log state according to the records written so far.
-    pub(super) views: BTreeMap<ShardId, ShardView>,
-    pub(super) builder: FrameBuilder,
+    pub(super) written_states: BTreeMap<ShardId, WrittenShardState>,
+    pub(super) frame_builder: FrameBuilder,
     /// Whether entries are being copied out of the oldest segment so that it can be freed (see `cleaner`).
     pub(super) is_cleaning: bool,
 }
@@ -46,32 +46,43 @@ pub(super) struct Writer {
 pub(super) struct ResumeState {
     pub(super) segments: VecDeque<Arc<Segment>>,
     pub(super) offset: u32,
-    pub(super) sequence: u64,
+    pub(super) next_sequence: u64,
     pub(super) end: Option<LogEnd>,
-    pub(super) views: BTreeMap<ShardId, ShardView>,
+    pub(super) written_states: BTreeMap<ShardId, WrittenShardState>,
 }
 
 impl Writer {
     pub(super) fn new(
-        shared: Arc<Shared>,
+        shared: Arc<SharedLogState>,
         pool: SegmentPool,
-        marker: CleanShutdownMarker,
+        shutdown_marker: CleanShutdownMarker,
         resume_state: ResumeState,
     ) -> Writer {
-        let ResumeState { segments, offset, sequence, end, views } = resume_state;
+        let ResumeState { segments, offset, next_sequence, end, written_states } = resume_state;
         shared.counters.set_segments(segments.len());
-        let (builder, is_cleaning) = (FrameBuilder::default(), false);
-        Writer { shared, pool, segments, offset, sequence, end, marker, views, builder, is_cleaning }
+        let (frame_builder, is_cleaning) = (FrameBuilder::default(), false);
+        Writer {
+            shared,
+            pool,
+            segments,
+            offset,
+            next_sequence,
+            end,
+            shutdown_marker,
+            written_states,
+            frame_builder,
+            is_cleaning,
+        }
     }
 
     /// Shuts down the writer and writes the clean shutdown marker. All records must have been written. The
     /// log can be opened without a marker, so a failure to write it is only logged.
     pub(super) fn close(self) {
-        let Writer { shared, pool, end, marker, .. } = self;
+        let Writer { shared, pool, end, shutdown_marker, .. } = self;
         // Join the allocator thread first, because it may still report a disk failure.
         drop(pool);
         if let Some(end) = end.filter(|_| !shared.has_failed())
-            && let Err(error) = marker.write(end)
+            && let Err(error) = shutdown_marker.write(end)
         {
             tracing::error!(
                 "the log was shut down cleanly, but the shutdown marker could not be written: {error}"
@@ -83,12 +94,12 @@ impl Writer {
     ///
     /// # Errors
     /// If a write or sync fails, all waiters receive the error and the writer must not be used again.
-    pub(super) fn write(&mut self, batch: &mut VecDeque<Request>) -> Result<(), Error> {
+    pub(super) fn write(&mut self, batch: &mut VecDeque<WriteRequest>) -> Result<(), Error> {
         while !batch.is_empty() {
             if let Err(error) = self.write_frame(batch) {
                 self.shared.fail(&error);
                 let rest = batch.drain(..).filter_map(|request| request.waiter);
-                for waiter in self.builder.waiters.drain(..).chain(rest) {
+                for waiter in self.frame_builder.waiters.drain(..).chain(rest) {
                     waiter.complete(Err(io::Error::other(error.to_string())));
                 }
                 return Err(error);
@@ -98,22 +109,22 @@ impl Writer {
     }
 
     /// Writes one frame, filled from the front of `batch`.
-    fn write_frame(&mut self, batch: &mut VecDeque<Request>) -> Result<(), Error> {
+    fn write_frame(&mut self, batch: &mut VecDeque<WriteRequest>) -> Result<(), Error> {
         self.start_frame()?;
         while let Some(request) = batch.front() {
-            let is_full = self.builder.len() >= self.shared.options.frame_bytes_max as usize;
-            if is_full && self.builder.has_requests {
+            let is_full = self.frame_builder.len() >= self.shared.options.frame_bytes_max as usize;
+            if is_full && self.frame_builder.has_requests {
                 break;
             }
             if !self.add_request(request) {
-                if self.builder.has_requests {
+                if self.frame_builder.has_requests {
                     break;
                 }
-                self.rotate()?;
+                self.rotate_segment()?;
                 continue;
             }
-            self.builder.has_requests = true;
-            self.builder.waiters.extend(batch.pop_front().and_then(|request| request.waiter));
+            self.frame_builder.has_requests = true;
+            self.frame_builder.waiters.extend(batch.pop_front().and_then(|request| request.waiter));
         }
         self.clean_oldest_segment();
         self.finish_frame()
@@ -124,23 +135,23 @@ impl Writer {
     }
 
     fn remaining_bytes(&self) -> usize {
-        (self.current_segment().bytes - self.offset) as usize
+        (self.current_segment().size_bytes - self.offset) as usize
     }
 
     /// Starts a frame. In a new segment, first adds a summary of every shard's log state (checkpoint).
     fn start_frame(&mut self) -> Result<(), Error> {
-        self.builder.clear();
+        self.frame_builder.clear();
         if self.remaining_bytes() == 0 {
-            return self.rotate();
+            return self.rotate_segment();
         }
         if self.offset != PAGE_BYTES {
             return Ok(());
         }
-        let seed = self.current_segment().seed;
-        for (shard, view) in &self.views {
-            self.builder.add(*shard, &Record::Checkpoint(view.checkpoint()), seed);
+        let seed = self.current_segment().checksum_seed;
+        for (shard, view) in &self.written_states {
+            self.frame_builder.add(*shard, &WalRecord::Checkpoint(view.checkpoint()), seed);
         }
-        let (shards, bytes) = (self.views.len(), self.builder.len());
+        let (shards, bytes) = (self.written_states.len(), self.frame_builder.len());
         if bytes > self.shared.options.checkpoint_bytes_max() {
             return Err(Error::CheckpointTooLarge { shards, bytes });
         }
@@ -148,11 +159,14 @@ impl Writer {
     }
 
     /// Switches to the next segment and starts a frame in it.
-    fn rotate(&mut self) -> Result<(), Error> {
+    fn rotate_segment(&mut self) -> Result<(), Error> {
         if self.offset == PAGE_BYTES {
             // The segment is empty, so a new segment would not help. Any entry fits after checkpoints of the
             // allowed size, so the checkpoints must be too large.
-            return Err(Error::CheckpointTooLarge { shards: self.views.len(), bytes: self.builder.len() });
+            return Err(Error::CheckpointTooLarge {
+                shards: self.written_states.len(),
+                bytes: self.frame_builder.len(),
+            });
         }
         let segment = self.pool.next_segment()?;
         self.segments.push_back(Arc::new(segment));
@@ -163,18 +177,18 @@ impl Writer {
     }
 
     /// Adds a request to the frame. Returns `false` if it does not fit in the segment.
-    fn add_request(&mut self, request: &Request) -> bool {
+    fn add_request(&mut self, request: &WriteRequest) -> bool {
         let Some((offset, bytes)) = self.add_record(request.shard.id, &request.record) else { return false };
         match &request.record {
-            Record::Append(entry) => self.builder.placements.push(Placement {
+            WalRecord::Append(entry) => self.frame_builder.pending_locations.push(PendingLocation {
                 shard: Arc::clone(&request.shard),
                 index: entry.log_id.index,
                 append_id: Some(request.append_id),
                 offset,
                 bytes,
             }),
-            Record::Purge(_) | Record::TruncateAfter(_) | Record::Reset => {
-                self.builder.may_free_segments = true
+            WalRecord::Purge(_) | WalRecord::TruncateAfter(_) | WalRecord::Reset => {
+                self.frame_builder.may_free_segments = true
             }
             _ => {}
         }
@@ -182,17 +196,17 @@ impl Writer {
     }
 
     /// Adds a record to the frame and returns its segment offset and size, or `None` if it does not fit.
-    pub(super) fn add_record(&mut self, shard: ShardId, record: &Record) -> Option<(u32, u32)> {
+    pub(super) fn add_record(&mut self, shard: ShardId, record: &WalRecord) -> Option<(u32, u32)> {
         let (seed, segment_number, remaining_bytes) =
-            (self.current_segment().seed, self.current_segment().number, self.remaining_bytes());
-        let start = self.builder.len();
-        self.builder.add(shard, record, seed);
-        if self.builder.len() > remaining_bytes {
-            self.builder.remove_last(start);
+            (self.current_segment().checksum_seed, self.current_segment().number, self.remaining_bytes());
+        let start = self.frame_builder.len();
+        self.frame_builder.add(shard, record, seed);
+        if self.frame_builder.len() > remaining_bytes {
+            self.frame_builder.remove_last(start);
             return None;
         }
-        let bytes = self.builder.len() - start;
-        self.views
+        let bytes = self.frame_builder.len() - start;
+        self.written_states
             .entry(shard)
             .or_default()
             .apply(record, segment_number, bytes as u64)
@@ -204,7 +218,8 @@ impl Writer {
     /// Writes and syncs the frame, then notifies its waiters.
     fn finish_frame(&mut self) -> Result<(), Error> {
         let segment = Arc::clone(self.current_segment());
-        let frame = self.builder.seal(self.sequence, self.offset == PAGE_BYTES, segment.seed);
+        let frame =
+            self.frame_builder.seal(self.next_sequence, self.offset == PAGE_BYTES, segment.checksum_seed);
         let checksum = frame::checksum(frame);
         let started_at = Instant::now();
         segment.file.write_at(self.offset.into(), frame).map_err(Error::write("write", &segment.path))?;
@@ -212,36 +227,44 @@ impl Writer {
             segment.file.sync().map_err(Error::sync(&segment.path))?;
         }
         self.shared.counters.record_frame(
-            self.builder.record_count,
-            self.builder.len(),
+            self.frame_builder.record_count,
+            self.frame_builder.len(),
             started_at.elapsed(),
         );
-        self.offset += u32::try_from(self.builder.len()).expect("frame fits in a segment of at most 1 GiB");
-        self.end =
-            Some(LogEnd { segment: segment.number, offset: self.offset, sequence: self.sequence, checksum });
-        self.sequence += 1;
-        self.publish(&segment);
-        self.pool.report_remaining(segment.bytes - self.offset, segment.bytes);
-        if self.builder.may_free_segments {
+        self.offset +=
+            u32::try_from(self.frame_builder.len()).expect("frame fits in a segment of at most 1 GiB");
+        self.end = Some(LogEnd {
+            segment: segment.number,
+            offset: self.offset,
+            sequence: self.next_sequence,
+            checksum,
+        });
+        self.next_sequence += 1;
+        self.publish_synced_frame(&segment);
+        self.pool.report_remaining(segment.size_bytes - self.offset, segment.size_bytes);
+        if self.frame_builder.may_free_segments {
             self.free_segments()?;
         }
-        self.shared.evict();
+        self.shared.evict_excess_cache();
         Ok(())
     }
 
     /// Tells each shard where its entries are stored, then completes the waiters. An entry can be evicted
     /// from the cache only once its location is known.
-    fn publish(&mut self, segment: &Arc<Segment>) {
-        for placement in self.builder.placements.drain(..) {
-            let location =
-                Location { segment: Arc::clone(segment), offset: placement.offset, bytes: placement.bytes };
+    fn publish_synced_frame(&mut self, segment: &Arc<Segment>) {
+        for placement in self.frame_builder.pending_locations.drain(..) {
+            let location = EntryLocation {
+                segment: Arc::clone(segment),
+                offset: placement.offset,
+                bytes: placement.bytes,
+            };
             let mut state = placement.shard.state();
             match placement.append_id {
                 Some(append_id) => state.mark_stored(placement.index, append_id, location),
                 None => state.mark_relocated(placement.index, location),
             }
         }
-        for waiter in self.builder.waiters.drain(..) {
+        for waiter in self.frame_builder.waiters.drain(..) {
             waiter.complete(Ok(()));
         }
     }
@@ -250,8 +273,12 @@ impl Writer {
     /// need them, because the records of those changes are synced.
     fn free_segments(&mut self) -> Result<(), Error> {
         let current = self.current_segment().number;
-        let oldest_needed =
-            self.views.values().filter_map(ShardView::oldest_segment).min().unwrap_or(current);
+        let oldest_needed = self
+            .written_states
+            .values()
+            .filter_map(WrittenShardState::oldest_segment)
+            .min()
+            .unwrap_or(current);
         while let Some(oldest) =
             self.segments.pop_front_if(|oldest| oldest.number < oldest_needed.min(current))
         {
@@ -289,12 +316,15 @@ mod tests {
             CleanShutdownMarker::new(disk.process_handle(), allocator.dir()),
         );
         let segment = Arc::new(allocator.allocate().expect("allocate segment"));
-        let shared =
-            Shared::new(Options { write_mode: WriteMode::Caller, ..Options::default() }, BTreeMap::new());
+        let shared = SharedLogState::new(
+            Options { write_mode: WriteMode::Caller, ..Options::default() },
+            BTreeMap::new(),
+        );
         let pool = SegmentPool::start(allocator, VecDeque::new(), Arc::clone(&shared))
             .expect("caller mode spawns no thread");
-        let (offset, segments) = (segment.bytes / 4 * 3 - PAGE_BYTES, [segment].into());
-        let resume_state = ResumeState { segments, offset, sequence: 1, end: None, views: BTreeMap::new() };
+        let (offset, segments) = (segment.size_bytes / 4 * 3 - PAGE_BYTES, [segment].into());
+        let resume_state =
+            ResumeState { segments, offset, next_sequence: 1, end: None, written_states: BTreeMap::new() };
         let mut writer = Writer::new(shared, pool, marker, resume_state);
         for is_throttled in [true, false] {
             writer.start_frame().and_then(|()| writer.finish_frame()).expect("write frame");

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use super::{CallKind, FrameKind};
 
 /// Exclusive upper bound of frame kind numbers.
-const FRAME_KINDS: usize = 128;
-const CALL_KINDS: usize = 256;
+const FRAME_KINDS_MAX: usize = 128;
+const CALL_KINDS_MAX: usize = 256;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Direction {
@@ -20,8 +20,8 @@ pub enum Direction {
 #[derive(Debug)]
 pub struct Counters {
     bytes: [AtomicU64; 2],
-    frames: [[AtomicU64; FRAME_KINDS]; 2],
-    calls: [AtomicU64; CALL_KINDS],
+    frames: [[AtomicU64; FRAME_KINDS_MAX]; 2],
+    calls: [AtomicU64; CALL_KINDS_MAX],
     pub(crate) connects: AtomicU64,
     pub(crate) disconnects: AtomicU64,
     pub(crate) connect_failures: AtomicU64,

@@ -7,7 +7,7 @@ use bincode::{Decode, Encode};
 use openraft::RPCTypes;
 use openraft::errors::{NetworkError, RPCError, Timeout, Unreachable};
 
-use crate::types::{NodeId, Types};
+use crate::types::{NodeId, RaftTypes};
 
 /// Maximum length of a failure reason in bytes. Longer ones are truncated.
 const REASON_BYTES_MAX: usize = 512;
@@ -23,7 +23,7 @@ pub enum Error {
     Unreachable { node: NodeId, reason: Arc<str> },
     /// The remote node has retired the local node's id (after a replacement or removal), or has recorded a
     /// different data directory for that id. Nothing was sent. Only
-    /// [`Peers::call_once`](super::Peers::call_once) returns this.
+    /// [`PeerPool::call_once`](super::PeerPool::call_once) returns this.
     #[error(
         "node {node} belongs to another cluster of the same name, and a new node needs an empty directory and an \
          unused id"
@@ -79,7 +79,7 @@ impl Error {
     }
 
     /// Converts the error for openraft, which backs off after `Unreachable` and otherwise retries immediately.
-    pub(super) fn to_rpc_error(&self, from: NodeId, target: NodeId, action: RPCTypes) -> RPCError<Types> {
+    pub(super) fn to_rpc_error(&self, from: NodeId, target: NodeId, action: RPCTypes) -> RPCError<RaftTypes> {
         match self {
             Self::Timeout { after, .. } => {
                 RPCError::Timeout(Timeout { action, id: from, target, timeout: *after })

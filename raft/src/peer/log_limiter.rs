@@ -25,7 +25,7 @@ impl LogLimiter {
 
     /// If a message may be logged now, returns the number of messages suppressed since the last logged
     /// message.
-    pub(crate) fn allow(&self) -> Option<u64> {
+    pub(crate) fn try_acquire(&self) -> Option<u64> {
         let mut state = lock(&self.state);
         let now = Instant::now();
         let is_due = state.logged_at.is_none_or(|logged_at| now.duration_since(logged_at) >= self.interval);
@@ -50,9 +50,9 @@ mod tests {
     #[test]
     fn allows_one_message_per_interval() {
         let limiter = LogLimiter::new(Duration::from_secs(3600));
-        assert_eq!(limiter.allow(), Some(0));
-        assert_eq!((limiter.allow(), limiter.allow()), (None, None));
+        assert_eq!(limiter.try_acquire(), Some(0));
+        assert_eq!((limiter.try_acquire(), limiter.try_acquire()), (None, None));
         limiter.reset();
-        assert_eq!(limiter.allow(), Some(0));
+        assert_eq!(limiter.try_acquire(), Some(0));
     }
 }

@@ -2,8 +2,8 @@
 //!
 //! - `stream/`: framing, in-flight limits and the hello exchange, in which both nodes identify themselves.
 //! - `wire/`: encoding of openraft's messages.
-//! - `outgoing/`: [`Peers`] dials other nodes, sends requests and implements openraft's network.
-//! - `incoming/`: [`Server`] accepts connections and passes requests to a [`Handler`].
+//! - `outgoing/`: [`PeerPool`] dials other nodes, sends requests and implements openraft's network.
+//! - `incoming/`: [`Server`] accepts connections and passes requests to a [`PeerRequestHandler`].
 //! - `tls/`: [`Tls`] encrypts connections and authenticates both ends.
 //!
 //! A node sends requests only on connections that it dialled, and responses return on the same connection.
@@ -29,14 +29,14 @@ pub(crate) mod wire;
 
 pub use counters::{Counters, Direction};
 pub use error::{Error, Refusal};
-pub use incoming::{CallResponder, Handler, IncomingCall, Server};
+pub use incoming::{CallResponder, IncomingCall, PeerRequestHandler, Server};
 pub use options::Options;
-pub use outgoing::{MatchIndex, Network, NetworkFactory, Peers, RefusedDialTimes};
-pub use registry::{PeerRegistry, RecordError, RegistryReadError};
+pub use outgoing::{MatchIndex, NetworkFactory, PeerPool, RaftClient, RefusedDialTimes};
+pub use registry::{PeerRegistry, RecordReplacementError, RegistryReadError};
 pub use snapshot::{SnapshotSink, SnapshotSource};
 pub use stream::FrameKind;
 pub use tls::{Credentials, Tls};
-pub use transport::{Listener, Stream, Tcp, Transport};
+pub use transport::{Listener, SplitStream, Tcp, Transport};
 
 /// Type of a *call*, an application-level RPC. The application defines the values; the transport only carries
 /// them.

@@ -43,7 +43,7 @@ pub struct Options {
     /// Maximum bytes of in-flight calls per connection. At least `frame_bytes_max`.
     pub call_bytes_max: usize,
     /// Maximum in-flight votes, pre-votes, heartbeats and leadership transfers per connection.
-    pub urgent_max: usize,
+    pub urgent_requests_max: usize,
     /// Size of a snapshot chunk in bytes. Heartbeats are sent between chunks.
     pub snapshot_chunk_bytes: usize,
     /// Timeout for the response to one snapshot chunk.
@@ -79,7 +79,7 @@ impl Options {
             raft_bytes_max: 64 * MIB,
             calls_max: 1024,
             call_bytes_max: 16 * MIB,
-            urgent_max: 4096,
+            urgent_requests_max: 4096,
             snapshot_chunk_bytes: MIB / 4,
             snapshot_chunk_timeout: Duration::from_secs(5),
             snapshot_install_timeout: Duration::from_secs(60),

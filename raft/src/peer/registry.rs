@@ -29,15 +29,15 @@ const FILE_NAME: &str = "acquaintances";
 const PEERS_MAX: usize = 1_000;
 /// Maximum number of records in the replacement history. A replacement adds two: its `(old, new)` pair when
 /// it starts, and the retired id when it completes.
-const HISTORY_MAX: usize = 2_000;
+const HISTORY_RECORDS_MAX: usize = 2_000;
 
 /// This node's instance id, those of its peers, and the replacement history.
 #[derive(Clone)]
 pub struct PeerRegistry(Arc<Inner>);
 
 struct Inner {
-    own_instance: u128,
-    /// See [`PeerRegistry::detached`].
+    own_instance_id: u128,
+    /// See [`PeerRegistry::detached_copy`].
     is_detached: bool,
     /// The persisted state. Readers are not blocked by a slow write.
     data: watch::Sender<RegistryData>,
@@ -84,18 +84,18 @@ impl RegisterError {
 
 /// Error recording a replacement update.
 #[derive(Debug, thiserror::Error)]
-pub enum RecordError {
+pub enum RecordReplacementError {
     /// The replacement conflicts with the recorded history.
     #[error(transparent)]
     Conflict(#[from] ReplacementConflict),
-    #[error("the limit of {} node replacements is reached; back up the cluster and restore it into a new one", HISTORY_MAX / 2)]
+    #[error("the limit of {} node replacements is reached; back up the cluster and restore it into a new one", HISTORY_RECORDS_MAX / 2)]
     HistoryFull,
     #[error("cannot write the peer registry: {0}")]
     Write(Box<dyn std::error::Error + Send + Sync>),
 }
 
 #[derive(Debug, thiserror::Error)]
-#[error("{0}; this file records the data directory of each peer: {remedy}", remedy = crate::remedy::DAMAGED)]
+#[error("{0}; this file records the data directory of each peer: {remedy}", remedy = crate::remedy::FOR_CORRUPT_FILES)]
 pub struct RegistryReadError(#[from] atomic_file::Error);
 
 impl PeerRegistry {
@@ -115,28 +115,28 @@ impl PeerRegistry {
     }
 
     fn new(
-        own_instance: u128,
+        own_instance_id: u128,
         data: RegistryData,
         storage: Option<(Arc<dyn Disk>, AtomicFile)>,
         is_detached: bool,
     ) -> PeerRegistry {
         let (data, eviction) = (watch::Sender::new(data), watch::Sender::new(None));
         let write_lock = Mutex::default();
-        PeerRegistry(Arc::new(Inner { own_instance, is_detached, data, write_lock, storage, eviction }))
+        PeerRegistry(Arc::new(Inner { own_instance_id, is_detached, data, write_lock, storage, eviction }))
     }
 
     /// Returns a non-durable copy whose registrations and eviction do not affect this registry. A connection
     /// that is dialled with the copy is a *probe*: the remote node does not register this node either.
-    pub(crate) fn detached(&self) -> PeerRegistry {
-        PeerRegistry::new(self.0.own_instance, self.0.data.borrow().clone(), None, true)
+    pub(crate) fn detached_copy(&self) -> PeerRegistry {
+        PeerRegistry::new(self.0.own_instance_id, self.0.data.borrow().clone(), None, true)
     }
 
     pub(crate) fn is_detached(&self) -> bool {
         self.0.is_detached
     }
 
-    pub(crate) fn own_instance(&self) -> u128 {
-        self.0.own_instance
+    pub(crate) fn own_instance_id(&self) -> u128 {
+        self.0.own_instance_id
     }
 
     /// Waits until this node is evicted from the cluster and returns the reason.
@@ -192,14 +192,14 @@ impl PeerRegistry {
     /// # Errors
     /// Fails without changing anything if the replacement being started conflicts with the recorded history,
     /// or if the update cannot be stored.
-    pub async fn record(&self, update: ReplacementUpdate) -> Result<(), RecordError> {
+    pub async fn record_replacement(&self, update: ReplacementUpdate) -> Result<(), RecordReplacementError> {
         let this = self.clone();
-        let result = blocking::run(move || this.record_blocking(&update)).await;
+        let result = blocking::run(move || this.record_replacement_blocking(&update)).await;
         result.expect("the recording task does not panic and is not cancelled")
     }
 
     /// Holds the write lock, so that only one of two conflicting concurrent replacements is recorded.
-    fn record_blocking(&self, update: &ReplacementUpdate) -> Result<(), RecordError> {
+    fn record_replacement_blocking(&self, update: &ReplacementUpdate) -> Result<(), RecordReplacementError> {
         let _guard = lock(&self.0.write_lock);
         let mut data = self.0.data.borrow().clone();
         if let Some((old, new)) = update.started_pair {
@@ -210,24 +210,24 @@ impl PeerRegistry {
         }
         let replacements = data.replacements.clone().merge(&update.history);
         let reserved_records = update.started_pair.map_or(0, |_| 1);
-        if replacements.len() + reserved_records > HISTORY_MAX {
-            return Err(RecordError::HistoryFull);
+        if replacements.len() + reserved_records > HISTORY_RECORDS_MAX {
+            return Err(RecordReplacementError::HistoryFull);
         }
         data.replacements = replacements;
-        self.persist(data).map_err(|error| RecordError::Write(error.into()))
+        self.persist(data).map_err(|error| RecordReplacementError::Write(error.into()))
     }
 
     pub fn replacements(&self) -> ReplacementHistory {
         self.0.data.borrow().replacements.clone()
     }
 
-    pub fn retired(&self) -> BTreeSet<NodeId> {
-        self.0.data.borrow().replacements.retired().clone()
+    pub fn retired_nodes(&self) -> BTreeSet<NodeId> {
+        self.0.data.borrow().replacements.retired_nodes().clone()
     }
 
     pub(crate) async fn wait_until_retired(&self, node: NodeId) {
         let mut data = self.0.data.subscribe();
-        let retired = data.wait_for(|data| data.replacements.retired().contains(&node)).await;
+        let retired = data.wait_for(|data| data.replacements.retired_nodes().contains(&node)).await;
         retired.expect("the registry owns the sender");
     }
 
@@ -244,7 +244,7 @@ impl PeerRegistry {
 impl RegistryData {
     /// Checks `instance` against the one registered for `node`. Returns `None` if the node is new.
     fn verify(&self, node: NodeId, instance: u128) -> Option<Result<(), RegisterError>> {
-        if self.replacements.retired().contains(&node) {
+        if self.replacements.retired_nodes().contains(&node) {
             return Some(Err(RegisterError::Retired { node }));
         }
         let registered = *self.instances.get(&node)?;
@@ -254,7 +254,9 @@ impl RegistryData {
 
 impl std::fmt::Debug for PeerRegistry {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("PeerRegistry").field("own_instance", &self.0.own_instance).finish_non_exhaustive()
+        f.debug_struct("PeerRegistry")
+            .field("own_instance_id", &self.0.own_instance_id)
+            .finish_non_exhaustive()
     }
 }
 
@@ -290,12 +292,12 @@ mod tests {
         let disk = SimDisk::new();
         let registry = open(&disk);
         registry.register(2, 20).await.expect("new");
-        registry.record(retirement([2, 9].into())).await.expect("recorded");
+        registry.record_replacement(retirement_update([2, 9].into())).await.expect("recorded");
         registry.wait_until_retired(2).await;
         assert!(matches!(registry.register(2, 20).await, Err(RegisterError::Retired { node: 2 })));
         disk.crash(5);
         let registry = open(&disk);
-        assert_eq!(registry.retired(), [2, 9].into());
+        assert_eq!(registry.retired_nodes(), [2, 9].into());
         for instance in [20, 21] {
             assert!(matches!(registry.register(2, instance).await, Err(RegisterError::Retired { node: 2 })));
         }
@@ -306,17 +308,20 @@ mod tests {
     async fn first_conflicting_replacement_wins_durably() {
         let disk = SimDisk::new();
         let registry = open(&disk);
-        registry.record(start_of(3, 4)).await.expect("first replacement");
-        let second = registry.record(start_of(3, 5)).await;
+        registry.record_replacement(replacement_start_update(3, 4)).await.expect("first replacement");
+        let second = registry.record_replacement(replacement_start_update(3, 5)).await;
         assert!(
-            matches!(second, Err(RecordError::Conflict(ReplacementConflict::InProgress { by: 4, .. }))),
+            matches!(
+                second,
+                Err(RecordReplacementError::Conflict(ReplacementConflict::InProgress { by: 4, .. }))
+            ),
             "{second:?}"
         );
         disk.crash(5);
         let registry = open(&disk);
         assert_eq!(registry.replacements(), ReplacementHistory::from_pair(3, 4));
-        registry.record(start_of(3, 4)).await.expect("repeating it is allowed");
-        registry.record(start_of(4, 5)).await.expect("node 5 replaces both");
+        registry.record_replacement(replacement_start_update(3, 4)).await.expect("repeating it is allowed");
+        registry.record_replacement(replacement_start_update(4, 5)).await.expect("node 5 replaces both");
         registry.register(3, 30).await.expect("a node that is being replaced is not retired yet");
     }
 
@@ -333,7 +338,10 @@ mod tests {
             for turn in 0..6 {
                 let ((old, new), members) = &mut replacements[usize::from(order & 1 << turn != 0)];
                 if !members.is_empty()
-                    && registry_of(members.remove(0)).record(start_of(*old, *new)).await.is_err()
+                    && registry_of(members.remove(0))
+                        .record_replacement(replacement_start_update(*old, *new))
+                        .await
+                        .is_err()
                 {
                     members.clear();
                 }
@@ -351,8 +359,8 @@ mod tests {
     #[tokio::test]
     async fn history_is_bounded() {
         let registry = PeerRegistry::in_memory(1);
-        let too_many = registry.record(retirement((2..10_000).collect())).await;
-        assert!(matches!(too_many, Err(RecordError::HistoryFull)), "{too_many:?}");
+        let too_many = registry.record_replacement(retirement_update((2..10_000).collect())).await;
+        assert!(matches!(too_many, Err(RecordReplacementError::HistoryFull)), "{too_many:?}");
         assert_eq!(registry.replacements(), ReplacementHistory::default());
     }
 
@@ -361,16 +369,16 @@ mod tests {
         let disk = SimDisk::new();
         let large_ids = |count: usize| (0..count as u64).map(|node| u64::from(u32::MAX) - node);
         let instances = large_ids(PEERS_MAX).map(|node| (node, u128::MAX)).collect();
-        let pairs = large_ids(HISTORY_MAX).map(|node| ReplacementHistory::from_pair(node, node));
+        let pairs = large_ids(HISTORY_RECORDS_MAX).map(|node| ReplacementHistory::from_pair(node, node));
         let replacements = pairs.fold(ReplacementHistory::default(), |merged, pair| merged.merge(&pair));
         open(&disk).persist(RegistryData { instances, replacements }).expect("the registry fits in its file");
     }
 
-    fn retirement(nodes: BTreeSet<NodeId>) -> ReplacementUpdate {
+    fn retirement_update(nodes: BTreeSet<NodeId>) -> ReplacementUpdate {
         ReplacementUpdate { history: ReplacementHistory::from_retired(nodes), started_pair: None }
     }
 
-    fn start_of(old: NodeId, new: NodeId) -> ReplacementUpdate {
+    fn replacement_start_update(old: NodeId, new: NodeId) -> ReplacementUpdate {
         ReplacementUpdate { history: ReplacementHistory::from_pair(old, new), started_pair: Some((old, new)) }
     }
 

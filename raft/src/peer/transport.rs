@@ -8,19 +8,19 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 
 /// One end of a connection, split into read and write halves.
-pub struct Stream {
+pub struct SplitStream {
     pub reader: Box<dyn AsyncRead + Send + Unpin>,
     pub writer: Box<dyn AsyncWrite + Send + Unpin>,
 }
 
 pub trait Transport: fmt::Debug + Send + Sync {
     /// Connects to `host:port`, resolving the name each time. The caller must apply a timeout.
-    fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Stream>>;
+    fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<SplitStream>>;
 }
 
 pub trait Listener: Send + 'static {
     /// Returns the next connection and its remote address. Cancel safe.
-    fn accept(&mut self) -> BoxFuture<'_, io::Result<(Stream, SocketAddr)>>;
+    fn accept(&mut self) -> BoxFuture<'_, io::Result<(SplitStream, SocketAddr)>>;
 
     /// Returns the local address.
     ///
@@ -33,13 +33,13 @@ pub trait Listener: Send + 'static {
 pub struct Tcp;
 
 impl Transport for Tcp {
-    fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Stream>> {
+    fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<SplitStream>> {
         Box::pin(async move { split_stream(TcpStream::connect(address).await?) })
     }
 }
 
 impl Listener for TcpListener {
-    fn accept(&mut self) -> BoxFuture<'_, io::Result<(Stream, SocketAddr)>> {
+    fn accept(&mut self) -> BoxFuture<'_, io::Result<(SplitStream, SocketAddr)>> {
         Box::pin(async {
             let (stream, from) = TcpListener::accept(self).await?;
             Ok((split_stream(stream)?, from))
@@ -53,7 +53,7 @@ impl Listener for TcpListener {
 
 /// `None` is a listener that accepts no connections, for a single-node cluster, which has no peers.
 impl<L: Listener> Listener for Option<L> {
-    fn accept(&mut self) -> BoxFuture<'_, io::Result<(Stream, SocketAddr)>> {
+    fn accept(&mut self) -> BoxFuture<'_, io::Result<(SplitStream, SocketAddr)>> {
         match self {
             Some(listener) => listener.accept(),
             None => Box::pin(std::future::pending()),
@@ -66,8 +66,8 @@ impl<L: Listener> Listener for Option<L> {
 }
 
 /// Splits a TCP stream and disables Nagle's algorithm, since frames are always written whole.
-fn split_stream(stream: TcpStream) -> io::Result<Stream> {
+fn split_stream(stream: TcpStream) -> io::Result<SplitStream> {
     stream.set_nodelay(true)?;
     let (reader, writer) = stream.into_split();
-    Ok(Stream { reader: Box::new(reader), writer: Box::new(writer) })
+    Ok(SplitStream { reader: Box::new(reader), writer: Box::new(writer) })
 }

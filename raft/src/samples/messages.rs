@@ -10,22 +10,22 @@ use openraft::raft::{
 };
 use openraft::{BasicNode, EntryPayload, Membership};
 
-use super::sample::Sample;
+use super::sample::FrameSample;
 use crate::peer::Refusal;
 use crate::peer::stream::{FrameKind, Hello, HelloRejection};
 use crate::peer::wire::{self, SnapshotBegin, SnapshotChunk, SnapshotInstalled};
-use crate::types::{Entry, LeaderId, LogId, Payload, SnapshotMeta, StoredMembership, Types, Vote};
+use crate::types::{Entry, LeaderId, LogId, Payload, RaftTypes, SnapshotMeta, StoredMembership, Vote};
 
 /// The stream id and fields of an append request, as a tuple that supports `PartialEq`.
-type Append = (u64, Vote, Option<LogId>, Option<LogId>, Vec<Entry>);
+type AppendFields = (u64, Vote, Option<LogId>, Option<LogId>, Vec<Entry>);
 
 /// Returns a sample of every message that this crate defines.
-pub fn all() -> Vec<Sample> {
+pub fn all_samples() -> Vec<FrameSample> {
     [connection_frames(), raft_messages(), snapshot_messages()].into_iter().flatten().collect()
 }
 
 /// Returns the connection-level frames: hello, ping and refusals.
-fn connection_frames() -> Vec<Sample> {
+fn connection_frames() -> Vec<FrameSample> {
     let hello = Hello {
         magic: *b"flashpee",
         protocol: 1,
@@ -48,48 +48,49 @@ fn connection_frames() -> Vec<Sample> {
         ("refusal: failed", Refusal::failed("the disk is full")),
     ];
     let mut samples = vec![
-        Sample::with_codec(FrameKind::Hello, "hello", hello),
-        Sample::with_codec(FrameKind::Welcome, "welcome", welcome),
-        Sample::with_codec(FrameKind::Reject, "turned away", rejection),
-        Sample::raw(FrameKind::Ping, "ping", &[]),
-        Sample::raw(FrameKind::Pong, "pong", &[]),
+        FrameSample::with_codec(FrameKind::Hello, "hello", hello),
+        FrameSample::with_codec(FrameKind::Welcome, "welcome", welcome),
+        FrameSample::with_codec(FrameKind::Reject, "turned away", rejection),
+        FrameSample::raw(FrameKind::Ping, "ping", &[]),
+        FrameSample::raw(FrameKind::Pong, "pong", &[]),
     ];
-    samples.extend(refusals.map(|(name, refusal)| Sample::with_codec(FrameKind::Refusal, name, refusal)));
+    samples
+        .extend(refusals.map(|(name, refusal)| FrameSample::with_codec(FrameKind::Refusal, name, refusal)));
     samples
 }
 
-fn raft_messages() -> Vec<Sample> {
+fn raft_messages() -> Vec<FrameSample> {
     let payloads = [
         EntryPayload::Blank,
         EntryPayload::Normal(Payload::from(Bytes::from_static(b"a batch"))),
-        EntryPayload::Membership(membership()),
+        EntryPayload::Membership(joint_membership()),
         EntryPayload::Normal(Payload::from(Bytes::from_static(b"another"))),
     ];
-    let (prev, committed) = (Some(id(3, 2, 7)), Some(id(3, 2, 6)));
-    let entries = (8..).zip(payloads).map(|(index, payload)| Entry { log_id: id(4, 1, index), payload });
+    let (prev, committed) = (Some(log_id(3, 2, 7)), Some(log_id(3, 2, 6)));
+    let entries = (8..).zip(payloads).map(|(index, payload)| Entry { log_id: log_id(4, 1, index), payload });
     let vote = committed_vote(5, 1);
     let mut samples = vec![
-        append(FrameKind::Append, "append", (70_000, vote, prev, committed, entries.collect())),
-        append(FrameKind::Append, "append: the first", (1, vote, None, None, vec![first_entry()])),
-        append(FrameKind::Heartbeat, "heartbeat", (2, vote, prev, committed, Vec::new())),
+        append_sample(FrameKind::Append, "append", (70_000, vote, prev, committed, entries.collect())),
+        append_sample(FrameKind::Append, "append: the first", (1, vote, None, None, vec![first_entry()])),
+        append_sample(FrameKind::Heartbeat, "heartbeat", (2, vote, prev, committed, Vec::new())),
     ];
     samples.extend(append_responses());
-    samples.extend(votes());
-    samples.extend(transfers());
-    samples.push(Sample::raw(FrameKind::GetVote, "show the vote", &[]));
+    samples.extend(vote_samples());
+    samples.extend(leader_transfer_samples());
+    samples.push(FrameSample::raw(FrameKind::GetVote, "show the vote", &[]));
     samples.extend([
-        Sample::response("a vote that is shown", wire::CurrentVote(Some(vote.into()))),
-        Sample::response("a vote that is shown: none", wire::CurrentVote(None)),
+        FrameSample::response("a vote that is shown", wire::CurrentVote(Some(vote.into()))),
+        FrameSample::response("a vote that is shown: none", wire::CurrentVote(None)),
     ]);
     samples
 }
 
 fn first_entry() -> Entry {
-    Entry { log_id: id(1, 1, 0), payload: EntryPayload::Membership(membership()) }
+    Entry { log_id: log_id(1, 1, 0), payload: EntryPayload::Membership(joint_membership()) }
 }
 
-fn append(kind: FrameKind, name: &'static str, append: Append) -> Sample {
-    let encode = |(stream_id, vote, prev, committed, entries): &Append| {
+fn append_sample(kind: FrameKind, name: &'static str, append: AppendFields) -> FrameSample {
+    let encode = |(stream_id, vote, prev, committed, entries): &AppendFields| {
         let append = AppendEntriesRequest {
             vote: *vote,
             prev_log_id: *prev,
@@ -102,57 +103,66 @@ fn append(kind: FrameKind, name: &'static str, append: Append) -> Sample {
         let (stream_id, append) = wire::decode_append(bytes.clone(), 1).unwrap();
         (stream_id, append.vote, append.prev_log_id, append.leader_commit, append.entries)
     };
-    Sample::new(kind, name, append, encode, decode)
+    FrameSample::new(kind, name, append, encode, decode)
 }
 
 /// Creates a sample of an openraft message that is encoded as the wire type `W`.
-fn via_wire_type<M, W>(kind: FrameKind, name: &'static str, message: M) -> Sample
+fn sample_via_wire_type<M, W>(kind: FrameKind, name: &'static str, message: M) -> FrameSample
 where
     M: Clone + PartialEq + std::fmt::Debug + From<W> + 'static,
     W: From<M> + Encode + Decode<()> + 'static,
 {
     let encode = |message: &M| wire::encode(&W::from(message.clone()));
     let decode = |bytes: &Bytes| M::from(wire::decode::<W>(bytes).unwrap());
-    Sample::new(kind, name, message, encode, decode)
+    FrameSample::new(kind, name, message, encode, decode)
 }
 
-fn append_responses() -> impl Iterator<Item = Sample> {
-    let responses: [(&str, StreamAppendResult<Types>); 4] = [
+fn append_responses() -> impl Iterator<Item = FrameSample> {
+    let responses: [(&str, StreamAppendResult<RaftTypes>); 4] = [
         ("answer to an append: matches nothing", Ok(None)),
-        ("answer to an append: matches", Ok(Some(id(1, 2, 3)))),
-        ("answer to an append: conflict", Err(StreamAppendError::Conflict(id(4, 5, 600)))),
+        ("answer to an append: matches", Ok(Some(log_id(1, 2, 3)))),
+        ("answer to an append: conflict", Err(StreamAppendError::Conflict(log_id(4, 5, 600)))),
         ("answer to an append: higher vote", Err(StreamAppendError::HigherVote(Vote::new(7, 8)))),
     ];
-    responses
-        .into_iter()
-        .map(|(name, response)| via_wire_type::<_, wire::AppendResponse>(FrameKind::Response, name, response))
+    responses.into_iter().map(|(name, response)| {
+        sample_via_wire_type::<_, wire::AppendResponse>(FrameKind::Response, name, response)
+    })
 }
 
-fn votes() -> [Sample; 4] {
-    let request = |last| VoteRequest::<Types>::new(Vote::new(7, 8), last);
-    let transfer_vote = VoteRequest { leadership_transfer: true, ..request(Some(id(1, 2, 3))) };
-    let granted = VoteResponse::<Types>::new(committed_vote(9, 1), Some(id(1, 2, 3)), true);
-    let denied = VoteResponse::<Types>::new(Vote::new(9, 1), None, false);
+fn vote_samples() -> [FrameSample; 4] {
+    let request = |last| VoteRequest::<RaftTypes>::new(Vote::new(7, 8), last);
+    let transfer_vote = VoteRequest { leadership_transfer: true, ..request(Some(log_id(1, 2, 3))) };
+    let granted = VoteResponse::<RaftTypes>::new(committed_vote(9, 1), Some(log_id(1, 2, 3)), true);
+    let denied = VoteResponse::<RaftTypes>::new(Vote::new(9, 1), None, false);
     [
-        via_wire_type::<_, wire::VoteRequest>(FrameKind::Vote, "vote", transfer_vote),
-        via_wire_type::<_, wire::VoteRequest>(FrameKind::PreVote, "pre-vote", request(None)),
-        via_wire_type::<_, wire::VoteResponse>(FrameKind::Response, "answer to a vote: granted", granted),
-        via_wire_type::<_, wire::VoteResponse>(FrameKind::Response, "answer to a vote: denied", denied),
+        sample_via_wire_type::<_, wire::VoteRequest>(FrameKind::Vote, "vote", transfer_vote),
+        sample_via_wire_type::<_, wire::VoteRequest>(FrameKind::PreVote, "pre-vote", request(None)),
+        sample_via_wire_type::<_, wire::VoteResponse>(
+            FrameKind::Response,
+            "answer to a vote: granted",
+            granted,
+        ),
+        sample_via_wire_type::<_, wire::VoteResponse>(
+            FrameKind::Response,
+            "answer to a vote: denied",
+            denied,
+        ),
     ]
 }
 
-fn transfers() -> [Sample; 4] {
-    let transfer = TransferLeaderRequest::<Types>::new(committed_vote(9, 1), 2, Some(id(1, 2, 3)));
-    let responses: [TransferLeaderResponse<Types>; 3] = [
+fn leader_transfer_samples() -> [FrameSample; 4] {
+    let transfer = TransferLeaderRequest::<RaftTypes>::new(committed_vote(9, 1), 2, Some(log_id(1, 2, 3)));
+    let responses: [TransferLeaderResponse<RaftTypes>; 3] = [
         Ok(()),
         Err(TransferLeaderError::VoteChanged { expected: committed_vote(1, 2), actual: Vote::new(3, 4) }),
-        Err(TransferLeaderError::LogNotFlushed { expected: Some(id(1, 2, 3)), actual: None }),
+        Err(TransferLeaderError::LogNotFlushed { expected: Some(log_id(1, 2, 3)), actual: None }),
     ];
     let [accepted, changed, not_flushed] = responses;
-    let response =
-        |name, response| via_wire_type::<_, wire::TransferResponse>(FrameKind::Response, name, response);
+    let response = |name, response| {
+        sample_via_wire_type::<_, wire::TransferResponse>(FrameKind::Response, name, response)
+    };
     [
-        via_wire_type::<_, wire::TransferLeader>(
+        sample_via_wire_type::<_, wire::TransferLeader>(
             FrameKind::TransferLeader,
             "transfer of leadership",
             transfer,
@@ -163,22 +173,22 @@ fn transfers() -> [Sample; 4] {
     ]
 }
 
-fn snapshot_messages() -> Vec<Sample> {
+fn snapshot_messages() -> Vec<FrameSample> {
     let chunk = SnapshotChunk { transfer_id: 7, offset: 1 << 20, bytes: Bytes::from_static(b"a piece") };
     let encode_chunk = |chunk: &SnapshotChunk| wire::encode_chunk(chunk.clone());
     let decode_chunk = |bytes: &Bytes| wire::decode_chunk(bytes.clone()).unwrap();
     vec![
-        snapshot_begin("snapshot: begin", meta()),
+        snapshot_begin("snapshot: begin", snapshot_meta()),
         snapshot_begin("snapshot: begin, of nothing", SnapshotMeta::default()),
-        Sample::new(FrameKind::SnapshotChunk, "snapshot: piece", chunk, encode_chunk, decode_chunk),
-        Sample::response("answer to a beginning or a piece", ()),
-        Sample::with_codec(FrameKind::SnapshotEnd, "snapshot: end", 7_u64),
-        Sample::response("answer to an end", SnapshotInstalled { vote: committed_vote(5, 1).into() }),
-        Sample::raw(FrameKind::SnapshotCancel, "snapshot: cancel", &[]),
+        FrameSample::new(FrameKind::SnapshotChunk, "snapshot: piece", chunk, encode_chunk, decode_chunk),
+        FrameSample::response("answer to a beginning or a piece", ()),
+        FrameSample::with_codec(FrameKind::SnapshotEnd, "snapshot: end", 7_u64),
+        FrameSample::response("answer to an end", SnapshotInstalled { vote: committed_vote(5, 1).into() }),
+        FrameSample::raw(FrameKind::SnapshotCancel, "snapshot: cancel", &[]),
     ]
 }
 
-fn snapshot_begin(name: &'static str, meta: SnapshotMeta) -> Sample {
+fn snapshot_begin(name: &'static str, meta: SnapshotMeta) -> FrameSample {
     let vote = committed_vote(5, 1);
     let encode = move |meta: &SnapshotMeta| wire::encode(&SnapshotBegin::new(vote, meta));
     let decode = move |bytes: &Bytes| {
@@ -186,10 +196,10 @@ fn snapshot_begin(name: &'static str, meta: SnapshotMeta) -> Sample {
         assert_eq!(decoded_vote, vote);
         meta
     };
-    Sample::new(FrameKind::SnapshotBegin, name, meta, encode, decode)
+    FrameSample::new(FrameKind::SnapshotBegin, name, meta, encode, decode)
 }
 
-fn id(term: u64, node: u64, index: u64) -> LogId {
+fn log_id(term: u64, node: u64, index: u64) -> LogId {
     LogId { leader_id: LeaderId { term, node_id: node }, index }
 }
 
@@ -198,15 +208,15 @@ fn committed_vote(term: u64, node: u64) -> Vote {
 }
 
 /// Returns a joint configuration with a learner.
-fn membership() -> Membership<u64, BasicNode> {
+fn joint_membership() -> Membership<u64, BasicNode> {
     let nodes: BTreeMap<u64, BasicNode> =
         [1, 2, 3, 300].map(|id| (id, BasicNode::new(format!("node-{id}:7000")))).into();
     Membership::new(vec![BTreeSet::from([1, 2]), BTreeSet::from([2, 3])], nodes).unwrap()
 }
 
-fn meta() -> SnapshotMeta {
+fn snapshot_meta() -> SnapshotMeta {
     SnapshotMeta {
-        last_log_id: Some(id(4, 1, 90_000)),
-        last_membership: StoredMembership::new(Some(id(2, 2, 40)), membership()),
+        last_log_id: Some(log_id(4, 1, 90_000)),
+        last_membership: StoredMembership::new(Some(log_id(2, 2, 40)), joint_membership()),
     }
 }

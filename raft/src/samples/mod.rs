@@ -4,5 +4,5 @@
 mod messages;
 mod sample;
 
-pub use messages::all;
-pub use sample::Sample;
+pub use messages::all_samples;
+pub use sample::FrameSample;

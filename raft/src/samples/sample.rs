@@ -8,51 +8,51 @@ use bytes::Bytes;
 use primitives::codec;
 use smallvec::smallvec;
 
-use crate::peer::stream::{Body, FrameKind, FrameReader, Header, OutgoingFrame};
+use crate::peer::stream::{FrameBody, FrameHeader, FrameKind, FrameReader, OutgoingFrame};
 use crate::peer::{CallKind, wire};
 
-pub struct Sample {
+pub struct FrameSample {
     /// The key in the golden file.
     pub name: &'static str,
-    header: Header,
+    header: FrameHeader,
     /// The body produced by the current encoder.
     body: Bytes,
     /// Decodes a body and panics if it differs from the sample's message.
-    check: Box<dyn Fn(&Bytes)>,
+    assert_body_decodes: Box<dyn Fn(&Bytes)>,
 }
 
-impl Sample {
+impl FrameSample {
     pub(super) fn new<M: PartialEq + Debug + 'static>(
         kind: FrameKind,
         name: &'static str,
         message: M,
-        encode: impl Fn(&M) -> Body,
+        encode: impl Fn(&M) -> FrameBody,
         decode: impl Fn(&Bytes) -> M + 'static,
-    ) -> Sample {
+    ) -> FrameSample {
         let body = Bytes::from(encode(&message).concat());
-        let check = Box::new(move |bytes: &Bytes| assert_eq!(decode(bytes), message, "{name}"));
-        Sample { name, header: header(kind), body, check }
+        let assert_body_decodes = Box::new(move |bytes: &Bytes| assert_eq!(decode(bytes), message, "{name}"));
+        FrameSample { name, header: sample_header(kind), body, assert_body_decodes }
     }
 
     /// Creates a sample that uses the standard codec.
-    pub(super) fn with_codec<M>(kind: FrameKind, name: &'static str, message: M) -> Sample
+    pub(super) fn with_codec<M>(kind: FrameKind, name: &'static str, message: M) -> FrameSample
     where
         M: bincode::Encode + bincode::Decode<()> + PartialEq + Debug + 'static,
     {
         let decode = |bytes: &Bytes| codec::decode::<M>(bytes).unwrap();
-        Sample::new(kind, name, message, |message| wire::encode(message), decode)
+        FrameSample::new(kind, name, message, |message| wire::encode(message), decode)
     }
 
     /// Creates a sample response that uses the standard codec.
-    pub fn response<M>(name: &'static str, message: M) -> Sample
+    pub fn response<M>(name: &'static str, message: M) -> FrameSample
     where
         M: bincode::Encode + bincode::Decode<()> + PartialEq + Debug + 'static,
     {
-        Sample::with_codec(FrameKind::Response, name, message)
+        FrameSample::with_codec(FrameKind::Response, name, message)
     }
 
     /// Creates a sample RPC request, whose body starts with the call kind.
-    pub fn call<M>(call: CallKind, name: &'static str, message: M) -> Sample
+    pub fn call<M>(call: CallKind, name: &'static str, message: M) -> FrameSample
     where
         M: bincode::Encode + bincode::Decode<()> + PartialEq + Debug + 'static,
     {
@@ -62,11 +62,11 @@ impl Sample {
             assert_eq!(bytes[0], call.0, "{name}");
             codec::decode::<M>(&bytes[1..]).unwrap()
         };
-        Sample::new(FrameKind::Call, name, message, encode, decode)
+        FrameSample::new(FrameKind::Call, name, message, encode, decode)
     }
 
-    pub fn raw(kind: FrameKind, name: &'static str, body: &'static [u8]) -> Sample {
-        Sample::new(kind, name, Bytes::from_static(body), |bytes| smallvec![bytes.clone()], Bytes::clone)
+    pub fn raw(kind: FrameKind, name: &'static str, body: &'static [u8]) -> FrameSample {
+        FrameSample::new(kind, name, Bytes::from_static(body), |bytes| smallvec![bytes.clone()], Bytes::clone)
     }
 
     /// Encodes the whole frame with the current encoder.
@@ -85,17 +85,19 @@ impl Sample {
         let frame = reader.next().await.unwrap().unwrap();
         assert_eq!(reader.next().await.unwrap(), None);
         assert_eq!(frame.header, self.header, "{}", self.name);
-        (self.check)(&frame.body);
+        (self.assert_body_decodes)(&frame.body);
     }
 }
 
 /// Returns a header for `kind`. Responses and connection-level frames have no shard or deadline.
-fn header(kind: FrameKind) -> Header {
+fn sample_header(kind: FrameKind) -> FrameHeader {
     match kind {
-        FrameKind::Hello | FrameKind::Welcome | FrameKind::Reject => Header::bare(kind, 0),
-        FrameKind::Ping | FrameKind::Pong | FrameKind::Response | FrameKind::Refusal => {
-            Header::bare(kind, 77)
+        FrameKind::Hello | FrameKind::Welcome | FrameKind::Reject => {
+            FrameHeader::without_shard_or_deadline(kind, 0)
         }
-        _ => Header::new(kind, 513, 77, Duration::from_millis(250)),
+        FrameKind::Ping | FrameKind::Pong | FrameKind::Response | FrameKind::Refusal => {
+            FrameHeader::without_shard_or_deadline(kind, 77)
+        }
+        _ => FrameHeader::new(kind, 513, 77, Duration::from_millis(250)),
     }
 }

@@ -17,17 +17,17 @@ use crate::disk::{Disk, File};
 /// File name suffix of a snapshot that is being written.
 const TEMP_SUFFIX: &str = ".unfinished";
 
-pub(super) struct Directory {
+pub(super) struct SnapshotDirectory {
     disk: Arc<dyn Disk>,
     path: PathBuf,
     /// Current snapshots that have been verified or written since the directory was opened.
-    current: Mutex<BTreeMap<ShardId, SnapshotFile>>,
+    current_snapshots: Mutex<BTreeMap<ShardId, SnapshotFile>>,
     next_temp_id: AtomicU64,
 }
 
-impl Directory {
+impl SnapshotDirectory {
     /// Opens the directory, creating it if needed, and removes temporary files left by an earlier run.
-    pub(super) fn open(disk: Arc<dyn Disk>, dir: &Path) -> Result<Directory, Error> {
+    pub(super) fn open(disk: Arc<dyn Disk>, dir: &Path) -> Result<SnapshotDirectory, Error> {
         disk.create_dir(dir).map_err(Error::io("create", dir))?;
         for name in disk.list(dir).map_err(Error::io("list", dir))? {
             if name.ends_with(TEMP_SUFFIX) {
@@ -36,10 +36,10 @@ impl Directory {
             }
         }
         disk.sync_dir(dir).map_err(Error::sync(dir))?;
-        Ok(Directory {
+        Ok(SnapshotDirectory {
             disk,
             path: dir.to_owned(),
-            current: Mutex::default(),
+            current_snapshots: Mutex::default(),
             next_temp_id: AtomicU64::new(0),
         })
     }
@@ -57,12 +57,12 @@ impl Directory {
     }
 
     /// Returns the current snapshot of `shard`, verifying the whole file on first access.
-    pub(super) fn current(&self, shard: ShardId) -> Result<Option<SnapshotFile>, Error> {
-        if let Some(cached) = lock(&self.current).get(&shard) {
+    pub(super) fn current_snapshot(&self, shard: ShardId) -> Result<Option<SnapshotFile>, Error> {
+        if let Some(cached) = lock(&self.current_snapshots).get(&shard) {
             return Ok(Some(cached.clone()));
         }
         match SnapshotFile::open(&*self.disk, &self.current_path(shard), shard) {
-            Ok(file) => Ok(Some(lock(&self.current).entry(shard).or_insert(file).clone())),
+            Ok(file) => Ok(Some(lock(&self.current_snapshots).entry(shard).or_insert(file).clone())),
             Err(Error::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(error),
         }
@@ -71,8 +71,8 @@ impl Directory {
     /// Makes the synced file at `path` the current snapshot. Returns `false` and changes nothing if a newer
     /// snapshot exists.
     pub(super) fn publish(&self, shard: ShardId, path: &Path, file: &SnapshotFile) -> Result<bool, Error> {
-        self.current(shard)?;
-        let mut cached = lock(&self.current);
+        self.current_snapshot(shard)?;
+        let mut cached = lock(&self.current_snapshots);
         if cached.get(&shard).is_some_and(|cached| cached.meta().last_log_id > file.meta().last_log_id) {
             return Ok(false);
         }
@@ -84,7 +84,7 @@ impl Directory {
 
     /// Removes the current and temporary files of `shard`.
     pub(super) fn remove(&self, shard: ShardId) -> Result<(), Error> {
-        let mut cached = lock(&self.current);
+        let mut cached = lock(&self.current_snapshots);
         // Closing the last handle frees the file's blocks, which is slow. Drop the handle after the lock is
         // released.
         let handle = cached.remove(&shard);
@@ -103,8 +103,8 @@ impl Directory {
         self.disk.sync_dir(&self.path).map_err(Error::sync(&self.path))
     }
 
-    /// Removes a temporary file. If that fails, the next [`Directory::open`] removes it.
-    pub(super) fn discard(&self, path: &Path) {
+    /// Removes a temporary file. If that fails, the next [`SnapshotDirectory::open`] removes it.
+    pub(super) fn discard_temp_file(&self, path: &Path) {
         if let Err(error) = self.disk.remove(path)
             && error.kind() != io::ErrorKind::NotFound
         {

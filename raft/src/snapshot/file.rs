@@ -9,17 +9,17 @@ use bytes::{Bytes, BytesMut};
 use primitives::ShardId;
 
 use super::error::Error;
-use super::layout::{self, CHECKSUM_BYTES, CHUNK_BYTES, FOOTER_BYTES, LayoutError, PREFIX_BYTES};
+use super::layout::{self, CHECKSUM_BYTES, CHUNK_BYTES, FOOTER_BYTES, HEADER_PREFIX_BYTES, LayoutError};
 use crate::disk::{Disk, File};
 use crate::types::SnapshotMeta;
 
 /// A complete snapshot, open for reading. Clones share the file, which stays readable while any clone exists.
 #[derive(Clone)]
 pub struct SnapshotFile {
-    inner: Arc<Inner>,
+    inner: Arc<SnapshotFileInner>,
 }
 
-pub(super) struct Inner {
+pub(super) struct SnapshotFileInner {
     pub(super) file: Arc<dyn File>,
     pub(super) path: PathBuf,
     pub(super) meta: SnapshotMeta,
@@ -31,7 +31,7 @@ pub(super) struct Inner {
 }
 
 impl SnapshotFile {
-    pub(super) fn new(inner: Inner) -> SnapshotFile {
+    pub(super) fn new(inner: SnapshotFileInner) -> SnapshotFile {
         SnapshotFile { inner: Arc::new(inner) }
     }
 
@@ -95,17 +95,22 @@ impl SnapshotFile {
     pub fn open(disk: &dyn Disk, path: &Path, shard: ShardId) -> Result<SnapshotFile, Error> {
         let file = disk.open(path).map_err(Error::io("open", path))?;
         let file_len = file.len().map_err(Error::io("stat", path))?;
-        let inner = Inner::open(file, path, shard, file_len)?;
+        let inner = SnapshotFileInner::open(file, path, shard, file_len)?;
         inner.verify_chunks()?;
         Ok(SnapshotFile::new(inner))
     }
 }
 
-impl Inner {
+impl SnapshotFileInner {
     /// Reads and validates the header and footer.
-    fn open(file: Arc<dyn File>, path: &Path, shard: ShardId, file_len: u64) -> Result<Inner, Error> {
-        let invalid = |offset: u64| move |invalid: LayoutError| to_error(path, offset, invalid);
-        let corrupt = |offset, reason| to_error(path, offset, LayoutError::Corrupt(reason));
+    fn open(
+        file: Arc<dyn File>,
+        path: &Path,
+        shard: ShardId,
+        file_len: u64,
+    ) -> Result<SnapshotFileInner, Error> {
+        let invalid = |offset: u64| move |invalid: LayoutError| from_layout_error(path, offset, invalid);
+        let corrupt = |offset, reason| from_layout_error(path, offset, LayoutError::Corrupt(reason));
         let read = |offset: u64, bytes: &mut [u8]| {
             let end = offset + bytes.len() as u64;
             if end > file_len {
@@ -113,7 +118,7 @@ impl Inner {
             }
             file.read_at(offset, bytes).map_err(Error::io("read", path))
         };
-        let mut prefix = [0; PREFIX_BYTES];
+        let mut prefix = [0; HEADER_PREFIX_BYTES];
         read(0, &mut prefix)?;
         let header_bytes = layout::header_bytes(&prefix).map_err(invalid(0))?;
         if header_bytes as u64 > file_len {
@@ -134,7 +139,7 @@ impl Inner {
         if layout::stored_bytes(content_bytes) != Some(footer_offset - chunks_offset) {
             return Err(corrupt(footer_offset, "file size does not match the footer"));
         }
-        Ok(Inner { file, path: path.to_owned(), meta, header_crc, chunks_offset, content_bytes })
+        Ok(SnapshotFileInner { file, path: path.to_owned(), meta, header_crc, chunks_offset, content_bytes })
     }
 
     fn verify_chunks(&self) -> Result<(), Error> {
@@ -149,8 +154,8 @@ impl Inner {
         self.file.read_at(footer_offset, &mut footer).map_err(Error::io("read", &self.path))?;
         match layout::decode_footer(self.header_crc, &footer) {
             Ok((_, expected)) if expected == total_crc => Ok(()),
-            Ok(_) => Err(self.corrupt(footer_offset, "total checksum mismatch")),
-            Err(error) => Err(to_error(&self.path, footer_offset, error)),
+            Ok(_) => Err(self.corruption_error(footer_offset, "total checksum mismatch")),
+            Err(error) => Err(from_layout_error(&self.path, footer_offset, error)),
         }
     }
 
@@ -165,20 +170,22 @@ impl Inner {
         let stored_checksum = content.split_off(len);
         let checksum = layout::chunk_checksum(self.header_crc, number, &content).to_le_bytes();
         if stored_checksum != checksum[..] {
-            return Err(self.corrupt(offset, "chunk checksum mismatch"));
+            return Err(self.corruption_error(offset, "chunk checksum mismatch"));
         }
         Ok((content, checksum))
     }
 
-    fn corrupt(&self, offset: u64, reason: &'static str) -> Error {
-        to_error(&self.path, offset, LayoutError::Corrupt(reason))
+    fn corruption_error(&self, offset: u64, reason: &'static str) -> Error {
+        from_layout_error(&self.path, offset, LayoutError::Corrupt(reason))
     }
 }
 
-fn to_error(path: &Path, offset: u64, error: LayoutError) -> Error {
+fn from_layout_error(path: &Path, offset: u64, error: LayoutError) -> Error {
     let path = path.to_owned();
     match error {
-        LayoutError::UnknownFormat(found) => Error::UnknownFormat { path, found, supported: layout::FORMAT },
+        LayoutError::UnknownFormat(found) => {
+            Error::UnknownFormat { path, found, supported: layout::FORMAT_VERSION }
+        }
         LayoutError::Corrupt(reason) => Error::Corrupt { path, offset, reason: reason.to_owned() },
     }
 }

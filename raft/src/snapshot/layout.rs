@@ -13,13 +13,13 @@ use crate::types::SnapshotMeta;
 use crate::wire_types;
 
 /// The format version that is written, and the newest that can be read.
-pub(super) const FORMAT: u32 = 1;
+pub(super) const FORMAT_VERSION: u32 = 1;
 /// Content bytes per chunk.
 pub(super) const CHUNK_BYTES: usize = 64 << 10;
 pub(super) const CHECKSUM_BYTES: usize = 4;
 pub(super) const FOOTER_BYTES: usize = 24;
 /// Size of the fixed part of the header, before the metadata.
-pub(super) const PREFIX_BYTES: usize = 20;
+pub(super) const HEADER_PREFIX_BYTES: usize = 20;
 /// Maximum metadata size, enough for a membership of thousands of nodes.
 pub(super) const META_BYTES_MAX: usize = 1 << 20;
 
@@ -31,7 +31,7 @@ pub(super) fn encode_header(shard: ShardId, meta: &SnapshotMeta) -> (Vec<u8>, u3
     let meta = codec::encode(&wire_types::SnapshotMeta::from(meta));
     let meta_bytes = u32::try_from(meta.len()).expect("metadata is smaller than 4 GiB");
     let mut bytes = MAGIC.to_vec();
-    bytes.extend_from_slice(&FORMAT.to_le_bytes());
+    bytes.extend_from_slice(&FORMAT_VERSION.to_le_bytes());
     bytes.extend_from_slice(&shard.0.to_le_bytes());
     bytes.extend_from_slice(&[0; 2]);
     bytes.extend_from_slice(&meta_bytes.to_le_bytes());
@@ -47,21 +47,21 @@ pub(super) enum LayoutError {
     Corrupt(&'static str),
 }
 
-/// Returns the total header length, given its first [`PREFIX_BYTES`] bytes.
-pub(super) fn header_bytes(prefix: &[u8; PREFIX_BYTES]) -> Result<usize, LayoutError> {
+/// Returns the total header length, given its first [`HEADER_PREFIX_BYTES`] bytes.
+pub(super) fn header_bytes(prefix: &[u8; HEADER_PREFIX_BYTES]) -> Result<usize, LayoutError> {
     if prefix[..8] != MAGIC {
         return Err(LayoutError::Corrupt("not a snapshot file"));
     }
     let read_u32 =
         |pos: usize| u32::from_le_bytes([prefix[pos], prefix[pos + 1], prefix[pos + 2], prefix[pos + 3]]);
     let meta_bytes = read_u32(16) as usize;
-    if read_u32(8) != FORMAT {
+    if read_u32(8) != FORMAT_VERSION {
         return Err(LayoutError::UnknownFormat(read_u32(8)));
     }
     if meta_bytes > META_BYTES_MAX {
         return Err(LayoutError::Corrupt("header length exceeds the maximum"));
     }
-    Ok(PREFIX_BYTES + meta_bytes + CHECKSUM_BYTES)
+    Ok(HEADER_PREFIX_BYTES + meta_bytes + CHECKSUM_BYTES)
 }
 
 /// Decodes a complete header into its shard, metadata and checksum.
@@ -72,7 +72,7 @@ pub(super) fn decode_header(header: &[u8]) -> Result<(ShardId, SnapshotMeta, u32
         return Err(LayoutError::Corrupt("header checksum mismatch"));
     }
     let shard = ShardId(u16::from_le_bytes([covered[12], covered[13]]));
-    let decoded: wire_types::SnapshotMeta = codec::decode(&covered[PREFIX_BYTES..])
+    let decoded: wire_types::SnapshotMeta = codec::decode(&covered[HEADER_PREFIX_BYTES..])
         .map_err(|_| LayoutError::Corrupt("cannot decode metadata"))?;
     let meta = decoded.try_into().map_err(|_| LayoutError::Corrupt("invalid membership"))?;
     Ok((shard, meta, crc))

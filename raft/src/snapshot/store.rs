@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use primitives::ShardId;
 
-use super::directory::Directory;
+use super::directory::SnapshotDirectory;
 use super::error::Error;
 use super::file::SnapshotFile;
 use super::writer::SnapshotWriter;
@@ -16,7 +16,7 @@ use crate::types::SnapshotMeta;
 /// A node's snapshots, with at most one current file per shard. Clones share the store.
 #[derive(Clone)]
 pub struct SnapshotStore {
-    directory: Arc<Directory>,
+    directory: Arc<SnapshotDirectory>,
     throttle_bypass: ThrottleBypass,
 }
 
@@ -27,7 +27,7 @@ impl SnapshotStore {
     /// The caller must have exclusive use of the directory; see [`crate::data_dir::DataDir`].
     pub fn open(disk: Arc<dyn Disk>, dir: &Path) -> Result<SnapshotStore, Error> {
         Ok(SnapshotStore {
-            directory: Arc::new(Directory::open(disk, dir)?),
+            directory: Arc::new(SnapshotDirectory::open(disk, dir)?),
             throttle_bypass: ThrottleBypass::default(),
         })
     }
@@ -55,7 +55,7 @@ impl SnapshotStore {
     /// Fails on an I/O error or if the snapshot is corrupt. A corrupt snapshot cannot be ignored, because the
     /// log entries that it covers have been purged.
     pub fn current(&self, shard: ShardId) -> Result<Option<SnapshotFile>, Error> {
-        self.directory.current(shard)
+        self.directory.current_snapshot(shard)
     }
 
     /// Durably removes the snapshot of `shard`. Snapshots of that shard that are being written will fail to

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use primitives::ShardId;
 
-use super::directory::Directory;
+use super::directory::SnapshotDirectory;
 use super::error::Error;
-use super::file::{Inner, SnapshotFile};
+use super::file::{SnapshotFile, SnapshotFileInner};
 use super::layout::{self, CHUNK_BYTES};
 use crate::disk::File;
 use crate::io_throttle;
@@ -23,7 +23,7 @@ const SYNC_EVERY_BYTES: u64 = 8 << 20;
 
 /// Writes a snapshot incrementally. Dropping it before [`SnapshotWriter::finish`] removes the temporary file.
 pub struct SnapshotWriter {
-    directory: Arc<Directory>,
+    directory: Arc<SnapshotDirectory>,
     shard: ShardId,
     file: Arc<dyn File>,
     temp_path: PathBuf,
@@ -44,7 +44,7 @@ pub struct SnapshotWriter {
 
 impl SnapshotWriter {
     pub(super) fn new(
-        directory: Arc<Directory>,
+        directory: Arc<SnapshotDirectory>,
         shard: ShardId,
         meta: SnapshotMeta,
     ) -> Result<SnapshotWriter, Error> {
@@ -98,7 +98,7 @@ impl SnapshotWriter {
     /// After an I/O error, the store still returns the previous snapshot and no temporary file remains. If
     /// only the directory sync failed, either snapshot may be current after a restart.
     pub fn finish(mut self) -> Result<SnapshotFile, Error> {
-        let file = self.complete()?;
+        let file = self.write_footer_and_sync()?;
         self.is_published = self.directory.publish(self.shard, &self.temp_path, &file)?;
         Ok(file)
     }
@@ -109,17 +109,17 @@ impl SnapshotWriter {
     /// # Errors
     /// Fails on an I/O error.
     pub fn finish_unlinked(mut self) -> Result<SnapshotFile, Error> {
-        self.complete()
+        self.write_footer_and_sync()
     }
 
-    fn complete(&mut self) -> Result<SnapshotFile, Error> {
+    fn write_footer_and_sync(&mut self) -> Result<SnapshotFile, Error> {
         if self.bytes_in_chunk() > 0 {
             self.finish_chunk();
         }
         self.buffer.extend(layout::encode_footer(self.header_crc, self.content_bytes, self.total_crc));
         self.write_at(self.written_bytes, &self.buffer)?;
         self.file.sync().map_err(Error::sync(&self.temp_path))?;
-        let inner = Inner {
+        let inner = SnapshotFileInner {
             file: Arc::clone(&self.file),
             path: self.directory.current_path(self.shard),
             meta: self.meta.clone(),
@@ -169,7 +169,7 @@ impl SnapshotWriter {
 impl Drop for SnapshotWriter {
     fn drop(&mut self) {
         if !self.is_published {
-            self.directory.discard(&self.temp_path);
+            self.directory.discard_temp_file(&self.temp_path);
         }
     }
 }

@@ -9,24 +9,24 @@ use crate::support::*;
 
 #[tokio::test]
 async fn state_survives_reopen() {
-    let (disk, log, mut shard1) = new_log(options(WriteMode::Threads));
+    let (disk, log, mut shard1) = new_log(small_log_options(WriteMode::Threads));
     shard1.save_vote(&vote(3)).await.unwrap();
-    append(&mut shard1, entries(3, 0..10, 100)).await.unwrap();
+    append_and_sync(&mut shard1, entries(3, 0..10, 100)).await.unwrap();
     shard1.truncate_after(Some(log_id(3, 7))).await.unwrap();
-    append(&mut shard1, entries(4, 8..9, 100)).await.unwrap();
+    append_and_sync(&mut shard1, entries(4, 8..9, 100)).await.unwrap();
     shard1.purge(log_id(3, 1)).await.unwrap();
     shard1.save_committed(Some(log_id(3, 5))).await.unwrap();
-    let before = read_all(&mut shard1).await;
+    let before = read_all_entries(&mut shard1).await;
     log.close().await;
 
-    let log = open(&disk, WriteMode::Threads).unwrap();
-    let mut shard1 = shard(&log, 1);
-    assert_eq!(read_all(&mut shard1).await, before);
+    let log = open_log(&disk, WriteMode::Threads).unwrap();
+    let mut shard1 = shard_log(&log, 1);
+    assert_eq!(read_all_entries(&mut shard1).await, before);
     assert_eq!(before.iter().map(|entry| entry.log_id.index).collect::<Vec<_>>(), [2, 3, 4, 5, 6, 7, 8]);
     assert_eq!(shard1.read_vote().await.unwrap(), Some(vote(3)));
     assert_eq!(shard1.read_committed().await.unwrap(), Some(log_id(3, 5)));
     assert_eq!(
-        (purged_id(&mut shard1).await, last_id(&mut shard1).await),
+        (last_purged_log_id(&mut shard1).await, last_log_id(&mut shard1).await),
         (Some(log_id(3, 1)), Some(log_id(4, 8)))
     );
     assert_eq!(
@@ -37,13 +37,13 @@ async fn state_survives_reopen() {
 
 #[tokio::test]
 async fn entries_are_readable_before_sync_and_acknowledged_after() {
-    let (disk, _log, mut shard1) = new_log(options(WriteMode::Threads));
-    append(&mut shard1, entries(1, 0..1, 10)).await.unwrap();
+    let (disk, _log, mut shard1) = new_log(small_log_options(WriteMode::Threads));
+    append_and_sync(&mut shard1, entries(1, 0..1, 10)).await.unwrap();
 
     let stall = stall_syncs(&disk);
     let mut synced = start_append(&mut shard1, entries(1, 1..3, 10)).await.unwrap();
-    assert_eq!(last_id(&mut shard1).await, Some(log_id(1, 2)));
-    assert_eq!(read_all(&mut shard1).await.len(), 3);
+    assert_eq!(last_log_id(&mut shard1).await, Some(log_id(1, 2)));
+    assert_eq!(read_all_entries(&mut shard1).await.len(), 3);
     assert!(synced.try_recv().is_err(), "append must not be acknowledged before the sync returns");
     drop(stall);
     synced.await.unwrap().unwrap();
@@ -52,14 +52,16 @@ async fn entries_are_readable_before_sync_and_acknowledged_after() {
 #[tokio::test]
 async fn appends_during_sync_share_next_frame() {
     let disk = SimDisk::new();
-    let log = open(&disk, WriteMode::Threads).unwrap();
-    append(&mut shard(&log, 0), entries(1, 0..1, 10)).await.unwrap();
+    let log = open_log(&disk, WriteMode::Threads).unwrap();
+    append_and_sync(&mut shard_log(&log, 0), entries(1, 0..1, 10)).await.unwrap();
 
     let stall = stall_syncs(&disk);
     let mut waiting = Vec::new();
     for number in 0..20 {
         let first = u64::from(number == 0);
-        waiting.push(start_append(&mut shard(&log, number), entries(1, first..first + 2, 10)).await.unwrap());
+        waiting.push(
+            start_append(&mut shard_log(&log, number), entries(1, first..first + 2, 10)).await.unwrap(),
+        );
     }
     let before = (disk.write_count(), log.stats().frames);
     drop(stall);
@@ -73,11 +75,11 @@ async fn appends_during_sync_share_next_frame() {
 
 #[tokio::test]
 async fn frame_costs_one_write_and_one_sync() {
-    let (disk, log, mut shard1) = new_log(options(WriteMode::Caller));
-    append(&mut shard1, entries(1, 0..1, 10)).await.unwrap();
+    let (disk, log, mut shard1) = new_log(small_log_options(WriteMode::Caller));
+    append_and_sync(&mut shard1, entries(1, 0..1, 10)).await.unwrap();
     let (writes, syncs, frames) = (disk.write_count(), disk.sync_count(), log.stats().frames);
     for index in 1..6 {
-        append(&mut shard1, entries(1, index..index + 1, 10)).await.unwrap();
+        append_and_sync(&mut shard1, entries(1, index..index + 1, 10)).await.unwrap();
     }
     assert_eq!(
         (disk.write_count() - writes, disk.sync_count() - syncs, log.stats().frames - frames),
@@ -87,22 +89,23 @@ async fn frame_costs_one_write_and_one_sync() {
 
 #[tokio::test]
 async fn commit_index_is_written_with_next_record() {
-    let (disk, _log, mut shard1) = new_log(options(WriteMode::Caller));
-    append(&mut shard1, entries(1, 0..5, 10)).await.unwrap();
+    let (disk, _log, mut shard1) = new_log(small_log_options(WriteMode::Caller));
+    append_and_sync(&mut shard1, entries(1, 0..5, 10)).await.unwrap();
     let writes = disk.write_count();
     shard1.save_committed(Some(log_id(1, 3))).await.unwrap();
     assert_eq!(disk.write_count(), writes);
-    append(&mut shard1, entries(1, 5..6, 10)).await.unwrap();
+    append_and_sync(&mut shard1, entries(1, 5..6, 10)).await.unwrap();
     disk.crash(1);
 
-    let log = open(&disk, WriteMode::Caller).unwrap();
-    assert_eq!(shard(&log, 1).read_committed().await.unwrap(), Some(log_id(1, 3)));
+    let log = open_log(&disk, WriteMode::Caller).unwrap();
+    assert_eq!(shard_log(&log, 1).read_committed().await.unwrap(), Some(log_id(1, 3)));
 }
 
 #[tokio::test]
 async fn replacement_is_not_confused_with_truncated_queued_entry() {
-    let (disk, _log, mut shard1) = new_log(Options { cache_bytes: 0, ..options(WriteMode::Threads) });
-    append(&mut shard1, entries(1, 0..1, 100)).await.unwrap();
+    let (disk, _log, mut shard1) =
+        new_log(Options { cache_bytes: 0, ..small_log_options(WriteMode::Threads) });
+    append_and_sync(&mut shard1, entries(1, 0..1, 100)).await.unwrap();
     let stall = stall_syncs(&disk);
     let first = start_append(&mut shard1, entries(1, 1..4, 100)).await.unwrap();
     let mut truncator = shard1.clone();
@@ -115,7 +118,7 @@ async fn replacement_is_not_confused_with_truncated_queued_entry() {
     assert_eq!(shard1.try_get_log_entries(1..).await.unwrap(), entries(2, 1..4, 100));
     second.await.unwrap().unwrap();
     // After one more frame, the earlier entries are certain to have been evicted from the cache.
-    append(&mut shard1, entries(2, 4..5, 100)).await.unwrap();
+    append_and_sync(&mut shard1, entries(2, 4..5, 100)).await.unwrap();
     assert_eq!(shard1.try_get_log_entries(1..).await.unwrap(), entries(2, 1..5, 100));
 }
 
@@ -123,24 +126,24 @@ async fn replacement_is_not_confused_with_truncated_queued_entry() {
 /// snapshot that replaces the entries may reach the disk before the log's next write.
 #[tokio::test]
 async fn truncation_survives_crash() {
-    let (disk, log, mut shard1) = new_log(options(WriteMode::Threads));
-    append(&mut shard1, entries(1, 0..4, 100)).await.unwrap();
+    let (disk, log, mut shard1) = new_log(small_log_options(WriteMode::Threads));
+    append_and_sync(&mut shard1, entries(1, 0..4, 100)).await.unwrap();
     shard1.truncate_after(Some(log_id(1, 1))).await.unwrap();
     disk.crash(1);
     drop(log);
-    let log = open(&disk, WriteMode::Threads).unwrap();
-    assert_eq!(last_id(&mut shard(&log, 1)).await, Some(log_id(1, 1)));
+    let log = open_log(&disk, WriteMode::Threads).unwrap();
+    assert_eq!(last_log_id(&mut shard_log(&log, 1)).await, Some(log_id(1, 1)));
 }
 
 #[tokio::test]
 async fn shards_are_isolated() {
     let disk = SimDisk::new();
-    let log = open(&disk, WriteMode::Threads).unwrap();
+    let log = open_log(&disk, WriteMode::Threads).unwrap();
     let tasks = (0..50_u16).map(|number| {
-        let mut shard = shard(&log, number);
+        let mut shard = shard_log(&log, number);
         tokio::spawn(async move {
             for index in 0..20 {
-                append(&mut shard, entries(u64::from(number), index..index + 1, 300)).await.unwrap();
+                append_and_sync(&mut shard, entries(u64::from(number), index..index + 1, 300)).await.unwrap();
             }
         })
     });
@@ -149,10 +152,10 @@ async fn shards_are_isolated() {
     }
     log.close().await;
 
-    let log = open(&disk, WriteMode::Threads).unwrap();
+    let log = open_log(&disk, WriteMode::Threads).unwrap();
     for number in 0..50 {
         assert_eq!(
-            read_all(&mut shard(&log, number)).await,
+            read_all_entries(&mut shard_log(&log, number)).await,
             entries(u64::from(number), 0..20, 300),
             "shard {number}"
         );
@@ -162,16 +165,20 @@ async fn shards_are_isolated() {
 #[tokio::test]
 async fn evicted_entries_are_read_from_segments() {
     let disk = SimDisk::new();
-    let log = open_with(&disk, Options { cache_bytes: 20_000, ..options(WriteMode::Threads) }).unwrap();
-    let (mut shard1, mut shard2) = (shard(&log, 1), shard(&log, 2));
+    let log = open_log_with_options(
+        &disk,
+        Options { cache_bytes: 20_000, ..small_log_options(WriteMode::Threads) },
+    )
+    .unwrap();
+    let (mut shard1, mut shard2) = (shard_log(&log, 1), shard_log(&log, 2));
     for index in 0..200 {
-        append(&mut shard1, entries(1, index..index + 1, 1000)).await.unwrap();
-        append(&mut shard2, entries(2, index..index + 1, 100)).await.unwrap();
+        append_and_sync(&mut shard1, entries(1, index..index + 1, 1000)).await.unwrap();
+        append_and_sync(&mut shard2, entries(2, index..index + 1, 100)).await.unwrap();
     }
     // The writer evicts after it has acknowledged the append.
     wait_until("the cache is within its limit", || log.stats().cached_bytes <= 20_000).await;
-    assert_eq!(read_all(&mut shard1).await, entries(1, 0..200, 1000));
-    assert_eq!(read_all(&mut shard2).await, entries(2, 0..200, 100));
+    assert_eq!(read_all_entries(&mut shard1).await, entries(1, 0..200, 1000));
+    assert_eq!(read_all_entries(&mut shard2).await, entries(2, 0..200, 100));
     assert_eq!(shard1.try_get_log_entries(17..=18).await.unwrap(), entries(1, 17..19, 1000));
     assert!(log.stats().entries_reread >= 200);
 }
@@ -179,12 +186,12 @@ async fn evicted_entries_are_read_from_segments() {
 #[tokio::test]
 async fn limited_read_stops_at_4_mib_but_returns_at_least_one_entry() {
     let large_segments =
-        Options { segment_bytes: 16 << 20, cache_bytes: 6 << 20, ..options(WriteMode::Caller) };
+        Options { segment_bytes: 16 << 20, cache_bytes: 6 << 20, ..small_log_options(WriteMode::Caller) };
     let (_, _log, mut shard1) = new_log(large_segments);
     for index in 0..8 {
-        append(&mut shard1, entries(1, index..index + 1, 1 << 20)).await.unwrap();
+        append_and_sync(&mut shard1, entries(1, index..index + 1, 1 << 20)).await.unwrap();
     }
-    append(&mut shard1, entries(1, 8..9, 5 << 20)).await.unwrap();
+    append_and_sync(&mut shard1, entries(1, 8..9, 5 << 20)).await.unwrap();
     for (from, expected) in [(0, 3), (5, 3), (8, 1)] {
         let read = shard1.limited_get_log_entries(from, 9).await.unwrap();
         assert_eq!(read.len(), expected, "from {from}");
@@ -197,36 +204,40 @@ async fn limited_read_stops_at_4_mib_but_returns_at_least_one_entry() {
 
 #[tokio::test]
 async fn multi_frame_append_is_acknowledged_after_last_frame() {
-    let (disk, _log, mut shard1) = new_log(options(WriteMode::Threads));
-    append(&mut shard1, entries(1, 0..400, 1000)).await.unwrap();
+    let (disk, _log, mut shard1) = new_log(small_log_options(WriteMode::Threads));
+    append_and_sync(&mut shard1, entries(1, 0..400, 1000)).await.unwrap();
     disk.crash(7);
 
-    let log = open(&disk, WriteMode::Threads).unwrap();
-    assert_eq!(read_all(&mut shard(&log, 1)).await, entries(1, 0..400, 1000));
+    let log = open_log(&disk, WriteMode::Threads).unwrap();
+    assert_eq!(read_all_entries(&mut shard_log(&log, 1)).await, entries(1, 0..400, 1000));
 }
 
 #[tokio::test]
 async fn out_of_sequence_or_oversized_append_is_rejected() {
-    let (_, _log, mut shard1) = new_log(options(WriteMode::Threads));
-    append(&mut shard1, entries(1, 0..3, 10)).await.unwrap();
+    let (_, _log, mut shard1) = new_log(small_log_options(WriteMode::Threads));
+    append_and_sync(&mut shard1, entries(1, 0..3, 10)).await.unwrap();
     for invalid in [entries(1, 4..6, 10), entries(1, 2..4, 10), entries(1, 3..4, SEGMENT_BYTES as usize)] {
         let error = start_append(&mut shard1, invalid).await.unwrap_err();
         assert_eq!(error.kind(), std::io::ErrorKind::InvalidInput, "{error}");
     }
-    append(&mut shard1, entries(1, 3..4, 10)).await.unwrap();
-    assert_eq!(read_all(&mut shard1).await, entries(1, 0..4, 10));
+    append_and_sync(&mut shard1, entries(1, 3..4, 10)).await.unwrap();
+    assert_eq!(read_all_entries(&mut shard1).await, entries(1, 0..4, 10));
 }
 
 #[tokio::test]
 async fn full_queue_applies_backpressure() {
     let disk = SimDisk::new();
-    let log = open_with(&disk, Options { queue_bytes: 10_000, ..options(WriteMode::Threads) }).unwrap();
-    append(&mut shard(&log, 0), entries(1, 0..1, 10)).await.unwrap();
+    let log = open_log_with_options(
+        &disk,
+        Options { queue_bytes: 10_000, ..small_log_options(WriteMode::Threads) },
+    )
+    .unwrap();
+    append_and_sync(&mut shard_log(&log, 0), entries(1, 0..1, 10)).await.unwrap();
     let stall = stall_syncs(&disk);
     let tasks: Vec<_> = (1..30_u16)
         .map(|number| {
-            let mut shard = shard(&log, number);
-            tokio::spawn(async move { append(&mut shard, entries(1, 0..1, 1000)).await })
+            let mut shard = shard_log(&log, number);
+            tokio::spawn(async move { append_and_sync(&mut shard, entries(1, 0..1, 1000)).await })
         })
         .collect();
     wait_until("the queue fills while syncs are stalled", || log.stats().queued_bytes >= 9000).await;
@@ -235,8 +246,8 @@ async fn full_queue_applies_backpressure() {
     }
     assert!(log.stats().queued_bytes <= 10_000);
     let accepted = futures_util::future::join_all((1..30).map(|number| {
-        let mut shard = shard(&log, number);
-        async move { last_id(&mut shard).await.is_some() }
+        let mut shard = shard_log(&log, number);
+        async move { last_log_id(&mut shard).await.is_some() }
     }));
     assert_eq!(accepted.await.into_iter().filter(|accepted| *accepted).count(), 9);
     drop(stall);
@@ -247,8 +258,8 @@ async fn full_queue_applies_backpressure() {
 
 #[tokio::test]
 async fn closed_log_rejects_writes() {
-    let (_, log, mut shard1) = new_log(options(WriteMode::Threads));
-    append(&mut shard1, entries(1, 0..1, 10)).await.unwrap();
+    let (_, log, mut shard1) = new_log(small_log_options(WriteMode::Threads));
+    append_and_sync(&mut shard1, entries(1, 0..1, 10)).await.unwrap();
     log.close().await;
     assert!(start_append(&mut shard1, entries(1, 1..2, 10)).await.is_err());
     assert!(shard1.save_vote(&vote(1)).await.is_err());

@@ -9,7 +9,7 @@ use raft::log::{Error, Log, WriteMode};
 use crate::support::*;
 
 fn marker_path() -> PathBuf {
-    dir().join("closed")
+    log_dir().join("closed")
 }
 
 fn has_marker(disk: &SimDisk) -> bool {
@@ -33,27 +33,28 @@ fn overwrite(disk: &SimDisk, path: &std::path::Path, offset: usize, bytes: &[u8]
 
 /// Returns the segment path, offset and length of the last frame.
 fn last_frame(disk: &SimDisk) -> (PathBuf, usize, usize) {
-    let used = segments(disk).into_iter().rfind(|segment| !frames(disk, segment).is_empty()).unwrap();
-    let (start, len) = *frames(disk, &used).last().unwrap();
+    let used =
+        segment_paths(disk).into_iter().rfind(|segment| !frame_positions(disk, segment).is_empty()).unwrap();
+    let (start, len) = *frame_positions(disk, &used).last().unwrap();
     (used, start, len)
 }
 
 async fn entry_count(log: &Log) -> usize {
-    read_all(&mut shard(log, 1)).await.len()
+    read_all_entries(&mut shard_log(log, 1)).await.len()
 }
 
 #[tokio::test]
 async fn marker_exists_only_between_clean_shutdown_and_reopen() {
     for write_mode in [WriteMode::Threads, WriteMode::Caller] {
         let disk = closed_log_disk().await;
-        let log = open(&disk, write_mode).unwrap();
+        let log = open_log(&disk, write_mode).unwrap();
         assert_eq!(entry_count(&log).await, 40);
         assert!(!has_marker(&disk));
-        append(&mut shard(&log, 1), entries(1, 40..41, 10)).await.unwrap();
+        append_and_sync(&mut shard_log(&log, 1), entries(1, 40..41, 10)).await.unwrap();
         disk.kill();
         drop(log);
         assert!(!has_marker(&disk), "a killed process must not leave a marker");
-        let log = open(&disk, write_mode).unwrap();
+        let log = open_log(&disk, write_mode).unwrap();
         assert_eq!(entry_count(&log).await, 41);
         log.close().await;
         assert!(has_marker(&disk));
@@ -65,7 +66,7 @@ async fn marker_exists_only_between_clean_shutdown_and_reopen() {
 #[tokio::test]
 async fn empty_log_writes_no_marker() {
     let disk = SimDisk::new();
-    open(&disk, WriteMode::Caller).unwrap().close().await;
+    open_log(&disk, WriteMode::Caller).unwrap().close().await;
     assert!(!has_marker(&disk));
 }
 
@@ -76,13 +77,13 @@ async fn lost_page_in_last_frame_is_reported() {
     for page in (start..start + len).step_by(PAGE_BYTES) {
         let disk = closed_log_disk().await;
         overwrite(&disk, &segment, page, &[0; PAGE_BYTES]);
-        let error = open_error(&disk);
+        let error = expect_open_error(&disk);
         let Error::Corrupt { path, offset, reason } = &error else { panic!("{error}") };
         assert_eq!((path, *offset), (&segment, start as u64), "{error}");
         assert!(reason.contains("shut down cleanly after frame 40"), "{error}");
         assert!(error.to_string().contains("flashsale restore"), "{error}");
         assert!(has_marker(&disk), "marker must remain so that the next start also fails");
-        open_error(&disk);
+        expect_open_error(&disk);
     }
 }
 
@@ -90,16 +91,16 @@ async fn lost_page_in_last_frame_is_reported() {
 async fn missing_last_segment_fails_open() {
     let disk = closed_log_disk().await;
     let (last_segment, ..) = last_frame(&disk);
-    for segment in segments(&disk).into_iter().filter(|segment| *segment >= last_segment) {
+    for segment in segment_paths(&disk).into_iter().filter(|segment| *segment >= last_segment) {
         disk.remove(&segment).unwrap();
     }
-    let previous_segment = segments(&disk).pop().unwrap();
-    let error = open_error(&disk);
+    let previous_segment = segment_paths(&disk).pop().unwrap();
+    let error = expect_open_error(&disk);
     assert!(matches!(&error, Error::Corrupt { path, .. } if *path == previous_segment), "{error}");
-    for segment in segments(&disk) {
+    for segment in segment_paths(&disk) {
         disk.remove(&segment).unwrap();
     }
-    let error = open_error(&disk);
+    let error = expect_open_error(&disk);
     assert!(matches!(&error, Error::Corrupt { path, .. } if *path == last_segment), "{error}");
 }
 
@@ -110,8 +111,8 @@ async fn frames_after_marker_fail_open() {
         let disk = closed_log_disk().await;
         let (segment, start, len) = last_frame(&disk);
         let marker_bytes = disk.contents(&marker_path());
-        let log = open(&disk, WriteMode::Caller).unwrap();
-        append(&mut shard(&log, 1), entries(1, 40..41, 10)).await.unwrap();
+        let log = open_log(&disk, WriteMode::Caller).unwrap();
+        append_and_sync(&mut shard_log(&log, 1), entries(1, 40..41, 10)).await.unwrap();
         disk.kill();
         drop(log);
         disk.create(&marker_path()).unwrap();
@@ -120,7 +121,7 @@ async fn frames_after_marker_fail_open() {
             let (segment, start, _) = last_frame(&disk);
             disk.flip_bit(&segment, start + 100, 1);
         }
-        let error = open_error(&disk);
+        let error = expect_open_error(&disk);
         let Error::Corrupt { path, offset, .. } = &error else { panic!("{error}") };
         assert_eq!((path, *offset), (&segment, (start + len) as u64), "{error}");
     }
@@ -132,7 +133,7 @@ async fn corrupt_or_truncated_marker_is_detected() {
     let len = disk.contents(&marker_path()).len();
     for bit in 0..len * 8 {
         disk.flip_bit(&marker_path(), bit / 8, u8::try_from(bit % 8).unwrap());
-        let error = open_error(&disk);
+        let error = expect_open_error(&disk);
         assert!(
             matches!(&error, Error::CorruptMarker { path, .. } if *path == marker_path()),
             "bit {bit}: {error}"
@@ -140,7 +141,7 @@ async fn corrupt_or_truncated_marker_is_detected() {
         disk.flip_bit(&marker_path(), bit / 8, u8::try_from(bit % 8).unwrap());
     }
     disk.truncate(&marker_path(), len - 1);
-    assert!(matches!(open_error(&disk), Error::CorruptMarker { .. }));
+    assert!(matches!(expect_open_error(&disk), Error::CorruptMarker { .. }));
 }
 
 #[tokio::test]
@@ -157,7 +158,7 @@ async fn marker_write_is_crash_atomic() {
             } else {
                 without_marker += 1
             }
-            let log = open(&disk, WriteMode::Caller)
+            let log = open_log(&disk, WriteMode::Caller)
                 .unwrap_or_else(|error| panic!("{operations} operations, seed {seed}: {error}"));
             assert_eq!(entry_count(&log).await, 40, "{operations} operations, seed {seed}");
         }
@@ -173,16 +174,19 @@ async fn crash_after_reopen_leaves_no_stale_marker() {
             let disk = closed_log_disk().await;
             disk.cut_power_after(operations);
             let mut expected = 40;
-            if let Ok(log) = open(&disk, WriteMode::Caller) {
+            if let Ok(log) = open_log(&disk, WriteMode::Caller) {
                 for index in 40..42 {
-                    if append(&mut shard(&log, 1), entries(1, index..index + 1, 5000)).await.is_ok() {
+                    if append_and_sync(&mut shard_log(&log, 1), entries(1, index..index + 1, 5000))
+                        .await
+                        .is_ok()
+                    {
                         expected += 1;
                         written += 1;
                     }
                 }
             }
             disk.crash(seed);
-            let log = open(&disk, WriteMode::Caller)
+            let log = open_log(&disk, WriteMode::Caller)
                 .unwrap_or_else(|error| panic!("{operations} operations, seed {seed}: {error}"));
             assert!(entry_count(&log).await >= expected, "{operations} operations, seed {seed}");
         }
@@ -197,12 +201,12 @@ async fn discarded_torn_frame_does_not_fail_later_open() {
     drop(log);
     let (segment, start, _) = last_frame(&disk);
     disk.flip_bit(&segment, start + 100, 1);
-    open(&disk, WriteMode::Caller).unwrap().close().await;
+    open_log(&disk, WriteMode::Caller).unwrap().close().await;
     assert!(!has_marker(&disk), "no marker may be written while the torn frame remains");
-    let log = open(&disk, WriteMode::Caller).unwrap();
+    let log = open_log(&disk, WriteMode::Caller).unwrap();
     assert_eq!(entry_count(&log).await, 39);
-    append(&mut shard(&log, 1), entries(2, 39..40, 10)).await.unwrap();
+    append_and_sync(&mut shard_log(&log, 1), entries(2, 39..40, 10)).await.unwrap();
     log.close().await;
     assert!(has_marker(&disk));
-    assert_eq!(entry_count(&open(&disk, WriteMode::Caller).unwrap()).await, 40);
+    assert_eq!(entry_count(&open_log(&disk, WriteMode::Caller).unwrap()).await, 40);
 }

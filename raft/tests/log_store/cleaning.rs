@@ -13,9 +13,9 @@ use crate::support::*;
 #[tokio::test]
 async fn purge_frees_and_recycles_segments() {
     for write_mode in [WriteMode::Threads, WriteMode::Caller] {
-        let (disk, log, mut shard1) = new_log(options(write_mode));
+        let (disk, log, mut shard1) = new_log(small_log_options(write_mode));
         for index in 0..300 {
-            append(&mut shard1, entries(1, index..index + 1, 5000)).await.unwrap();
+            append_and_sync(&mut shard1, entries(1, index..index + 1, 5000)).await.unwrap();
             if index > 10 {
                 shard1.purge(log_id(1, index - 10)).await.unwrap();
             }
@@ -23,11 +23,11 @@ async fn purge_frees_and_recycles_segments() {
         assert!(log.stats().segments <= 4, "{:?}", log.stats());
         log.close().await;
         assert!(disk.files().len() <= 7, "{:?}", disk.files());
-        assert!(segments(&disk)[0].to_str().unwrap() > "/node/log/00000000000000000020.log");
+        assert!(segment_paths(&disk)[0].to_str().unwrap() > "/node/log/00000000000000000020.log");
 
         disk.crash(1);
-        let log = open(&disk, write_mode).unwrap();
-        assert_eq!(read_all(&mut shard(&log, 1)).await, entries(1, 290..300, 5000));
+        let log = open_log(&disk, write_mode).unwrap();
+        assert_eq!(read_all_entries(&mut shard_log(&log, 1)).await, entries(1, 290..300, 5000));
     }
 }
 
@@ -35,16 +35,16 @@ async fn purge_frees_and_recycles_segments() {
 async fn real_disk_rotates_frees_and_detects_corruption() {
     let temp_dir = tempfile::tempdir().unwrap();
     let dir = temp_dir.path().join("node/log");
-    let open = || Log::open(Arc::new(RealDisk), &dir, options(WriteMode::Threads));
+    let open = || Log::open(Arc::new(RealDisk), &dir, small_log_options(WriteMode::Threads));
     let log = open().unwrap();
-    let mut shard1 = shard(&log, 1);
+    let mut shard1 = shard_log(&log, 1);
     for index in 0..60 {
-        append(&mut shard1, entries(1, index..index + 1, 5000)).await.unwrap();
+        append_and_sync(&mut shard1, entries(1, index..index + 1, 5000)).await.unwrap();
         shard1.purge(log_id(1, index.saturating_sub(20))).await.unwrap();
     }
     log.close().await;
     let log = open().unwrap();
-    assert_eq!(read_all(&mut shard(&log, 1)).await, entries(1, 40..60, 5000));
+    assert_eq!(read_all_entries(&mut shard_log(&log, 1)).await, entries(1, 40..60, 5000));
     log.close().await;
 
     let oldest = RealDisk.list(&dir).unwrap().into_iter().find(|name| name.ends_with(".log")).unwrap();
@@ -58,49 +58,50 @@ async fn real_disk_rotates_frees_and_detects_corruption() {
 
 #[tokio::test]
 async fn stale_frames_in_recycled_segment_are_ignored() {
-    let (disk, log, mut shard1) = new_log(options(WriteMode::Caller));
+    let (disk, log, mut shard1) = new_log(small_log_options(WriteMode::Caller));
     for index in 0..100 {
-        append(&mut shard1, entries(1, index..index + 1, 5000)).await.unwrap();
+        append_and_sync(&mut shard1, entries(1, index..index + 1, 5000)).await.unwrap();
         shard1.purge(log_id(1, index)).await.unwrap();
     }
-    let recycled = segments(&disk).into_iter().next_back().unwrap();
-    assert!(frames(&disk, &recycled).len() > 1, "segment file should have been recycled");
+    let recycled = segment_paths(&disk).into_iter().next_back().unwrap();
+    assert!(frame_positions(&disk, &recycled).len() > 1, "segment file should have been recycled");
     let writes = disk.write_count();
     drop(log);
     assert_eq!(disk.write_count(), writes + 1, "closing should write only the shutdown marker");
-    let log = open(&disk, WriteMode::Caller).unwrap();
-    assert_eq!(read_all(&mut shard(&log, 1)).await, []);
-    assert_eq!(last_id(&mut shard(&log, 1)).await, Some(log_id(1, 99)));
+    let log = open_log(&disk, WriteMode::Caller).unwrap();
+    assert_eq!(read_all_entries(&mut shard_log(&log, 1)).await, []);
+    assert_eq!(last_log_id(&mut shard_log(&log, 1)).await, Some(log_id(1, 99)));
 }
 
 #[tokio::test]
 async fn idle_shards_do_not_pin_segments() {
     for (write_mode, cache_bytes) in [(WriteMode::Threads, 1 << 20), (WriteMode::Caller, 0)] {
         let disk = SimDisk::new();
-        let log = open_with(&disk, Options { cache_bytes, ..options(write_mode) }).unwrap();
+        let log =
+            open_log_with_options(&disk, Options { cache_bytes, ..small_log_options(write_mode) }).unwrap();
         for number in 2..12 {
-            let mut idle = shard(&log, number);
+            let mut idle = shard_log(&log, number);
             idle.save_vote(&vote(u64::from(number))).await.unwrap();
-            append(&mut idle, entries(u64::from(number), 5..8, 700)).await.unwrap();
+            append_and_sync(&mut idle, entries(u64::from(number), 5..8, 700)).await.unwrap();
         }
-        let mut busy = shard(&log, 1);
+        let mut busy = shard_log(&log, 1);
         for index in 0..400 {
-            append(&mut busy, entries(1, index..index + 1, 3000)).await.unwrap();
+            append_and_sync(&mut busy, entries(1, index..index + 1, 3000)).await.unwrap();
             busy.purge(log_id(1, index)).await.unwrap();
         }
         assert!(log.stats().segments <= 6, "{:?}", log.stats());
         assert!(log.stats().entries_relocated >= 30, "{:?}", log.stats());
-        let mut idle = shard(&log, 7);
-        assert_eq!(read_all(&mut idle).await, entries(7, 5..8, 700));
-        append(&mut idle, entries(7, 8..9, 700)).await.unwrap();
+        let mut idle = shard_log(&log, 7);
+        assert_eq!(read_all_entries(&mut idle).await, entries(7, 5..8, 700));
+        append_and_sync(&mut idle, entries(7, 8..9, 700)).await.unwrap();
         disk.crash(9);
         drop(log);
 
-        let log = open(&disk, write_mode).unwrap();
+        let log = open_log(&disk, write_mode).unwrap();
         for number in 2..12_u16 {
-            let mut idle = shard(&log, number);
+            let mut idle = shard_log(&log, number);
             let end = if number == 7 { 9 } else { 8 };
-            assert_eq!(read_all(&mut idle).await, entries(u64::from(number), 5..end, 700));
+            assert_eq!(read_all_entries(&mut idle).await, entries(u64::from(number), 5..end, 700));
             assert_eq!(idle.read_vote().await.unwrap(), Some(vote(u64::from(number))));
         }
     }
@@ -109,22 +110,24 @@ async fn idle_shards_do_not_pin_segments() {
 #[tokio::test]
 async fn large_idle_shard_does_not_pin_segments() {
     let disk = SimDisk::new();
-    let log = open_with(&disk, Options { cache_bytes: 0, ..options(WriteMode::Caller) }).unwrap();
-    let mut idle = shard(&log, 2);
-    append(&mut idle, entries(2, 0..50, 1000)).await.unwrap();
-    let mut busy = shard(&log, 1);
+    let log =
+        open_log_with_options(&disk, Options { cache_bytes: 0, ..small_log_options(WriteMode::Caller) })
+            .unwrap();
+    let mut idle = shard_log(&log, 2);
+    append_and_sync(&mut idle, entries(2, 0..50, 1000)).await.unwrap();
+    let mut busy = shard_log(&log, 1);
     for index in 0..600 {
-        append(&mut busy, entries(1, index..index + 1, 3000)).await.unwrap();
+        append_and_sync(&mut busy, entries(1, index..index + 1, 3000)).await.unwrap();
         busy.purge(log_id(1, index)).await.unwrap();
     }
     assert!(log.stats().segments <= 8, "{:?}", log.stats());
-    assert_eq!(read_all(&mut idle).await, entries(2, 0..50, 1000));
+    assert_eq!(read_all_entries(&mut idle).await, entries(2, 0..50, 1000));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn reads_are_consistent_during_segment_recycling() {
-    let (_, _log, mut shard1) = new_log(Options { cache_bytes: 0, ..options(WriteMode::Threads) });
-    append(&mut shard1, entries(1, 0..10, 3000)).await.unwrap();
+    let (_, _log, mut shard1) = new_log(Options { cache_bytes: 0, ..small_log_options(WriteMode::Threads) });
+    append_and_sync(&mut shard1, entries(1, 0..10, 3000)).await.unwrap();
     let (mut reader, reads) = (shard1.clone(), Arc::new(AtomicU64::new(0)));
     let read_count = Arc::clone(&reads);
     let reading = tokio::spawn(async move {
@@ -138,7 +141,7 @@ async fn reads_are_consistent_during_segment_recycling() {
     });
     let mut index = 10;
     while index < 200 || (reads.load(Ordering::Relaxed) < 20 && !reading.is_finished()) {
-        append(&mut shard1, entries(1, index..index + 1, 3000)).await.unwrap();
+        append_and_sync(&mut shard1, entries(1, index..index + 1, 3000)).await.unwrap();
         shard1.purge(log_id(1, index - 10)).await.unwrap();
         index += 1;
     }
@@ -149,27 +152,30 @@ async fn reads_are_consistent_during_segment_recycling() {
 #[tokio::test]
 async fn new_segment_size_applies_to_next_segment() {
     let disk = SimDisk::new();
-    let log = open(&disk, WriteMode::Threads).unwrap();
-    append(&mut shard(&log, 1), entries(1, 0..3, 1000)).await.unwrap();
+    let log = open_log(&disk, WriteMode::Threads).unwrap();
+    append_and_sync(&mut shard_log(&log, 1), entries(1, 0..3, 1000)).await.unwrap();
     log.close().await;
 
-    let log = open_with(&disk, Options { segment_bytes: 4 * SEGMENT_BYTES, ..options(WriteMode::Threads) })
-        .unwrap();
-    append(&mut shard(&log, 1), entries(1, 3..60, 4000)).await.unwrap();
-    append(&mut shard(&log, 1), entries(1, 60..61, 100_000)).await.unwrap();
+    let log = open_log_with_options(
+        &disk,
+        Options { segment_bytes: 4 * SEGMENT_BYTES, ..small_log_options(WriteMode::Threads) },
+    )
+    .unwrap();
+    append_and_sync(&mut shard_log(&log, 1), entries(1, 3..60, 4000)).await.unwrap();
+    append_and_sync(&mut shard_log(&log, 1), entries(1, 60..61, 100_000)).await.unwrap();
     log.close().await;
-    let log = open(&disk, WriteMode::Threads).unwrap();
-    assert_eq!(read_all(&mut shard(&log, 1)).await.len(), 61);
+    let log = open_log(&disk, WriteMode::Threads).unwrap();
+    assert_eq!(read_all_entries(&mut shard_log(&log, 1)).await.len(), 61);
 }
 
 #[tokio::test]
 async fn open_removes_temp_files_and_keeps_unrelated_files() {
     let disk = SimDisk::new();
-    drop(open(&disk, WriteMode::Caller).unwrap());
+    drop(open_log(&disk, WriteMode::Caller).unwrap());
     for name in ["unfinished", "spare", "notes.txt"] {
-        disk.create(&dir().join(name)).unwrap();
+        disk.create(&log_dir().join(name)).unwrap();
     }
-    drop(open(&disk, WriteMode::Caller).unwrap());
-    let names = disk.list(&dir()).unwrap();
+    drop(open_log(&disk, WriteMode::Caller).unwrap());
+    let names = disk.list(&log_dir()).unwrap();
     assert_eq!(names, ["00000000000000000001.log", "made", "notes.txt"]);
 }

@@ -14,26 +14,30 @@ async fn killed_log_disk() -> SimDisk {
 }
 
 async fn recovered_entry_count(disk: &SimDisk) -> usize {
-    let log = open(disk, WriteMode::Caller).unwrap();
-    read_all(&mut shard(&log, 1)).await.len()
+    let log = open_log(disk, WriteMode::Caller).unwrap();
+    read_all_entries(&mut shard_log(&log, 1)).await.len()
 }
 
 #[tokio::test]
 async fn bit_flip_before_last_frame_is_reported() {
     let intact = killed_log_disk().await;
-    let segments = segments(&intact);
+    let segments = segment_paths(&intact);
     let mut rng = SeededRng(1);
     for (index, segment) in segments.iter().enumerate() {
-        let frames = frames(&intact, segment);
+        let frames = frame_positions(&intact, segment);
         let checked = if index + 1 == segments.len() { &frames[..frames.len() - 1] } else { &frames[..] };
         for &(start, len) in [(0, PAGE_BYTES)].iter().chain(checked) {
-            for offset in
-                [start, start + 20, start + usize::try_from(rng.below(len as u64)).unwrap(), start + len - 1]
-            {
+            for offset in [
+                start,
+                start + 20,
+                start + usize::try_from(rng.next_below(len as u64)).unwrap(),
+                start + len - 1,
+            ] {
                 let disk = killed_log_disk().await;
                 disk.flip_bit(segment, offset, 3);
-                let error =
-                    open(&disk, WriteMode::Caller).err().unwrap_or_else(|| panic!("{segment:?} at {offset}"));
+                let error = open_log(&disk, WriteMode::Caller)
+                    .err()
+                    .unwrap_or_else(|| panic!("{segment:?} at {offset}"));
                 let Error::Corrupt { path, offset: reported, .. } = &error else {
                     if start == 0 && matches!(error, Error::UnknownFormat { .. }) {
                         continue;
@@ -50,16 +54,16 @@ async fn bit_flip_before_last_frame_is_reported() {
 #[tokio::test]
 async fn corrupt_last_frame_is_discarded() {
     let intact = killed_log_disk().await;
-    let segments = segments(&intact);
+    let segments = segment_paths(&intact);
     let segment = segments.last().unwrap();
-    let (start, len) = *frames(&intact, segment).last().unwrap();
+    let (start, len) = *frame_positions(&intact, segment).last().unwrap();
     for offset in [start, start + 5, start + 31, start + 32, start + 4097, start + len - 1] {
         let disk = killed_log_disk().await;
         disk.flip_bit(segment, offset, 0);
         assert_eq!(recovered_entry_count(&disk).await, 39, "{offset}");
         // The frame that overwrites the torn frame must survive, and must not be mistaken for the torn frame.
-        let log = open(&disk, WriteMode::Caller).unwrap();
-        append(&mut shard(&log, 1), entries(2, 39..40, 10)).await.unwrap();
+        let log = open_log(&disk, WriteMode::Caller).unwrap();
+        append_and_sync(&mut shard_log(&log, 1), entries(2, 39..40, 10)).await.unwrap();
         drop(log);
         assert_eq!(recovered_entry_count(&disk).await, 40, "{offset}");
     }
@@ -67,11 +71,11 @@ async fn corrupt_last_frame_is_discarded() {
 
 #[tokio::test]
 async fn missing_segment_fails_open() {
-    let segments = segments(&killed_log_disk().await);
+    let segments = segment_paths(&killed_log_disk().await);
     for (index, missing) in segments.iter().enumerate() {
         let disk = killed_log_disk().await;
         disk.remove(missing).unwrap();
-        let error = open(&disk, WriteMode::Caller).err().unwrap_or_else(|| panic!("{missing:?}"));
+        let error = open_log(&disk, WriteMode::Caller).err().unwrap_or_else(|| panic!("{missing:?}"));
         match (&error, index) {
             (Error::MissingEntry { index: 0, .. }, 0) => {}
             (Error::MissingSegment { path }, _) if path == missing => {}
@@ -84,19 +88,19 @@ async fn missing_segment_fails_open() {
 /// one copy is corrupt, but not if both are.
 #[tokio::test]
 async fn high_water_mark_survives_one_corrupt_slot_but_not_two() {
-    let high_water_mark = dir().join("made");
+    let high_water_mark = log_dir().join("made");
     for corrupt_slots in [&[0][..], &[PAGE_BYTES][..], &[0, PAGE_BYTES][..]] {
         let disk = killed_log_disk().await;
         corrupt_slots.iter().for_each(|slot| disk.flip_bit(&high_water_mark, slot + 9, 1));
-        match open(&disk, WriteMode::Caller) {
+        match open_log(&disk, WriteMode::Caller) {
             Ok(log) => {
                 assert_eq!(corrupt_slots.len(), 1);
                 disk.kill();
                 drop(log);
                 // Opening restored the high-water mark, so a missing segment is still detected.
-                let newest = segments(&disk).pop().unwrap();
+                let newest = segment_paths(&disk).pop().unwrap();
                 disk.remove(&newest).unwrap();
-                let error = open_error(&disk);
+                let error = expect_open_error(&disk);
                 assert!(matches!(&error, Error::MissingSegment { path } if *path == newest), "{error}");
             }
             Err(error) => assert!(
@@ -110,11 +114,11 @@ async fn high_water_mark_survives_one_corrupt_slot_but_not_two() {
 
 #[tokio::test]
 async fn truncated_segment_fails_open() {
-    let segments = segments(&killed_log_disk().await);
+    let segments = segment_paths(&killed_log_disk().await);
     for len in [0, 100, PAGE_BYTES, SEGMENT_BYTES as usize - PAGE_BYTES] {
         let disk = killed_log_disk().await;
         disk.truncate(&segments[1], len);
-        let error = open_error(&disk);
+        let error = expect_open_error(&disk);
         assert!(matches!(&error, Error::Corrupt { path, .. } if *path == segments[1]), "{error}");
     }
 }
@@ -122,20 +126,21 @@ async fn truncated_segment_fails_open() {
 #[tokio::test]
 async fn renamed_segment_fails_open() {
     let disk = killed_log_disk().await;
-    let segments = segments(&disk);
+    let segments = segment_paths(&disk);
     disk.rename(&segments[1], &segments[2]).unwrap();
     disk.rename(&segments[0], &segments[1]).unwrap();
     disk.remove(&segments[1]).unwrap();
-    let error = open_error(&disk);
+    let error = expect_open_error(&disk);
     assert!(matches!(&error, Error::Corrupt { path, offset: 0, .. } if *path == segments[2]), "{error}");
 }
 
 #[tokio::test]
 async fn entry_corrupted_at_runtime_fails_read() {
-    let (disk, _log, mut shard1) = new_log(Options { cache_bytes: 0, ..options(WriteMode::Caller) });
-    append(&mut shard1, entries(1, 0..3, 1000)).await.unwrap();
-    let segment = &segments(&disk)[0];
-    disk.flip_bit(segment, frames(&disk, segment)[0].0 + 500, 1);
+    let (disk, _log, mut shard1) =
+        new_log(Options { cache_bytes: 0, ..small_log_options(WriteMode::Caller) });
+    append_and_sync(&mut shard1, entries(1, 0..3, 1000)).await.unwrap();
+    let segment = &segment_paths(&disk)[0];
+    disk.flip_bit(segment, frame_positions(&disk, segment)[0].0 + 500, 1);
     let error = openraft::storage::RaftLogReader::try_get_log_entries(&mut shard1, 0..3).await.unwrap_err();
     assert!(error.to_string().contains(segment.to_str().unwrap()), "{error}");
 }

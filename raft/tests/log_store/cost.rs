@@ -9,18 +9,18 @@ use raft::log::{Log, Options, WriteMode};
 
 use crate::support::*;
 
-async fn measure(shards: u16, appends: u64, entry_bytes: usize) {
+async fn measure_append_cost(shards: u16, appends: u64, entry_bytes: usize) {
     let dir = tempfile::tempdir().unwrap();
     let options = Options { write_mode: WriteMode::Threads, ..Options::default() };
     let log = Log::open(Arc::new(RealDisk), &dir.path().join("log"), options).unwrap();
     let started_at = Instant::now();
     let tasks = (0..shards).map(|number| {
-        let mut shard = shard(&log, number);
+        let mut shard = shard_log(&log, number);
         tokio::spawn(async move {
             let mut micros = Vec::new();
             for index in 0..appends {
                 let started_at = Instant::now();
-                append(&mut shard, entries(1, index..index + 1, entry_bytes)).await.unwrap();
+                append_and_sync(&mut shard, entries(1, index..index + 1, entry_bytes)).await.unwrap();
                 micros.push(started_at.elapsed().as_micros());
             }
             micros
@@ -47,11 +47,11 @@ async fn measure(shards: u16, appends: u64, entry_bytes: usize) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "manual benchmark"]
-async fn appends_and_syncs() {
-    measure(1, 3000, 100).await;
-    measure(1, 3000, 4000).await;
-    measure(3, 2000, 100).await;
-    measure(16, 1000, 100).await;
-    measure(64, 500, 100).await;
-    measure(64, 100, 100_000).await;
+async fn reports_append_latency_and_throughput() {
+    measure_append_cost(1, 3000, 100).await;
+    measure_append_cost(1, 3000, 4000).await;
+    measure_append_cost(3, 2000, 100).await;
+    measure_append_cost(16, 1000, 100).await;
+    measure_append_cost(64, 500, 100).await;
+    measure_append_cost(64, 100, 100_000).await;
 }

@@ -15,18 +15,18 @@ use raft::types::{Entry, LogId, Vote};
 
 use crate::support::*;
 
-const SHARDS: u16 = 3;
+const SHARD_COUNT: u16 = 3;
 const FIRST_SEGMENT: &str = "00000000000000000001.log";
 
 #[derive(Clone, Default, PartialEq)]
-struct Model {
+struct ShardModel {
     vote: Option<Vote>,
     committed: Option<LogId>,
     purged: Option<LogId>,
     entries: Vec<Entry>,
 }
 
-impl Model {
+impl ShardModel {
     fn last_id(&self) -> Option<LogId> {
         self.entries.last().map(|entry| entry.log_id).or(self.purged)
     }
@@ -36,9 +36,9 @@ impl Model {
     }
 }
 
-impl fmt::Display for Model {
+impl fmt::Display for ShardModel {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Model { vote, committed, purged, entries } = self;
+        let ShardModel { vote, committed, purged, entries } = self;
         let [committed, purged] = [committed, purged].map(|id| id.map(|id| id.to_string()));
         let entries: Vec<_> = entries.iter().map(|entry| entry.log_id.to_string()).collect();
         let vote = vote.map(|vote| vote.leader_id.term);
@@ -48,21 +48,21 @@ impl fmt::Display for Model {
 
 /// A shard's state after each step. Recovery must not return a state older than `states[acknowledged]`.
 #[derive(Default)]
-struct History {
-    states: Vec<Model>,
-    acknowledged: usize,
+struct ShardHistory {
+    states: Vec<ShardModel>,
+    acknowledged_index: usize,
     /// The last saved commit index, which may not be queued for writing yet.
     committed: Option<LogId>,
 }
 
-impl History {
-    fn current(&self) -> Model {
+impl ShardHistory {
+    fn current(&self) -> ShardModel {
         self.states.last().cloned().unwrap_or_default()
     }
 
     /// Records the state after one step. If the commit index has changed, first records a state with only
     /// that change.
-    fn step(&mut self, change: impl FnOnce(&mut Model)) {
+    fn record_step(&mut self, change: impl FnOnce(&mut ShardModel)) {
         let mut state = self.current();
         if self.states.is_empty() {
             self.states.push(state.clone());
@@ -76,41 +76,42 @@ impl History {
     }
 
     fn acknowledge(&mut self) {
-        self.acknowledged = self.states.len() - 1;
+        self.acknowledged_index = self.states.len() - 1;
     }
 
     /// Checks that `recovered` is an allowed state and restarts the history from it.
-    fn check_recovered(&mut self, recovered: Model) -> Result<(), String> {
+    fn check_recovered(&mut self, recovered: ShardModel) -> Result<(), String> {
         if self.states.is_empty() {
-            self.states.push(Model::default());
+            self.states.push(ShardModel::default());
         }
-        if !self.states[self.acknowledged..].contains(&recovered) {
+        if !self.states[self.acknowledged_index..].contains(&recovered) {
             let expected: String =
-                self.states[self.acknowledged..].iter().map(|state| format!("\n{state}")).collect();
+                self.states[self.acknowledged_index..].iter().map(|state| format!("\n{state}")).collect();
             return Err(format!(
                 "recovered\n{recovered}\nbut expected one of these states since the last \
                  acknowledgement:{expected}"
             ));
         }
-        *self = History { committed: recovered.committed, states: vec![recovered], acknowledged: 0 };
+        *self =
+            ShardHistory { committed: recovered.committed, states: vec![recovered], acknowledged_index: 0 };
         Ok(())
     }
 }
 
-struct Run {
+struct CrashTestRun {
     disk: SimDisk,
     write_mode: WriteMode,
     rng: SeededRng,
     term: u64,
-    shards: BTreeMap<u16, History>,
-    fatal: FatalErrors,
+    shards: BTreeMap<u16, ShardHistory>,
+    fatal_errors: FatalErrors,
     coverage: Coverage,
 }
 
 /// Counts of the events that the runs must trigger for the test to be meaningful.
 #[derive(Debug, Default)]
 struct Coverage {
-    failures: usize,
+    fatal_errors: usize,
     power_cuts: usize,
     entries_relocated: u64,
     entries_reread: u64,
@@ -118,15 +119,28 @@ struct Coverage {
     segments_freed: usize,
 }
 
-impl Run {
-    fn new(seed: u64, write_mode: WriteMode) -> Run {
-        let (disk, rng, fatal) = (SimDisk::new(), SeededRng(seed), FatalErrors::default());
-        Run { disk, write_mode, rng, term: 1, shards: BTreeMap::new(), fatal, coverage: Coverage::default() }
+impl CrashTestRun {
+    fn new(seed: u64, write_mode: WriteMode) -> CrashTestRun {
+        let (disk, rng, fatal_errors) = (SimDisk::new(), SeededRng(seed), FatalErrors::default());
+        CrashTestRun {
+            disk,
+            write_mode,
+            rng,
+            term: 1,
+            shards: BTreeMap::new(),
+            fatal_errors,
+            coverage: Coverage::default(),
+        }
     }
 
     fn options(&self) -> Options {
         let (cache_bytes, frame_bytes_max) = (5000, 12 << 10);
-        Options { cache_bytes, frame_bytes_max, on_fatal: self.fatal.hook(), ..options(self.write_mode) }
+        Options {
+            cache_bytes,
+            frame_bytes_max,
+            on_fatal: self.fatal_errors.hook(),
+            ..small_log_options(self.write_mode)
+        }
     }
 
     fn record_coverage(&mut self, log: &Log) {
@@ -134,22 +148,23 @@ impl Run {
         self.coverage.power_cuts += usize::from(self.disk.is_powered_off());
         self.coverage.entries_relocated += stats.entries_relocated;
         self.coverage.entries_reread += stats.entries_reread;
-        self.coverage.failures = self.fatal.messages().len();
-        let first = segments(&self.disk).first().cloned();
+        self.coverage.fatal_errors = self.fatal_errors.messages().len();
+        let first = segment_paths(&self.disk).first().cloned();
         self.coverage.segments_freed +=
             usize::from(first.is_some_and(|first| !first.ends_with(FIRST_SEGMENT)));
     }
 
     /// Opens the log, sometimes after crashing during earlier attempts, and checks it against the model.
     async fn open(&mut self) -> Result<Log, String> {
-        while self.rng.below(4) == 0 {
-            self.disk.cut_power_after(self.rng.below(12));
-            drop(open_with(&self.disk, self.options()));
-            self.disk.crash(self.rng.below(u64::MAX));
+        while self.rng.next_below(4) == 0 {
+            self.disk.cut_power_after(self.rng.next_below(12));
+            drop(open_log_with_options(&self.disk, self.options()));
+            self.disk.crash(self.rng.next_below(u64::MAX));
         }
-        let log = open_with(&self.disk, self.options()).map_err(|error| error.to_string())?;
-        for number in 0..SHARDS {
-            let recovered = read_state(&mut shard(&log, number)).await.map_err(|error| error.to_string())?;
+        let log = open_log_with_options(&self.disk, self.options()).map_err(|error| error.to_string())?;
+        for number in 0..SHARD_COUNT {
+            let recovered =
+                read_state(&mut shard_log(&log, number)).await.map_err(|error| error.to_string())?;
             let accepted = self.shards.entry(number).or_default().check_recovered(recovered);
             accepted.map_err(|reason| format!("shard {number}: {reason}"))?;
         }
@@ -158,10 +173,10 @@ impl Run {
 
     /// Runs a random number of random operations, stopping early if the log fails.
     async fn run_operations(&mut self, log: &Log) {
-        let operations = 5 + self.rng.below(60);
+        let operations = 5 + self.rng.next_below(60);
         for _ in 0..operations {
-            let number = u16::try_from(self.rng.below(u64::from(SHARDS))).unwrap();
-            if self.random_operation(number, &mut shard(log, number)).await.is_err() {
+            let number = u16::try_from(self.rng.next_below(u64::from(SHARD_COUNT))).unwrap();
+            if self.random_operation(number, &mut shard_log(log, number)).await.is_err() {
                 return;
             }
         }
@@ -170,11 +185,11 @@ impl Run {
     async fn random_operation(&mut self, number: u16, log: &mut ShardLog) -> io::Result<()> {
         let history = self.shards.entry(number).or_default();
         let state = history.current();
-        match self.rng.below(12) {
+        match self.rng.next_below(12) {
             0 => {
                 self.term += 1;
                 let vote = vote(self.term);
-                history.step(|model| model.vote = Some(vote));
+                history.record_step(|model| model.vote = Some(vote));
                 log.save_vote(&vote).await?;
                 history.acknowledge();
             }
@@ -183,23 +198,23 @@ impl Run {
                 log.save_committed(state.last_id()).await?;
             }
             3 if !state.entries.is_empty() => {
-                let pos = usize::try_from(self.rng.below(state.entries.len() as u64)).unwrap();
+                let pos = usize::try_from(self.rng.next_below(state.entries.len() as u64)).unwrap();
                 let last_purged = state.entries[pos].log_id;
-                history.step(|model| {
+                history.record_step(|model| {
                     model.purged = Some(last_purged);
                     model.entries.drain(..=pos);
                 });
                 log.purge(last_purged).await?;
             }
             4 if !state.entries.is_empty() => {
-                let last_kept = usize::try_from(self.rng.below(state.entries.len() as u64)).unwrap();
+                let last_kept = usize::try_from(self.rng.next_below(state.entries.len() as u64)).unwrap();
                 let after = state.entries.get(last_kept).map(|entry| entry.log_id);
-                history.step(|model| model.entries.truncate(last_kept + 1));
+                history.record_step(|model| model.entries.truncate(last_kept + 1));
                 self.term += 1;
                 log.truncate_after(after).await?;
             }
             5 => {
-                history.step(|model| model.entries.clear());
+                history.record_step(|model| model.entries.clear());
                 self.term += 1;
                 log.truncate_after(None).await?;
             }
@@ -211,13 +226,13 @@ impl Run {
     async fn append(&mut self, number: u16, log: &mut ShardLog) -> io::Result<()> {
         let history = self.shards.entry(number).or_default();
         let next_index = history.current().next_index();
-        let count = 1 + self.rng.below(6);
-        let bytes = usize::try_from(self.rng.below(4000)).unwrap();
+        let count = 1 + self.rng.next_below(6);
+        let bytes = usize::try_from(self.rng.next_below(4000)).unwrap();
         let new_entries = entries(self.term, next_index..next_index + count, bytes);
         for entry in &new_entries {
-            history.step(|model| model.entries.push(entry.clone()));
+            history.record_step(|model| model.entries.push(entry.clone()));
         }
-        let waits_for_sync = self.rng.below(3) > 0;
+        let waits_for_sync = self.rng.next_below(3) > 0;
         let synced = start_append(log, new_entries).await?;
         if waits_for_sync {
             synced.await.expect("sync callback always runs")?;
@@ -229,7 +244,7 @@ impl Run {
     /// Restarts the process, or the machine if its power was cut. Clears any injected faults.
     fn restart(&mut self) {
         if self.disk.is_powered_off() {
-            self.disk.crash(self.rng.below(u64::MAX));
+            self.disk.crash(self.rng.next_below(u64::MAX));
         } else {
             self.disk.kill();
         }
@@ -239,30 +254,30 @@ impl Run {
     /// that has failed writes nothing on close.
     fn record_close(&mut self) {
         for history in self.shards.values_mut() {
-            history.step(|_| {});
+            history.record_step(|_| {});
         }
     }
 }
 
-async fn read_state(log: &mut ShardLog) -> io::Result<Model> {
+async fn read_state(log: &mut ShardLog) -> io::Result<ShardModel> {
     let purged = log.get_log_state().await?.last_purged_log_id;
     let entries = log.try_get_log_entries(..).await?;
-    Ok(Model { vote: log.read_vote().await?, committed: log.read_committed().await?, purged, entries })
+    Ok(ShardModel { vote: log.read_vote().await?, committed: log.read_committed().await?, purged, entries })
 }
 
 /// Runs a node through several restarts, each after a random clean shutdown, kill or power loss.
 async fn run_seed(seed: u64, write_mode: WriteMode) -> Result<Coverage, String> {
-    let mut run = Run::new(seed, write_mode);
+    let mut run = CrashTestRun::new(seed, write_mode);
     for _ in 0..6 {
         let log = run.open().await?;
-        match run.rng.below(4) {
-            0 => run.disk.cut_power_after(run.rng.below(80)),
-            1 => run.disk.fail_sync_after(run.rng.below(40)),
+        match run.rng.next_below(4) {
+            0 => run.disk.cut_power_after(run.rng.next_below(80)),
+            1 => run.disk.fail_sync_after(run.rng.next_below(40)),
             _ => {}
         }
         run.run_operations(&log).await;
         run.record_coverage(&log);
-        match run.rng.below(3) {
+        match run.rng.next_below(3) {
             0 => {
                 log.close().await;
                 run.record_close();
@@ -273,15 +288,15 @@ async fn run_seed(seed: u64, write_mode: WriteMode) -> Result<Coverage, String> 
                 drop(log);
             }
             _ => {
-                run.disk.crash(run.rng.below(u64::MAX));
+                run.disk.crash(run.rng.next_below(u64::MAX));
                 drop(log);
             }
         }
         // Recovery must rely only on data on the device, not on the page cache, so its result must survive a
         // power loss.
-        if run.rng.below(2) == 0 {
+        if run.rng.next_below(2) == 0 {
             drop(run.open().await?);
-            run.disk.crash(run.rng.below(u64::MAX));
+            run.disk.crash(run.rng.next_below(u64::MAX));
         }
     }
     run.open().await?;
@@ -289,7 +304,7 @@ async fn run_seed(seed: u64, write_mode: WriteMode) -> Result<Coverage, String> 
 }
 
 /// Returns the seed range from `LOG_CRASH_SEEDS=first..last`, or `default` if it is unset.
-fn seeds(default: std::ops::Range<u64>) -> std::ops::Range<u64> {
+fn seed_range(default: std::ops::Range<u64>) -> std::ops::Range<u64> {
     let Ok(range) = std::env::var("LOG_CRASH_SEEDS") else { return default };
     let (first, last) = range.split_once("..").expect("LOG_CRASH_SEEDS must have the form first..last");
     first.parse().unwrap()..last.parse().unwrap()
@@ -300,25 +315,29 @@ async fn run_seeds(seeds: std::ops::Range<u64>, write_mode: WriteMode) {
     for seed in seeds {
         let coverage =
             run_seed(seed, write_mode).await.unwrap_or_else(|reason| panic!("seed {seed}: {reason}"));
-        total.failures += coverage.failures;
+        total.fatal_errors += coverage.fatal_errors;
         total.power_cuts += coverage.power_cuts;
         total.entries_relocated += coverage.entries_relocated;
         total.entries_reread += coverage.entries_reread;
         total.segments_freed += coverage.segments_freed;
     }
-    let Coverage { failures, power_cuts, entries_relocated, entries_reread, segments_freed } = total;
+    let Coverage { fatal_errors, power_cuts, entries_relocated, entries_reread, segments_freed } = total;
     assert!(
-        failures > 0 && power_cuts > 0 && entries_relocated > 0 && entries_reread > 0 && segments_freed > 0,
+        fatal_errors > 0
+            && power_cuts > 0
+            && entries_relocated > 0
+            && entries_reread > 0
+            && segments_freed > 0,
         "{total:?}"
     );
 }
 
 #[tokio::test]
 async fn recovery_matches_model() {
-    run_seeds(seeds(0..300), WriteMode::Caller).await;
+    run_seeds(seed_range(0..300), WriteMode::Caller).await;
 }
 
 #[tokio::test]
 async fn recovery_matches_model_with_threads() {
-    run_seeds(seeds(1_000..1_060), WriteMode::Threads).await;
+    run_seeds(seed_range(1_000..1_060), WriteMode::Threads).await;
 }

@@ -3,36 +3,36 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use raft::data_dir::{DataDir, Error, Owner};
+use raft::data_dir::{DataDir, DataDirOwner, Error};
 use raft::disk::{Disk, RealDisk, SimDisk};
 use raft::log::{Log, Options};
 
 use crate::support::*;
 
-fn path() -> &'static Path {
+fn data_dir_path() -> &'static Path {
     Path::new("/node")
 }
 
-fn owner(cluster: &str, node: u64) -> Owner {
-    Owner { cluster: cluster.to_owned(), node, shards: 3 }
+fn owner(cluster: &str, node: u64) -> DataDirOwner {
+    DataDirOwner { cluster: cluster.to_owned(), node, shards: 3 }
 }
 
 #[test]
 fn shard_count_mismatch_is_rejected() {
     let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
-    DataDir::open(&disk, path(), &owner("shop", 3)).unwrap();
-    let other = Owner { shards: 4, ..owner("shop", 3) };
-    let message = DataDir::open(&disk, path(), &other).err().unwrap().to_string();
+    DataDir::open(&disk, data_dir_path(), &owner("shop", 3)).unwrap();
+    let other = DataDirOwner { shards: 4, ..owner("shop", 3) };
+    let message = DataDir::open(&disk, data_dir_path(), &other).err().unwrap().to_string();
     assert!(message.contains("with 3 shards") && message.contains("with 4 shards"), "{message}");
 }
 
 #[test]
 fn owner_and_instance_persist() {
     let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
-    let created = DataDir::open(&disk, path(), &owner("shop", 3)).unwrap().instance_id();
-    assert_eq!(DataDir::open(&disk, path(), &owner("shop", 3)).unwrap().instance_id(), created);
+    let created = DataDir::open(&disk, data_dir_path(), &owner("shop", 3)).unwrap().instance_id();
+    assert_eq!(DataDir::open(&disk, data_dir_path(), &owner("shop", 3)).unwrap().instance_id(), created);
     for (cluster, node) in [("shop", 4), ("other", 3)] {
-        let error = DataDir::open(&disk, path(), &owner(cluster, node)).err().unwrap();
+        let error = DataDir::open(&disk, data_dir_path(), &owner(cluster, node)).err().unwrap();
         let message = error.to_string();
         assert!(matches!(error, Error::WrongOwner { .. }), "{message}");
         assert!(message.contains("\"shop\"") && message.contains(cluster), "{message}");
@@ -45,10 +45,11 @@ fn creation_is_crash_atomic() {
     for seed in 0..200 {
         let sim = SimDisk::new();
         let disk: Arc<dyn Disk> = Arc::new(sim.clone());
-        sim.cut_power_after(SeededRng(seed).below(8));
-        let created = DataDir::open(&disk, path(), &owner("shop", 3)).ok().map(|dir| dir.instance_id());
+        sim.cut_power_after(SeededRng(seed).next_below(8));
+        let created =
+            DataDir::open(&disk, data_dir_path(), &owner("shop", 3)).ok().map(|dir| dir.instance_id());
         sim.crash(seed);
-        let reopened = DataDir::open(&disk, path(), &owner("shop", 3))
+        let reopened = DataDir::open(&disk, data_dir_path(), &owner("shop", 3))
             .unwrap_or_else(|error| panic!("seed {seed}: {error}"));
         if let Some(created) = created {
             assert_eq!(reopened.instance_id(), created, "seed {seed}");
@@ -73,37 +74,38 @@ fn directory_lock_is_exclusive() {
 fn corrupt_or_missing_identity_fails_open() {
     let sim = SimDisk::new();
     let disk: Arc<dyn Disk> = Arc::new(sim.clone());
-    let dir = DataDir::open(&disk, path(), &owner("shop", 1)).unwrap();
-    assert!(dir.log_dir().starts_with(path()) && dir.snapshot_dir().starts_with(path()));
+    let dir = DataDir::open(&disk, data_dir_path(), &owner("shop", 1)).unwrap();
+    assert!(dir.log_dir().starts_with(data_dir_path()) && dir.snapshot_dir().starts_with(data_dir_path()));
     disk.create_dir(&dir.log_dir()).unwrap();
     disk.create(&dir.log_dir().join("00000000000000000001.log")).unwrap();
     drop(dir);
-    let identity = path().join("identity");
+    let identity = data_dir_path().join("identity");
     for bit in 0..sim.contents(&identity).len() * 8 {
         sim.flip_bit(&identity, bit / 8, u8::try_from(bit % 8).unwrap());
-        let error = DataDir::open(&disk, path(), &owner("shop", 1)).err().unwrap();
+        let error = DataDir::open(&disk, data_dir_path(), &owner("shop", 1)).err().unwrap();
         assert!(matches!(error, Error::Corrupt { .. }), "bit {bit}: {error}");
         sim.flip_bit(&identity, bit / 8, u8::try_from(bit % 8).unwrap());
     }
     disk.remove(&identity).unwrap();
-    let error = DataDir::open(&disk, path(), &owner("shop", 1)).err().unwrap();
+    let error = DataDir::open(&disk, data_dir_path(), &owner("shop", 1)).err().unwrap();
     assert!(matches!(error, Error::MissingIdentity { found: "a log", .. }), "{error}");
 }
 
 #[test]
 fn deleted_log_fails_open() {
     let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
-    let data_dir = DataDir::open(&disk, path(), &owner("shop", 3)).unwrap();
+    let data_dir = DataDir::open(&disk, data_dir_path(), &owner("shop", 3)).unwrap();
     drop(data_dir);
-    let data_dir = DataDir::open(&disk, path(), &owner("shop", 3)).expect("no log has been created yet");
+    let data_dir =
+        DataDir::open(&disk, data_dir_path(), &owner("shop", 3)).expect("no log has been created yet");
     drop(Log::open(Arc::clone(&disk), &data_dir.log_dir(), Options::default()).unwrap());
     data_dir.mark_log_created(&*disk).unwrap();
     drop(data_dir);
-    drop(DataDir::open(&disk, path(), &owner("shop", 3)).expect("an empty log is accepted"));
-    for name in disk.list(&path().join("log")).unwrap() {
-        disk.remove(&path().join("log").join(name)).unwrap();
+    drop(DataDir::open(&disk, data_dir_path(), &owner("shop", 3)).expect("an empty log is accepted"));
+    for name in disk.list(&data_dir_path().join("log")).unwrap() {
+        disk.remove(&data_dir_path().join("log").join(name)).unwrap();
     }
-    let error = DataDir::open(&disk, path(), &owner("shop", 3)).err().unwrap();
+    let error = DataDir::open(&disk, data_dir_path(), &owner("shop", 3)).err().unwrap();
     assert!(matches!(error, Error::MissingLog { .. }), "{error}");
     assert!(error.to_string().contains("/node/log has no segments"), "{error}");
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use raft::disk::{Disk, RealDisk, SimDisk};
 
-fn read(disk: &dyn Disk, path: &Path) -> Vec<u8> {
+fn read_file(disk: &dyn Disk, path: &Path) -> Vec<u8> {
     let file = disk.open(path).unwrap();
     let mut bytes = vec![0; usize::try_from(file.len().unwrap()).unwrap()];
     file.read_at(0, &mut bytes).unwrap();
@@ -48,7 +48,7 @@ fn check_contract(disk: &dyn Disk, dir: &Path) {
     assert_eq!(disk.list(dir).unwrap(), ["one", "two"]);
     disk.rename(&two, &one).unwrap();
     disk.sync_dir(dir).unwrap();
-    assert_eq!((disk.list(dir).unwrap(), read(disk, &one)), (vec!["one".to_owned()], b"two".to_vec()));
+    assert_eq!((disk.list(dir).unwrap(), read_file(disk, &one)), (vec!["one".to_owned()], b"two".to_vec()));
     assert_eq!(file.len().unwrap(), 604_086, "an open handle keeps the replaced file readable");
     assert!(disk.create(&one).unwrap().is_empty().unwrap());
     disk.remove(&one).unwrap();
@@ -83,7 +83,7 @@ fn crash_keeps_synced_data_and_randomizes_the_rest() {
         disk.crash(seed);
 
         assert!(file.len().is_err(), "a crash must invalidate open files");
-        let bytes = read(&disk, path);
+        let bytes = read_file(&disk, path);
         assert_eq!((&bytes[..1024], &bytes[3072..]), (&[1; 1024][..], &[1; 1024][..]), "seed {seed}");
         match &bytes[1024..3072] {
             unsynced if unsynced == [1; 2048] => lost += 1,
@@ -109,9 +109,9 @@ fn failed_sync_data_is_visible_until_cache_is_dropped() {
     disk.fail_sync_after(0);
     assert!(file.sync().is_err());
     file.sync().unwrap();
-    assert_eq!(read(&disk, Path::new("/a/file")), b"failed");
+    assert_eq!(read_file(&disk, Path::new("/a/file")), b"failed");
     file.drop_cache().unwrap();
-    assert_eq!(read(&disk, Path::new("/a/file")), b"synced");
+    assert_eq!(read_file(&disk, Path::new("/a/file")), b"synced");
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use openraft::storage::RaftLogStorage;
-use raft::disk::{Disk, File, Lock, SimDisk};
+use raft::disk::{Disk, File, FileLockGuard, SimDisk};
 use raft::log::{Log, Options, WriteMode};
 
 use crate::support::*;
@@ -15,12 +15,14 @@ use crate::support::*;
 async fn failed_sync_fails_log_and_calls_hook_once() {
     for write_mode in [WriteMode::Threads, WriteMode::Caller] {
         let (disk, fatal) = (SimDisk::new(), FatalErrors::default());
-        let log = open_with(&disk, Options { on_fatal: fatal.hook(), ..options(write_mode) }).unwrap();
-        let (mut shard1, mut shard2) = (shard(&log, 1), shard(&log, 2));
-        append(&mut shard1, entries(1, 0..3, 100)).await.unwrap();
-        disk.fail_next_sync_of(&segments(&disk)[0]);
-        assert!(append(&mut shard1, entries(1, 3..4, 100)).await.is_err());
-        assert!(append(&mut shard2, entries(1, 0..1, 100)).await.is_err());
+        let log =
+            open_log_with_options(&disk, Options { on_fatal: fatal.hook(), ..small_log_options(write_mode) })
+                .unwrap();
+        let (mut shard1, mut shard2) = (shard_log(&log, 1), shard_log(&log, 2));
+        append_and_sync(&mut shard1, entries(1, 0..3, 100)).await.unwrap();
+        disk.fail_next_sync_of(&segment_paths(&disk)[0]);
+        assert!(append_and_sync(&mut shard1, entries(1, 3..4, 100)).await.is_err());
+        assert!(append_and_sync(&mut shard2, entries(1, 0..1, 100)).await.is_err());
         assert!(shard2.save_vote(&vote(1)).await.is_err());
         drop(log);
         let messages = fatal.messages();
@@ -29,27 +31,31 @@ async fn failed_sync_fails_log_and_calls_hook_once() {
 
         // The page cache still holds the failed frame. Recovery may return it, but then it must be durable.
         disk.kill();
-        let log = open(&disk, write_mode).unwrap();
-        let recovered = read_all(&mut shard(&log, 1)).await;
+        let log = open_log(&disk, write_mode).unwrap();
+        let recovered = read_all_entries(&mut shard_log(&log, 1)).await;
         assert_eq!(recovered[..3], entries(1, 0..3, 100));
         disk.crash(3);
         drop(log);
-        let log = open(&disk, write_mode).unwrap();
-        assert_eq!(read_all(&mut shard(&log, 1)).await, recovered);
+        let log = open_log(&disk, write_mode).unwrap();
+        assert_eq!(read_all_entries(&mut shard_log(&log, 1)).await, recovered);
     }
 }
 
 #[tokio::test]
 async fn failed_sync_fails_all_waiters() {
     let (disk, fatal) = (SimDisk::new(), FatalErrors::default());
-    let log = open_with(&disk, Options { on_fatal: fatal.hook(), ..options(WriteMode::Threads) }).unwrap();
-    append(&mut shard(&log, 0), entries(1, 0..1, 100)).await.unwrap();
+    let log = open_log_with_options(
+        &disk,
+        Options { on_fatal: fatal.hook(), ..small_log_options(WriteMode::Threads) },
+    )
+    .unwrap();
+    append_and_sync(&mut shard_log(&log, 0), entries(1, 0..1, 100)).await.unwrap();
     let stall = stall_syncs(&disk);
     let mut waiting = Vec::new();
     for number in 1..10 {
-        waiting.push(start_append(&mut shard(&log, number), entries(1, 0..5, 100)).await.unwrap());
+        waiting.push(start_append(&mut shard_log(&log, number), entries(1, 0..5, 100)).await.unwrap());
     }
-    disk.fail_next_sync_of(&segments(&disk)[0]);
+    disk.fail_next_sync_of(&segment_paths(&disk)[0]);
     drop(stall);
     for synced in waiting {
         assert!(synced.await.expect("sync callback always runs").is_err());
@@ -62,11 +68,12 @@ async fn failed_sync_fails_all_waiters() {
 async fn full_disk_fails_log_only_when_segments_run_out() {
     for write_mode in [WriteMode::Threads, WriteMode::Caller] {
         let fatal = FatalErrors::default();
-        let (disk, log, mut shard1) = new_log(Options { on_fatal: fatal.hook(), ..options(write_mode) });
-        append(&mut shard1, entries(1, 0..1, 100)).await.unwrap();
+        let (disk, log, mut shard1) =
+            new_log(Options { on_fatal: fatal.hook(), ..small_log_options(write_mode) });
+        append_and_sync(&mut shard1, entries(1, 0..1, 100)).await.unwrap();
         disk.set_capacity(Some(2 * SEGMENT_BYTES as usize + HIGH_WATER_MARK_BYTES));
         let mut written = 1;
-        while append(&mut shard1, entries(1, written..written + 1, 5000)).await.is_ok() {
+        while append_and_sync(&mut shard1, entries(1, written..written + 1, 5000)).await.is_ok() {
             written += 1;
         }
         drop(log);
@@ -76,33 +83,37 @@ async fn full_disk_fails_log_only_when_segments_run_out() {
 
         disk.set_capacity(None);
         disk.crash(5);
-        let log = open(&disk, write_mode).unwrap();
-        assert_eq!(read_all(&mut shard(&log, 1)).await.len() as u64, written);
+        let log = open_log(&disk, write_mode).unwrap();
+        assert_eq!(read_all_entries(&mut shard_log(&log, 1)).await.len() as u64, written);
     }
 }
 
 #[tokio::test]
 async fn allocation_error_is_published_early_and_clears() {
     let (disk, fatal) = (SimDisk::new(), FatalErrors::default());
-    let log = open_with(&disk, Options { on_fatal: fatal.hook(), ..options(WriteMode::Threads) }).unwrap();
-    let (mut shard1, mut allocation_error) = (shard(&log, 1), log.watch_allocation_error());
-    append(&mut shard1, entries(1, 0..1, 100)).await.unwrap();
+    let log = open_log_with_options(
+        &disk,
+        Options { on_fatal: fatal.hook(), ..small_log_options(WriteMode::Threads) },
+    )
+    .unwrap();
+    let (mut shard1, mut allocation_error) = (shard_log(&log, 1), log.watch_allocation_error());
+    append_and_sync(&mut shard1, entries(1, 0..1, 100)).await.unwrap();
     disk.set_capacity(Some(2 * SEGMENT_BYTES as usize + HIGH_WATER_MARK_BYTES));
     let mut written = 1;
     while log.stats().segments == 1 {
-        append(&mut shard1, entries(1, written..written + 1, 5000)).await.unwrap();
+        append_and_sync(&mut shard1, entries(1, written..written + 1, 5000)).await.unwrap();
         written += 1;
     }
     let reason = allocation_error.wait_for(Option::is_some).await.unwrap().clone().unwrap();
     assert!(reason.contains("cannot allocate"), "{reason}");
     // Most of the segment is still free: it has 16 pages and each entry uses two.
     for _ in 0..5 {
-        append(&mut shard1, entries(1, written..written + 1, 5000)).await.unwrap();
+        append_and_sync(&mut shard1, entries(1, written..written + 1, 5000)).await.unwrap();
         written += 1;
     }
     disk.set_capacity(None);
     assert_eq!(*allocation_error.wait_for(Option::is_none).await.unwrap(), None);
-    append(&mut shard1, entries(1, written..written + 40, 5000)).await.unwrap();
+    append_and_sync(&mut shard1, entries(1, written..written + 40, 5000)).await.unwrap();
     drop((shard1, log));
     assert!(fatal.messages().is_empty(), "{:?}", fatal.messages());
 }
@@ -110,9 +121,9 @@ async fn allocation_error_is_published_early_and_clears() {
 #[tokio::test]
 async fn recycling_needs_no_free_space() {
     for write_mode in [WriteMode::Threads, WriteMode::Caller] {
-        let (disk, _log, mut shard1) = new_log(options(write_mode));
+        let (disk, _log, mut shard1) = new_log(small_log_options(write_mode));
         for index in 0..200 {
-            append(&mut shard1, entries(1, index..index + 1, 5000)).await.unwrap();
+            append_and_sync(&mut shard1, entries(1, index..index + 1, 5000)).await.unwrap();
             shard1.purge(log_id(1, index)).await.unwrap();
             if index == 50 {
                 // Leave space only for the existing segments and for one more segment, whose allocation may
@@ -143,8 +154,8 @@ struct FaultyFile {
 
 fn faulty_log(write_mode: WriteMode) -> (Arc<FaultyDisk>, Log, FatalErrors) {
     let (disk, fatal) = (Arc::new(FaultyDisk::default()), FatalErrors::default());
-    let options = Options { on_fatal: fatal.hook(), ..options(write_mode) };
-    let log = Log::open(disk.clone(), &dir(), options).unwrap();
+    let options = Options { on_fatal: fatal.hook(), ..small_log_options(write_mode) };
+    let log = Log::open(disk.clone(), &log_dir(), options).unwrap();
     (disk, log, fatal)
 }
 
@@ -176,7 +187,7 @@ impl Disk for FaultyDisk {
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
         self.disk.sync_dir(dir)
     }
-    fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>> {
+    fn lock(&self, path: &Path) -> io::Result<Box<dyn FileLockGuard>> {
         self.disk.lock(path)
     }
 }
@@ -206,11 +217,11 @@ impl File for FaultyFile {
 #[tokio::test]
 async fn writer_panic_fails_all_waiters() {
     let (disk, log, fatal) = faulty_log(WriteMode::Threads);
-    let mut shard1 = shard(&log, 1);
-    append(&mut shard1, entries(1, 0..1, 100)).await.unwrap();
+    let mut shard1 = shard_log(&log, 1);
+    append_and_sync(&mut shard1, entries(1, 0..1, 100)).await.unwrap();
     disk.panic_on_sync.store(true, Ordering::SeqCst);
-    assert!(append(&mut shard1, entries(1, 1..2, 100)).await.is_err());
-    assert!(append(&mut shard1, entries(1, 2..3, 100)).await.is_err());
+    assert!(append_and_sync(&mut shard1, entries(1, 1..2, 100)).await.is_err());
+    assert!(append_and_sync(&mut shard1, entries(1, 2..3, 100)).await.is_err());
     drop(log);
     assert_eq!(fatal.messages().len(), 1, "{:?}", fatal.messages());
 }
@@ -220,11 +231,11 @@ async fn allocation_io_error_is_fatal_and_not_reported_as_full_disk() {
     for write_mode in [WriteMode::Threads, WriteMode::Caller] {
         for (fails_create, cause) in [(false, "the disk may be faulty"), (true, "injected create failure")] {
             let (disk, log, fatal) = faulty_log(write_mode);
-            let mut shard1 = shard(&log, 1);
+            let mut shard1 = shard_log(&log, 1);
             let fault = if fails_create { &disk.fail_creates } else { &disk.fail_writes };
             fault.store(true, Ordering::SeqCst);
             let mut written = 0;
-            while append(&mut shard1, entries(1, written..written + 1, 5000)).await.is_ok() {
+            while append_and_sync(&mut shard1, entries(1, written..written + 1, 5000)).await.is_ok() {
                 written += 1;
             }
             drop((shard1, log));

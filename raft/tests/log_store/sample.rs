@@ -36,47 +36,51 @@ fn expected_entries() -> Vec<Entry> {
 fn marker_sample(disk: &SimDisk) -> Vec<u8> {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/samples/closed-format-1.bin");
     if !path.exists() && std::env::var_os("WRITE_SAMPLES").is_some() {
-        drop(open(disk, WriteMode::Caller).unwrap());
-        fs::write(&path, disk.contents(&dir().join("closed"))).unwrap();
+        drop(open_log(disk, WriteMode::Caller).unwrap());
+        fs::write(&path, disk.contents(&log_dir().join("closed"))).unwrap();
     }
     fs::read(path).unwrap()
 }
 
-fn restore_log(disk: &SimDisk) {
-    disk.create_dir(&dir()).unwrap();
+fn install_sample_log(disk: &SimDisk) {
+    disk.create_dir(&log_dir()).unwrap();
     // The sample omits the segment's trailing zeros.
     let mut bytes = fs::read(sample_path()).unwrap();
     bytes.resize(SEGMENT_BYTES as usize, 0);
-    disk.create(&dir().join("00000000000000000001.log")).unwrap().write_at(0, &bytes).unwrap();
+    disk.create(&log_dir().join("00000000000000000001.log")).unwrap().write_at(0, &bytes).unwrap();
 }
 
-async fn check(disk: &SimDisk) {
-    let log = open(disk, WriteMode::Caller).unwrap();
-    let mut shard7 = shard(&log, 7);
-    assert_eq!(read_all(&mut shard7).await, expected_entries());
+async fn assert_sample_contents(disk: &SimDisk) {
+    let log = open_log(disk, WriteMode::Caller).unwrap();
+    let mut shard7 = shard_log(&log, 7);
+    assert_eq!(read_all_entries(&mut shard7).await, expected_entries());
     assert_eq!(shard7.read_vote().await.unwrap(), Some(vote(4)));
     assert_eq!(shard7.read_committed().await.unwrap(), Some(log_id(1, 2)));
-    assert_eq!(purged_id(&mut shard7).await, Some(log_id(1, 1)));
+    assert_eq!(last_purged_log_id(&mut shard7).await, Some(log_id(1, 1)));
 }
 
 #[tokio::test]
-async fn reads_format_1() {
+async fn format_1_log_is_readable() {
     let disk = SimDisk::new();
-    restore_log(&disk);
-    check(&disk).await;
+    install_sample_log(&disk);
+    assert_sample_contents(&disk).await;
 }
 
 #[tokio::test]
 async fn reads_and_enforces_format_1_marker() {
     let disk = SimDisk::new();
-    restore_log(&disk);
-    let marker_path = dir().join("closed");
+    install_sample_log(&disk);
+    let marker_path = log_dir().join("closed");
     let golden = marker_sample(&disk);
     disk.create(&marker_path).unwrap().write_at(0, &golden).unwrap();
-    check(&disk).await;
+    assert_sample_contents(&disk).await;
     assert_eq!(disk.contents(&marker_path), golden, "the same log end must produce the same marker bytes");
-    disk.flip_bit(&segments(&disk)[0], frames(&disk, &segments(&disk)[0]).last().unwrap().0, 0);
-    assert!(open(&disk, WriteMode::Caller).is_err());
+    disk.flip_bit(
+        &segment_paths(&disk)[0],
+        frame_positions(&disk, &segment_paths(&disk)[0]).last().unwrap().0,
+        0,
+    );
+    assert!(open_log(&disk, WriteMode::Caller).is_err());
 }
 
 /// Run manually for a new format, after incrementing the format version and updating the sample's file name.
@@ -84,20 +88,20 @@ async fn reads_and_enforces_format_1_marker() {
 #[ignore = "writes a sample into the source tree"]
 async fn write_sample() {
     let disk = SimDisk::new();
-    let log = open(&disk, WriteMode::Caller).unwrap();
-    let mut shard7 = shard(&log, 7);
+    let log = open_log(&disk, WriteMode::Caller).unwrap();
+    let mut shard7 = shard_log(&log, 7);
     shard7.save_vote(&vote(4)).await.unwrap();
-    append(&mut shard7, entries(1, 0..2, 50)).await.unwrap();
-    append(&mut shard7, expected_entries()[..1].to_vec()).await.unwrap();
-    append(&mut shard7, entries(1, 3..9, 50)).await.unwrap();
+    append_and_sync(&mut shard7, entries(1, 0..2, 50)).await.unwrap();
+    append_and_sync(&mut shard7, expected_entries()[..1].to_vec()).await.unwrap();
+    append_and_sync(&mut shard7, entries(1, 3..9, 50)).await.unwrap();
     shard7.truncate_after(Some(log_id(1, 2))).await.unwrap();
     shard7.save_committed(Some(log_id(1, 2))).await.unwrap();
     shard7.purge(log_id(1, 1)).await.unwrap();
-    append(&mut shard7, expected_entries()[1..].to_vec()).await.unwrap();
+    append_and_sync(&mut shard7, expected_entries()[1..].to_vec()).await.unwrap();
     drop(log);
-    let mut bytes = disk.contents(&segments(&disk)[0]);
+    let mut bytes = disk.contents(&segment_paths(&disk)[0]);
     let used_len = bytes.iter().rposition(|byte| *byte != 0).unwrap() + 1;
     bytes.truncate(used_len);
     fs::write(sample_path(), bytes).unwrap();
-    check(&disk).await;
+    assert_sample_contents(&disk).await;
 }

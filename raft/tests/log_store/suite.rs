@@ -13,7 +13,7 @@ use openraft::type_config::alias::SnapshotOf;
 use openraft::{OptionalSend, StorageError};
 use raft::disk::{Disk, RealDisk, SimDisk};
 use raft::log::{Log, Options, ShardLog, WriteMode};
-use raft::types::{LogId, SnapshotMeta, StoredMembership, Types};
+use raft::types::{LogId, RaftTypes, SnapshotMeta, StoredMembership};
 
 use crate::support::*;
 
@@ -25,7 +25,7 @@ struct StubStateMachine {
     snapshot: Arc<std::sync::Mutex<Option<SnapshotMeta>>>,
 }
 
-impl RaftStateMachine<Types> for StubStateMachine {
+impl RaftStateMachine<RaftTypes> for StubStateMachine {
     type SnapshotData = ();
     type SnapshotBuilder = StubStateMachine;
 
@@ -35,7 +35,7 @@ impl RaftStateMachine<Types> for StubStateMachine {
 
     async fn apply<S>(&mut self, mut entries: S) -> io::Result<()>
     where
-        S: Stream<Item = io::Result<EntryResponder<Types>>> + Unpin + OptionalSend,
+        S: Stream<Item = io::Result<EntryResponder<RaftTypes>>> + Unpin + OptionalSend,
     {
         while let Some((entry, responder)) = entries.try_next().await? {
             self.applied = Some(entry.log_id);
@@ -59,69 +59,75 @@ impl RaftStateMachine<Types> for StubStateMachine {
         Ok(())
     }
 
-    async fn get_current_snapshot(&mut self) -> io::Result<Option<SnapshotOf<Types, ()>>> {
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<SnapshotOf<RaftTypes, ()>>> {
         let meta = self.snapshot.lock().unwrap().clone();
         Ok(meta.map(|meta| Snapshot { meta, snapshot: () }))
     }
 }
 
-impl RaftSnapshotBuilder<Types> for StubStateMachine {
+impl RaftSnapshotBuilder<RaftTypes> for StubStateMachine {
     type SnapshotData = ();
 
-    async fn build_snapshot(&mut self) -> io::Result<SnapshotOf<Types, ()>> {
+    async fn build_snapshot(&mut self) -> io::Result<SnapshotOf<RaftTypes, ()>> {
         let meta = SnapshotMeta { last_log_id: self.applied, last_membership: self.membership.clone() };
         *self.snapshot.lock().unwrap() = Some(meta.clone());
         Ok(Snapshot { meta, snapshot: () })
     }
 }
 
-/// Gives each test an empty shard. If `reopens` is set, the log is first written to, closed and reopened.
-struct Builder {
+/// Gives each test an empty shard. If `should_reopen` is set, the log is first written to, closed and reopened.
+struct TestStoreBuilder {
     disk: Arc<dyn Disk>,
     dir: tempfile::TempDir,
     write_mode: WriteMode,
-    reopens: bool,
+    should_reopen: bool,
     build_count: AtomicU64,
 }
 
-impl Builder {
-    fn new(disk: impl Disk, write_mode: WriteMode, reopens: bool) -> Builder {
+impl TestStoreBuilder {
+    fn new(disk: impl Disk, write_mode: WriteMode, should_reopen: bool) -> TestStoreBuilder {
         let dir = tempfile::tempdir().unwrap();
-        Builder { disk: Arc::new(disk), dir, write_mode, reopens, build_count: AtomicU64::new(0) }
+        TestStoreBuilder {
+            disk: Arc::new(disk),
+            dir,
+            write_mode,
+            should_reopen,
+            build_count: AtomicU64::new(0),
+        }
     }
 
     fn open(&self, dir: &Path) -> Log {
-        let options = Options { cache_bytes: 200, ..options(self.write_mode) };
+        let options = Options { cache_bytes: 200, ..small_log_options(self.write_mode) };
         Log::open(Arc::clone(&self.disk), dir, options).unwrap()
     }
 }
 
-impl StoreBuilder<Types, ShardLog, StubStateMachine, Log> for Builder {
-    async fn build(&self) -> Result<(Log, ShardLog, StubStateMachine), StorageError<Types>> {
+impl StoreBuilder<RaftTypes, ShardLog, StubStateMachine, Log> for TestStoreBuilder {
+    async fn build(&self) -> Result<(Log, ShardLog, StubStateMachine), StorageError<RaftTypes>> {
         let number = self.build_count.fetch_add(1, Ordering::Relaxed);
         let dir = self.dir.path().join(number.to_string());
         let mut log = self.open(&dir);
-        if self.reopens {
-            append(&mut shard(&log, 9), entries(1, 0..3, 100)).await.unwrap();
+        if self.should_reopen {
+            append_and_sync(&mut shard_log(&log, 9), entries(1, 0..3, 100)).await.unwrap();
             log.close().await;
             log = self.open(&dir);
         }
-        let store = shard(&log, 1);
+        let store = shard_log(&log, 1);
         Ok((log, store, StubStateMachine::default()))
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn openraft_suite_passes_on_real_disk() {
-    Suite::test_all(Builder::new(RealDisk, WriteMode::Threads, false)).await.unwrap();
+    Suite::test_all(TestStoreBuilder::new(RealDisk, WriteMode::Threads, false)).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
 async fn openraft_suite_passes_after_reopen() {
-    Suite::test_all(Builder::new(RealDisk, WriteMode::Threads, true)).await.unwrap();
+    Suite::test_all(TestStoreBuilder::new(RealDisk, WriteMode::Threads, true)).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
 async fn openraft_suite_passes_without_threads() {
-    Suite::test_all(Builder::new(SimDisk::new(), WriteMode::Caller, true)).await.unwrap();
+    Suite::test_all(TestStoreBuilder::new(SimDisk::new(), WriteMode::Caller, true)).await.unwrap();
 }

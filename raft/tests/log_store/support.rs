@@ -12,8 +12,8 @@ use openraft::type_config::TypeConfigExt;
 use openraft::type_config::alias::OneshotReceiverOf;
 use primitives::ShardId;
 use raft::disk::SimDisk;
-use raft::log::{Error, Log, OnFatal, Options, ShardLog, WriteMode};
-use raft::types::{Entry, LeaderId, LogId, Payload, Types, Vote};
+use raft::log::{Error, FatalErrorHook, Log, Options, ShardLog, WriteMode};
+use raft::types::{Entry, LeaderId, LogId, Payload, RaftTypes, Vote};
 
 /// Page size, which is also the size of a segment header.
 pub(crate) const PAGE_BYTES: usize = 4096;
@@ -31,14 +31,14 @@ impl FatalErrors {
         self.0.lock().unwrap().clone()
     }
 
-    pub(crate) fn hook(&self) -> OnFatal {
+    pub(crate) fn hook(&self) -> FatalErrorHook {
         let messages = Arc::clone(&self.0);
-        OnFatal::new(move |error| messages.lock().unwrap().push(error.to_string()))
+        FatalErrorHook::new(move |error| messages.lock().unwrap().push(error.to_string()))
     }
 }
 
-pub(crate) fn options(write_mode: WriteMode) -> Options {
-    let on_fatal = OnFatal::new(|error| eprintln!("fatal log error: {error}"));
+pub(crate) fn small_log_options(write_mode: WriteMode) -> Options {
+    let on_fatal = FatalErrorHook::new(|error| eprintln!("fatal log error: {error}"));
     Options { segment_bytes: SEGMENT_BYTES, cache_bytes: 1 << 20, write_mode, on_fatal, ..Options::default() }
 }
 
@@ -57,27 +57,27 @@ impl Drop for StalledSyncs {
     }
 }
 
-pub(crate) fn dir() -> PathBuf {
+pub(crate) fn log_dir() -> PathBuf {
     PathBuf::from("/node/log")
 }
 
-pub(crate) fn open(disk: &SimDisk, write_mode: WriteMode) -> Result<Log, Error> {
-    open_with(disk, options(write_mode))
+pub(crate) fn open_log(disk: &SimDisk, write_mode: WriteMode) -> Result<Log, Error> {
+    open_log_with_options(disk, small_log_options(write_mode))
 }
 
-pub(crate) fn open_with(disk: &SimDisk, options: Options) -> Result<Log, Error> {
-    Log::open(disk.process_handle(), &dir(), options)
+pub(crate) fn open_log_with_options(disk: &SimDisk, options: Options) -> Result<Log, Error> {
+    Log::open(disk.process_handle(), &log_dir(), options)
 }
 
 /// Opens a log on a new simulated disk. Returns the disk, the log and its handle for shard 1.
 pub(crate) fn new_log(options: Options) -> (SimDisk, Log, ShardLog) {
     let disk = SimDisk::new();
-    let log = open_with(&disk, options).unwrap();
-    let shard1 = shard(&log, 1);
+    let log = open_log_with_options(&disk, options).unwrap();
+    let shard1 = shard_log(&log, 1);
     (disk, log, shard1)
 }
 
-pub(crate) fn shard(log: &Log, number: u16) -> ShardLog {
+pub(crate) fn shard_log(log: &Log, number: u16) -> ShardLog {
     log.shard(ShardId(number))
 }
 
@@ -103,17 +103,17 @@ pub(crate) fn entries(term: u64, indexes: std::ops::Range<u64>, bytes: usize) ->
     indexes.map(|index| entry(term, index, payload(index))).collect()
 }
 
-pub(crate) type Synced = OneshotReceiverOf<Types, io::Result<()>>;
+pub(crate) type SyncReceiver = OneshotReceiverOf<RaftTypes, io::Result<()>>;
 
 /// Appends entries and returns a receiver that resolves once they are synced.
-pub(crate) async fn start_append(log: &mut ShardLog, entries: Vec<Entry>) -> io::Result<Synced> {
-    let (sender, synced) = Types::oneshot();
+pub(crate) async fn start_append(log: &mut ShardLog, entries: Vec<Entry>) -> io::Result<SyncReceiver> {
+    let (sender, synced) = RaftTypes::oneshot();
     log.append(entries, IOFlushed::signal(sender)).await?;
     Ok(synced)
 }
 
 /// Appends and waits for the sync.
-pub(crate) async fn append(log: &mut ShardLog, entries: Vec<Entry>) -> io::Result<()> {
+pub(crate) async fn append_and_sync(log: &mut ShardLog, entries: Vec<Entry>) -> io::Result<()> {
     start_append(log, entries).await?.await.expect("sync callback always runs")
 }
 
@@ -129,38 +129,38 @@ pub(crate) async fn wait_until(description: &str, mut condition: impl FnMut() ->
 /// Creates a log with 40 entries across several segments. Its last frame (batch of records) spans several
 /// pages.
 pub(crate) async fn log_with_several_segments() -> (SimDisk, Log) {
-    let (disk, log, mut shard1) = new_log(options(WriteMode::Caller));
+    let (disk, log, mut shard1) = new_log(small_log_options(WriteMode::Caller));
     for index in 0..40 {
-        append(&mut shard1, entries(1, index..index + 1, 8000)).await.unwrap();
+        append_and_sync(&mut shard1, entries(1, index..index + 1, 8000)).await.unwrap();
     }
-    assert!(segments(&disk).len() >= 5);
+    assert!(segment_paths(&disk).len() >= 5);
     (disk, log)
 }
 
-pub(crate) async fn read_all(log: &mut ShardLog) -> Vec<Entry> {
+pub(crate) async fn read_all_entries(log: &mut ShardLog) -> Vec<Entry> {
     log.try_get_log_entries(..).await.unwrap()
 }
 
-pub(crate) async fn last_id(log: &mut ShardLog) -> Option<LogId> {
+pub(crate) async fn last_log_id(log: &mut ShardLog) -> Option<LogId> {
     log.get_log_state().await.unwrap().last_log_id
 }
 
-pub(crate) async fn purged_id(log: &mut ShardLog) -> Option<LogId> {
+pub(crate) async fn last_purged_log_id(log: &mut ShardLog) -> Option<LogId> {
     log.get_log_state().await.unwrap().last_purged_log_id
 }
 
 #[track_caller]
-pub(crate) fn open_error(disk: &SimDisk) -> Error {
-    open(disk, WriteMode::Caller).err().expect("corrupt log must not open")
+pub(crate) fn expect_open_error(disk: &SimDisk) -> Error {
+    open_log(disk, WriteMode::Caller).err().expect("corrupt log must not open")
 }
 
 /// Returns the segment files, oldest first.
-pub(crate) fn segments(disk: &SimDisk) -> Vec<PathBuf> {
+pub(crate) fn segment_paths(disk: &SimDisk) -> Vec<PathBuf> {
     disk.files().into_iter().filter(|path| path.extension().is_some_and(|suffix| suffix == "log")).collect()
 }
 
 /// Returns the offset and length of every frame in a segment, identified by its magic bytes only.
-pub(crate) fn frames(disk: &SimDisk, segment: &Path) -> Vec<(usize, usize)> {
+pub(crate) fn frame_positions(disk: &SimDisk, segment: &Path) -> Vec<(usize, usize)> {
     let bytes = disk.contents(segment);
     let is_frame = |offset: &usize| bytes[*offset..].starts_with(b"FRAM");
     let len = |offset: usize| {
@@ -177,7 +177,7 @@ pub(crate) fn frames(disk: &SimDisk, segment: &Path) -> Vec<(usize, usize)> {
 pub(crate) struct SeededRng(pub(crate) u64);
 
 impl SeededRng {
-    pub(crate) fn below(&mut self, bound: u64) -> u64 {
+    pub(crate) fn next_below(&mut self, bound: u64) -> u64 {
         self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         let mixed = (self.0 ^ (self.0 >> 29)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         (mixed ^ (mixed >> 32)) % bound

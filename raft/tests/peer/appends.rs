@@ -9,63 +9,68 @@ use openraft::errors::RPCError;
 use openraft::network::{RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendError, StreamAppendResult};
 use raft::members::{Members, SharedMembership};
-use raft::peer::{FrameKind, NetworkFactory, Peers};
-use raft::types::Types;
+use raft::peer::{FrameKind, NetworkFactory, PeerPool};
+use raft::types::RaftTypes;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
-use crate::support::handler::SHARD;
-use crate::support::pair::{
-    Appends, FOLLOWER, LEADER, Pair, append, appends, entry, log_id, rpc_option, send_all, single,
+use crate::support::follower_fixture::{
+    AppendInputStream, FOLLOWER, FollowerFixture, LEADER, append_request, entry, log_id, open_ended_stream,
+    rpc_option, send_appends_and_collect, single_append_stream,
 };
+use crate::support::handler::HOSTED_SHARD;
 use crate::support::state_machine::MemorySnapshot;
-use crate::support::{TEST_TIMEOUT, options, wait_until};
+use crate::support::{TEST_TIMEOUT, peer_options, wait_until};
 
-type Responses<'a> = BoxStream<'a, Result<StreamAppendResult<Types>, RPCError<Types>>>;
+type AppendResponses<'a> = BoxStream<'a, Result<StreamAppendResult<RaftTypes>, RPCError<RaftTypes>>>;
 
 /// Returns a stream of the appends that the test sends on the channel.
-fn append_channel() -> (mpsc::UnboundedSender<AppendEntriesRequest<Types>>, Appends) {
+fn append_channel() -> (mpsc::UnboundedSender<AppendEntriesRequest<RaftTypes>>, AppendInputStream) {
     let (sender, mut receiver) = mpsc::unbounded_channel();
     (sender, stream::poll_fn(move |context| receiver.poll_recv(context)).boxed())
 }
 
-async fn next_response(responses: &mut Responses<'_>) -> StreamAppendResult<Types> {
+async fn next_response(responses: &mut AppendResponses<'_>) -> StreamAppendResult<RaftTypes> {
     timeout(TEST_TIMEOUT, responses.next()).await.unwrap().unwrap().unwrap()
 }
 
 /// Drives the stream until the follower has received `count` appends in total, and asserts that it yields no
 /// response meanwhile.
-async fn wait_for_unanswered(pair: &Pair, responses: &mut Responses<'_>, count: u64) {
+async fn wait_for_unanswered_appends(
+    pair: &FollowerFixture,
+    responses: &mut AppendResponses<'_>,
+    count: u64,
+) {
     wait_until(&format!("{count} appends have arrived"), async || {
         assert!(futures_util::poll!(responses.next()).is_pending(), "nothing is durable yet");
-        pair.received(FrameKind::Append) == count
+        pair.received_frame_count(FrameKind::Append) == count
     })
     .await;
 }
 
 #[tokio::test]
 async fn appends_are_pipelined_up_to_limit_and_acknowledged_in_order() {
-    let pair = Pair::start().await;
-    let mut network = pair.network().await;
-    pair.node.disk.log.pause_flushes();
-    let requests = appends((0..100).map(|index| append(index..index + 1, 10)).collect());
+    let pair = FollowerFixture::start().await;
+    let mut network = pair.raft_client().await;
+    pair.node.storage.log.pause_flushes();
+    let requests = open_ended_stream((0..100).map(|index| append_request(index..index + 1, 10)).collect());
     let mut responses = network.stream_append(requests, rpc_option()).await.unwrap();
-    wait_for_unanswered(&pair, &mut responses, 64).await;
+    wait_for_unanswered_appends(&pair, &mut responses, 64).await;
     assert!(timeout(Duration::from_millis(100), responses.next()).await.is_err());
-    assert_eq!(pair.received(FrameKind::Append), 64, "at most 64 appends are in flight");
-    pair.node.disk.log.resume_flushes();
+    assert_eq!(pair.received_frame_count(FrameKind::Append), 64, "at most 64 appends are in flight");
+    pair.node.storage.log.resume_flushes();
     for index in 0..100 {
         assert_eq!(next_response(&mut responses).await, Ok(Some(log_id(index))));
     }
-    let written: Vec<u64> = pair.node.disk.log.entries().iter().map(|entry| entry.log_id.index).collect();
+    let written: Vec<u64> = pair.node.storage.log.entries().iter().map(|entry| entry.log_id.index).collect();
     assert_eq!(written, (0..100).collect::<Vec<u64>>());
     drop(responses);
     pair.stop().await;
 }
 
 /// Returns an append without entries that marks entry 0 as committed.
-fn commit_only_append() -> AppendEntriesRequest<Types> {
-    AppendEntriesRequest { leader_commit: Some(log_id(0)), ..append(1..1, 0) }
+fn commit_only_append() -> AppendEntriesRequest<RaftTypes> {
+    AppendEntriesRequest { leader_commit: Some(log_id(0)), ..append_request(1..1, 0) }
 }
 
 /// When two appends in flight end at the same entry, the first response must be held back. openraft would
@@ -73,18 +78,18 @@ fn commit_only_append() -> AppendEntriesRequest<Types> {
 /// leader when the second append was sent.
 #[tokio::test]
 async fn response_waits_for_later_append_with_same_last_entry() {
-    let pair = Pair::start().await;
-    let mut network = pair.network().await;
-    pair.node.disk.log.pause_flushes();
+    let pair = FollowerFixture::start().await;
+    let mut network = pair.raft_client().await;
+    pair.node.storage.log.pause_flushes();
     let (leader, input) = append_channel();
     let mut responses = network.stream_append(input, rpc_option()).await.unwrap();
-    leader.send(append(0..1, 10)).unwrap();
+    leader.send(append_request(0..1, 10)).unwrap();
     // Wait out the coalescing delay, so that the commit-only append is sent immediately.
     assert!(timeout(Duration::from_millis(20), responses.next()).await.is_err(), "nothing is durable yet");
     leader.send(commit_only_append()).unwrap();
-    leader.send(append(1..2, 10)).unwrap();
-    wait_for_unanswered(&pair, &mut responses, 3).await;
-    pair.node.disk.log.resume_flushes();
+    leader.send(append_request(1..2, 10)).unwrap();
+    wait_for_unanswered_appends(&pair, &mut responses, 3).await;
+    pair.node.storage.log.resume_flushes();
     assert_eq!(next_response(&mut responses).await, Ok(Some(log_id(0))));
     let next = next_response(&mut responses).await;
     assert_eq!(next, Ok(Some(log_id(1))), "one response covered the first two appends");
@@ -94,36 +99,36 @@ async fn response_waits_for_later_append_with_same_last_entry() {
 
 #[tokio::test]
 async fn commit_index_is_sent_with_next_entries_or_after_delay() {
-    let pair = Pair::start().await;
-    let mut network = pair.network().await;
+    let pair = FollowerFixture::start().await;
+    let mut network = pair.raft_client().await;
     let (leader, input) = append_channel();
     let mut responses = network.stream_append(input, rpc_option()).await.unwrap();
-    leader.send(append(0..1, 10)).unwrap();
+    leader.send(append_request(0..1, 10)).unwrap();
     assert_eq!(next_response(&mut responses).await, Ok(Some(log_id(0))));
     leader.send(commit_only_append()).unwrap();
-    let next = AppendEntriesRequest { leader_commit: Some(log_id(0)), ..append(1..2, 10) };
+    let next = AppendEntriesRequest { leader_commit: Some(log_id(0)), ..append_request(1..2, 10) };
     leader.send(next).unwrap();
     assert_eq!(next_response(&mut responses).await, Ok(Some(log_id(1))));
-    assert_eq!(pair.received(FrameKind::Append), 2);
-    let last = AppendEntriesRequest { leader_commit: Some(log_id(1)), ..append(2..2, 0) };
+    assert_eq!(pair.received_frame_count(FrameKind::Append), 2);
+    let last = AppendEntriesRequest { leader_commit: Some(log_id(1)), ..append_request(2..2, 0) };
     leader.send(last).unwrap();
     assert_eq!(next_response(&mut responses).await, Ok(Some(log_id(1))));
-    assert_eq!(pair.received(FrameKind::Append), 3);
+    assert_eq!(pair.received_frame_count(FrameKind::Append), 3);
     drop(responses);
     pair.stop().await;
 }
 
 #[tokio::test]
 async fn deferred_commit_is_sent_after_earlier_response() {
-    let pair = Pair::start().await;
-    let mut network = pair.network().await;
-    let requests = appends(vec![append(0..1, 10), commit_only_append()]);
+    let pair = FollowerFixture::start().await;
+    let mut network = pair.raft_client().await;
+    let requests = open_ended_stream(vec![append_request(0..1, 10), commit_only_append()]);
     let mut responses = network.stream_append(requests, rpc_option()).await.unwrap();
     assert_eq!(next_response(&mut responses).await, Ok(Some(log_id(0))));
     let mut next = responses.next();
     wait_until("the commit-only append has arrived", async || {
         drop(futures_util::poll!(&mut next));
-        pair.received(FrameKind::Append) == 2
+        pair.received_frame_count(FrameKind::Append) == 2
     })
     .await;
     drop(responses);
@@ -132,18 +137,19 @@ async fn deferred_commit_is_sent_after_earlier_response() {
 
 #[tokio::test]
 async fn appends_to_follower_outside_quorum_are_delayed() {
-    let pair = Pair::start().await;
+    let pair = FollowerFixture::start().await;
     // The shard id is odd, so node 3 precedes the follower in the failover order and completes the quorum.
     let members = [LEADER, FOLLOWER, FOLLOWER + 1].map(|node| (node, String::new()));
     let membership = SharedMembership::new(Members::from_config(members.into()));
-    let mut network = NetworkFactory::<MemorySnapshot>::new(pair.peers.clone(), SHARD, membership)
+    let mut network = NetworkFactory::<MemorySnapshot>::new(pair.peers.clone(), HOSTED_SHARD, membership)
         .new_client(FOLLOWER, &BasicNode::default())
         .await;
-    network.append_entries(append(0..1, 10), rpc_option()).await.unwrap();
+    network.append_entries(append_request(0..1, 10), rpc_option()).await.unwrap();
     let started_at = Instant::now();
-    let already_committed = AppendEntriesRequest { leader_commit: Some(log_id(1)), ..append(1..2, 10) };
+    let already_committed =
+        AppendEntriesRequest { leader_commit: Some(log_id(1)), ..append_request(1..2, 10) };
     let mut responses = network
-        .stream_append(appends(vec![already_committed, append(2..3, 10)]), rpc_option())
+        .stream_append(open_ended_stream(vec![already_committed, append_request(2..3, 10)]), rpc_option())
         .await
         .unwrap();
     for index in 1..3 {
@@ -160,15 +166,16 @@ async fn appends_to_follower_outside_quorum_are_delayed() {
 
 #[tokio::test]
 async fn conflict_refuses_pipelined_appends_and_new_stream_recovers() {
-    let pair = Pair::start().await;
-    let mut network = pair.network().await;
-    pair.node.disk.log.pause_flushes();
-    let good = append(0..1, 10);
-    let conflicting = append(50..51, 10);
-    let requests = appends(vec![good, conflicting, append(51..52, 10), append(52..53, 10)]);
+    let pair = FollowerFixture::start().await;
+    let mut network = pair.raft_client().await;
+    pair.node.storage.log.pause_flushes();
+    let good = append_request(0..1, 10);
+    let conflicting = append_request(50..51, 10);
+    let requests =
+        open_ended_stream(vec![good, conflicting, append_request(51..52, 10), append_request(52..53, 10)]);
     let mut responses = network.stream_append(requests, rpc_option()).await.unwrap();
-    wait_for_unanswered(&pair, &mut responses, 4).await;
-    pair.node.disk.log.resume_flushes();
+    wait_for_unanswered_appends(&pair, &mut responses, 4).await;
+    pair.node.storage.log.resume_flushes();
     assert_eq!(next_response(&mut responses).await, Ok(Some(log_id(0))));
     let conflict = next_response(&mut responses).await;
     assert_eq!(conflict, Err(StreamAppendError::Conflict(log_id(49))));
@@ -176,21 +183,26 @@ async fn conflict_refuses_pipelined_appends_and_new_stream_recovers() {
     drop(responses);
     wait_until("both later appends are refused", async || pair.peers.counters().refusals() == 2).await;
 
-    assert_eq!(send_all(&mut network, single(append(1..3, 10))).await, [Ok(Some(log_id(2)))]);
+    assert_eq!(
+        send_appends_and_collect(&mut network, single_append_stream(append_request(1..3, 10))).await,
+        [Ok(Some(log_id(2)))]
+    );
     pair.stop().await;
 }
 
 #[tokio::test]
 async fn dropped_stream_does_not_affect_next_stream() {
-    let pair = Pair::start().await;
-    let mut network = pair.network().await;
-    pair.node.disk.log.pause_flushes();
-    let mut dropped = network.stream_append(appends(vec![append(0..1, 10)]), rpc_option()).await.unwrap();
-    wait_for_unanswered(&pair, &mut dropped, 1).await;
+    let pair = FollowerFixture::start().await;
+    let mut network = pair.raft_client().await;
+    pair.node.storage.log.pause_flushes();
+    let mut dropped =
+        network.stream_append(open_ended_stream(vec![append_request(0..1, 10)]), rpc_option()).await.unwrap();
+    wait_for_unanswered_appends(&pair, &mut dropped, 1).await;
     drop(dropped);
-    let mut responses = network.stream_append(appends(vec![append(1..2, 10)]), rpc_option()).await.unwrap();
-    wait_for_unanswered(&pair, &mut responses, 2).await;
-    pair.node.disk.log.resume_flushes();
+    let mut responses =
+        network.stream_append(open_ended_stream(vec![append_request(1..2, 10)]), rpc_option()).await.unwrap();
+    wait_for_unanswered_appends(&pair, &mut responses, 2).await;
+    pair.node.storage.log.resume_flushes();
     assert_eq!(next_response(&mut responses).await, Ok(Some(log_id(1))));
     drop(responses);
     pair.stop().await;
@@ -198,18 +210,20 @@ async fn dropped_stream_does_not_affect_next_stream() {
 
 #[tokio::test]
 async fn oversized_append_is_trimmed() {
-    let pair = Pair::start().await;
-    let mut network = pair.network().await;
-    let large = appends(vec![append(0..4, 3 << 20), append(4..5, 10)]);
-    let responses = send_all(&mut network, large).await;
+    let pair = FollowerFixture::start().await;
+    let mut network = pair.raft_client().await;
+    let large = open_ended_stream(vec![append_request(0..4, 3 << 20), append_request(4..5, 10)]);
+    let responses = send_appends_and_collect(&mut network, large).await;
     assert_eq!(responses, [Ok(Some(log_id(1)))], "appends after the trimmed one are not sent");
-    let rest = network.append_entries(append(2..4, 3 << 20), rpc_option()).await.unwrap();
+    let rest = network.append_entries(append_request(2..4, 3 << 20), rpc_option()).await.unwrap();
     assert_eq!(rest, AppendEntriesResponse::Success);
-    let partial = network.append_entries(append(4..8, 3 << 20), rpc_option()).await.unwrap();
+    let partial = network.append_entries(append_request(4..8, 3 << 20), rpc_option()).await.unwrap();
     assert_eq!(partial, AppendEntriesResponse::PartialSuccess(Some(log_id(5))));
-    assert!(pair.node.disk.log.entries().iter().all(|stored| *stored == entry(stored.log_id.index, 3 << 20)));
+    assert!(
+        pair.node.storage.log.entries().iter().all(|stored| *stored == entry(stored.log_id.index, 3 << 20))
+    );
 
-    let error = network.append_entries(append(6..7, 9 << 20), rpc_option()).await.unwrap_err();
+    let error = network.append_entries(append_request(6..7, 9 << 20), rpc_option()).await.unwrap_err();
     assert!(
         matches!(&error, RPCError::Unreachable(cause) if cause.to_string().contains("frame limit")),
         "{error}"
@@ -220,13 +234,13 @@ async fn oversized_append_is_trimmed() {
 /// openraft opens the next stream immediately, so a failure without a pause would be a busy loop.
 #[tokio::test(start_paused = true)]
 async fn stream_to_retired_follower_fails_after_a_pause() {
-    let peers = Peers::new(options(LEADER), []);
+    let peers = PeerPool::new(peer_options(LEADER), []);
     let mut factory =
-        NetworkFactory::<MemorySnapshot>::new(peers.clone(), SHARD, SharedMembership::default());
+        NetworkFactory::<MemorySnapshot>::new(peers.clone(), HOSTED_SHARD, SharedMembership::default());
     let mut network = factory.new_client(FOLLOWER, &BasicNode::default()).await;
     peers.remove(FOLLOWER);
     let started_at = Instant::now();
-    let opened = network.stream_append(appends(Vec::new()), rpc_option()).await;
+    let opened = network.stream_append(open_ended_stream(Vec::new()), rpc_option()).await;
     assert!(matches!(opened, Err(RPCError::Unreachable(_))));
-    assert!(started_at.elapsed() >= options(LEADER).backoff_max);
+    assert!(started_at.elapsed() >= peer_options(LEADER).backoff_max);
 }

@@ -6,35 +6,40 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
-use raft::peer::{CallKind, Direction, Error, FrameKind, Options, PeerRegistry, Peers, Refusal, Server};
+use raft::peer::{CallKind, Direction, Error, FrameKind, Options, PeerPool, PeerRegistry, Refusal, Server};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 
-use crate::support::handler::{ECHO, INLINE, OVERSIZED, PANIC, SHARD, SLEEP, TestHandler, WAITING_NODE};
-use crate::support::node::{ANY_PORT, call, listen, peers_for, start_server};
-use crate::support::{CALL_TIMEOUT_MS, TEST_TIMEOUT, deadline_in_ms, options, wait_until};
+use crate::support::handler::{
+    ECHO_CALL, HOSTED_SHARD, INLINE_CALL, JOINING_NODE, NEVER_ANSWERED_CALL, OVERSIZED_RESPONSE_CALL,
+    PANICKING_CALL, TestHandler,
+};
+use crate::support::node::{ANY_PORT, call_node_2, client_for_node, listen, start_server};
+use crate::support::{CALL_TIMEOUT_MS, TEST_TIMEOUT, deadline_in_ms, peer_options, wait_until};
 
 /// Starts node 2's server and node 1's client.
-async fn start_server_and_client() -> (Server, Arc<TestHandler>, Peers) {
-    let (server, handler) = start_server(options(2), ANY_PORT).await;
-    let peers = peers_for(options(1), 2, server.address());
+async fn start_server_and_client() -> (Server, Arc<TestHandler>, PeerPool) {
+    let (server, handler) = start_server(peer_options(2), ANY_PORT).await;
+    let peers = client_for_node(peer_options(1), 2, server.address());
     (server, handler, peers)
 }
 
 /// Spawns a call that node 2 never answers.
-fn spawn_sleep(peers: &Peers, timeout_ms: u64) -> JoinHandle<Result<Bytes, Error>> {
+fn spawn_unanswered_call(peers: &PeerPool, timeout_ms: u64) -> JoinHandle<Result<Bytes, Error>> {
     let peers = peers.clone();
-    tokio::spawn(async move { peers.call(2, 0, SLEEP, Bytes::new(), deadline_in_ms(timeout_ms)).await })
+    tokio::spawn(async move {
+        peers.call(2, 0, NEVER_ANSWERED_CALL, Bytes::new(), deadline_in_ms(timeout_ms)).await
+    })
 }
 
 #[tokio::test]
 async fn call_is_answered_and_counted() {
     let (server, _, peers) = start_server_and_client().await;
     let response =
-        peers.call(2, 9, ECHO, Bytes::from_static(b"hello"), deadline_in_ms(CALL_TIMEOUT_MS)).await;
+        peers.call(2, 9, ECHO_CALL, Bytes::from_static(b"hello"), deadline_in_ms(CALL_TIMEOUT_MS)).await;
     assert_eq!(response, Ok(Bytes::from_static(b"1 9 hello")));
     assert_eq!(peers.connected_nodes(), [2]);
-    assert_eq!((peers.counters().calls(ECHO), server.counters().calls(ECHO)), (1, 1));
+    assert_eq!((peers.counters().calls(ECHO_CALL), server.counters().calls(ECHO_CALL)), (1, 1));
     assert_eq!(server.counters().frames(Direction::In, FrameKind::Call), 1);
     assert!(peers.counters().bytes(Direction::Out) > 20);
     assert!(server.counters().bytes(Direction::In) > 20);
@@ -50,7 +55,7 @@ async fn concurrent_calls_share_one_connection() {
         let peers = &peers;
         async move {
             let response =
-                peers.call(2, 0, ECHO, body.clone(), deadline_in_ms(CALL_TIMEOUT_MS)).await.unwrap();
+                peers.call(2, 0, ECHO_CALL, body.clone(), deadline_in_ms(CALL_TIMEOUT_MS)).await.unwrap();
             assert_eq!(response, [b"1 0 ", &body[..]].concat());
         }
     });
@@ -64,14 +69,14 @@ async fn concurrent_calls_share_one_connection() {
 async fn deadline_cancels_caller_and_handler() {
     let (server, handler, peers) = start_server_and_client().await;
     // A deadline that expires while connecting gives a different error.
-    call(&peers, ECHO).await.unwrap();
-    let error = peers.call(2, 0, SLEEP, Bytes::new(), deadline_in_ms(100)).await.unwrap_err();
+    call_node_2(&peers, ECHO_CALL).await.unwrap();
+    let error = peers.call(2, 0, NEVER_ANSWERED_CALL, Bytes::new(), deadline_in_ms(100)).await.unwrap_err();
     assert!(matches!(
         error,
         Error::Timeout { node: 2, .. } | Error::Refused { refusal: Refusal::Expired, .. }
     ));
     assert!(error.is_outcome_unknown());
-    wait_until("the handler was dropped", async || handler.running() == 0).await;
+    wait_until("the handler was dropped", async || handler.running_calls() == 0).await;
     peers.shutdown().await;
     server.shutdown().await;
 }
@@ -80,7 +85,7 @@ async fn deadline_cancels_caller_and_handler() {
 async fn inline_call_is_answered_through_responder() {
     let (server, _, peers) = start_server_and_client().await;
     let call = async |body: &'static str| {
-        peers.call(2, 0, INLINE, body.into(), deadline_in_ms(CALL_TIMEOUT_MS)).await
+        peers.call(2, 0, INLINE_CALL, body.into(), deadline_in_ms(CALL_TIMEOUT_MS)).await
     };
     assert_eq!(call("3").await, Ok(Bytes::from_static(&[0; 3])));
     let oversized = call("9437184").await.unwrap_err();
@@ -93,18 +98,18 @@ async fn inline_call_is_answered_through_responder() {
 #[tokio::test]
 async fn errors_indicate_whether_call_may_have_run() {
     let (server, _, peers) = start_server_and_client().await;
-    let unknown = call(&peers, CallKind(99)).await.unwrap_err();
+    let unknown = call_node_2(&peers, CallKind(99)).await.unwrap_err();
     assert_eq!(unknown, Error::Refused { node: 2, refusal: Refusal::UnknownCallKind });
     assert!(!unknown.is_outcome_unknown());
-    let panicked = call(&peers, PANIC).await.unwrap_err();
+    let panicked = call_node_2(&peers, PANICKING_CALL).await.unwrap_err();
     assert_eq!(panicked, Error::Refused { node: 2, refusal: Refusal::Abandoned });
     assert!(panicked.is_outcome_unknown());
-    let oversized = call(&peers, OVERSIZED).await.unwrap_err();
+    let oversized = call_node_2(&peers, OVERSIZED_RESPONSE_CALL).await.unwrap_err();
     assert!(matches!(oversized, Error::Refused { refusal: Refusal::Failed { .. }, .. }), "{oversized}");
     let unknown_node =
-        peers.call(3, 0, ECHO, Bytes::new(), deadline_in_ms(CALL_TIMEOUT_MS)).await.unwrap_err();
+        peers.call(3, 0, ECHO_CALL, Bytes::new(), deadline_in_ms(CALL_TIMEOUT_MS)).await.unwrap_err();
     assert_eq!(unknown_node, Error::NoAddress { node: 3 });
-    let response = call(&peers, ECHO).await;
+    let response = call_node_2(&peers, ECHO_CALL).await;
     assert_eq!(response, Ok(Bytes::from_static(b"1 0 ")), "the connection is still usable");
     assert_eq!(server.counters().connects(), 1);
     peers.shutdown().await;
@@ -115,7 +120,7 @@ async fn errors_indicate_whether_call_may_have_run() {
 async fn oversized_request_is_not_sent() {
     let (server, _, peers) = start_server_and_client().await;
     let error = peers
-        .call(2, 0, ECHO, Bytes::from(vec![0; 9 << 20]), deadline_in_ms(CALL_TIMEOUT_MS))
+        .call(2, 0, ECHO_CALL, Bytes::from(vec![0; 9 << 20]), deadline_in_ms(CALL_TIMEOUT_MS))
         .await
         .unwrap_err();
     assert!(matches!(error, Error::TooLarge { node: 2, .. }));
@@ -126,31 +131,31 @@ async fn oversized_request_is_not_sent() {
 
 #[tokio::test]
 async fn calls_over_client_limit_wait_then_fail_unsent() {
-    let (server, handler) = start_server(options(2), ANY_PORT).await;
-    let peers = peers_for(Options { calls_max: 2, ..options(1) }, 2, server.address());
-    let slow = [(); 2].map(|()| spawn_sleep(&peers, 60_000));
-    wait_until("both calls are running", async || handler.running() == 2).await;
-    let mut queued = pin!(call(&peers, ECHO));
+    let (server, handler) = start_server(peer_options(2), ANY_PORT).await;
+    let peers = client_for_node(Options { calls_max: 2, ..peer_options(1) }, 2, server.address());
+    let slow = [(); 2].map(|()| spawn_unanswered_call(&peers, 60_000));
+    wait_until("both calls are running", async || handler.running_calls() == 2).await;
+    let mut queued = pin!(call_node_2(&peers, ECHO_CALL));
     assert_eq!(queued.as_mut().now_or_never(), None);
-    let error = peers.call(2, 0, ECHO, Bytes::new(), deadline_in_ms(50)).await.unwrap_err();
+    let error = peers.call(2, 0, ECHO_CALL, Bytes::new(), deadline_in_ms(50)).await.unwrap_err();
     assert_eq!(error, Error::Overloaded { node: 2 });
     assert!(!error.is_outcome_unknown());
-    assert_eq!(server.counters().calls(ECHO), 0);
+    assert_eq!(server.counters().calls(ECHO_CALL), 0);
 
     slow[0].abort();
     queued.await.expect("the cancelled call frees its slot");
-    assert_eq!(server.counters().calls(ECHO), 1);
+    assert_eq!(server.counters().calls(ECHO_CALL), 1);
     peers.shutdown().await;
     server.shutdown().await;
 }
 
 #[tokio::test]
 async fn server_limits_calls_per_connection() {
-    let (server, handler) = start_server(Options { calls_max: 2, ..options(2) }, ANY_PORT).await;
-    let peers = peers_for(options(1), 2, server.address());
-    let slow = [(); 2].map(|()| spawn_sleep(&peers, CALL_TIMEOUT_MS));
-    wait_until("both calls are running", async || handler.running() == 2).await;
-    let error = call(&peers, ECHO).await.unwrap_err();
+    let (server, handler) = start_server(Options { calls_max: 2, ..peer_options(2) }, ANY_PORT).await;
+    let peers = client_for_node(peer_options(1), 2, server.address());
+    let slow = [(); 2].map(|()| spawn_unanswered_call(&peers, CALL_TIMEOUT_MS));
+    wait_until("both calls are running", async || handler.running_calls() == 2).await;
+    let error = call_node_2(&peers, ECHO_CALL).await.unwrap_err();
     assert_eq!(error, Error::Refused { node: 2, refusal: Refusal::Busy });
     peers.shutdown().await;
     for call in slow {
@@ -162,25 +167,25 @@ async fn server_limits_calls_per_connection() {
 
 #[tokio::test]
 async fn calls_fail_fast_while_node_is_down_then_recover() {
-    let (first, _) = start_server(options(2), ANY_PORT).await;
+    let (first, _) = start_server(peer_options(2), ANY_PORT).await;
     let address = first.address();
-    let peers = peers_for(options(1), 2, address);
-    assert!(call(&peers, ECHO).await.is_ok());
-    let lost = spawn_sleep(&peers, CALL_TIMEOUT_MS);
-    wait_until("the call has arrived", async || first.counters().calls(SLEEP) == 1).await;
+    let peers = client_for_node(peer_options(1), 2, address);
+    assert!(call_node_2(&peers, ECHO_CALL).await.is_ok());
+    let lost = spawn_unanswered_call(&peers, CALL_TIMEOUT_MS);
+    wait_until("the call has arrived", async || first.counters().calls(NEVER_ANSWERED_CALL) == 1).await;
     first.shutdown().await;
     let error = lost.await.unwrap().unwrap_err();
     assert!(matches!(error, Error::ConnectionLost { node: 2, .. }) && error.is_outcome_unknown(), "{error}");
 
     wait_until("the node is known to be down", async || {
-        let error = call(&peers, ECHO).await.unwrap_err();
+        let error = call_node_2(&peers, ECHO_CALL).await.unwrap_err();
         assert!(!error.is_outcome_unknown() || matches!(error, Error::ConnectionLost { .. }), "{error}");
         error.to_string().contains("connecting to")
     })
     .await;
     let started_at = Instant::now();
     for _ in 0..100 {
-        let error = call(&peers, ECHO).await.unwrap_err();
+        let error = call_node_2(&peers, ECHO_CALL).await.unwrap_err();
         assert!(matches!(error, Error::Unreachable { node: 2, .. }), "{error}");
     }
     assert!(
@@ -189,9 +194,9 @@ async fn calls_fail_fast_while_node_is_down_then_recover() {
         started_at.elapsed()
     );
 
-    let (second, _) = start_server(options(2), &address.to_string()).await;
+    let (second, _) = start_server(peer_options(2), &address.to_string()).await;
     let restarted_at = Instant::now();
-    wait_until("the node is reachable again", async || call(&peers, ECHO).await.is_ok()).await;
+    wait_until("the node is reachable again", async || call_node_2(&peers, ECHO_CALL).await.is_ok()).await;
     assert!(
         restarted_at.elapsed() < Duration::from_secs(1),
         "reconnected after {:?}",
@@ -204,7 +209,7 @@ async fn calls_fail_fast_while_node_is_down_then_recover() {
 #[tokio::test]
 async fn silent_connection_is_closed() {
     let listener = listen(ANY_PORT).await;
-    let (relay, target) = (listener.local_addr().unwrap(), start_server(options(2), ANY_PORT).await);
+    let (relay, target) = (listener.local_addr().unwrap(), start_server(peer_options(2), ANY_PORT).await);
     let stalled = tokio::sync::watch::channel(false);
     let mut stall = stalled.1.clone();
     let relay_task = tokio::spawn(async move {
@@ -218,11 +223,11 @@ async fn silent_connection_is_closed() {
         std::future::pending::<()>().await;
         drop((client_side, server_side, target));
     });
-    let peers = peers_for(options(1), 2, relay);
-    assert!(call(&peers, ECHO).await.is_ok());
+    let peers = client_for_node(peer_options(1), 2, relay);
+    assert!(call_node_2(&peers, ECHO_CALL).await.is_ok());
     stalled.0.send(true).unwrap();
     let started_at = Instant::now();
-    let error = call(&peers, ECHO).await.unwrap_err();
+    let error = call_node_2(&peers, ECHO_CALL).await.unwrap_err();
     assert!(
         matches!(&error, Error::ConnectionLost { reason, .. } if reason.contains("no data received")),
         "{error}"
@@ -234,15 +239,16 @@ async fn silent_connection_is_closed() {
 
 #[tokio::test]
 async fn wrong_cluster_or_node_is_rejected_with_both_names() {
-    let (server, _) = start_server(options(2), ANY_PORT).await;
+    let (server, _) = start_server(peer_options(2), ANY_PORT).await;
     let cases = [
-        (Options { cluster: "staging".into(), ..options(1) }, 2, ["\"staging\"", "\"test\""]),
-        (options(1), 5, ["dialled node 5", "reached node 2"]),
-        (options(2), 2, ["node 2 dialled itself", "has its id"]),
+        (Options { cluster: "staging".into(), ..peer_options(1) }, 2, ["\"staging\"", "\"test\""]),
+        (peer_options(1), 5, ["dialled node 5", "reached node 2"]),
+        (peer_options(2), 2, ["node 2 dialled itself", "has its id"]),
     ];
     for (options, to, fragments) in cases {
-        let peers = peers_for(options, to, server.address());
-        let error = peers.call(to, 0, ECHO, Bytes::new(), deadline_in_ms(CALL_TIMEOUT_MS)).await.unwrap_err();
+        let peers = client_for_node(options, to, server.address());
+        let error =
+            peers.call(to, 0, ECHO_CALL, Bytes::new(), deadline_in_ms(CALL_TIMEOUT_MS)).await.unwrap_err();
         assert!(!error.is_outcome_unknown());
         assert!(fragments.iter().all(|fragment| error.to_string().contains(fragment)), "{error}");
         peers.shutdown().await;
@@ -253,14 +259,14 @@ async fn wrong_cluster_or_node_is_rejected_with_both_names() {
 
 #[tokio::test]
 async fn address_change_reconnects() {
-    let (old, _) = start_server(options(2), ANY_PORT).await;
-    let (new, _) = start_server(options(2), ANY_PORT).await;
-    let peers = peers_for(options(1), 2, old.address());
-    assert!(call(&peers, ECHO).await.is_ok());
+    let (old, _) = start_server(peer_options(2), ANY_PORT).await;
+    let (new, _) = start_server(peer_options(2), ANY_PORT).await;
+    let peers = client_for_node(peer_options(1), 2, old.address());
+    assert!(call_node_2(&peers, ECHO_CALL).await.is_ok());
     peers.set_address(2, &new.address().to_string());
     wait_until("calls go to the new address", async || {
-        let answered = call(&peers, ECHO).await.is_ok();
-        answered && new.counters().calls(ECHO) > 0
+        let answered = call_node_2(&peers, ECHO_CALL).await.is_ok();
+        answered && new.counters().calls(ECHO_CALL) > 0
     })
     .await;
     peers.shutdown().await;
@@ -270,39 +276,50 @@ async fn address_change_reconnects() {
 
 #[tokio::test]
 async fn shutdown_stops_calls_and_listener() {
-    let (server, handler) = start_server(options(2), ANY_PORT).await;
+    let (server, handler) = start_server(peer_options(2), ANY_PORT).await;
     let address = server.address();
-    let peers = peers_for(options(1), 2, address);
-    let waiting = spawn_sleep(&peers, 60_000);
-    wait_until("the call is running", async || handler.running() == 1).await;
+    let peers = client_for_node(peer_options(1), 2, address);
+    let waiting = spawn_unanswered_call(&peers, 60_000);
+    wait_until("the call is running", async || handler.running_calls() == 1).await;
     server.shutdown().await;
-    assert_eq!(handler.running(), 0, "shutdown waits for running handlers");
+    assert_eq!(handler.running_calls(), 0, "shutdown waits for running handlers");
     assert!(waiting.await.unwrap().is_err());
     peers.shutdown().await;
-    let error = call(&peers, ECHO).await.unwrap_err();
+    let error = call_node_2(&peers, ECHO_CALL).await.unwrap_err();
     assert!(matches!(error, Error::Unreachable { .. }));
     assert!(tokio::net::TcpStream::connect(address).await.is_err());
-    let idle = Peers::new(options(1), []);
+    let idle = PeerPool::new(peer_options(1), []);
     timeout(TEST_TIMEOUT, idle.shutdown()).await.unwrap();
 }
 
-/// Node 1 uses `call_once` on node 2, which belongs to another cluster of the same name. That cluster has its
+/// Node 1 uses `call_via_temporary_connection` on node 2, which belongs to another cluster of the same name. That cluster has its
 /// own node 1. Node 2 must not register the caller, and its later rejection must not evict the caller.
 #[tokio::test]
-async fn call_once_to_another_cluster_has_no_effect() {
-    let (server, _) = start_server(options(2), ANY_PORT).await;
-    let (own_options, address) = (options(1), server.address().to_string());
-    let (registry, peers) = (own_options.registry.clone(), Peers::new(own_options, []));
-    let visit = || peers.call_once(2, &address, ECHO, Bytes::new(), deadline_in_ms(CALL_TIMEOUT_MS));
-    visit().await.expect("node 2 has not met its own node 1 yet");
+async fn temporary_connection_to_another_cluster_has_no_effect() {
+    let (server, _) = start_server(peer_options(2), ANY_PORT).await;
+    let (own_options, address) = (peer_options(1), server.address().to_string());
+    let (registry, peers) = (own_options.registry.clone(), PeerPool::new(own_options, []));
+    let probe_node_2 = || {
+        peers.call_via_temporary_connection(
+            2,
+            &address,
+            ECHO_CALL,
+            Bytes::new(),
+            deadline_in_ms(CALL_TIMEOUT_MS),
+        )
+    };
+    probe_node_2().await.expect("node 2 has not met its own node 1 yet");
 
-    let namesake =
-        peers_for(Options { registry: PeerRegistry::in_memory(99), ..options(1) }, 2, server.address());
-    call(&namesake, ECHO).await.expect("node 2 has not registered the visitor");
-    assert_eq!(visit().await, Err(Error::OtherCluster { node: 2 }));
+    let other_node_1 = client_for_node(
+        Options { registry: PeerRegistry::in_memory(99), ..peer_options(1) },
+        2,
+        server.address(),
+    );
+    call_node_2(&other_node_1, ECHO_CALL).await.expect("node 2 has not registered the visitor");
+    assert_eq!(probe_node_2().await, Err(Error::OtherCluster { node: 2 }));
     assert_eq!(registry.wait_for_eviction().now_or_never(), None);
     assert_eq!(peers.address(2), None);
-    namesake.shutdown().await;
+    other_node_1.shutdown().await;
     server.shutdown().await;
 }
 
@@ -310,16 +327,16 @@ async fn call_once_to_another_cluster_has_no_effect() {
 /// does not tie the node's id to a directory, but a Raft message does.
 #[tokio::test]
 async fn waiting_node_is_registered_at_its_first_raft_message() {
-    let (server, _) = start_server(options(2), ANY_PORT).await;
+    let (server, _) = start_server(peer_options(2), ANY_PORT).await;
     let [first, second, third] = [11, 12, 13].map(|instance| {
         let registry = PeerRegistry::in_memory(instance);
-        peers_for(Options { registry, ..options(WAITING_NODE) }, 2, server.address())
+        client_for_node(Options { registry, ..peer_options(JOINING_NODE) }, 2, server.address())
     });
-    call(&first, ECHO).await.expect("a waiting node can make calls");
+    call_node_2(&first, ECHO_CALL).await.expect("a waiting node can make calls");
     first.shutdown().await;
-    let vote = second.fetch_vote(2, SHARD, deadline_in_ms(CALL_TIMEOUT_MS)).await;
+    let vote = second.fetch_vote(2, HOSTED_SHARD, deadline_in_ms(CALL_TIMEOUT_MS)).await;
     vote.expect("the first directory was not registered");
-    let error = call(&third, ECHO).await.expect_err("the second directory was registered");
+    let error = call_node_2(&third, ECHO_CALL).await.expect_err("the second directory was registered");
     assert!(error.to_string().contains("different data directory"), "{error}");
     second.shutdown().await;
     third.shutdown().await;

@@ -9,13 +9,13 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::VoteRequest;
 use openraft::{BasicNode, Vote};
-use raft::peer::{Direction, FrameKind, Peers};
+use raft::peer::{Direction, FrameKind, PeerPool};
 use raft::types::{NodeId, Payload};
 use tokio::net::TcpListener;
 use tokio::time::{Instant, sleep};
 
-use crate::support::node::{ANY_PORT, Disk, Node, network_factory};
-use crate::support::{options, wait_until};
+use crate::support::node::{ANY_PORT, PersistentState, TestNode, network_factory};
+use crate::support::{peer_options, wait_until};
 
 /// Time to wait before asserting that something did not happen.
 const QUIET_PERIOD: Duration = Duration::from_millis(300);
@@ -27,7 +27,7 @@ fn payload(text: &str) -> Payload {
 /// A Raft cluster of nodes 1, 2 and 3.
 struct Cluster {
     addresses: BTreeMap<NodeId, String>,
-    nodes: BTreeMap<NodeId, Node>,
+    nodes: BTreeMap<NodeId, TestNode>,
 }
 
 impl Cluster {
@@ -43,7 +43,7 @@ impl Cluster {
         drop(listeners);
         let mut cluster = Self { addresses, nodes: BTreeMap::new() };
         for id in 1..=3 {
-            cluster.restart(id, Disk::default()).await;
+            cluster.start_node(id, PersistentState::default()).await;
         }
         let members: BTreeMap<NodeId, BasicNode> =
             cluster.addresses.iter().map(|(&id, address)| (id, BasicNode::new(address))).collect();
@@ -51,17 +51,17 @@ impl Cluster {
         cluster
     }
 
-    async fn restart(&mut self, id: NodeId, disk: Disk) {
-        let node = Node::start(id, &self.addresses[&id], disk, &self.addresses).await;
+    async fn start_node(&mut self, id: NodeId, disk: PersistentState) {
+        let node = TestNode::start(id, &self.addresses[&id], disk, &self.addresses).await;
         self.nodes.insert(id, node);
     }
 
-    async fn stop(&mut self, id: NodeId) -> Disk {
+    async fn stop_node(&mut self, id: NodeId) -> PersistentState {
         self.nodes.remove(&id).unwrap().stop().await
     }
 
     /// Waits until a quorum agrees on a leader and returns its id.
-    async fn leader(&self) -> NodeId {
+    async fn wait_for_leader(&self) -> NodeId {
         let mut leader = None;
         wait_until("a leader is elected", async || {
             leader = self.nodes.values().find(|node| node.raft.is_leader()).map(|node| node.id);
@@ -85,7 +85,7 @@ impl Cluster {
     /// Writes through the current leader, retrying until the write is acknowledged.
     async fn write(&self, payload: &Payload) {
         wait_until("a write is acknowledged", async || {
-            let leader = self.leader().await;
+            let leader = self.wait_for_leader().await;
             let written = self.nodes[&leader].raft.client_write(payload.clone());
             tokio::time::timeout(Duration::from_secs(2), written).await.is_ok_and(|written| written.is_ok())
         })
@@ -93,11 +93,11 @@ impl Cluster {
     }
 
     /// Waits until `node` has applied exactly `payloads`, ignoring consecutive duplicates.
-    async fn wait_applied(&self, node: NodeId, payloads: &[Payload]) {
+    async fn wait_until_applied(&self, node: NodeId, payloads: &[Payload]) {
         let mut actual = Vec::new();
         let expected: Vec<Bytes> = payloads.iter().map(|payload| payload.bytes.clone()).collect();
         wait_until("the node has applied all payloads", async || {
-            actual = self.nodes[&node].disk.state_machine.payloads();
+            actual = self.nodes[&node].storage.state_machine.payloads();
             // A retried write can appear in the log twice.
             actual.dedup();
             actual == expected
@@ -113,14 +113,14 @@ async fn three_nodes_elect_a_leader_and_replicate_in_order() {
     let payloads: Vec<Payload> = (0..300).map(padded).collect();
     // A new leader refuses writes until a quorum has acknowledged it.
     cluster.write(&payloads[0]).await;
-    let leader = cluster.leader().await;
+    let leader = cluster.wait_for_leader().await;
     let raft = &cluster.nodes[&leader].raft;
     let mut written = raft.client_write_many(payloads[1..].iter().cloned()).await.unwrap();
     while let Some(written) = written.next().await {
         written.unwrap().unwrap();
     }
     for node in 1..=3 {
-        cluster.wait_applied(node, &payloads).await;
+        cluster.wait_until_applied(node, &payloads).await;
     }
     let appends = cluster.nodes[&leader].peers.counters().frames(Direction::Out, FrameKind::Append);
     assert!(appends > 0, "appends are pipelined, not sent as single requests");
@@ -131,7 +131,7 @@ async fn three_nodes_elect_a_leader_and_replicate_in_order() {
 async fn leadership_transfer_is_faster_than_election() {
     let cluster = Cluster::start().await;
     cluster.write(&payload("before")).await;
-    let old_leader = cluster.leader().await;
+    let old_leader = cluster.wait_for_leader().await;
     let new_leader = (1..=3).find(|&node| node != old_leader).unwrap();
     let started_at = Instant::now();
     cluster.nodes[&old_leader].raft.trigger().transfer_leader(new_leader).await.unwrap();
@@ -145,7 +145,7 @@ async fn leadership_transfer_is_faster_than_election() {
         cluster.nodes[&new_leader].server.counters().frames(Direction::In, FrameKind::TransferLeader);
     assert!(transfers > 0);
     cluster.write(&payload("after")).await;
-    cluster.wait_applied(old_leader, &[payload("before"), payload("after")]).await;
+    cluster.wait_until_applied(old_leader, &[payload("before"), payload("after")]).await;
     cluster.stop_all().await;
 }
 
@@ -153,15 +153,15 @@ async fn leadership_transfer_is_faster_than_election() {
 async fn stale_pre_vote_is_denied_without_election() {
     let mut cluster = Cluster::start().await;
     cluster.write(&payload("one")).await;
-    let leader = cluster.leader().await;
+    let leader = cluster.wait_for_leader().await;
     let stale = (1..=3).find(|&node| node != leader).unwrap();
-    let disk = cluster.stop(stale).await;
+    let disk = cluster.stop_node(stale).await;
     cluster.write(&payload("two")).await;
     let term = cluster.nodes[&leader].raft.metrics().borrow_watched().current_term;
 
     // Send the pre-vote that the stale node would send, with its outdated last log id.
     let last = disk.log.entries().last().unwrap().log_id;
-    let peers = Peers::new(options(stale), cluster.addresses.clone());
+    let peers = PeerPool::new(peer_options(stale), cluster.addresses.clone());
     let mut factory = network_factory(&peers);
     let voter = (1..=3).find(|&node| node != leader && node != stale).unwrap();
     let mut network = factory.new_client(voter, &BasicNode::default()).await;
@@ -170,8 +170,8 @@ async fn stale_pre_vote_is_denied_without_election() {
     assert!(!response.vote_granted, "{response}");
     peers.shutdown().await;
 
-    cluster.restart(stale, disk).await;
-    cluster.wait_applied(stale, &[payload("one"), payload("two")]).await;
+    cluster.start_node(stale, disk).await;
+    cluster.wait_until_applied(stale, &[payload("one"), payload("two")]).await;
     sleep(QUIET_PERIOD).await;
     for node in cluster.nodes.values() {
         assert_eq!(node.raft.metrics().borrow_watched().current_term, term, "no election was started");
@@ -184,14 +184,14 @@ async fn lagging_node_receives_chunked_snapshot() {
     let mut cluster = Cluster::start().await;
     let mut payloads = vec![payload("small")];
     cluster.write(&payloads[0]).await;
-    let leader = cluster.leader().await;
+    let leader = cluster.wait_for_leader().await;
     let lagging = (1..=3).find(|&node| node != leader).unwrap();
-    let disk = cluster.stop(lagging).await;
+    let disk = cluster.stop_node(lagging).await;
     for letter in ['a', 'b', 'c', 'd'] {
         payloads.push(payload(&letter.to_string().repeat(700_000)));
         cluster.write(payloads.last().unwrap()).await;
     }
-    let leader = cluster.leader().await;
+    let leader = cluster.wait_for_leader().await;
     let raft = &cluster.nodes[&leader].raft;
     let last = raft.metrics().borrow_watched().last_applied.unwrap().index;
     raft.trigger().snapshot().await.unwrap();
@@ -200,12 +200,12 @@ async fn lagging_node_receives_chunked_snapshot() {
     })
     .await;
     raft.trigger().purge_log(last).await.unwrap();
-    let log = &cluster.nodes[&leader].disk.log;
+    let log = &cluster.nodes[&leader].storage.log;
     wait_until("the log is purged", async || log.first_index().is_none_or(|first| first > 3)).await;
 
-    cluster.restart(lagging, disk).await;
-    cluster.wait_applied(lagging, &payloads).await;
-    assert_eq!(cluster.nodes[&lagging].disk.state_machine.snapshots_installed(), 1);
+    cluster.start_node(lagging, disk).await;
+    cluster.wait_until_applied(lagging, &payloads).await;
+    assert_eq!(cluster.nodes[&lagging].storage.state_machine.snapshots_installed(), 1);
     let counters = cluster.nodes[&lagging].server.counters();
     assert!(
         counters.frames(Direction::In, FrameKind::SnapshotChunk) >= 10,
@@ -214,7 +214,7 @@ async fn lagging_node_receives_chunked_snapshot() {
     assert_eq!(cluster.nodes[&lagging].handler.active_transfers(), 0);
     payloads.push(payload("afterwards"));
     cluster.write(payloads.last().unwrap()).await;
-    cluster.wait_applied(lagging, &payloads).await;
+    cluster.wait_until_applied(lagging, &payloads).await;
     cluster.stop_all().await;
 }
 
@@ -223,17 +223,17 @@ async fn cluster_survives_repeated_leader_loss() {
     let mut cluster = Cluster::start().await;
     let mut payloads = Vec::new();
     for round in 0..4_u64 {
-        let victim = cluster.leader().await;
-        let disk = cluster.stop(victim).await;
+        let victim = cluster.wait_for_leader().await;
+        let disk = cluster.stop_node(victim).await;
         payloads.push(payload(&format!("without {round}")));
         cluster.write(payloads.last().unwrap()).await;
-        cluster.restart(victim, disk).await;
+        cluster.start_node(victim, disk).await;
         payloads.push(payload(&format!("with {round}")));
         cluster.write(payloads.last().unwrap()).await;
-        cluster.wait_applied(victim, &payloads).await;
+        cluster.wait_until_applied(victim, &payloads).await;
     }
     for node in 1..=3 {
-        cluster.wait_applied(node, &payloads).await;
+        cluster.wait_until_applied(node, &payloads).await;
     }
     cluster.stop_all().await;
 }

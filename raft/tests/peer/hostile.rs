@@ -7,11 +7,13 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 
-use crate::support::handler::{ECHO, SHARD, SLEEP};
-use crate::support::node::{ANY_PORT, Disk, Node, call, listen, peers_for, start_server};
+use crate::support::handler::{ECHO_CALL, HOSTED_SHARD, NEVER_ANSWERED_CALL};
+use crate::support::node::{
+    ANY_PORT, PersistentState, TestNode, call_node_2, client_for_node, listen, start_server,
+};
 use crate::support::random::SeededRng;
-use crate::support::raw::{frame, read_frame, recorded_hello, write_and_await_close};
-use crate::support::{TEST_TIMEOUT, options, wait_until};
+use crate::support::raw_frames::{capture_hello_bytes, encode_frame, read_frame, write_and_await_close};
+use crate::support::{TEST_TIMEOUT, peer_options, wait_until};
 
 async fn connect(server: &Server) -> TcpStream {
     TcpStream::connect(server.address()).await.unwrap()
@@ -33,17 +35,17 @@ async fn is_closed_by_peer(stream: &mut TcpStream) -> bool {
 
 /// Asserts that the server responds to a well-behaved peer.
 async fn assert_serves(server: &Server) {
-    let peers = peers_for(options(1), 2, server.address());
-    let response = call(&peers, ECHO).await;
+    let peers = client_for_node(peer_options(1), 2, server.address());
+    let response = call_node_2(&peers, ECHO_CALL).await;
     assert!(response.is_ok(), "{response:?}");
     peers.shutdown().await;
 }
 
 #[tokio::test]
 async fn random_bytes_instead_of_hello_are_rejected() {
-    let (server, _) = start_server(options(2), ANY_PORT).await;
+    let (server, _) = start_server(peer_options(2), ANY_PORT).await;
     for seed in 0..200 {
-        let bytes = SeededRng(seed).bytes(400);
+        let bytes = SeededRng(seed).next_bytes(400);
         let mut stream = connect(&server).await;
         // If the bytes look like the start of a frame, the server waits until the hello timeout. EOF avoids
         // that.
@@ -58,20 +60,20 @@ async fn random_bytes_instead_of_hello_are_rejected() {
 
 #[tokio::test]
 async fn random_frames_are_answered_or_close_connection() {
-    let node = Node::start(2, ANY_PORT, Disk::default(), &[].into()).await;
+    let node = TestNode::start(2, ANY_PORT, PersistentState::default(), &[].into()).await;
     let server = &node.server;
-    let hello = recorded_hello(1, 2).await;
+    let hello = capture_hello_bytes(1, 2).await;
     let kinds = [1, 2, 3, 4, 5, 16, 17, 18, 19, 20, 21, 22, 23, 24, 32, 64, 65, 0, 99, 255];
     for seed in 0..400 {
         let mut random = SeededRng(seed);
         let mut stream = connect_with_hello(server, &hello).await;
         for _ in 0..4 {
             let kind = kinds[usize::try_from(random.next()).unwrap() % kinds.len()];
-            let body = random.bytes(200);
-            stream.write_all(&frame(kind, SHARD, random.next(), 50, &body)).await.ok();
+            let body = random.next_bytes(200);
+            stream.write_all(&encode_frame(kind, HOSTED_SHARD, random.next(), 50, &body)).await.ok();
         }
         // End with a truncated frame.
-        stream.write_all(&frame(32, SHARD, 1, 50, &[0; 100])[..30]).await.ok();
+        stream.write_all(&encode_frame(32, HOSTED_SHARD, 1, 50, &[0; 100])[..30]).await.ok();
         stream.shutdown().await.ok();
         assert!(is_closed_by_peer(&mut stream).await, "seed {seed}");
     }
@@ -81,15 +83,15 @@ async fn random_frames_are_answered_or_close_connection() {
         "{} of 400",
         server.counters().protocol_violations()
     );
-    assert!(node.disk.log.entries().is_empty());
+    assert!(node.storage.log.entries().is_empty());
     assert_serves(server).await;
     node.stop().await;
 }
 
 #[tokio::test]
 async fn corrupt_hello_does_not_break_server() {
-    let (server, _) = start_server(options(2), ANY_PORT).await;
-    let hello = recorded_hello(1, 2).await;
+    let (server, _) = start_server(peer_options(2), ANY_PORT).await;
+    let hello = capture_hello_bytes(1, 2).await;
     for offset in 4..hello.len() {
         let mut corrupted = hello.clone();
         corrupted[offset] ^= 0x41;
@@ -104,8 +106,8 @@ async fn corrupt_hello_does_not_break_server() {
 
 #[tokio::test]
 async fn invalid_frame_length_closes_connection_immediately() {
-    let (server, _) = start_server(options(2), ANY_PORT).await;
-    let hello = recorded_hello(1, 2).await;
+    let (server, _) = start_server(peer_options(2), ANY_PORT).await;
+    let hello = capture_hello_bytes(1, 2).await;
     for length in [0_u32, 14, (8 << 20) + 1, u32::MAX] {
         let mut stream = connect_with_hello(&server, &hello).await;
         let received = write_and_await_close(&mut stream, &length.to_le_bytes()).await;
@@ -118,7 +120,7 @@ async fn invalid_frame_length_closes_connection_immediately() {
 
 #[tokio::test]
 async fn silent_peer_is_closed_at_hello_timeout() {
-    let limits = Options { connect_timeout: Duration::from_millis(500), ..options(2) };
+    let limits = Options { connect_timeout: Duration::from_millis(500), ..peer_options(2) };
     let (server, _) = start_server(limits, ANY_PORT).await;
     let started_at = Instant::now();
     let mut silent = connect(&server).await;
@@ -132,8 +134,8 @@ async fn silent_peer_is_closed_at_hello_timeout() {
 
 #[tokio::test]
 async fn idle_peer_is_closed_after_hello() {
-    let (server, _) = start_server(options(2), ANY_PORT).await;
-    let mut stream = connect_with_hello(&server, &recorded_hello(1, 2).await).await;
+    let (server, _) = start_server(peer_options(2), ANY_PORT).await;
+    let mut stream = connect_with_hello(&server, &capture_hello_bytes(1, 2).await).await;
     write_and_await_close(&mut stream, &[]).await;
     assert_eq!(server.counters().disconnects(), 1);
     server.shutdown().await;
@@ -141,8 +143,8 @@ async fn idle_peer_is_closed_after_hello() {
 
 #[tokio::test]
 async fn connection_limit_is_enforced_and_released() {
-    let (server, _) = start_server(Options { connections_max: 3, ..options(2) }, ANY_PORT).await;
-    let hello = recorded_hello(1, 2).await;
+    let (server, _) = start_server(Options { connections_max: 3, ..peer_options(2) }, ANY_PORT).await;
+    let hello = capture_hello_bytes(1, 2).await;
     let mut held = Vec::new();
     for _ in 0..3 {
         held.push(connect_with_hello(&server, &hello).await);
@@ -158,14 +160,14 @@ async fn connection_limit_is_enforced_and_released() {
 
 #[tokio::test]
 async fn peer_that_never_reads_is_throttled_and_closed() {
-    let limits = Options { calls_max: 4, write_timeout: Duration::from_millis(500), ..options(2) };
+    let limits = Options { calls_max: 4, write_timeout: Duration::from_millis(500), ..peer_options(2) };
     let (server, handler) = start_server(limits, ANY_PORT).await;
-    let mut stream = connect_with_hello(&server, &recorded_hello(1, 2).await).await;
-    let request = frame(32, 0, 1, 60_000, &[&[ECHO.0][..], &[7; 1 << 20]].concat());
+    let mut stream = connect_with_hello(&server, &capture_hello_bytes(1, 2).await).await;
+    let request = encode_frame(32, 0, 1, 60_000, &[&[ECHO_CALL.0][..], &[7; 1 << 20]].concat());
     let flood = async { while stream.write_all(&request).await.is_ok() {} };
     let closed = timeout(TEST_TIMEOUT, flood).await;
     assert!(closed.is_ok(), "the server closes a connection that it cannot write to");
-    assert!(handler.running_max() <= 4);
+    assert!(handler.peak_running_calls() <= 4);
     assert_serves(&server).await;
     server.shutdown().await;
 }
@@ -174,17 +176,21 @@ async fn peer_that_never_reads_is_throttled_and_closed() {
 async fn invalid_response_closes_client_connection() {
     let listener = listen(ANY_PORT).await;
     let address = listener.local_addr().unwrap();
-    let hello = recorded_hello(1, 2).await;
+    let hello = capture_hello_bytes(1, 2).await;
     let welcome = {
-        let (server, _) = start_server(options(2), ANY_PORT).await;
+        let (server, _) = start_server(peer_options(2), ANY_PORT).await;
         let mut stream = connect(&server).await;
         stream.write_all(&hello).await.unwrap();
         let (_, _, body) = read_frame(&mut stream).await;
         server.shutdown().await;
-        frame(FrameKind::Welcome as u8, 0, 0, 0, &body)
+        encode_frame(FrameKind::Welcome as u8, 0, 0, 0, &body)
     };
-    let responses =
-        [frame(32, 0, 1, 0, b"a call"), frame(65, 0, 1, 0, b"\x01\xff"), vec![255; 30], vec![1, 2, 3]];
+    let responses = [
+        encode_frame(32, 0, 1, 0, b"a call"),
+        encode_frame(65, 0, 1, 0, b"\x01\xff"),
+        vec![255; 30],
+        vec![1, 2, 3],
+    ];
     let fake_server = tokio::spawn(async move {
         for response in responses {
             let (mut stream, _) = listener.accept().await.unwrap();
@@ -195,11 +201,11 @@ async fn invalid_response_closes_client_connection() {
             stream.shutdown().await.unwrap();
         }
     });
-    let peers = peers_for(options(1), 2, address);
+    let peers = client_for_node(peer_options(1), 2, address);
     for _ in 0..4 {
         let mut outcome = None;
         wait_until("a call reaches the server", async || {
-            outcome = call(&peers, SLEEP).await.err();
+            outcome = call_node_2(&peers, NEVER_ANSWERED_CALL).await.err();
             !matches!(outcome, Some(Error::Unreachable { .. }))
         })
         .await;

@@ -12,51 +12,59 @@ use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest, VoteRequest,
 };
 use openraft::storage::Snapshot;
-use raft::peer::{FrameKind, Network, SnapshotSource};
+use raft::peer::{FrameKind, RaftClient, SnapshotSource};
 use raft::types::{SnapshotMeta, Vote};
 use tokio::time::Instant;
 
-use crate::support::handler::SHARD;
-use crate::support::node::{Node, network_factory};
-use crate::support::pair::{
-    FOLLOWER, LEADER, Pair, TERM, append, log_id, rpc_option, send_all, single, vote,
+use crate::support::follower_fixture::{
+    FOLLOWER, FollowerFixture, LEADER, TERM, append_request, leader_vote, log_id, rpc_option,
+    send_appends_and_collect, single_append_stream,
 };
+use crate::support::handler::HOSTED_SHARD;
+use crate::support::node::{TestNode, network_factory};
 use crate::support::state_machine::MemorySnapshot;
 use crate::support::wait_until;
 
 #[tokio::test]
 async fn raft_rpcs_return_openraft_responses() {
-    let pair = Pair::start().await;
-    let mut network = pair.network().await;
-    network.append_entries(append(0..3, 10), rpc_option()).await.unwrap();
+    let pair = FollowerFixture::start().await;
+    let mut network = pair.raft_client().await;
+    network.append_entries(append_request(0..3, 10), rpc_option()).await.unwrap();
     let mut heartbeats =
         network_factory(&pair.peers).new_heartbeat_client(FOLLOWER, &BasicNode::default()).await;
-    let heartbeat = single(AppendEntriesRequest { prev_log_id: Some(log_id(2)), ..append(0..0, 0) });
-    assert_eq!(send_all(&mut heartbeats, heartbeat).await, [Ok(Some(log_id(2)))]);
-    assert_eq!((pair.received(FrameKind::Heartbeat), pair.received(FrameKind::Append)), (1, 1));
-    let conflicting = AppendEntriesRequest { prev_log_id: Some(log_id(9)), ..append(0..0, 0) };
+    let heartbeat = single_append_stream(AppendEntriesRequest {
+        prev_log_id: Some(log_id(2)),
+        ..append_request(0..0, 0)
+    });
+    assert_eq!(send_appends_and_collect(&mut heartbeats, heartbeat).await, [Ok(Some(log_id(2)))]);
+    assert_eq!(
+        (pair.received_frame_count(FrameKind::Heartbeat), pair.received_frame_count(FrameKind::Append)),
+        (1, 1)
+    );
+    let conflicting = AppendEntriesRequest { prev_log_id: Some(log_id(9)), ..append_request(0..0, 0) };
     assert_eq!(
         network.append_entries(conflicting, rpc_option()).await.unwrap(),
         AppendEntriesResponse::Conflict
     );
-    let stale = AppendEntriesRequest { vote: vote(TERM - 1), ..append(0..0, 0) };
+    let stale = AppendEntriesRequest { vote: leader_vote(TERM - 1), ..append_request(0..0, 0) };
     assert_eq!(
         network.append_entries(stale, rpc_option()).await.unwrap(),
-        AppendEntriesResponse::HigherVote(vote(TERM))
+        AppendEntriesResponse::HigherVote(leader_vote(TERM))
     );
 
     let lagging = VoteRequest::new(Vote::new(TERM + 1, LEADER), Some(log_id(0)));
     let refused = network.pre_vote(lagging, rpc_option()).await.unwrap();
     assert!(!refused.vote_granted);
-    assert_eq!((refused.vote, refused.last_log_id), (vote(TERM), Some(log_id(2))));
+    assert_eq!((refused.vote, refused.last_log_id), (leader_vote(TERM), Some(log_id(2))));
 
-    let unflushed = TransferLeaderRequest::new(vote(TERM), FOLLOWER, Some(log_id(70)));
+    let unflushed = TransferLeaderRequest::new(leader_vote(TERM), FOLLOWER, Some(log_id(70)));
     let response = network.transfer_leader(unflushed, rpc_option()).await.unwrap();
     let expected = TransferLeaderError::LogNotFlushed { expected: Some(log_id(70)), actual: Some(log_id(2)) };
     assert_eq!(response, Err(expected));
-    let outdated = TransferLeaderRequest::new(vote(TERM - 1), FOLLOWER, None);
+    let outdated = TransferLeaderRequest::new(leader_vote(TERM - 1), FOLLOWER, None);
     let response = network.transfer_leader(outdated, rpc_option()).await.unwrap();
-    let expected = TransferLeaderError::VoteChanged { expected: vote(TERM - 1), actual: vote(TERM) };
+    let expected =
+        TransferLeaderError::VoteChanged { expected: leader_vote(TERM - 1), actual: leader_vote(TERM) };
     assert_eq!(response, Err(expected));
 
     let mut request = VoteRequest::new(Vote::new(TERM + 1, LEADER), Some(log_id(2)));
@@ -69,9 +77,9 @@ async fn raft_rpcs_return_openraft_responses() {
 
 #[tokio::test]
 async fn unhosted_shard_is_unreachable() {
-    let pair = Pair::start().await;
-    let mut network: Network<MemorySnapshot> = pair.network_for(SHARD + 1).await;
-    let error = network.append_entries(append(0..1, 1), rpc_option()).await.unwrap_err();
+    let pair = FollowerFixture::start().await;
+    let mut network: RaftClient<MemorySnapshot> = pair.raft_client_for_shard(HOSTED_SHARD + 1).await;
+    let error = network.append_entries(append_request(0..1, 1), rpc_option()).await.unwrap_err();
     assert!(
         matches!(&error, RPCError::Unreachable(cause) if cause.to_string().contains("does not host")),
         "{error}"
@@ -83,29 +91,29 @@ async fn unhosted_shard_is_unreachable() {
 
 #[tokio::test]
 async fn append_on_behalf_of_another_node_is_rejected() {
-    let pair = Pair::start().await;
-    let mut network = pair.network().await;
-    let forged = AppendEntriesRequest { vote: Vote::new_committed(TERM, 3), ..append(0..1, 1) };
+    let pair = FollowerFixture::start().await;
+    let mut network = pair.raft_client().await;
+    let forged = AppendEntriesRequest { vote: Vote::new_committed(TERM, 3), ..append_request(0..1, 1) };
     let error = network.append_entries(forged, rpc_option()).await.unwrap_err();
     assert!(matches!(error, RPCError::Network(_)), "the connection is closed: {error}");
     wait_until("the malformed frame is counted", async || {
         pair.node.server.counters().protocol_violations() == 1
     })
     .await;
-    assert!(pair.node.disk.log.entries().is_empty());
+    assert!(pair.node.storage.log.entries().is_empty());
     pair.stop().await;
 }
 
 #[tokio::test]
 async fn append_stream_backs_off_while_node_is_down_then_recovers() {
-    let Pair { node, peers } = Pair::start().await;
+    let FollowerFixture { node, peers } = FollowerFixture::start().await;
     let address = node.server.address().to_string();
     let disk = node.stop().await;
     let mut network = network_factory(&peers).new_client(FOLLOWER, &BasicNode::default()).await;
     let started_at = Instant::now();
     for _ in 0..4 {
         // openraft retries as soon as this returns.
-        let opened = network.stream_append(single(append(0..1, 1)), rpc_option()).await;
+        let opened = network.stream_append(single_append_stream(append_request(0..1, 1)), rpc_option()).await;
         assert!(matches!(opened.err(), Some(RPCError::Unreachable(_))));
     }
     let elapsed = started_at.elapsed();
@@ -117,11 +125,11 @@ async fn append_stream_backs_off_while_node_is_down_then_recovers() {
     assert!(matches!(vote, Err(RPCError::Unreachable(_))), "other requests fail immediately");
     assert!(started_at.elapsed() < elapsed + Duration::from_millis(50));
 
-    let node = Node::start(FOLLOWER, &address, disk, &[].into()).await;
+    let node = TestNode::start(FOLLOWER, &address, disk, &[].into()).await;
     let mut attempts = 0;
     wait_until("appends succeed again", async || {
         attempts += 1;
-        network.stream_append(single(append(0..1, 1)), rpc_option()).await.is_ok()
+        network.stream_append(single_append_stream(append_request(0..1, 1)), rpc_option()).await.is_ok()
     })
     .await;
     // Each attempt waits for up to 100 ms. Count attempts instead of elapsed time, so that a pause of this
@@ -151,28 +159,30 @@ impl SnapshotSource for UnreadableSnapshot {
     }
 }
 
-fn meta() -> SnapshotMeta {
+fn snapshot_meta() -> SnapshotMeta {
     SnapshotMeta { last_log_id: Some(log_id(7)), ..SnapshotMeta::default() }
 }
 
 #[tokio::test]
 async fn cancelled_snapshot_is_discarded_by_receiver() {
-    let pair = Pair::start().await;
-    let mut network: Network<StalledSnapshot> = pair.network_for(SHARD).await;
+    let pair = FollowerFixture::start().await;
+    let mut network: RaftClient<StalledSnapshot> = pair.raft_client_for_shard(HOSTED_SHARD).await;
     let (cancel, cancelled) = tokio::sync::oneshot::channel::<()>();
     let cancelled = async {
         cancelled.await.unwrap();
         ReplicationClosed::new("cancelled by the test")
     };
     let sending = network.full_snapshot(
-        vote(TERM),
-        Snapshot { meta: meta(), snapshot: StalledSnapshot },
+        leader_vote(TERM),
+        Snapshot { meta: snapshot_meta(), snapshot: StalledSnapshot },
         cancelled,
         rpc_option(),
     );
     let cancelling = async {
-        wait_until("the first chunk has arrived", async || pair.received(FrameKind::SnapshotChunk) == 1)
-            .await;
+        wait_until("the first chunk has arrived", async || {
+            pair.received_frame_count(FrameKind::SnapshotChunk) == 1
+        })
+        .await;
         assert_eq!(pair.node.handler.active_transfers(), 1);
         cancel.send(()).unwrap();
     };
@@ -180,16 +190,16 @@ async fn cancelled_snapshot_is_discarded_by_receiver() {
     assert!(matches!(sent, Err(StreamingError::Closed(_))), "{sent:?}");
     wait_until("the receiver discards the transfer", async || pair.node.handler.active_transfers() == 0)
         .await;
-    assert_eq!(pair.node.disk.state_machine.snapshots_installed(), 0);
+    assert_eq!(pair.node.storage.state_machine.snapshots_installed(), 0);
     pair.stop().await;
 }
 
 #[tokio::test]
 async fn unreadable_snapshot_is_storage_error_and_discarded() {
-    let pair = Pair::start().await;
-    let mut network: Network<UnreadableSnapshot> = pair.network_for(SHARD).await;
-    let snapshot = Snapshot { meta: meta(), snapshot: UnreadableSnapshot };
-    let sent = network.full_snapshot(vote(TERM), snapshot, pending(), rpc_option()).await;
+    let pair = FollowerFixture::start().await;
+    let mut network: RaftClient<UnreadableSnapshot> = pair.raft_client_for_shard(HOSTED_SHARD).await;
+    let snapshot = Snapshot { meta: snapshot_meta(), snapshot: UnreadableSnapshot };
+    let sent = network.full_snapshot(leader_vote(TERM), snapshot, pending(), rpc_option()).await;
     assert!(matches!(sent, Err(StreamingError::StorageError(_))), "{sent:?}");
     wait_until("the receiver discards the transfer", async || pair.node.handler.active_transfers() == 0)
         .await;
@@ -198,23 +208,26 @@ async fn unreadable_snapshot_is_storage_error_and_discarded() {
 
 #[tokio::test]
 async fn snapshot_is_installed_unless_leader_is_stale() {
-    let pair = Pair::start().await;
-    let mut network = pair.network().await;
+    let pair = FollowerFixture::start().await;
+    let mut network = pair.raft_client().await;
     // One length-prefixed payload of 300,000 bytes, in the test state machine's snapshot format.
     let bytes = [&300_000_u32.to_be_bytes()[..], &[7; 300_000]].concat();
-    let snapshot = || Snapshot { meta: meta(), snapshot: MemorySnapshot(Bytes::from(bytes.clone())) };
-    let installed = network.full_snapshot(vote(TERM), snapshot(), pending(), rpc_option()).await.unwrap();
-    assert_eq!(installed.vote, vote(TERM));
-    assert_eq!(pair.received(FrameKind::SnapshotChunk), 2);
+    let snapshot =
+        || Snapshot { meta: snapshot_meta(), snapshot: MemorySnapshot(Bytes::from(bytes.clone())) };
+    let installed =
+        network.full_snapshot(leader_vote(TERM), snapshot(), pending(), rpc_option()).await.unwrap();
+    assert_eq!(installed.vote, leader_vote(TERM));
+    assert_eq!(pair.received_frame_count(FrameKind::SnapshotChunk), 2);
     wait_until("the snapshot is installed", async || {
-        pair.node.disk.state_machine.payloads() == [Bytes::from(vec![7; 300_000])]
+        pair.node.storage.state_machine.payloads() == [Bytes::from(vec![7; 300_000])]
     })
     .await;
 
-    let newer = AppendEntriesRequest { vote: vote(TERM + 4), ..append(0..0, 0) };
+    let newer = AppendEntriesRequest { vote: leader_vote(TERM + 4), ..append_request(0..0, 0) };
     network.append_entries(newer, rpc_option()).await.unwrap();
-    let outdated = network.full_snapshot(vote(TERM), snapshot(), pending(), rpc_option()).await.unwrap();
-    assert_eq!(outdated.vote, vote(TERM + 4));
-    assert_eq!(pair.node.disk.state_machine.snapshots_installed(), 1);
+    let outdated =
+        network.full_snapshot(leader_vote(TERM), snapshot(), pending(), rpc_option()).await.unwrap();
+    assert_eq!(outdated.vote, leader_vote(TERM + 4));
+    assert_eq!(pair.node.storage.state_machine.snapshots_installed(), 1);
     pair.stop().await;
 }

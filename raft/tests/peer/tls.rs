@@ -5,29 +5,29 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft::peer::{Credentials, Options, Peers, Tls, tls};
+use raft::peer::{Credentials, Options, PeerPool, Tls, tls};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::support::authority::TestCa;
-use crate::support::handler::ECHO;
-use crate::support::node::{ANY_PORT, listen, peers_for, start_server};
-use crate::support::raw::{recorded_hello, write_and_await_close};
+use crate::support::handler::ECHO_CALL;
+use crate::support::node::{ANY_PORT, client_for_node, listen, start_server};
+use crate::support::raw_frames::{capture_hello_bytes, write_and_await_close};
 use crate::support::tls_probe::{probe_as_client, probe_as_server};
-use crate::support::{CALL_TIMEOUT_MS, deadline_in_ms, options, wait_until};
+use crate::support::{CALL_TIMEOUT_MS, deadline_in_ms, peer_options, wait_until};
 
 /// Bytes that every hello contains.
-const MAGIC: &[u8] = b"flashpee";
+const HELLO_MAGIC: &[u8] = b"flashpee";
 
-fn contains(bytes: &[u8], needle: &[u8]) -> bool {
+fn contains_bytes(bytes: &[u8], needle: &[u8]) -> bool {
     bytes.windows(needle.len()).any(|window| window == needle)
 }
 
-async fn echo(peers: &Peers, node: u64) -> Result<(), String> {
+async fn call_echo(peers: &PeerPool, node: u64) -> Result<(), String> {
     let result =
-        peers.call(node, 0, ECHO, Bytes::from_static(b"secret"), deadline_in_ms(CALL_TIMEOUT_MS)).await;
+        peers.call(node, 0, ECHO_CALL, Bytes::from_static(b"secret"), deadline_in_ms(CALL_TIMEOUT_MS)).await;
     result.map(drop).map_err(|error| error.to_string())
 }
 
@@ -48,7 +48,7 @@ type RotationStep = fn(&TestCa, &TestCa, u64) -> Arc<Credentials>;
 #[tokio::test]
 async fn traffic_between_nodes_is_encrypted() {
     let ca = TestCa::new("ours");
-    let (server, _) = start_server(ca.options(2), ANY_PORT).await;
+    let (server, _) = start_server(ca.tls_peer_options(2), ANY_PORT).await;
     let (listener, target) = (listen(ANY_PORT).await, server.address());
     let (relay_address, captured) = (listener.local_addr().unwrap(), Arc::<Mutex<Vec<u8>>>::default());
     let recorder = Arc::clone(&captured);
@@ -58,10 +58,14 @@ async fn traffic_between_nodes_is_encrypted() {
         let ((near_in, near_out), (far_in, far_out)) = (near.into_split(), far.into_split());
         tokio::join!(relay(near_in, far_out, &recorder), relay(far_in, near_out, &recorder));
     });
-    let peers = peers_for(ca.options(1), 2, relay_address);
-    assert_eq!(echo(&peers, 2).await, Ok(()));
+    let peers = client_for_node(ca.tls_peer_options(1), 2, relay_address);
+    assert_eq!(call_echo(&peers, 2).await, Ok(()));
     let captured = captured.lock().unwrap().clone();
-    assert!(captured.len() > 1_000 && !contains(&captured, MAGIC) && !contains(&captured, b"secret"));
+    assert!(
+        captured.len() > 1_000
+            && !contains_bytes(&captured, HELLO_MAGIC)
+            && !contains_bytes(&captured, b"secret")
+    );
     peers.shutdown().await;
     server.shutdown().await;
     relay_task.await.unwrap();
@@ -70,8 +74,8 @@ async fn traffic_between_nodes_is_encrypted() {
 #[tokio::test]
 async fn client_with_wrong_certificate_receives_nothing() {
     let (ca, other_ca) = (TestCa::new("ours"), TestCa::new("another"));
-    let (server, _) = start_server(ca.options(2), ANY_PORT).await;
-    let hello = recorded_hello(1, 2).await;
+    let (server, _) = start_server(ca.tls_peer_options(2), ANY_PORT).await;
+    let hello = capture_hello_bytes(1, 2).await;
     let cases = [
         ("no certificate", None),
         ("untrusted CA", Some(other_ca.issue_for_node(1))),
@@ -95,7 +99,7 @@ async fn client_with_wrong_certificate_receives_nothing() {
     assert_eq!(server.counters().connects(), 0);
     // The same hello is accepted with the right certificate.
     let welcome = probe_as_client(server.address(), Some(ca.issue_for_node(1)), &hello).await;
-    assert!(contains(&welcome, MAGIC));
+    assert!(contains_bytes(&welcome, HELLO_MAGIC));
     server.shutdown().await;
 }
 
@@ -110,34 +114,34 @@ async fn server_with_wrong_certificate_receives_nothing() {
     ];
     for (identity, reason) in impostors {
         let listener = listen(ANY_PORT).await;
-        let peers = peers_for(ca.options(1), 2, listener.local_addr().unwrap());
-        let (received, result) = tokio::join!(probe_as_server(&listener, identity), echo(&peers, 2));
+        let peers = client_for_node(ca.tls_peer_options(1), 2, listener.local_addr().unwrap());
+        let (received, result) = tokio::join!(probe_as_server(&listener, identity), call_echo(&peers, 2));
         let error = result.unwrap_err();
         assert!(received.is_empty() && error.contains(reason), "{reason}: {error}; {received:?}");
         peers.shutdown().await;
     }
     let listener = listen(ANY_PORT).await;
-    let peers = peers_for(ca.options(1), 2, listener.local_addr().unwrap());
+    let peers = client_for_node(ca.tls_peer_options(1), 2, listener.local_addr().unwrap());
     let plain = async {
         let (mut stream, _) = listener.accept().await.unwrap();
         let mut received = vec![0; 64];
         stream.read_exact(&mut received).await.unwrap();
         received
     };
-    let (received, result) = tokio::join!(plain, echo(&peers, 2));
-    assert!(!contains(&received, MAGIC) && result.unwrap_err().contains("TLS"));
+    let (received, result) = tokio::join!(plain, call_echo(&peers, 2));
+    assert!(!contains_bytes(&received, HELLO_MAGIC) && result.unwrap_err().contains("TLS"));
     peers.shutdown().await;
 }
 
 #[tokio::test]
 async fn rejected_certificate_is_reported_to_client() {
     let (ca, other_ca) = (TestCa::new("ours"), TestCa::new("another"));
-    let (server, _) = start_server(ca.options(2), ANY_PORT).await;
+    let (server, _) = start_server(ca.tls_peer_options(2), ANY_PORT).await;
     // Node 1 trusts node 2, but node 2 does not trust node 1.
     let credentials = watch::Sender::new(other_ca.credentials(1, &[&ca]));
-    let untrusted = Options { tls: Some(Tls::new(credentials.subscribe())), ..options(1) };
-    let peers = peers_for(untrusted, 2, server.address());
-    let error = echo(&peers, 2).await.unwrap_err();
+    let untrusted = Options { tls: Some(Tls::new(credentials.subscribe())), ..peer_options(1) };
+    let peers = client_for_node(untrusted, 2, server.address());
+    let error = call_echo(&peers, 2).await.unwrap_err();
     assert!(error.contains("rejected this node's certificate"), "{error}");
     peers.shutdown().await;
     server.shutdown().await;
@@ -154,14 +158,15 @@ async fn connect_from_other_ip(server: SocketAddr) -> TcpStream {
 async fn stalled_handshakes_do_not_block_other_sources() {
     let ca = TestCa::new("ours");
     let long_timeout = Duration::from_secs(600);
-    let limits = Options { pending_handshakes_max: 2, connect_timeout: long_timeout, ..ca.options(2) };
+    let limits =
+        Options { pending_handshakes_max: 2, connect_timeout: long_timeout, ..ca.tls_peer_options(2) };
     let (server, _) = start_server(limits, ANY_PORT).await;
     let address = server.address();
     let silent = [connect_from_other_ip(address).await, connect_from_other_ip(address).await];
     let mut third = connect_from_other_ip(address).await;
     assert_eq!(write_and_await_close(&mut third, &[]).await, b"");
-    let (started_at, peers) = (Instant::now(), peers_for(ca.options(1), 2, address));
-    assert_eq!(echo(&peers, 2).await, Ok(()));
+    let (started_at, peers) = (Instant::now(), client_for_node(ca.tls_peer_options(1), 2, address));
+    assert_eq!(call_echo(&peers, 2).await, Ok(()));
     assert!(started_at.elapsed() < Duration::from_secs(CALL_TIMEOUT_MS / 1000));
     drop(silent);
     wait_until("all three handshakes have failed", async || server.counters().connect_failures() == 3).await;
@@ -173,10 +178,12 @@ async fn stalled_handshakes_do_not_block_other_sources() {
 async fn ca_is_rotated_without_downtime() {
     let (old, new) = (TestCa::new("old"), TestCa::new("new"));
     let senders = [1, 2].map(|node| watch::Sender::new(old.credentials(node, &[])));
-    let options =
-        |node: usize| Options { tls: Some(Tls::new(senders[node - 1].subscribe())), ..options(node as u64) };
+    let options = |node: usize| Options {
+        tls: Some(Tls::new(senders[node - 1].subscribe())),
+        ..peer_options(node as u64)
+    };
     let (server, _) = start_server(options(2), ANY_PORT).await;
-    let long_lived = peers_for(options(1), 2, server.address());
+    let long_lived = client_for_node(options(1), 2, server.address());
     let steps: [RotationStep; 3] = [
         |old, new, node| old.credentials(node, &[new]),
         |old, new, node| new.credentials(node, &[old]),
@@ -185,15 +192,15 @@ async fn ca_is_rotated_without_downtime() {
     for (step, credentials) in steps.into_iter().enumerate() {
         for node in [2, 1] {
             senders[node - 1].send_replace(credentials(&old, &new, node as u64));
-            let fresh = peers_for(options(1), 2, server.address());
-            assert_eq!(echo(&fresh, 2).await, Ok(()), "step {step}, node {node}");
-            assert_eq!(echo(&long_lived, 2).await, Ok(()), "step {step}, node {node}");
+            let fresh = client_for_node(options(1), 2, server.address());
+            assert_eq!(call_echo(&fresh, 2).await, Ok(()), "step {step}, node {node}");
+            assert_eq!(call_echo(&long_lived, 2).await, Ok(()), "step {step}, node {node}");
             fresh.shutdown().await;
         }
     }
     senders[0].send_replace(old.credentials(1, &[&new]));
-    let old_ca_client = peers_for(options(1), 2, server.address());
-    assert!(echo(&old_ca_client, 2).await.is_err(), "the old CA is no longer trusted");
+    let old_ca_client = client_for_node(options(1), 2, server.address());
+    assert!(call_echo(&old_ca_client, 2).await.is_err(), "the old CA is no longer trusted");
     assert_eq!(server.counters().connects(), 7, "the first connection stayed open");
     old_ca_client.shutdown().await;
     long_lived.shutdown().await;

@@ -10,12 +10,12 @@ use tokio::sync::mpsc;
 
 use super::{Message, Options, SendError};
 
-pub(super) type Client = ThreadedProducer<Context>;
+pub(super) type KafkaClient = ThreadedProducer<CallbackContext>;
 
 /// A message's index in its batch, and the error if the broker did not store it.
 pub(super) type DeliveryReport = (usize, Option<Code>);
 
-const SETTINGS: [(&str, &str); 12] = [
+const PRODUCER_SETTINGS: [(&str, &str); 12] = [
     ("enable.idempotence", "true"),
     ("acks", "all"),
     // By default, librdkafka continues with a partition's later messages after the broker refuses a message.
@@ -40,9 +40,9 @@ const SETTINGS: [(&str, &str); 12] = [
 ];
 
 /// Creates a client, which connects in the background. It blocks while it reads the TLS files.
-pub(super) fn create(client_id: &str, options: &Options) -> Result<Client, SendError> {
+pub(super) fn create(client_id: &str, options: &Options) -> Result<KafkaClient, SendError> {
     let mut config = ClientConfig::new();
-    for (key, value) in SETTINGS {
+    for (key, value) in PRODUCER_SETTINGS {
         config.set(key, value);
     }
     config.set("client.id", client_id);
@@ -74,7 +74,7 @@ pub(super) fn create(client_id: &str, options: &Options) -> Result<Client, SendE
         config.set("sasl.mechanism", sasl.mechanism.as_str());
         config.set("sasl.username", &sasl.username).set("sasl.password", &sasl.password);
     }
-    config.create_with_context(Context { brokers, connection_error: Mutex::default() }).map_err(|error| {
+    config.create_with_context(CallbackContext { brokers, connection_error: Mutex::default() }).map_err(|error| {
         let reason = match error {
             // The text of this variant includes the value, which may be the password.
             KafkaError::ClientConfig(_, reason, ..) | KafkaError::ClientCreation(reason) => reason,
@@ -87,19 +87,19 @@ pub(super) fn create(client_id: &str, options: &Options) -> Result<Client, SendE
 }
 
 /// Receives librdkafka's callbacks. It logs no errors, because the delivery loop logs each outage once.
-pub(super) struct Context {
+pub(super) struct CallbackContext {
     brokers: String,
     /// The latest connection error since a message was stored.
     connection_error: Mutex<Option<(Code, String)>>,
 }
 
-impl Context {
+impl CallbackContext {
     fn connection_error(&self) -> std::sync::MutexGuard<'_, Option<(Code, String)>> {
         self.connection_error.lock().expect("no holder of the lock panics")
     }
 }
 
-impl ClientContext for Context {
+impl ClientContext for CallbackContext {
     fn log(&self, _level: RDKafkaLogLevel, facility: &str, message: &str) {
         tracing::debug!(facility, "librdkafka: {message}");
     }
@@ -127,7 +127,7 @@ impl ClientContext for Context {
     }
 }
 
-impl ProducerContext for Context {
+impl ProducerContext for CallbackContext {
     type DeliveryOpaque = Box<(usize, mpsc::Sender<DeliveryReport>)>;
 
     fn delivery(&self, result: &DeliveryResult<'_>, opaque: Self::DeliveryOpaque) {
@@ -143,12 +143,12 @@ impl ProducerContext for Context {
 }
 
 /// Returns whether a message failed only because an earlier failure stopped the client.
-pub(super) fn is_consequence(code: Code) -> bool {
+pub(super) fn is_caused_by_earlier_failure(code: Code) -> bool {
     matches!(code, Code::Fatal | Code::PurgeQueue | Code::PurgeInflight | Code::OutOfOrderSequenceNumber)
 }
 
 /// Explains why `message` failed with `code`.
-pub(super) fn refusal(client: &Client, message: &Message<'_>, code: Code) -> SendError {
+pub(super) fn refusal_error(client: &KafkaClient, message: &Message<'_>, code: Code) -> SendError {
     let topic = message.topic;
     SendError::Refused(match (code, client.client().fatal_error()) {
         (Code::UnknownTopic | Code::UnknownTopicOrPartition | Code::UnknownPartition, _) => {
@@ -163,7 +163,7 @@ pub(super) fn refusal(client: &Client, message: &Message<'_>, code: Code) -> Sen
         (_, Some((Code::ClusterAuthorizationFailed, _))) => {
             "Kafka denied idempotent writes; grant the sink's user Write on its topics".to_owned()
         }
-        (_, Some((_, reason))) if is_consequence(code) => {
+        (_, Some((_, reason))) if is_caused_by_earlier_failure(code) => {
             format!("the Kafka client stopped ({reason}); if this repeats, check the broker's log")
         }
         _ => format!("Kafka refused a message for the topic {topic} ({code}); check the broker's log"),
@@ -171,7 +171,7 @@ pub(super) fn refusal(client: &Client, message: &Message<'_>, code: Code) -> Sen
 }
 
 /// Explains why `message` was not acknowledged in time.
-pub(super) fn timeout(client: &Client, message: &Message<'_>) -> SendError {
+pub(super) fn timeout_error(client: &KafkaClient, message: &Message<'_>) -> SendError {
     let unacknowledged = || {
         SendError::Unreachable(format!(
             "Kafka did not acknowledge a message for the topic {} in time; check that the brokers respond, that \
@@ -183,7 +183,7 @@ pub(super) fn timeout(client: &Client, message: &Message<'_>) -> SendError {
 }
 
 /// Explains the latest failure to connect, if there was one since a message was stored.
-pub(super) fn connection_error(client: &Client) -> Option<SendError> {
+pub(super) fn connection_error(client: &KafkaClient) -> Option<SendError> {
     Some(match client.context().connection_error().as_ref()? {
         (Code::Authentication, reason) => SendError::Refused(format!(
             "Kafka refused the login ({reason}); check `sasl_mechanism`, `sasl_username` and `sasl_password`"

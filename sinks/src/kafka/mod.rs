@@ -8,7 +8,8 @@ mod options;
 mod producer;
 
 pub use options::{
-    INVENTORY_RESERVED, InvalidOptions, Mechanism, Options, Sasl, TYPES, Tls, UnknownMechanism,
+    EVENT_TYPES, INVENTORY_RESERVED, InvalidOptions, Options, SaslCredentials, SaslMechanism, TlsFiles,
+    UnknownSaslMechanism,
 };
 #[cfg(feature = "kafka")]
 pub use producer::{Message, Producer, SendError};

@@ -10,7 +10,7 @@ use std::str::FromStr;
 pub const INVENTORY_RESERVED: &str = "inventory-reserved";
 
 /// The keys of [`Options::topics`]: the event types and [`INVENTORY_RESERVED`].
-pub const TYPES: [&str; 12] = [
+pub const EVENT_TYPES: [&str; 12] = [
     "product",
     "adjustment",
     "reservation",
@@ -27,7 +27,7 @@ pub const TYPES: [&str; 12] = [
 
 /// The event types that are sent only if a topic is configured for them. A default topic might not exist on
 /// the broker, which would stop a sink whose operator does not expect these events.
-const OPT_IN_TYPES: [&str; 4] = ["admission", "offer", "draw_win", "draw_loss"];
+const OPT_IN_EVENT_TYPES: [&str; 4] = ["admission", "offer", "draw_win", "draw_loss"];
 
 /// Kafka's limit on the length of a topic name.
 const TOPIC_CHARS_MAX: usize = 249;
@@ -36,16 +36,16 @@ const TOPIC_CHARS_MAX: usize = 249;
 pub struct Options {
     /// Bootstrap addresses, each `HOST` or `HOST:PORT`.
     pub brokers: Vec<String>,
-    /// The topic for each of the [`TYPES`] to send. If the map is empty, every type that has a default topic
+    /// The topic for each of the [`EVENT_TYPES`] to send. If the map is empty, every type that has a default topic
     /// is sent to that topic.
     pub topics: BTreeMap<String, String>,
-    pub tls: Option<Tls>,
-    pub sasl: Option<Sasl>,
+    pub tls: Option<TlsFiles>,
+    pub sasl: Option<SaslCredentials>,
 }
 
 /// Paths of PEM files.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Tls {
+pub struct TlsFiles {
     /// The certificates to trust instead of the system's.
     pub ca: Option<PathBuf>,
     /// The client's certificate, for mutual TLS.
@@ -54,13 +54,13 @@ pub struct Tls {
 }
 
 #[derive(Clone, PartialEq, Eq)]
-pub struct Sasl {
-    pub mechanism: Mechanism,
+pub struct SaslCredentials {
+    pub mechanism: SaslMechanism,
     pub username: String,
     pub password: String,
 }
 
-impl fmt::Debug for Sasl {
+impl fmt::Debug for SaslCredentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Sasl")
             .field("mechanism", &self.mechanism)
@@ -70,36 +70,36 @@ impl fmt::Debug for Sasl {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Mechanism {
+pub enum SaslMechanism {
     Plain,
     ScramSha256,
     ScramSha512,
 }
 
-impl Mechanism {
+impl SaslMechanism {
     /// Returns the mechanism's name in Kafka.
     pub fn as_str(self) -> &'static str {
         match self {
-            Mechanism::Plain => "PLAIN",
-            Mechanism::ScramSha256 => "SCRAM-SHA-256",
-            Mechanism::ScramSha512 => "SCRAM-SHA-512",
+            SaslMechanism::Plain => "PLAIN",
+            SaslMechanism::ScramSha256 => "SCRAM-SHA-256",
+            SaslMechanism::ScramSha512 => "SCRAM-SHA-512",
         }
     }
 }
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("unsupported SASL mechanism; use PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512")]
-pub struct UnknownMechanism;
+pub struct UnknownSaslMechanism;
 
-impl FromStr for Mechanism {
-    type Err = UnknownMechanism;
+impl FromStr for SaslMechanism {
+    type Err = UnknownSaslMechanism;
 
-    fn from_str(text: &str) -> Result<Mechanism, UnknownMechanism> {
+    fn from_str(text: &str) -> Result<SaslMechanism, UnknownSaslMechanism> {
         let name = text.trim().replace('_', "-");
-        [Mechanism::Plain, Mechanism::ScramSha256, Mechanism::ScramSha512]
+        [SaslMechanism::Plain, SaslMechanism::ScramSha256, SaslMechanism::ScramSha512]
             .into_iter()
             .find(|mechanism| mechanism.as_str().eq_ignore_ascii_case(&name))
-            .ok_or(UnknownMechanism)
+            .ok_or(UnknownSaslMechanism)
     }
 }
 
@@ -115,20 +115,20 @@ impl Options {
     /// Checks everything that needs neither a file nor a broker.
     pub fn validate(&self) -> Result<(), InvalidOptions> {
         let invalid = |key, message: &str| Err(InvalidOptions { key, message: message.to_owned() });
-        if self.addresses().next().is_none() {
+        if self.broker_addresses().next().is_none() {
             return invalid("brokers", "list at least one broker, such as \"kafka-1:9092\"");
         }
-        for address in self.addresses() {
+        for address in self.broker_addresses() {
             check_address(address).or_else(|message| invalid("brokers", &message))?;
         }
         for (event_type, topic) in &self.topics {
             check_topic(event_type, topic).or_else(|message| invalid("topics", &message))?;
         }
         match &self.tls {
-            Some(Tls { certificate: Some(_), key: None, .. }) => {
+            Some(TlsFiles { certificate: Some(_), key: None, .. }) => {
                 return invalid("key", "`certificate` needs its private key; set `key` to that PEM file");
             }
-            Some(Tls { certificate: None, key: Some(_), .. }) => {
+            Some(TlsFiles { certificate: None, key: Some(_), .. }) => {
                 return invalid(
                     "certificate",
                     "`key` needs its certificate; set `certificate` to that PEM file",
@@ -145,18 +145,18 @@ impl Options {
         Ok(())
     }
 
-    /// Returns the topic for one of the [`TYPES`], or `None` if that type is not sent.
+    /// Returns the topic for one of the [`EVENT_TYPES`], or `None` if that type is not sent.
     pub fn topic(&self, event_type: &str) -> Option<String> {
         match event_type {
             _ if !self.topics.is_empty() => self.topics.get(event_type).cloned(),
-            _ if OPT_IN_TYPES.contains(&event_type) => None,
+            _ if OPT_IN_EVENT_TYPES.contains(&event_type) => None,
             INVENTORY_RESERVED => Some(INVENTORY_RESERVED.to_owned()),
             _ => Some(format!("flashsale.{event_type}")),
         }
     }
 
     /// Iterates over the brokers. An entry may be a comma-separated list, as in `bootstrap.servers`.
-    pub(super) fn addresses(&self) -> impl Iterator<Item = &str> {
+    pub(super) fn broker_addresses(&self) -> impl Iterator<Item = &str> {
         self.brokers
             .iter()
             .flat_map(|list| list.split(','))
@@ -178,7 +178,7 @@ fn check_address(address: &str) -> Result<(), String> {
     };
     let is_host = match host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
         Some(ip) => ip.parse::<Ipv6Addr>().is_ok(),
-        None => is_name(host),
+        None => is_valid_name(host),
     };
     if is_host && port.parse::<u16>().is_ok_and(|port| port > 0) {
         return Ok(());
@@ -189,10 +189,10 @@ fn check_address(address: &str) -> Result<(), String> {
 }
 
 fn check_topic(event_type: &str, topic: &str) -> Result<(), String> {
-    if !TYPES.contains(&event_type) {
-        return Err(format!("unknown event type {event_type:?}; use one of {}", TYPES.join(", ")));
+    if !EVENT_TYPES.contains(&event_type) {
+        return Err(format!("unknown event type {event_type:?}; use one of {}", EVENT_TYPES.join(", ")));
     }
-    if !is_name(topic) || topic.len() > TOPIC_CHARS_MAX || matches!(topic, "." | "..") {
+    if !is_valid_name(topic) || topic.len() > TOPIC_CHARS_MAX || matches!(topic, "." | "..") {
         return Err(format!(
             "{topic:?} is not a Kafka topic name; use 1 to {TOPIC_CHARS_MAX} ASCII letters, digits, '.', '_' and '-'"
         ));
@@ -200,7 +200,7 @@ fn check_topic(event_type: &str, topic: &str) -> Result<(), String> {
     Ok(())
 }
 
-fn is_name(text: &str) -> bool {
+fn is_valid_name(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
 }
 
@@ -231,39 +231,49 @@ mod tests {
 
     #[test]
     fn listed_topics_replace_the_defaults_and_are_checked() {
-        let with = |event_type: &str, topic: &str| Options {
+        let with_topic = |event_type: &str, topic: &str| Options {
             topics: [(event_type.to_owned(), topic.to_owned())].into(),
             ..options("kafka")
         };
         assert_eq!(options("kafka").topic("order").as_deref(), Some("flashsale.order"));
         assert_eq!(options("kafka").topic(INVENTORY_RESERVED).as_deref(), Some("inventory-reserved"));
-        assert_eq!(with("order", "shop.orders").topic("order").as_deref(), Some("shop.orders"));
-        assert_eq!(with("order", "shop.orders").topic("refund"), None);
+        assert_eq!(with_topic("order", "shop.orders").topic("order").as_deref(), Some("shop.orders"));
+        assert_eq!(with_topic("order", "shop.orders").topic("refund"), None);
         assert_eq!(options("kafka").topic("draw_loss"), None);
-        assert_eq!(with("offer", "shop.offers").topic("offer").as_deref(), Some("shop.offers"));
-        assert_eq!(with("order", &"a".repeat(249)).validate(), Ok(()));
+        assert_eq!(with_topic("offer", "shop.offers").topic("offer").as_deref(), Some("shop.offers"));
+        assert_eq!(with_topic("order", &"a".repeat(249)).validate(), Ok(()));
         for (event_type, topic) in
             [("orders", "a"), ("order", ""), ("order", ".."), ("order", "a b"), ("order", &"a".repeat(250))]
         {
-            assert_eq!(invalid_key(&with(event_type, topic)), "topics", "{event_type}={topic}");
+            assert_eq!(invalid_key(&with_topic(event_type, topic)), "topics", "{event_type}={topic}");
         }
     }
 
     #[test]
     fn credentials_must_be_complete_and_are_never_printed() {
         let tls = |tls| Options { tls: Some(tls), ..options("kafka") };
-        assert_eq!(invalid_key(&tls(Tls { certificate: Some("a".into()), ..Tls::default() })), "key");
-        assert_eq!(invalid_key(&tls(Tls { key: Some("a".into()), ..Tls::default() })), "certificate");
+        assert_eq!(
+            invalid_key(&tls(TlsFiles { certificate: Some("a".into()), ..TlsFiles::default() })),
+            "key"
+        );
+        assert_eq!(
+            invalid_key(&tls(TlsFiles { key: Some("a".into()), ..TlsFiles::default() })),
+            "certificate"
+        );
 
         let mechanism = "scram_sha_512".parse().expect("case and separators do not matter");
         let sasl = |password: &str| Options {
-            sasl: Some(Sasl { mechanism, username: "shop".to_owned(), password: password.to_owned() }),
+            sasl: Some(SaslCredentials {
+                mechanism,
+                username: "shop".to_owned(),
+                password: password.to_owned(),
+            }),
             ..options("kafka")
         };
         assert_eq!(invalid_key(&sasl("")), "sasl_password");
         assert!(!format!("{:?}", sasl("hunter2")).contains("hunter2"));
         let error = options("shop:hunter2@kafka:9092").validate().expect_err("a broker has no credentials");
         assert!(!error.message.contains("hunter2"));
-        assert_eq!("GSSAPI".parse::<Mechanism>(), Err(UnknownMechanism));
+        assert_eq!("GSSAPI".parse::<SaslMechanism>(), Err(UnknownSaslMechanism));
     }
 }

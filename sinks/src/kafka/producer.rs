@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::Options;
-use super::client::{self, Client};
+use super::client::{self, KafkaClient};
 
 const SEND_TIMEOUT: Duration = Duration::from_secs(10);
 /// Interval between retries while librdkafka's queue is full. It has no notification for free space.
@@ -40,20 +40,20 @@ pub enum SendError {
 
 /// An idempotent producer that concurrent senders share. It connects on first use, and again after a failure.
 pub struct Producer {
-    shared: Arc<Shared>,
+    shared: Arc<SharedProducerState>,
     /// Declared last, so that it is dropped after the current connection.
-    _closed: AwaitClose,
+    _close_guard: WaitForCloseGuard,
 }
 
-struct Shared {
+struct SharedProducerState {
     client_id: String,
     options: Options,
     current: Mutex<Option<Arc<Connection>>>,
-    /// Each connection holds a clone until it has closed. See [`AwaitClose`].
+    /// Each connection holds a clone until it has closed. See [`WaitForCloseGuard`].
     open: std::sync::mpsc::Sender<Infallible>,
 }
 
-impl Shared {
+impl SharedProducerState {
     fn current(&self) -> MutexGuard<'_, Option<Arc<Connection>>> {
         self.current.lock().expect("no holder of the lock panics")
     }
@@ -72,8 +72,8 @@ impl Shared {
 impl Producer {
     pub fn new(client_id: String, options: Options) -> Producer {
         let (open, closed) = std::sync::mpsc::channel();
-        let shared = Arc::new(Shared { client_id, options, current: Mutex::default(), open });
-        Producer { shared, _closed: AwaitClose(Mutex::new(closed)) }
+        let shared = Arc::new(SharedProducerState { client_id, options, current: Mutex::default(), open });
+        Producer { shared, _close_guard: WaitForCloseGuard(Mutex::new(closed)) }
     }
 
     /// Sends the messages whose index is not in `stored`. Adds a message's index to `stored` once all in-sync
@@ -93,7 +93,7 @@ impl Producer {
         if first.is_empty() {
             return Ok(());
         }
-        let mut attempt = self.begin().await?;
+        let mut attempt = self.begin_attempt().await?;
         let deadline = Instant::now() + SEND_TIMEOUT;
         for indexes in [first, rest] {
             send_all(attempt.connection.client(), messages, &indexes, stored, deadline).await?;
@@ -103,8 +103,8 @@ impl Producer {
     }
 
     /// Checks that a broker accepts the connection and the login, without sending a message.
-    pub async fn check(&self) -> Result<(), SendError> {
-        let mut attempt = self.begin().await?;
+    pub async fn check_connection(&self) -> Result<(), SendError> {
+        let mut attempt = self.begin_attempt().await?;
         let deadline = Instant::now() + SEND_TIMEOUT;
         while Instant::now() < deadline {
             // Wait in short steps, because a blocking call cannot be cancelled at shutdown.
@@ -122,19 +122,19 @@ impl Producer {
         }))
     }
 
-    async fn begin(&self) -> Result<Attempt<'_>, SendError> {
+    async fn begin_attempt(&self) -> Result<SendAttempt<'_>, SendError> {
         let shared = Arc::clone(&self.shared);
         let connection = tokio::task::spawn_blocking(move || shared.connect())
             .await
             .map_err(|error| SendError::Unreachable(format!("cannot create the Kafka client: {error}")))??;
-        Ok(Attempt { shared: &self.shared, connection, has_succeeded: false })
+        Ok(SendAttempt { shared: &self.shared, connection, has_succeeded: false })
     }
 }
 
 /// Queues the messages at `indexes` in order, until a message cannot be queued, and waits for their delivery
 /// reports.
 async fn send_all(
-    client: &Client,
+    client: &KafkaClient,
     messages: &[Message<'_>],
     indexes: &[usize],
     stored: &mut BTreeSet<usize>,
@@ -164,19 +164,19 @@ async fn send_all(
     let _ = timeout_at(deadline, futures_util::future::join(enqueue_all, collect_reports)).await;
     failures.extend(unqueued);
     if let Some((index, code)) =
-        failures.into_iter().min_by_key(|&(index, code)| (client::is_consequence(code), index))
+        failures.into_iter().min_by_key(|&(index, code)| (client::is_caused_by_earlier_failure(code), index))
     {
-        return Err(client::refusal(client, &messages[index], code));
+        return Err(client::refusal_error(client, &messages[index], code));
     }
     match indexes.iter().find(|index| !stored.contains(index)) {
-        Some(&index) => Err(client::timeout(client, &messages[index])),
+        Some(&index) => Err(client::timeout_error(client, &messages[index])),
         None => Ok(()),
     }
 }
 
 /// Adds `message` to the client's queue, waiting while the queue is full.
 async fn enqueue(
-    client: &Client,
+    client: &KafkaClient,
     message: &Message<'_>,
     report_to: Box<(usize, mpsc::Sender<client::DeliveryReport>)>,
 ) -> Result<(), Code> {
@@ -197,13 +197,13 @@ async fn enqueue(
 
 /// A send in progress. If it fails or is cancelled, later sends use a new connection. The old connection
 /// discards its queue once the concurrent sends have finished.
-struct Attempt<'a> {
-    shared: &'a Shared,
+struct SendAttempt<'a> {
+    shared: &'a SharedProducerState,
     connection: Arc<Connection>,
     has_succeeded: bool,
 }
 
-impl Drop for Attempt<'_> {
+impl Drop for SendAttempt<'_> {
     fn drop(&mut self) {
         if !self.has_succeeded {
             self.shared.current().take_if(|current| Arc::ptr_eq(current, &self.connection));
@@ -212,10 +212,10 @@ impl Drop for Attempt<'_> {
 }
 
 /// A client that closes on its own thread, because closing waits for any name lookup in progress.
-struct Connection(Option<(Client, std::sync::mpsc::Sender<Infallible>)>);
+struct Connection(Option<(KafkaClient, std::sync::mpsc::Sender<Infallible>)>);
 
 impl Connection {
-    fn client(&self) -> &Client {
+    fn client(&self) -> &KafkaClient {
         &self.0.as_ref().expect("only `drop` takes the client").0
     }
 }
@@ -230,9 +230,9 @@ impl Drop for Connection {
 
 /// Waits on drop, for a limited time, until every client has closed and dropped its sender. OpenSSL frees its
 /// global state when the process exits, which could crash a client that is still running.
-struct AwaitClose(Mutex<std::sync::mpsc::Receiver<Infallible>>);
+struct WaitForCloseGuard(Mutex<std::sync::mpsc::Receiver<Infallible>>);
 
-impl Drop for AwaitClose {
+impl Drop for WaitForCloseGuard {
     fn drop(&mut self) {
         if let Ok(closed) = self.0.get_mut() {
             let _ = closed.recv_timeout(CLOSE_TIMEOUT);

@@ -7,21 +7,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use engine::archive::{ArchiveFile, ArchivedOrder};
-use engine::{BuyerId, Erasures, ShardId, StateSnapshot};
+use engine::{BuyerId, ErasedBuyers, ShardId, StateSnapshot};
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 use tracing::{debug, info};
 
 use super::connection::{Database, Statement, Transaction};
-use super::cursor::{Cursor, Writer};
-use super::tables::Record;
+use super::cursor::{ShardCursor, WriterIdentity};
+use super::tables::TableRow;
 use super::{Error, rows};
 
 const ROWS_PER_TRANSACTION: usize = 1_000;
 const ROWS_PER_SCAN: usize = 10_000;
 
 /// The local replica of the shard that is being written.
-pub trait ShardState: Sync {
+pub trait ReplicaReader: Sync {
     fn snapshot(&self) -> impl Future<Output = Result<StateSnapshot, Error>> + Send;
 
     /// Reads the orders of `file`, except those that have returned to the shard's memory. Erased buyers are
@@ -29,36 +29,38 @@ pub trait ShardState: Sync {
     fn read_archive_file(
         &self,
         file: &ArchiveFile,
-        erasures: &Erasures,
+        erasures: &ErasedBuyers,
     ) -> impl Future<Output = Result<Vec<ArchivedOrder>, Error>> + Send;
 }
 
 /// Backfills `shard`, and returns the sequence number of the last event that the copied rows reflect.
 pub(super) async fn run(
     database: &Database,
-    writer: &Writer,
+    writer: &WriterIdentity,
     shard: ShardId,
-    state: &impl ShardState,
+    state: &impl ReplicaReader,
 ) -> Result<u64, Error> {
     let transaction = database.begin().await?;
-    let stored = Cursor::lock(&transaction, writer, shard).await?.ok_or(Error::CursorMoved)?;
+    let stored = ShardCursor::lock(&transaction, writer, shard).await?.ok_or(Error::CursorMoved)?;
     stored.check_not_ahead_of(state.snapshot().await?.event_sequence())?;
     let id = transaction.execute(&Statement::new("SELECT txid_current()")).await?[0].get(0);
-    Cursor { sequence: None, backfill_id: Some(id), ..stored }.store(&transaction, writer, shard).await?;
+    ShardCursor { sequence: None, backfill_id: Some(id), ..stored }
+        .store(&transaction, writer, shard)
+        .await?;
     transaction.commit().await?;
     debug!(sink = writer.sink, %shard, "backfilling PostgreSQL");
 
     let backfill = Backfill { database, writer, shard, id };
     let snapshot = backfill.copy_archive(state).await?;
-    let (sequence, erasures) = (snapshot.event_sequence(), snapshot.erasures());
+    let (sequence, erasures) = (snapshot.event_sequence(), snapshot.erased_buyers());
     backfill.copy_in_memory_state(snapshot).await?;
     for table in rows::BUYER_TABLES.into_iter().filter(|_| !erasures.is_empty()) {
         backfill.apply_missed_erasures(table, sequence, &erasures).await?;
     }
-    backfill.end_missed_holds(sequence).await?;
+    backfill.finalize_missed_reservations(sequence).await?;
 
-    let (transaction, stored) = backfill.begin(sequence).await?;
-    Cursor { sequence: Some(sequence), backfill_id: None, ..stored }
+    let (transaction, stored) = backfill.begin_transaction(sequence).await?;
+    ShardCursor { sequence: Some(sequence), backfill_id: None, ..stored }
         .store(&transaction, writer, shard)
         .await?;
     transaction.commit().await?;
@@ -68,16 +70,16 @@ pub(super) async fn run(
 
 struct Backfill<'a> {
     database: &'a Database,
-    writer: &'a Writer,
+    writer: &'a WriterIdentity,
     shard: ShardId,
     id: i64,
 }
 
 impl Backfill<'_> {
     /// Begins a transaction that writes the state as of the event `sequence`.
-    async fn begin(&self, sequence: u64) -> Result<(Transaction<'_>, Cursor), Error> {
+    async fn begin_transaction(&self, sequence: u64) -> Result<(Transaction<'_>, ShardCursor), Error> {
         let transaction = self.database.begin().await?;
-        let stored = Cursor::lock(&transaction, self.writer, self.shard).await?;
+        let stored = ShardCursor::lock(&transaction, self.writer, self.shard).await?;
         let mut cursor =
             stored.filter(|cursor| cursor.backfill_id == Some(self.id)).ok_or(Error::CursorMoved)?;
         if cursor.newest_sequence < sequence {
@@ -88,18 +90,18 @@ impl Backfill<'_> {
     }
 
     async fn write(&self, sequence: u64, statements: &[Statement]) -> Result<(), Error> {
-        let (transaction, _) = self.begin(sequence).await?;
+        let (transaction, _) = self.begin_transaction(sequence).await?;
         transaction.execute_all(statements).await?;
         transaction.commit().await
     }
 
     /// Copies the archived orders, and returns a snapshot whose archive files have all been copied.
-    async fn copy_archive(&self, state: &impl ShardState) -> Result<StateSnapshot, Error> {
+    async fn copy_archive(&self, state: &impl ReplicaReader) -> Result<StateSnapshot, Error> {
         let mut copied = BTreeSet::new();
         'snapshots: loop {
             let snapshot = state.snapshot().await?;
-            let (sequence, erasures) = (snapshot.event_sequence(), snapshot.erasures());
-            for file in snapshot.archive().files() {
+            let (sequence, erasures) = (snapshot.event_sequence(), snapshot.erased_buyers());
+            for file in snapshot.archive_manifest().files() {
                 let number = file.id.number;
                 if copied.contains(&number) {
                     continue;
@@ -108,7 +110,7 @@ impl Backfill<'_> {
                     Ok(orders) => orders,
                     // The file was rewritten and deleted. Continue with a newer snapshot, which has any
                     // orders that moved out of the file.
-                    Err(_) if state.snapshot().await?.archive().file(number) != Some(file) => {
+                    Err(_) if state.snapshot().await?.archive_manifest().file(number) != Some(file) => {
                         continue 'snapshots;
                     }
                     Err(error) => return Err(error),
@@ -116,10 +118,11 @@ impl Backfill<'_> {
                 let (cluster, shard) = (self.writer.cluster.clone(), self.shard);
                 let statements = spawn_blocking(move || {
                     let refunds = orders.iter().flat_map(ArchivedOrder::refund_views);
-                    let orders = upserts(&cluster, shard, sequence, orders.iter().map(ArchivedOrder::view));
-                    Vec::from_iter(orders.chain(upserts(&cluster, shard, sequence, refunds)))
+                    let orders =
+                        upsert_statements(&cluster, shard, sequence, orders.iter().map(ArchivedOrder::view));
+                    Vec::from_iter(orders.chain(upsert_statements(&cluster, shard, sequence, refunds)))
                 });
-                self.write(sequence, &statements.await.map_err(interrupted)?).await?;
+                self.write(sequence, &statements.await.map_err(interrupted_error)?).await?;
                 copied.insert(number);
             }
             return Ok(snapshot);
@@ -133,17 +136,18 @@ impl Backfill<'_> {
         let producer = spawn_blocking(move || {
             // If a product's stock is split over shards (lanes), only lane 0 writes the product's row,
             // because it has the whole product's settings and total stock.
-            let products = snapshot.product_views().filter_map(|view| engine::lanes::merge([&view]));
-            upserts(&cluster, shard, sequence, products)
-                .chain(upserts(&cluster, shard, sequence, snapshot.order_views()))
-                .chain(upserts(&cluster, shard, sequence, snapshot.refund_views()))
-                .chain(upserts(&cluster, shard, sequence, snapshot.reservation_views()))
+            let products =
+                snapshot.product_views().filter_map(|view| engine::lanes::merge_lane_views([&view]));
+            upsert_statements(&cluster, shard, sequence, products)
+                .chain(upsert_statements(&cluster, shard, sequence, snapshot.order_views()))
+                .chain(upsert_statements(&cluster, shard, sequence, snapshot.refund_views()))
+                .chain(upsert_statements(&cluster, shard, sequence, snapshot.reservation_views()))
                 .all(|statement| sender.blocking_send(statement).is_ok());
         });
         while let Some(statement) = receiver.recv().await {
             self.write(sequence, &[statement]).await?;
         }
-        producer.await.map_err(interrupted)
+        producer.await.map_err(interrupted_error)
     }
 
     /// Clears erased buyers from the rows that were not rewritten, such as old reservations. The cluster
@@ -152,7 +156,7 @@ impl Backfill<'_> {
         &self,
         table: &str,
         sequence: u64,
-        erasures: &Erasures,
+        erasures: &ErasedBuyers,
     ) -> Result<(), Error> {
         let (cluster, mut after) = (&self.writer.cluster, "00000000-0000-0000-0000-000000000000".to_owned());
         loop {
@@ -166,12 +170,14 @@ impl Backfill<'_> {
             ));
             let scan =
                 scan.bind_text(&after).bind_number(self.shard.0).bind_number(sequence).bind_text(cluster);
-            let (transaction, _) = self.begin(sequence).await?;
+            let (transaction, _) = self.begin_transaction(sequence).await?;
             let page = transaction.execute(&scan).await?.remove(0);
             let erased: BTreeMap<&str, u64> = (page.get::<_, Vec<&str>>(1).into_iter())
-                .filter_map(|buyer| Some((buyer, erasures.erased_at(&BuyerId::new(buyer).ok()?)?)))
+                .filter_map(|buyer| Some((buyer, erasures.erasure_sequence(&BuyerId::new(buyer).ok()?)?)))
                 .collect();
-            transaction.execute_all(rows::erase(table, cluster, self.shard, &erased).as_slice()).await?;
+            transaction
+                .execute_all(rows::erasure_statement(table, cluster, self.shard, &erased).as_slice())
+                .await?;
             transaction.commit().await?;
             let Some(last_id) = page.get(0) else { return Ok(()) };
             after = last_id;
@@ -180,7 +186,7 @@ impl Backfill<'_> {
 
     /// Marks open reservations as paid or expired if the shard no longer has them. They ended over a day ago,
     /// and the sink missed those events.
-    async fn end_missed_holds(&self, sequence: u64) -> Result<(), Error> {
+    async fn finalize_missed_reservations(&self, sequence: u64) -> Result<(), Error> {
         let update = Statement::new(format!(
             "WITH ended AS (
                 SELECT id, (SELECT id FROM flashsale.orders WHERE reservation_id = hold.id LIMIT 1) AS order_id
@@ -195,7 +201,7 @@ impl Backfill<'_> {
         ));
         let update = update.bind_number(self.shard.0).bind_number(sequence).bind_text(&self.writer.cluster);
         loop {
-            let (transaction, _) = self.begin(sequence).await?;
+            let (transaction, _) = self.begin_transaction(sequence).await?;
             let count = transaction.execute(&update).await?.len();
             transaction.commit().await?;
             if count < ROWS_PER_TRANSACTION {
@@ -206,7 +212,7 @@ impl Backfill<'_> {
 }
 
 /// Lazily turns `views` into statements of [`ROWS_PER_TRANSACTION`] rows.
-fn upserts<R: Record>(
+fn upsert_statements<R: TableRow>(
     cluster: &str,
     shard: ShardId,
     sequence: u64,
@@ -214,10 +220,10 @@ fn upserts<R: Record>(
 ) -> impl Iterator<Item = Statement> {
     std::iter::from_fn(move || {
         let chunk: Vec<R> = views.by_ref().take(ROWS_PER_TRANSACTION).collect();
-        rows::upsert(cluster, shard, chunk.iter().map(|view| (sequence, view)))
+        rows::upsert_statement(cluster, shard, chunk.iter().map(|view| (sequence, view)))
     })
 }
 
-fn interrupted(error: tokio::task::JoinError) -> Error {
+fn interrupted_error(error: tokio::task::JoinError) -> Error {
     Error::Unreachable(format!("the backfill was interrupted and will start again: {error}"))
 }

@@ -19,7 +19,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(30);
 /// Begins a transaction. The idle timeout is shorter than the lock timeout, so the server ends the
 /// transaction of a frozen leader before the next leader gives up waiting for its locks.
-const BEGIN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED;
+const BEGIN_TRANSACTION: &str = "BEGIN ISOLATION LEVEL READ COMMITTED;
     SET LOCAL application_name = 'flashsale sink';
     SET LOCAL idle_in_transaction_session_timeout = '5s';
     SET LOCAL lock_timeout = '8s';
@@ -52,12 +52,12 @@ impl Statement {
     }
 
     pub(super) fn bind_number(self, number: impl Into<u64>) -> Statement {
-        self.bind(bigint(number.into()), Type::INT8)
+        self.bind(to_bigint(number.into()), Type::INT8)
     }
 }
 
 /// Converts `number` to a PostgreSQL `bigint`. The engine's limits keep all amounts and counts in range.
-pub(super) fn bigint(number: u64) -> i64 {
+pub(super) fn to_bigint(number: u64) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
 }
 
@@ -89,7 +89,7 @@ impl Database {
         };
         let deadline = Instant::now() + TRANSACTION_TIMEOUT;
         let transaction = Transaction { database: self, client: Some(client), deadline };
-        transaction.execute_script(BEGIN).await?;
+        transaction.execute_script(BEGIN_TRANSACTION).await?;
         Ok(transaction)
     }
 }
@@ -108,7 +108,7 @@ impl Transaction<'_> {
         let parameters = statement.parameters.iter();
         let parameters: Vec<_> =
             parameters.map(|(value, sql_type)| (&**value as &(dyn ToSql + Sync), sql_type.clone())).collect();
-        let result = self.wait(self.client().query_typed(&statement.sql, &parameters)).await;
+        let result = self.with_deadline(self.client().query_typed(&statement.sql, &parameters)).await;
         if matches!(result, Err(Error::Locked)) {
             // If this cleanup fails, the caller's retry hits the lock again and repeats it.
             let _ = self.execute_script(&format!("ROLLBACK; {END_ABANDONED_TRANSACTIONS}")).await;
@@ -124,7 +124,7 @@ impl Transaction<'_> {
     }
 
     pub(super) async fn execute_script(&self, sql: &str) -> Result<(), Error> {
-        self.wait(self.client().batch_execute(sql)).await
+        self.with_deadline(self.client().batch_execute(sql)).await
     }
 
     pub(super) async fn commit(mut self) -> Result<(), Error> {
@@ -137,7 +137,7 @@ impl Transaction<'_> {
         self.client.as_ref().expect("a commit consumes the transaction")
     }
 
-    async fn wait<T>(
+    async fn with_deadline<T>(
         &self,
         call: impl Future<Output = Result<T, tokio_postgres::Error>>,
     ) -> Result<T, Error> {

@@ -4,31 +4,31 @@ use engine::ShardId;
 use tokio_postgres::types::Type;
 use tracing::warn;
 
-use super::connection::{Statement, Transaction, bigint};
-use super::{Error, Position, schema};
+use super::connection::{Statement, Transaction, to_bigint};
+use super::{Error, EventPosition, schema};
 
 /// Identifies a sink and its cluster. Only one writer may write to a schema.
 #[derive(Clone, Debug)]
-pub struct Writer {
+pub struct WriterIdentity {
     /// An id that is chosen at random for each new cluster, and kept by a restore.
-    pub origin: String,
+    pub cluster_origin_id: String,
     /// The cluster's name, which a restore changes.
     pub cluster: String,
     pub sink: String,
 }
 
-impl Writer {
+impl WriterIdentity {
     /// Becomes the schema's writer if the schema has no writer, or if this cluster was restored from a backup
     /// of the current writer's cluster. The caller must have locked the schema.
-    pub(super) async fn claim(&self, transaction: &Transaction<'_>) -> Result<(), Error> {
+    pub(super) async fn claim_schema(&self, transaction: &Transaction<'_>) -> Result<(), Error> {
         let insert = "INSERT INTO flashsale.writer (origin, cluster, sink) VALUES ($1, $2, $3)
             ON CONFLICT DO NOTHING";
-        let insert = Statement::new(insert).bind_text(&self.origin).bind_text(&self.cluster);
+        let insert = Statement::new(insert).bind_text(&self.cluster_origin_id).bind_text(&self.cluster);
         transaction.execute(&insert.bind_text(&self.sink)).await?;
         let select = Statement::new("SELECT origin, cluster, sink, former_clusters FROM flashsale.writer");
         let row = transaction.execute(&select).await?.pop().ok_or(Error::CursorMoved)?;
         let (origin, cluster, sink): (&str, &str, &str) = (row.get(0), row.get(1), row.get(2));
-        let conflict = if origin != self.origin {
+        let conflict = if origin != self.cluster_origin_id {
             format!(
                 "belongs to another cluster, named {cluster}; use another database, or discard that \
                  cluster's rows with `DROP SCHEMA flashsale CASCADE`"
@@ -59,37 +59,37 @@ impl Writer {
 
     /// Returns the value of the cursors' `history` column, which identifies the writer that a cursor belongs
     /// to.
-    fn history(&self) -> String {
-        format!("{}/{}/{}", self.origin, self.cluster, self.sink)
+    fn cursor_owner_id(&self) -> String {
+        format!("{}/{}/{}", self.cluster_origin_id, self.cluster, self.sink)
     }
 }
 
 /// A row of `flashsale.cursors`. The first migration describes the fields.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Cursor {
+pub(super) struct ShardCursor {
     pub(super) sequence: Option<u64>,
     pub(super) newest_sequence: u64,
     pub(super) replay_count: u32,
     pub(super) backfill_id: Option<i64>,
 }
 
-impl Cursor {
+impl ShardCursor {
     /// Locks the shard's cursor until the transaction ends. Returns `None` if `writer` has no cursor for the
     /// shard.
     pub(super) async fn lock(
         transaction: &Transaction<'_>,
-        writer: &Writer,
+        writer: &WriterIdentity,
         shard: ShardId,
-    ) -> Result<Option<Cursor>, Error> {
+    ) -> Result<Option<ShardCursor>, Error> {
         let select = Statement::new(format!(
             "SELECT sequence, newest_sequence, replay_count, backfill_id, ({}) FROM flashsale.cursors
             WHERE shard = $1 AND history = $2 FOR UPDATE",
             schema::SELECT_VERSION
         ));
-        let select = select.bind_number(shard.0).bind_text(&writer.history());
+        let select = select.bind_number(shard.0).bind_text(&writer.cursor_owner_id());
         let Some(row) = transaction.execute(&select).await?.pop() else { return Ok(None) };
         schema::check_version(row.get(4))?;
-        Ok(Some(Cursor {
+        Ok(Some(ShardCursor {
             sequence: row.get::<_, Option<i64>>(0).map(i64::cast_unsigned),
             newest_sequence: row.get::<_, i64>(1).cast_unsigned(),
             replay_count: u32::try_from(row.get::<_, i64>(2)).unwrap_or(u32::MAX),
@@ -100,7 +100,7 @@ impl Cursor {
     pub(super) async fn store(
         &self,
         transaction: &Transaction<'_>,
-        writer: &Writer,
+        writer: &WriterIdentity,
         shard: ShardId,
     ) -> Result<(), Error> {
         let upsert = Statement::new(
@@ -109,15 +109,15 @@ impl Cursor {
             SET (history, sequence, newest_sequence, replay_count, backfill_id) = ($2, $3, $4, $5, $6)",
         )
         .bind_number(shard.0)
-        .bind_text(&writer.history())
-        .bind(self.sequence.map(bigint), Type::INT8)
+        .bind_text(&writer.cursor_owner_id())
+        .bind(self.sequence.map(to_bigint), Type::INT8)
         .bind_number(self.newest_sequence)
         .bind_number(self.replay_count)
         .bind(self.backfill_id, Type::INT8);
         transaction.execute(&upsert).await.map(drop)
     }
 
-    pub(super) fn is_at(&self, position: Position) -> bool {
+    pub(super) fn is_at(&self, position: EventPosition) -> bool {
         (self.sequence, self.replay_count) == (Some(position.sequence), position.replay_count)
     }
 

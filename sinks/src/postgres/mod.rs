@@ -13,10 +13,10 @@ mod schema;
 mod tables;
 mod tls;
 
-pub use backfill::ShardState;
+pub use backfill::ReplicaReader;
 use connection::Database;
-use cursor::Cursor;
-pub use cursor::Writer;
+use cursor::ShardCursor;
+pub use cursor::WriterIdentity;
 use engine::{Event, ShardId};
 pub use error::Error;
 pub use options::{InvalidUrl, Options};
@@ -26,11 +26,11 @@ use tokio::sync::Semaphore;
 pub const BATCH_EVENTS_MAX: usize = 2_000;
 /// Maximum number of shards that backfill (copy their whole state) at once. Each backfill holds a snapshot
 /// and a thread. The limit also leaves connections free for other shards' events.
-const CONCURRENT_BACKFILLS: usize = 2;
+const CONCURRENT_BACKFILLS_MAX: usize = 2;
 
 /// A position in one shard's events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Position {
+pub struct EventPosition {
     pub shard: ShardId,
     /// The sequence number of the last delivered event.
     pub sequence: u64,
@@ -47,23 +47,26 @@ pub struct Sink {
 impl Sink {
     /// Reads the certificate files, and does not connect.
     pub fn new(options: &Options) -> Result<Sink, Error> {
-        Ok(Sink { database: Database::new(options)?, backfill_permits: Semaphore::new(CONCURRENT_BACKFILLS) })
+        Ok(Sink {
+            database: Database::new(options)?,
+            backfill_permits: Semaphore::new(CONCURRENT_BACKFILLS_MAX),
+        })
     }
 
     /// Migrates the schema, backfills the shard if necessary, and returns the sequence number after which to
     /// write. `acknowledged` is the position in the cluster's replicated state.
     pub async fn resume(
         &self,
-        writer: &Writer,
-        acknowledged: Position,
-        state: &impl ShardState,
+        writer: &WriterIdentity,
+        acknowledged: EventPosition,
+        state: &impl ReplicaReader,
     ) -> Result<u64, Error> {
-        let Position { shard, sequence, replay_count } = acknowledged;
+        let EventPosition { shard, sequence, replay_count } = acknowledged;
         let transaction = self.database.begin().await?;
         let is_full_replay = sequence == 0 && replay_count > 0;
-        schema::prepare(&transaction, is_full_replay).await?;
-        writer.claim(&transaction).await?;
-        let stored = Cursor::lock(&transaction, writer, shard).await?.unwrap_or_default();
+        schema::lock_and_migrate(&transaction, is_full_replay).await?;
+        writer.claim_schema(&transaction).await?;
+        let stored = ShardCursor::lock(&transaction, writer, shard).await?.unwrap_or_default();
         stored.check_not_ahead_of(state.snapshot().await?.event_sequence())?;
         let resume_after = match stored.sequence {
             // The operator skipped events, or the database lost commits.
@@ -71,7 +74,7 @@ impl Sink {
             applied if stored.replay_count == replay_count => applied,
             applied => applied.and(Some(sequence)).filter(|_| !is_full_replay),
         };
-        let cursor = Cursor { sequence: resume_after, replay_count, ..stored };
+        let cursor = ShardCursor { sequence: resume_after, replay_count, ..stored };
         cursor.store(&transaction, writer, shard).await?;
         transaction.commit().await?;
         match resume_after {
@@ -87,12 +90,17 @@ impl Sink {
     ///
     /// If events were missed, `events` is empty or does not directly follow `after`. Nothing is applied then,
     /// and the next [`Sink::resume`] backfills instead.
-    pub async fn write(&self, writer: &Writer, after: Position, events: &[Event]) -> Result<(), Error> {
+    pub async fn write(
+        &self,
+        writer: &WriterIdentity,
+        after: EventPosition,
+        events: &[Event],
+    ) -> Result<(), Error> {
         let result = self.try_write(writer, after, events).await;
         if let Err(Error::MissingTable(_)) = result {
             // If the whole schema was dropped, this re-creates it. Otherwise it fails and names the table.
             let transaction = self.database.begin().await?;
-            if schema::prepare(&transaction, false).await? {
+            if schema::lock_and_migrate(&transaction, false).await? {
                 transaction.commit().await?;
                 return Err(Error::CursorMoved);
             }
@@ -101,29 +109,38 @@ impl Sink {
     }
 
     /// Returns [`Error::CursorMoved`] unless the database has applied exactly the events up to `position`.
-    pub async fn verify(&self, writer: &Writer, position: Position) -> Result<(), Error> {
+    pub async fn verify_position(
+        &self,
+        writer: &WriterIdentity,
+        position: EventPosition,
+    ) -> Result<(), Error> {
         let transaction = self.database.begin().await?;
-        let stored = Cursor::lock(&transaction, writer, position.shard).await?.unwrap_or_default();
+        let stored = ShardCursor::lock(&transaction, writer, position.shard).await?.unwrap_or_default();
         transaction.commit().await?;
         if stored.is_at(position) { Ok(()) } else { Err(Error::CursorMoved) }
     }
 
-    async fn try_write(&self, writer: &Writer, after: Position, events: &[Event]) -> Result<(), Error> {
-        let statements = rows::apply_events(&writer.cluster, after.shard, events);
+    async fn try_write(
+        &self,
+        writer: &WriterIdentity,
+        after: EventPosition,
+        events: &[Event],
+    ) -> Result<(), Error> {
+        let statements = rows::statements_for_events(&writer.cluster, after.shard, events);
         let transaction = self.database.begin().await?;
-        let stored = Cursor::lock(&transaction, writer, after.shard).await?.unwrap_or_default();
+        let stored = ShardCursor::lock(&transaction, writer, after.shard).await?.unwrap_or_default();
         if !stored.is_at(after) {
             transaction.commit().await?;
             return Err(Error::CursorMoved);
         }
         let Some(last) = events.last().filter(|_| events[0].sequence == after.sequence + 1) else {
-            Cursor { sequence: None, ..stored }.store(&transaction, writer, after.shard).await?;
+            ShardCursor { sequence: None, ..stored }.store(&transaction, writer, after.shard).await?;
             transaction.commit().await?;
             return Err(Error::CursorMoved);
         };
         transaction.execute_all(&statements).await?;
         let newest_sequence = stored.newest_sequence.max(last.sequence);
-        let cursor = Cursor { sequence: Some(last.sequence), newest_sequence, ..stored };
+        let cursor = ShardCursor { sequence: Some(last.sequence), newest_sequence, ..stored };
         cursor.store(&transaction, writer, after.shard).await?;
         transaction.commit().await
     }

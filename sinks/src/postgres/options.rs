@@ -31,16 +31,16 @@ const IGNORED_PARAMETERS: [&str; 5] = ["pgbouncer", "supa", "connection_limit", 
 #[derive(Clone)]
 pub struct Options {
     pub(super) config: Box<Config>,
-    pub(super) verification: Verification,
+    pub(super) cert_verification: CertVerification,
     /// The trusted CA certificates. `None` means those of the operating system.
     pub(super) root_certificates: Option<PathBuf>,
     /// The client's certificate and key.
-    pub(super) identity: Option<(PathBuf, PathBuf)>,
+    pub(super) client_identity: Option<(PathBuf, PathBuf)>,
 }
 
 /// What the client checks about the server's certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Verification {
+pub(super) enum CertVerification {
     None,
     Issuer,
     IssuerAndHost,
@@ -51,12 +51,12 @@ pub(super) enum Verification {
 #[error("{0}")]
 pub struct InvalidUrl(String);
 
-fn invalid(message: &str) -> InvalidUrl {
+fn invalid_url(message: &str) -> InvalidUrl {
     InvalidUrl(message.to_owned())
 }
 
-fn malformed() -> InvalidUrl {
-    invalid(
+fn malformed_url() -> InvalidUrl {
+    invalid_url(
         "expected postgres://USER:PASSWORD@HOST:PORT/DATABASE or `host=HOST user=USER ...`; in a URL, \
          percent-encode any / or ? in the password (%2F, %3F)",
     )
@@ -90,7 +90,7 @@ impl FromStr for Options {
     fn from_str(text: &str) -> Result<Options, InvalidUrl> {
         let text = text.trim();
         let url = ["postgres://", "postgresql://"].iter().find_map(|scheme| text.strip_prefix(scheme));
-        let parameters = url.map_or_else(|| split_pairs(text), split_url).ok_or_else(malformed)?;
+        let parameters = url.map_or_else(|| split_pairs(text), split_url).ok_or_else(malformed_url)?;
         // As in libpq, the last occurrence of a parameter applies.
         let find = |name: &str| {
             let (_, value) = parameters.iter().rfind(|(key, _)| key == name)?;
@@ -119,13 +119,13 @@ impl FromStr for Options {
         for (key, value) in DRIVER_PARAMETERS.iter().filter_map(|key| Some((key, find(key)?))) {
             let pair = format!("{key}='{}' ", value.replace('\\', "\\\\").replace('\'', "\\'"));
             if pair.parse::<Config>().is_err() {
-                return Err(InvalidUrl(format!("the value of `{key}` is invalid; {}", malformed())));
+                return Err(InvalidUrl(format!("the value of `{key}` is invalid; {}", malformed_url())));
             }
             pairs += &pair;
         }
-        let mut config: Config = pairs.parse().map_err(|_| malformed())?;
+        let mut config: Config = pairs.parse().map_err(|_| malformed_url())?;
         if config.get_hosts().is_empty() {
-            return Err(InvalidUrl(format!("the host is missing; {}", malformed())));
+            return Err(InvalidUrl(format!("the host is missing; {}", malformed_url())));
         }
 
         let has_system_roots = find("sslrootcert") == Some("system");
@@ -134,29 +134,33 @@ impl FromStr for Options {
             _ if has_system_roots => "verify-full",
             None | Some("false") => "prefer",
             Some("true") => "require",
-            Some(_) => return Err(invalid("`ssl` must be true or false; see also `sslmode`")),
+            Some(_) => return Err(invalid_url("`ssl` must be true or false; see also `sslmode`")),
         };
-        let (mode, verification) = match (find("sslmode").unwrap_or(default_mode), &root_certificates) {
-            ("verify-full", _) => (SslMode::Require, Verification::IssuerAndHost),
-            _ if has_system_roots => return Err(invalid("sslrootcert=system needs sslmode=verify-full")),
-            ("disable", _) => (SslMode::Disable, Verification::None),
-            ("allow" | "prefer", _) => (SslMode::Prefer, Verification::None),
-            ("require", None) => (SslMode::Require, Verification::None),
-            ("require" | "verify-ca", Some(_)) => (SslMode::Require, Verification::Issuer),
+        let (mode, cert_verification) = match (find("sslmode").unwrap_or(default_mode), &root_certificates) {
+            ("verify-full", _) => (SslMode::Require, CertVerification::IssuerAndHost),
+            _ if has_system_roots => return Err(invalid_url("sslrootcert=system needs sslmode=verify-full")),
+            ("disable", _) => (SslMode::Disable, CertVerification::None),
+            ("allow" | "prefer", _) => (SslMode::Prefer, CertVerification::None),
+            ("require", None) => (SslMode::Require, CertVerification::None),
+            ("require" | "verify-ca", Some(_)) => (SslMode::Require, CertVerification::Issuer),
             ("verify-ca", None) => {
-                return Err(invalid("sslmode=verify-ca needs sslrootcert=PATH, the CA's certificate"));
+                return Err(invalid_url("sslmode=verify-ca needs sslrootcert=PATH, the CA's certificate"));
             }
-            _ => return Err(invalid("sslmode must be disable, prefer, require, verify-ca or verify-full")),
+            _ => {
+                return Err(invalid_url(
+                    "sslmode must be disable, prefer, require, verify-ca or verify-full",
+                ));
+            }
         };
         // PostgreSQL has no TLS on Unix sockets, so libpq ignores the mode there.
         let is_local = config.get_hosts().iter().all(|host| matches!(host, Host::Unix(_)));
         config.ssl_mode(if is_local { SslMode::Disable } else { mode });
-        let identity = match (find("sslcert"), find("sslkey")) {
+        let client_identity = match (find("sslcert"), find("sslkey")) {
             (Some(certificate), Some(key)) => Some((certificate.into(), key.into())),
             (None, None) => None,
-            _ => return Err(invalid("set both sslcert and sslkey, or neither")),
+            _ => return Err(invalid_url("set both sslcert and sslkey, or neither")),
         };
-        Ok(Options { config: Box::new(config), verification, root_certificates, identity })
+        Ok(Options { config: Box::new(config), cert_verification, root_certificates, client_identity })
     }
 }
 
@@ -248,17 +252,17 @@ mod tests {
     #[test]
     fn ssl_modes_have_the_meanings_of_libpq() {
         for (query, mode, verification) in [
-            ("", SslMode::Prefer, Verification::None),
-            ("sslmode=disable", SslMode::Disable, Verification::None),
-            ("ssl=true", SslMode::Require, Verification::None),
-            ("sslmode=require&sslrootcert=ca.pem", SslMode::Require, Verification::Issuer),
-            ("sslmode=verify-ca&sslrootcert=ca.pem", SslMode::Require, Verification::Issuer),
-            ("sslmode=verify-full", SslMode::Require, Verification::IssuerAndHost),
-            ("sslrootcert=system", SslMode::Require, Verification::IssuerAndHost),
+            ("", SslMode::Prefer, CertVerification::None),
+            ("sslmode=disable", SslMode::Disable, CertVerification::None),
+            ("ssl=true", SslMode::Require, CertVerification::None),
+            ("sslmode=require&sslrootcert=ca.pem", SslMode::Require, CertVerification::Issuer),
+            ("sslmode=verify-ca&sslrootcert=ca.pem", SslMode::Require, CertVerification::Issuer),
+            ("sslmode=verify-full", SslMode::Require, CertVerification::IssuerAndHost),
+            ("sslrootcert=system", SslMode::Require, CertVerification::IssuerAndHost),
         ] {
             let options = parse(&format!("postgres://db?{query}"));
             assert_eq!(
-                (options.config.get_ssl_mode(), options.verification),
+                (options.config.get_ssl_mode(), options.cert_verification),
                 (mode, verification),
                 "{query}"
             );
@@ -289,7 +293,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn never_panics(text in r"(postgres://)?(host|port|[a1é@:/?&=%,'\\ \[\]]){0,24}") {
+        fn parsing_arbitrary_text_never_panics(text in r"(postgres://)?(host|port|[a1é@:/?&=%,'\\ \[\]]){0,24}") {
             let _ = text.parse::<Options>().map(|options| options.address());
         }
 

@@ -9,8 +9,8 @@ use std::time::{Duration, SystemTime};
 use engine::{BuyerId, Event, EventPayload, LogTime, ShardId};
 use tokio_postgres::types::Type;
 
-use super::connection::{Statement, bigint};
-use super::tables::{Column, Record};
+use super::connection::{Statement, to_bigint};
+use super::tables::{Column, TableRow};
 
 /// The tables that have a buyer's id and metadata.
 pub(super) const BUYER_TABLES: [&str; 2] = ["reservations", "orders"];
@@ -19,7 +19,7 @@ pub(super) const BUYER_TABLES: [&str; 2] = ["reservations", "orders"];
 const TIME_MAX: LogTime = LogTime(253_402_300_799_999);
 
 /// Returns the statements that apply `events`, in order.
-pub(super) fn apply_events(cluster: &str, shard: ShardId, events: &[Event]) -> Vec<Statement> {
+pub(super) fn statements_for_events(cluster: &str, shard: ShardId, events: &[Event]) -> Vec<Statement> {
     // An event has its object's whole state, so only the last event for each row is written.
     let (mut products, mut reservations) = (BTreeMap::new(), BTreeMap::new());
     let (mut orders, mut refunds) = (BTreeMap::new(), BTreeMap::new());
@@ -36,30 +36,30 @@ pub(super) fn apply_events(cluster: &str, shard: ShardId, events: &[Event]) -> V
             EventPayload::Erasure(buyer) => _ = erasures.insert(buyer, sequence),
             // Queues, waitlists and draws (lotteries) have no tables. A reservation that a waitlist or draw
             // creates has its own event.
-            EventPayload::Access(_) => {}
+            EventPayload::WaitingList(_) => {}
         }
     }
     let writes = [
-        upsert(cluster, shard, products.into_values()),
-        set_total_stock(&totals),
-        upsert(cluster, shard, reservations.into_values()),
-        upsert(cluster, shard, orders.into_values()),
-        upsert(cluster, shard, refunds.into_values()),
+        upsert_statement(cluster, shard, products.into_values()),
+        total_stock_statement(&totals),
+        upsert_statement(cluster, shard, reservations.into_values()),
+        upsert_statement(cluster, shard, orders.into_values()),
+        upsert_statement(cluster, shard, refunds.into_values()),
     ];
-    let erasures = BUYER_TABLES.map(|table| erase(table, cluster, shard, &erasures));
+    let erasures = BUYER_TABLES.map(|table| erasure_statement(table, cluster, shard, &erasures));
     writes.into_iter().chain(erasures).flatten().collect()
 }
 
 /// Returns a statement that writes `rows`, or `None` if there are no rows. Each row is a view with a distinct
 /// id, and the sequence number of the event that the view reflects. A stored row that reflects a later event
 /// is kept, which happens in a replay.
-pub(super) fn upsert<'a, R: Record>(
+pub(super) fn upsert_statement<'a, R: TableRow>(
     cluster: &str,
     shard: ShardId,
     rows: impl Iterator<Item = (u64, &'a R)>,
 ) -> Option<Statement> {
     let (sequences, views): (Vec<i64>, Vec<&R>) =
-        rows.map(|(sequence, view)| (bigint(sequence), view)).unzip();
+        rows.map(|(sequence, view)| (to_bigint(sequence), view)).unzip();
     if views.is_empty() {
         return None;
     }
@@ -74,7 +74,7 @@ pub(super) fn upsert<'a, R: Record>(
                 .bind(Vec::from_iter(views.map(|view| value(view).map(str::to_owned))), Type::TEXT_ARRAY),
             Column::Cast(_, _, value) => statement.bind(Vec::from_iter(views.map(value)), Type::TEXT_ARRAY),
             Column::Number(_, value) => {
-                statement.bind(Vec::from_iter(views.map(|view| value(view).map(bigint))), Type::INT8_ARRAY)
+                statement.bind(Vec::from_iter(views.map(|view| value(view).map(to_bigint))), Type::INT8_ARRAY)
             }
             Column::Time(_, value) => {
                 let times = views.map(|view| value(view).map(system_time));
@@ -85,7 +85,7 @@ pub(super) fn upsert<'a, R: Record>(
     Some(statement)
 }
 
-fn upsert_sql<R: Record>() -> String {
+fn upsert_sql<R: TableRow>() -> String {
     let (mut names, mut values, mut updates) = (String::new(), String::new(), String::new());
     for (parameter, column) in (4..).zip(R::COLUMNS) {
         let (name, cast) = match *column {
@@ -113,7 +113,7 @@ fn upsert_sql<R: Record>() -> String {
 }
 
 /// `totals` has the sequence number of each product's last adjustment, and the stock after it.
-fn set_total_stock(totals: &BTreeMap<&str, (u64, u64)>) -> Option<Statement> {
+fn total_stock_statement(totals: &BTreeMap<&str, (u64, u64)>) -> Option<Statement> {
     let update =
         "UPDATE flashsale.products AS stored SET total_stock = adjusted.total, sequence = adjusted.sequence
         FROM unnest($1, $2, $3) AS adjusted (id, sequence, total)
@@ -121,15 +121,15 @@ fn set_total_stock(totals: &BTreeMap<&str, (u64, u64)>) -> Option<Statement> {
     (!totals.is_empty()).then(|| {
         Statement::new(update)
             .bind(Vec::from_iter(totals.keys().map(|&id| id.to_owned())), Type::TEXT_ARRAY)
-            .bind(Vec::from_iter(totals.values().map(|&(sequence, _)| bigint(sequence))), Type::INT8_ARRAY)
-            .bind(Vec::from_iter(totals.values().map(|&(_, total)| bigint(total))), Type::INT8_ARRAY)
+            .bind(Vec::from_iter(totals.values().map(|&(sequence, _)| to_bigint(sequence))), Type::INT8_ARRAY)
+            .bind(Vec::from_iter(totals.values().map(|&(_, total)| to_bigint(total))), Type::INT8_ARRAY)
     })
 }
 
 /// Returns a statement that removes erased buyers' ids and metadata from `table`. `erasures` maps each buyer
 /// to the sequence number of the erasure, and only older rows are cleared. Rows that were written before the
 /// cluster was restored always count as older, because their sequence numbers are not comparable.
-pub(super) fn erase(
+pub(super) fn erasure_statement(
     table: &str,
     cluster: &str,
     shard: ShardId,
@@ -147,7 +147,7 @@ pub(super) fn erase(
         .bind_text(cluster)
         .bind_number(shard.0)
         .bind(Vec::from_iter(erasures.keys().map(|&buyer| buyer.to_owned())), Type::TEXT_ARRAY)
-        .bind(Vec::from_iter(erasures.values().copied().map(bigint)), Type::INT8_ARRAY)
+        .bind(Vec::from_iter(erasures.values().copied().map(to_bigint)), Type::INT8_ARRAY)
     })
 }
 

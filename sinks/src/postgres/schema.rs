@@ -7,7 +7,7 @@ use super::connection::{Statement, Transaction};
 const MIGRATIONS: [&str; 1] = [include_str!("migrations/0001_tables.sql")];
 const TABLES: [&str; 6] = ["writer", "cursors", "products", "reservations", "orders", "refunds"];
 /// The key of the advisory lock: "flashsal" in ASCII.
-const LOCK_KEY: i64 = i64::from_be_bytes(*b"flashsal");
+const ADVISORY_LOCK_KEY: i64 = i64::from_be_bytes(*b"flashsal");
 const SELECT_ENCODING_AND_TABLES: &str = "SELECT current_setting('server_encoding'),
     EXISTS (SELECT FROM pg_namespace WHERE nspname = 'flashsale'),
     ARRAY(SELECT tablename::text FROM pg_tables WHERE schemaname = 'flashsale')";
@@ -17,8 +17,10 @@ pub(super) const SELECT_VERSION: &str = "SELECT coalesce(max(version), 0) FROM f
 
 /// Locks the schema until the transaction ends, applies pending migrations, and returns whether there were
 /// any. A dropped table is re-created only if `may_repair`, because the operator may prefer to restore it.
-pub(super) async fn prepare(transaction: &Transaction<'_>, may_repair: bool) -> Result<bool, Error> {
-    transaction.execute(&Statement::new(format!("SELECT pg_advisory_xact_lock({LOCK_KEY})"))).await?;
+pub(super) async fn lock_and_migrate(transaction: &Transaction<'_>, may_repair: bool) -> Result<bool, Error> {
+    transaction
+        .execute(&Statement::new(format!("SELECT pg_advisory_xact_lock({ADVISORY_LOCK_KEY})")))
+        .await?;
     let row = transaction.execute(&Statement::new(SELECT_ENCODING_AND_TABLES)).await?.remove(0);
     let (encoding, has_schema, tables): (String, bool, Vec<String>) = (row.get(0), row.get(1), row.get(2));
     // With another encoding, a single character that it cannot store could stop delivery during a sale.

@@ -19,12 +19,12 @@ pub(super) enum Column<V> {
 }
 
 /// A view that is stored as one row, whose primary key is the column `id`.
-pub(super) trait Record: Sized + 'static {
+pub(super) trait TableRow: Sized + 'static {
     const TABLE: &str;
     const COLUMNS: &[Column<Self>];
 }
 
-impl Record for ProductView {
+impl TableRow for ProductView {
     const TABLE: &str = "products";
     const COLUMNS: &[Column<Self>] = &[
         Text("id", |product| Some(&product.id)),
@@ -38,11 +38,11 @@ impl Record for ProductView {
         Number("total_stock", |product| Some(product.stock.total)),
         Number("max_per_buyer", |product| Some(product.terms.max_per_buyer.into())),
         Number("max_per_buyer_in_group", |product| product.terms.max_per_buyer_in_group.map(u64::from)),
-        Number("hold_seconds", |product| Some(product.terms.hold.0 / 1_000)),
+        Number("hold_seconds", |product| Some(product.terms.hold_duration.0 / 1_000)),
         Time("opens_at", |product| Some(product.terms.opens_at).filter(|&time| time != LogTime::default())),
         Time("closes_at", |product| product.terms.closes_at),
         Text("payment", |product| {
-            Some(match product.terms.payment {
+            Some(match product.terms.payment_mode {
                 PaymentMode::Provider => "provider",
                 PaymentMode::External => "external",
                 PaymentMode::None => "none",
@@ -65,7 +65,7 @@ impl Record for ProductView {
     ];
 }
 
-impl Record for ReservationView {
+impl TableRow for ReservationView {
     const TABLE: &str = "reservations";
     const COLUMNS: &[Column<Self>] = &[
         Cast("id", "uuid", |hold| Some(hold.id.to_string())),
@@ -92,7 +92,7 @@ impl Record for ReservationView {
     ];
 }
 
-impl Record for OrderView {
+impl TableRow for OrderView {
     const TABLE: &str = "orders";
     const COLUMNS: &[Column<Self>] = &[
         Cast("id", "uuid", |order| Some(order.id.to_string())),
@@ -101,13 +101,13 @@ impl Record for OrderView {
         Text("sku", |order| order.sku.as_deref()),
         Text("buyer_id", |order| Some(&order.buyer)),
         Number("quantity", |order| Some(order.quantity.into())),
-        Number("returned_quantity", |order| Some(order.returned.0.into())),
+        Number("returned_quantity", |order| Some(order.returned_units.0.into())),
         Number("amount", |order| Some(order.price.amount)),
         Number("captured_amount", |order| {
             let is_captured = order.capture == CaptureStatus::Captured;
-            is_captured.then(|| order.price.amount.saturating_sub(*order.uncaptured))
+            is_captured.then(|| order.price.amount.saturating_sub(*order.uncaptured_amount))
         }),
-        Number("refunded_amount", |order| Some(order.refunded)),
+        Number("refunded_amount", |order| Some(order.refunded_amount)),
         Cast("currency", "text", |order| Some(order.price.currency.to_string())),
         Text("reference", |order| order.reference.as_deref()),
         Text("payment_id", |order| order.payment.as_deref()),
@@ -138,7 +138,7 @@ impl Record for OrderView {
     ];
 }
 
-impl Record for RefundView {
+impl TableRow for RefundView {
     const TABLE: &str = "refunds";
     const COLUMNS: &[Column<Self>] = &[
         Cast("id", "uuid", |refund| Some(refund.id.to_string())),
@@ -154,7 +154,7 @@ impl Record for RefundView {
             })
         }),
         Text("failure_reason", |refund| refund.error.as_deref()),
-        Text("source", |refund| Some(if *refund.is_outside { "provider" } else { "api" })),
+        Text("source", |refund| Some(if *refund.is_made_at_provider { "provider" } else { "api" })),
         Time("created_at", |refund| Some(refund.created_at)),
     ];
 }

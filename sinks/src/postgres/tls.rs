@@ -11,29 +11,31 @@ use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 
-use super::options::{Options, Verification};
+use super::options::{CertVerification, Options};
 
 pub(super) fn client_config(options: &Options) -> Result<ClientConfig, String> {
-    let trusted = match (options.verification, &options.root_certificates) {
-        (Verification::None, _) => Vec::new(),
+    let trusted_certificates = match (options.cert_verification, &options.root_certificates) {
+        (CertVerification::None, _) => Vec::new(),
         (_, Some(path)) => read_certificates("sslrootcert", path)?,
         (_, None) => rustls_native_certs::load_native_certs().certs,
     };
     let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(trusted.iter().cloned());
-    if roots.is_empty() && options.verification != Verification::None {
+    roots.add_parsable_certificates(trusted_certificates.iter().cloned());
+    if roots.is_empty() && options.cert_verification != CertVerification::None {
         return Err("no trusted root certificates found; set sslrootcert to the CA's PEM file".to_owned());
     }
     let provider = Arc::new(ring::default_provider());
     let algorithms = provider.signature_verification_algorithms;
-    let verifier = Verifier { verification: options.verification, trusted, roots, algorithms };
+    let verifier =
+        SslModeVerifier { verification: options.cert_verification, trusted_certificates, roots, algorithms };
     let builder = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .expect("ring supports the default versions")
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier));
-    let Some((certificate, key)) = &options.identity else { return Ok(builder.with_no_client_auth()) };
-    let key = PrivateKeyDer::from_pem_file(key).map_err(|error| unreadable("sslkey", key, &error))?;
+    let Some((certificate, key)) = &options.client_identity else { return Ok(builder.with_no_client_auth()) };
+    let key =
+        PrivateKeyDer::from_pem_file(key).map_err(|error| unreadable_file_message("sslkey", key, &error))?;
     builder
         .with_client_auth_cert(read_certificates("sslcert", certificate)?, key)
         .map_err(|error| format!("cannot use sslcert with sslkey ({error}); check that they belong together"))
@@ -41,22 +43,22 @@ pub(super) fn client_config(options: &Options) -> Result<ClientConfig, String> {
 
 fn read_certificates(parameter: &str, path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
     let certificates = CertificateDer::pem_file_iter(path).and_then(Iterator::collect);
-    certificates.map_err(|error| unreadable(parameter, path, &error))
+    certificates.map_err(|error| unreadable_file_message(parameter, path, &error))
 }
 
-fn unreadable(parameter: &str, path: &Path, error: &rustls_pki_types::pem::Error) -> String {
+fn unreadable_file_message(parameter: &str, path: &Path, error: &rustls_pki_types::pem::Error) -> String {
     format!("cannot read {parameter} {} ({error}); set it to an unencrypted PEM file", path.display())
 }
 
 #[derive(Debug)]
-struct Verifier {
-    verification: Verification,
-    trusted: Vec<CertificateDer<'static>>,
+struct SslModeVerifier {
+    verification: CertVerification,
+    trusted_certificates: Vec<CertificateDer<'static>>,
     roots: RootCertStore,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
-impl ServerCertVerifier for Verifier {
+impl ServerCertVerifier for SslModeVerifier {
     fn verify_server_cert(
         &self,
         certificate: &CertificateDer<'_>,
@@ -65,17 +67,17 @@ impl ServerCertVerifier for Verifier {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        if self.verification == Verification::None {
+        if self.verification == CertVerification::None {
             return Ok(ServerCertVerified::assertion());
         }
         let parsed = ParsedCertificate::try_from(certificate)?;
         // libpq accepts a self-signed certificate as its own root, but rustls refuses a server certificate
         // that is marked as a CA. So skip the chain check if the certificate itself is trusted.
-        if !self.trusted.iter().any(|trusted| trusted == certificate) {
+        if !self.trusted_certificates.iter().any(|trusted| trusted == certificate) {
             let algorithms = self.algorithms.all;
             verify_server_cert_signed_by_trust_anchor(&parsed, &self.roots, intermediates, now, algorithms)?;
         }
-        if self.verification == Verification::IssuerAndHost {
+        if self.verification == CertVerification::IssuerAndHost {
             verify_server_name(&parsed, host)?;
         }
         Ok(ServerCertVerified::assertion())

@@ -7,8 +7,8 @@ use engine::limits::ADMIT_BUYERS_MAX;
 use jiff::tz::TimeZone;
 use serde_json::json;
 
-use super::{Group, api_time};
-use crate::client::{Call, Error, input};
+use super::{GroupArgs, parse_time_flag};
+use crate::client::{ApiRequest, Error, input};
 use crate::output;
 
 /// Admits buyers now, whether or not they are waiting, for example for a presale.
@@ -18,7 +18,7 @@ use crate::output;
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
-    group: Group,
+    group: GroupArgs,
     /// The buyers' ids. Put `--` before an id that starts with a hyphen.
     #[arg(value_name = "BUYER", required_unless_present = "file", value_parser = buyers::parse_id)]
     buyers: Vec<String>,
@@ -43,7 +43,7 @@ pub(crate) struct Args {
 pub(super) async fn run(args: Args) -> Result<(), Error> {
     let Args { group, timezone, .. } = args;
     let expires_at =
-        args.expires_at.map(|text| api_time("--expires-at", &text, timezone.as_ref())).transpose()?;
+        args.expires_at.map(|text| parse_time_flag("--expires-at", &text, timezone.as_ref())).transpose()?;
     let ids = match &args.file {
         Some(path) => read_ids(path, args.column.as_deref())?,
         None => buyers::without_duplicates(args.buyers),
@@ -51,13 +51,13 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     let total = ids.len();
     if args.dry_run {
         let json = || json!({ "group": group.name, "admitted": 0, "buyer_ids": ids }).to_string();
-        output::line(if group.target.json { json() } else { ids.join("\n") });
+        output::print_line(if group.target.json { json() } else { ids.join("\n") });
         return Ok(());
     }
-    let (api, mut admitted) = (group.target.api()?, 0);
+    let (api, mut admitted) = (group.target.api_client()?, 0);
     for chunk in ids.chunks(ADMIT_BUYERS_MAX) {
         let body = json!({ "buyer_ids": chunk, "expires_at": expires_at });
-        match api.call_with_backoff(Call::post(group.path("/queue/admissions"), Some(body))).await {
+        match api.call_with_backoff(ApiRequest::post(group.path("/queue/admissions"), Some(body))).await {
             Ok(_) => admitted += chunk.len(),
             Err(error) if admitted == 0 => return Err(error),
             Err(error) => {
@@ -66,16 +66,17 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
         }
     }
     if group.target.json {
-        output::json(&json!({ "group": group.name, "admitted": total }));
+        output::print_json(&json!({ "group": group.name, "admitted": total }));
     } else {
         let noun = if total == 1 { "buyer" } else { "buyers" };
-        output::line(format_args!("{}: admitted {total} {noun}", group.name));
+        output::print_line(format_args!("{}: admitted {total} {noun}", group.name));
     }
     Ok(())
 }
 
 fn read_ids(path: &Path, column: Option<&str>) -> Result<Vec<String>, Error> {
     let invalid = |reason: String| Error::Usage(format!("--file {}: {reason}", path.display()));
-    let bytes = input::read(path, catalog::FILE_BYTES_MAX).map_err(|error| invalid(error.to_string()))?;
+    let bytes = input::read_file_or_stdin(path, catalog::FILE_BYTES_MAX)
+        .map_err(|error| invalid(error.to_string()))?;
     buyers::parse_file(&bytes, column).map_err(|error| invalid(error.to_string()))
 }

@@ -7,17 +7,17 @@ use serde::Deserialize;
 use crate::client::table;
 
 #[derive(Deserialize)]
-pub(super) struct Access {
+pub(super) struct AccessResponse {
     group: String,
     mode: String,
-    queue: Option<Queue>,
+    queue: Option<QueueDetails>,
     /// The latest draw. It is still reported after the group has left draw mode.
-    draw: Option<Draw>,
+    draw: Option<DrawDetails>,
     waitlisted: u64,
 }
 
 #[derive(Deserialize)]
-struct Queue {
+struct QueueDetails {
     state: String,
     paused: bool,
     waiting: u64,
@@ -46,7 +46,7 @@ pub(super) struct QueueStatus {
 }
 
 #[derive(Deserialize)]
-pub(super) struct Draw {
+pub(super) struct DrawDetails {
     group: String,
     status: String,
     opens_at: Option<String>,
@@ -66,9 +66,11 @@ pub(super) struct Draw {
 }
 
 /// A label, and a value if the line is to be printed.
-type Line = (&'static str, Option<String>);
+type LabeledLine = (&'static str, Option<String>);
 
-pub(super) fn format_access(Access { group, mode, queue, draw, waitlisted }: Access) -> String {
+pub(super) fn format_access(
+    AccessResponse { group, mode, queue, draw, waitlisted }: AccessResponse,
+) -> String {
     let mut lines =
         vec![("group", Some(group)), ("mode", Some(mode)), ("waitlisted", Some(waitlisted.to_string()))];
     lines.extend(queue.into_iter().flat_map(queue_lines));
@@ -76,7 +78,7 @@ pub(super) fn format_access(Access { group, mode, queue, draw, waitlisted }: Acc
     render(lines)
 }
 
-pub(super) fn format_status(status: QueueStatus) -> String {
+pub(super) fn format_queue_status(status: QueueStatus) -> String {
     render([
         ("group", Some(status.group)),
         ("mode", Some(status.mode)),
@@ -85,19 +87,23 @@ pub(super) fn format_status(status: QueueStatus) -> String {
         ("admitted", status.admitted_total.map(|count| format!("{count} so far"))),
         (
             "wait",
-            status.estimated_wait_seconds.map(|wait| format!("about {} for a new buyer", duration(wait))),
+            status
+                .estimated_wait_seconds
+                .map(|wait| format!("about {} for a new buyer", format_seconds(wait))),
         ),
         ("opens", status.opens_at),
         ("message", status.message),
     ])
 }
 
-pub(super) fn format_draw(draw: Draw) -> String {
+pub(super) fn format_draw(draw: DrawDetails) -> String {
     render([("group", Some(draw.group.clone()))].into_iter().chain(draw_lines(draw)))
 }
 
-fn queue_lines(queue: Queue) -> [Line; 9] {
-    let Queue { state, waiting, max_waiting, active, max_active, admitted_total, no_show_total, .. } = queue;
+fn queue_lines(queue: QueueDetails) -> [LabeledLine; 9] {
+    let QueueDetails {
+        state, waiting, max_waiting, active, max_active, admitted_total, no_show_total, ..
+    } = queue;
     // The server reports other states in preference to `paused`, so show the pause next to them.
     let state = if queue.paused && state != "paused" { format!("{state}, paused") } else { state };
     let rate = queue.admit_per_minute.map_or("unlimited".to_owned(), |rate| format!("{rate} per minute"));
@@ -107,15 +113,15 @@ fn queue_lines(queue: Queue) -> [Line; 9] {
         ("active", Some(format!("{active} of at most {max_active}"))),
         ("admitted", Some(format!("{admitted_total} so far, {no_show_total} no-shows"))),
         ("rate", Some(rate)),
-        ("admission", Some(duration(queue.admission_seconds))),
+        ("admission", Some(format_seconds(queue.admission_seconds))),
         ("opens", queue.opens_at),
         ("message", queue.message),
         ("seed", queue.seed),
     ]
 }
 
-fn draw_lines(draw: Draw) -> [Line; 13] {
-    let late = if draw.late { ", after the round was due: the draw is unproven" } else { "" };
+fn draw_lines(draw: DrawDetails) -> [LabeledLine; 13] {
+    let late_note = if draw.late { ", after the round was due: the draw is unproven" } else { "" };
     [
         ("draw", Some(draw.status)),
         ("entries", Some(draw.entries.to_string())),
@@ -127,17 +133,17 @@ fn draw_lines(draw: Draw) -> [Line; 13] {
         ("chain", Some(draw.chain)),
         ("round", Some(format!("{}, due at {}", draw.round, draw.round_due_at))),
         ("commitment", draw.commitment),
-        ("committed", draw.committed_at.map(|time| format!("{time}{late}"))),
+        ("committed", draw.committed_at.map(|time| format!("{time}{late_note}"))),
         ("signature", draw.signature),
-        ("offer", draw.offer_seconds.map(duration)),
+        ("offer", draw.offer_seconds.map(format_seconds)),
         ("message", draw.message),
     ]
 }
 
-fn render(lines: impl IntoIterator<Item = Line>) -> String {
-    table::labeled(lines.into_iter().filter_map(|(label, value)| Some((label, value?))))
+fn render(lines: impl IntoIterator<Item = LabeledLine>) -> String {
+    table::render_labeled_values(lines.into_iter().filter_map(|(label, value)| Some((label, value?))))
 }
 
-fn duration(seconds: u64) -> String {
+fn format_seconds(seconds: u64) -> String {
     humantime::format_duration(Duration::from_secs(seconds)).to_string()
 }

@@ -8,12 +8,12 @@ use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
-use draw::{Beacon, parse_hex};
+use draw::{SignedRound, parse_hex};
 use encoding_rs::UTF_8;
 use serde_json::{Value, json};
 
-use super::{Group, display};
-use crate::client::{Call, Error, input};
+use super::{GroupArgs, display};
+use crate::client::{ApiRequest, Error, input};
 use crate::output;
 
 /// Maximum size of the file that `--file` names. A relay's response is far smaller.
@@ -22,7 +22,7 @@ const BEACON_BYTES_MAX: usize = 1 << 16;
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Shows the status, the beacon round and the commitment of a group's draw. It needs no token.
-    Status(Group),
+    Status(GroupArgs),
     /// Downloads the proof of a group's draw, for `draw verify`. It needs no token.
     ///
     /// The proof is available once the draw is committed. Until the draw is done, it has no signature and no
@@ -32,7 +32,7 @@ pub(crate) enum Command {
         #[arg(long, value_name = "FILE")]
         out: Option<PathBuf>,
         #[command(flatten)]
-        group: Group,
+        group: GroupArgs,
     },
     /// Submits the beacon's signature of a draw's round, for a cluster that cannot fetch it.
     ///
@@ -40,7 +40,7 @@ pub(crate) enum Command {
     /// /CHAIN/public/ROUND. The cluster verifies it.
     Beacon {
         #[command(flatten)]
-        group: Group,
+        group: GroupArgs,
         /// The signature in hexadecimal, or the relay's whole JSON response.
         #[arg(required_unless_present = "file", value_parser = parse_beacon)]
         signature: Option<Value>,
@@ -53,49 +53,52 @@ pub(crate) enum Command {
 pub(in crate::client) async fn run(command: Command) -> Result<(), Error> {
     match command {
         Command::Status(group) => {
-            group.target.call_and_print(Call::get(group.path("/draw")), display::format_draw).await
+            group.target.call_and_print(ApiRequest::get(group.path("/draw")), display::format_draw).await
         }
         Command::Proof { group, out } => {
             download_proof(&group, out.filter(|out| out != Path::new("-"))).await
         }
         Command::Beacon { group, signature, file } => {
             let body = file.as_deref().map(read_beacon).transpose()?.or(signature);
-            group.call_and_print(Call::post(group.path("/draw/beacon"), body)).await
+            group.call_and_print(ApiRequest::post(group.path("/draw/beacon"), body)).await
         }
     }
 }
 
 /// Downloads the proof to `out` or stdout, through a temporary file. A download may start again on another
 /// node, and a failed download must neither print half a proof nor replace an earlier file.
-async fn download_proof(group: &Group, out: Option<PathBuf>) -> Result<(), Error> {
-    let failed = |path: PathBuf| |source| Error::Write { path, source };
-    let mut proof = tempfile::NamedTempFile::new().map_err(failed(std::env::temp_dir()))?;
-    group.target.api()?.download(&Call::get(group.path("/draw/proof")), proof.path()).await?;
+async fn download_proof(group: &GroupArgs, out: Option<PathBuf>) -> Result<(), Error> {
+    let write_error = |path: PathBuf| |source| Error::Write { path, source };
+    let mut proof = tempfile::NamedTempFile::new().map_err(write_error(std::env::temp_dir()))?;
+    group.target.api_client()?.download(&ApiRequest::get(group.path("/draw/proof")), proof.path()).await?;
     let Some(path) = out else {
         // The user may be a participant who does not trust the server, so escape the text on a terminal.
         let printed = match io::stdout().is_terminal() {
-            true => io::read_to_string(proof).map(output::line),
+            true => io::read_to_string(proof).map(output::print_line),
             false => io::copy(&mut proof, &mut io::stdout()).map(drop),
         };
         return match printed {
-            Err(source) if source.kind() != io::ErrorKind::BrokenPipe => Err(Error::Output { source }),
+            Err(source) if source.kind() != io::ErrorKind::BrokenPipe => Err(Error::WriteStdout { source }),
             _ => Ok(()),
         };
     };
     let bytes = File::create(&path).and_then(|mut file| io::copy(&mut proof, &mut file));
-    let bytes = bytes.map_err(failed(path.clone()))?;
+    let bytes = bytes.map_err(write_error(path.clone()))?;
     let path = path.to_string_lossy();
     if group.target.json {
-        output::json(&json!({ "group": group.name, "path": path, "bytes": bytes }));
+        output::print_json(&json!({ "group": group.name, "path": path, "bytes": bytes }));
     } else {
-        output::line(format_args!("wrote {bytes} bytes to {path}; check it with `flashsale draw verify`"));
+        output::print_line(format_args!(
+            "wrote {bytes} bytes to {path}; check it with `flashsale draw verify`"
+        ));
     }
     Ok(())
 }
 
 fn read_beacon(path: &Path) -> Result<Value, Error> {
     let invalid = |reason: String| Error::Usage(format!("--file {}: {reason}", path.display()));
-    let bytes = input::read(path, BEACON_BYTES_MAX).map_err(|error| invalid(error.to_string()))?;
+    let bytes =
+        input::read_file_or_stdin(path, BEACON_BYTES_MAX).map_err(|error| invalid(error.to_string()))?;
     // A byte order mark overrides the encoding.
     parse_beacon(&UTF_8.decode(&bytes).0).map_err(invalid)
 }
@@ -104,8 +107,8 @@ fn read_beacon(path: &Path) -> Result<Value, Error> {
 /// can report a wrong round.
 fn parse_beacon(text: &str) -> Result<Value, String> {
     if text.trim_start().starts_with('{') {
-        let Beacon { round, signature } =
-            Beacon::from_json(text.as_bytes()).map_err(|error| error.to_string())?;
+        let SignedRound { round, signature } =
+            SignedRound::from_json(text.as_bytes()).map_err(|error| error.to_string())?;
         return Ok(json!({ "round": round, "signature": hex::encode(signature) }));
     }
     let signature = parse_hex::<48>(text).map_err(|error| error.to_string())?;

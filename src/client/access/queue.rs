@@ -5,32 +5,32 @@ use std::num::NonZeroU32;
 use clap::Subcommand;
 use serde_json::{Value, json};
 
-use super::{Group, admit, display};
+use super::{GroupArgs, admit, display};
 use crate::client::path::encode_segment;
-use crate::client::product::fields::sparse_object;
-use crate::client::{Call, Error};
+use crate::client::product::fields::object_without_empty_members;
+use crate::client::{ApiRequest, Error};
 use crate::output;
 
 /// Subcommands of `flashsale queue`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Shows the public status of a queue, as buyers see it. `access show` also has its settings.
-    Status(Group),
+    Status(GroupArgs),
     /// Changes only the given settings of a queue. Buyers keep their places.
     Set {
         #[command(flatten)]
-        limits: Limits,
+        limits: QueueLimitArgs,
         #[command(flatten)]
-        group: Group,
+        group: GroupArgs,
     },
     /// Stops admitting buyers. Buyers can still join, and admitted buyers can still reserve.
-    Pause(Group),
+    Pause(GroupArgs),
     /// Admits buyers again.
-    Resume(Group),
+    Resume(GroupArgs),
     /// Sets or removes the public message of a queue.
     Message {
         #[command(flatten)]
-        group: Group,
+        group: GroupArgs,
         /// The message, up to 1000 characters.
         #[arg(required_unless_present = "clear")]
         text: Option<String>,
@@ -41,7 +41,7 @@ pub(crate) enum Command {
     /// Removes a buyer's place or admission. The buyer keeps any hold, and can join again at the back.
     Remove {
         #[command(flatten)]
-        group: Group,
+        group: GroupArgs,
         /// The buyer's id. Put `--` before an id that starts with a hyphen.
         buyer: String,
     },
@@ -50,7 +50,7 @@ pub(crate) enum Command {
 
 /// The settings that control admission, shared by `access queue` and `queue set`.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Limits {
+pub(crate) struct QueueLimitArgs {
     /// How many buyers are admitted at the same time.
     #[arg(long, value_name = "N")]
     max_active: Option<u32>,
@@ -65,10 +65,10 @@ pub(crate) struct Limits {
     max_waiting: Option<u32>,
 }
 
-impl Limits {
+impl QueueLimitArgs {
     /// Builds a request body with only the settings that were given.
-    pub(super) fn body(self) -> Value {
-        let mut body = sparse_object([
+    pub(super) fn into_request_body(self) -> Value {
+        let mut body = object_without_empty_members([
             ("max_active", json!(self.max_active)),
             ("admission_seconds", json!(self.admission_seconds)),
             ("max_waiting", json!(self.max_waiting)),
@@ -89,13 +89,17 @@ fn parse_rate(text: &str) -> Result<Value, &'static str> {
 }
 
 pub(in crate::client) async fn run(command: Command) -> Result<(), Error> {
-    let patch =
-        async |group: Group, body| group.call_and_print(Call::patch(group.path("/access"), body)).await;
+    let patch = async |group: GroupArgs, body| {
+        group.call_and_print(ApiRequest::patch(group.path("/access"), body)).await
+    };
     match command {
         Command::Status(group) => {
-            group.target.call_and_print(Call::get(group.path("/queue/status")), display::format_status).await
+            group
+                .target
+                .call_and_print(ApiRequest::get(group.path("/queue/status")), display::format_queue_status)
+                .await
         }
-        Command::Set { limits, group } => match limits.body() {
+        Command::Set { limits, group } => match limits.into_request_body() {
             body if body == json!({}) => {
                 Err(Error::Usage("nothing to change; pass a setting, such as --max-active".to_owned()))
             }
@@ -106,11 +110,11 @@ pub(in crate::client) async fn run(command: Command) -> Result<(), Error> {
         Command::Message { group, text, clear: _ } => patch(group, json!({ "message": text })).await,
         Command::Remove { group, buyer } => {
             let path = group.path(&format!("/queue/buyers/{}", encode_segment(&buyer)));
-            group.target.api()?.call(Call::delete(path)).await?;
+            group.target.api_client()?.call(ApiRequest::delete(path)).await?;
             if group.target.json {
-                output::json(&json!({ "group": group.name, "buyer_id": buyer, "removed": true }));
+                output::print_json(&json!({ "group": group.name, "buyer_id": buyer, "removed": true }));
             } else {
-                output::line(format_args!("buyer {buyer} is removed from the queue of {}", group.name));
+                output::print_line(format_args!("buyer {buyer} is removed from the queue of {}", group.name));
             }
             Ok(())
         }

@@ -3,7 +3,7 @@
 use clap::Subcommand;
 use serde_json::json;
 
-use crate::client::{Call, Error, Target, product_path};
+use crate::client::{ApiRequest, ConnectionArgs, Error, product_path};
 use crate::output;
 
 /// Subcommands of `flashsale waitlist`.
@@ -16,16 +16,16 @@ pub(crate) enum Command {
         /// The product's id.
         id: String,
         #[command(flatten)]
-        target: Target,
+        target: ConnectionArgs,
     },
 }
 
 pub(in crate::client) async fn run(Command::Clear { id, target }: Command) -> Result<(), Error> {
-    target.api()?.call(Call::delete(product_path(&id, "/waitlist/entries"))).await?;
+    target.api_client()?.call(ApiRequest::delete(product_path(&id, "/waitlist/entries"))).await?;
     if target.json {
-        output::json(&json!({ "product_id": id, "cleared": true }));
+        output::print_json(&json!({ "product_id": id, "cleared": true }));
     } else {
-        output::line(format_args!("the waitlist of {id} is cleared"));
+        output::print_line(format_args!("the waitlist of {id} is cleared"));
     }
     Ok(())
 }

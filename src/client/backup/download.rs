@@ -11,14 +11,14 @@ use std::time::Duration;
 use node::restore::VerifiedSnapshot;
 use serde::Deserialize;
 
-use super::shard::{Journal, ShardDownload};
+use super::shard::{JournalOutcome, ShardDownload};
 use crate::backup::{self, manifest};
-use crate::client::api::Api;
-use crate::client::{Call, Error};
+use crate::client::api::ApiClient;
+use crate::client::{ApiRequest, Error};
 use crate::output;
 
 /// Maximum number of snapshots of a shard that are tried.
-const ATTEMPTS_MAX: u32 = 8;
+const SNAPSHOT_ATTEMPTS_MAX: u32 = 8;
 /// Attempts after which the backup accepts that some events are missing. If event retention is short, a busy
 /// shard always deletes some events before they are downloaded.
 const EVENT_GAP_ATTEMPTS_MAX: u32 = 3;
@@ -26,10 +26,10 @@ const EVENT_GAP_ATTEMPTS_MAX: u32 = 3;
 /// number of attempts so far.
 const REWRITE_DELAY: Duration = Duration::from_secs(1);
 /// Delay before the next cut, so that stock transfers between lanes can finish.
-const CUT_DELAY: Duration = Duration::from_millis(500);
+const CUT_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 #[derive(Deserialize)]
-struct Cut {
+struct ConsistentCut {
     shards: Vec<CutShard>,
 }
 
@@ -40,20 +40,20 @@ struct CutShard {
     capture: String,
 }
 
-pub(super) struct Download<'a> {
-    api: &'a Api,
-    out: &'a Path,
+pub(super) struct BackupDownload<'a> {
+    api: &'a ApiClient,
+    out_dir: &'a Path,
     shard_count: u16,
-    /// The shards whose files are all in `out`.
-    complete: BTreeMap<u16, VerifiedSnapshot>,
+    /// The shards whose files are all in `out_dir`.
+    completed_shards: BTreeMap<u16, VerifiedSnapshot>,
 }
 
-impl<'a> Download<'a> {
-    pub(super) fn new(api: &'a Api, out: &'a Path, shard_count: u16) -> Download<'a> {
-        Download { api, out, shard_count, complete: BTreeMap::new() }
+impl<'a> BackupDownload<'a> {
+    pub(super) fn new(api: &'a ApiClient, out_dir: &'a Path, shard_count: u16) -> BackupDownload<'a> {
+        BackupDownload { api, out_dir, shard_count, completed_shards: BTreeMap::new() }
     }
 
-    pub(super) async fn run(mut self) -> Result<Vec<manifest::Shard>, Error> {
+    pub(super) async fn run(mut self) -> Result<Vec<manifest::ManifestShard>, Error> {
         for attempts in 1.. {
             match self.download_from_cut(attempts).await {
                 Ok(true) => break,
@@ -61,39 +61,42 @@ impl<'a> Download<'a> {
                 // A product was split into lanes during the backup, a leader changed, or a node failed before
                 // its snapshot was downloaded.
                 Err(Error::Backup(
-                    error @ (backup::Error::InconsistentLanes { .. } | backup::Error::CaptureLost { .. }),
-                )) if attempts < ATTEMPTS_MAX => {
-                    output::note(format!("starting again with the shards that have lanes, after: {error}"));
-                    tokio::time::sleep(CUT_DELAY).await;
+                    error @ (backup::Error::InconsistentLanes { .. }
+                    | backup::Error::NamedSnapshotLost { .. }),
+                )) if attempts < SNAPSHOT_ATTEMPTS_MAX => {
+                    output::print_note(format!(
+                        "starting again with the shards that have lanes, after: {error}"
+                    ));
+                    tokio::time::sleep(CUT_RETRY_DELAY).await;
                 }
                 Err(error) => return Err(error),
             }
         }
-        let describe = |(&shard, snapshot)| manifest::Shard::from_dir(self.out, shard, snapshot);
-        Ok(self.complete.iter().map(describe).collect::<Result<_, _>>()?)
+        let describe = |(&shard, snapshot)| manifest::ManifestShard::from_dir(self.out_dir, shard, snapshot);
+        Ok(self.completed_shards.iter().map(describe).collect::<Result<_, _>>()?)
     }
 
     /// Takes a cut and downloads its shards, then every other shard that is not complete yet. Returns `false`
     /// if a newer cut is needed.
     async fn download_from_cut(&mut self, attempts: u32) -> Result<bool, Error> {
-        let cut = match self.api.call(Call::post("/v1/cluster/cuts", None)).await {
-            Ok(reply) => reply.json::<Cut>()?.shards,
+        let cut = match self.api.call(ApiRequest::post("/v1/cluster/cuts", None)).await {
+            Ok(reply) => reply.json::<ConsistentCut>()?.shards,
             // A release without this route has no lanes.
             Err(Error::Refused { status: 404, .. }) => Vec::new(),
             Err(error) => return Err(error),
         };
         let named_snapshots = cut.into_iter().map(|shard| (shard.id, Some(shard.capture))).collect();
-        if !self.download_together(named_snapshots, attempts).await? {
+        if !self.download_shards(named_snapshots, attempts).await? {
             return Ok(false);
         }
         for shard in 0..self.shard_count {
             let mut attempts = 0;
-            while !self.complete.contains_key(&shard) {
+            while !self.completed_shards.contains_key(&shard) {
                 attempts += 1;
-                self.download_together(vec![(shard, None)], attempts).await?;
+                self.download_shards(vec![(shard, None)], attempts).await?;
             }
         }
-        backup::lanes::check(self.complete.values())?;
+        backup::lanes::check_lanes_consistent(self.completed_shards.values())?;
         Ok(true)
     }
 
@@ -101,15 +104,15 @@ impl<'a> Download<'a> {
     ///
     /// Returns `false` if newer snapshots are needed, because the cluster has deleted or is about to rewrite
     /// data that a snapshot refers to. The last attempt returns an error instead.
-    async fn download_together(
+    async fn download_shards(
         &mut self,
         shards: Vec<(u16, Option<String>)>,
         attempts: u32,
     ) -> Result<bool, Error> {
-        let (api, out, mut snapshots) = (self.api, self.out, Vec::new());
+        let (api, out_dir, mut snapshots) = (self.api, self.out_dir, Vec::new());
         for (shard, snapshot_name) in shards {
-            self.complete.remove(&shard);
-            let download = ShardDownload { api, out, shard };
+            self.completed_shards.remove(&shard);
+            let download = ShardDownload { api, out_dir, shard };
             let snapshot = download.download_snapshot(snapshot_name).await?;
             snapshots.push((download, snapshot));
         }
@@ -121,23 +124,27 @@ impl<'a> Download<'a> {
                 download.download_archive(snapshot).await?.map(|file| (download.shard, file)).or(outdated);
         }
         if let Some((shard, file)) = outdated {
-            if attempts >= ATTEMPTS_MAX {
+            if attempts >= SNAPSHOT_ATTEMPTS_MAX {
                 return Err(backup::Error::ArchiveChanging { shard, file, attempts }.into());
             }
-            output::note(format!("shard {shard}: waiting for the rewrite of an archive file"));
+            output::print_note(format!("shard {shard}: waiting for the rewrite of an archive file"));
             tokio::time::sleep(REWRITE_DELAY * attempts).await;
             return Ok(false);
         }
         for (download, snapshot) in snapshots.iter().filter(|(_, snapshot)| snapshot.needs_journal) {
             if download.download_journal(snapshot, attempts < EVENT_GAP_ATTEMPTS_MAX).await?
-                == Journal::SnapshotOutdated
+                == JournalOutcome::SnapshotOutdated
             {
                 return Ok(false);
             }
         }
         for (download, snapshot) in snapshots {
-            self.complete.insert(download.shard, snapshot);
-            output::note(format!("downloaded {} of {} shards", self.complete.len(), self.shard_count));
+            self.completed_shards.insert(download.shard, snapshot);
+            output::print_note(format!(
+                "downloaded {} of {} shards",
+                self.completed_shards.len(),
+                self.shard_count
+            ));
         }
         Ok(true)
     }

@@ -11,8 +11,8 @@ use raft::disk::RealDisk;
 use tokio::sync::mpsc;
 
 use crate::backup::{self, manifest};
-use crate::client::api::Api;
-use crate::client::{Call, Error};
+use crate::client::api::ApiClient;
+use crate::client::{ApiRequest, Error};
 use crate::output;
 
 /// Number of event blocks, of about 64 KiB each, that may wait to be written.
@@ -21,14 +21,14 @@ const QUEUED_BLOCKS_MAX: usize = 64;
 const DOWNLOAD_FILE: &str = "download.unfinished";
 
 pub(super) struct ShardDownload<'a> {
-    pub(super) api: &'a Api,
-    pub(super) out: &'a Path,
+    pub(super) api: &'a ApiClient,
+    pub(super) out_dir: &'a Path,
     pub(super) shard: u16,
 }
 
 /// Whether a snapshot's events could be downloaded.
 #[derive(PartialEq)]
-pub(super) enum Journal {
+pub(super) enum JournalOutcome {
     Downloaded,
     /// Some events that were undelivered at the time of the snapshot have since been delivered and deleted.
     SnapshotOutdated,
@@ -38,19 +38,20 @@ impl ShardDownload<'_> {
     /// Downloads the named snapshot, or a new snapshot if there is no name. Also removes the events that an
     /// earlier attempt downloaded.
     pub(super) async fn download_snapshot(&self, name: Option<String>) -> Result<VerifiedSnapshot, Error> {
-        let (shard, journal) = (self.shard, self.out.join(manifest::journal_dir(self.shard)));
+        let (shard, journal) = (self.shard, self.out_dir.join(manifest::journal_dir(self.shard)));
         if journal.exists() {
             std::fs::remove_dir_all(&journal).map_err(backup::Error::io("remove", &journal))?;
         }
-        let path = self.out.join(manifest::shard_file_name(shard));
+        let path = self.out_dir.join(manifest::shard_file_name(shard));
         if name.is_none() {
-            self.api.download(&self.call("snapshot"), &path).await?;
+            self.api.download(&self.shard_request("snapshot"), &path).await?;
         } else {
-            let downloaded = self.api.download(&self.call("capture").query("name", name), &path).await;
+            let downloaded =
+                self.api.download(&self.shard_request("capture").query("name", name), &path).await;
             downloaded.map_err(|error| match error {
                 Error::NoResponse { reasons: reason }
                 | Error::Refused { status: 404, detail: reason, .. } => {
-                    backup::Error::CaptureLost { shard, reason }.into()
+                    backup::Error::NamedSnapshotLost { shard, reason }.into()
                 }
                 error => error,
             })?;
@@ -65,32 +66,32 @@ impl ShardDownload<'_> {
         snapshot: &VerifiedSnapshot,
     ) -> Result<Option<String>, Error> {
         let path_of = |id| manifest::archive_path(self.shard, id);
-        // A file from which orders have returned to memory (`restored`) is about to be rewritten, and may
+        // A file from which orders have returned to memory (`restored_positions`) is about to be rewritten, and may
         // contain an erased buyer's id until then.
         let (current, outdated): (Vec<_>, Vec<_>) =
-            snapshot.archive_files.iter().partition(|file| file.restored.is_empty());
+            snapshot.archive_files.iter().partition(|file| file.restored_positions.is_empty());
         let mut outdated = outdated.first().map(|file| node::archive::file_name(file.id));
-        let stored = manifest::list(self.out, &manifest::archive_dir(self.shard))?;
-        let wanted: BTreeSet<_> = current.iter().map(|file| path_of(file.id)).collect();
-        for path in stored.difference(&wanted).map(|file| self.out.join(file)) {
+        let stored = manifest::list_files(self.out_dir, &manifest::archive_dir(self.shard))?;
+        let required_paths: BTreeSet<_> = current.iter().map(|file| path_of(file.id)).collect();
+        for path in stored.difference(&required_paths).map(|file| self.out_dir.join(file)) {
             std::fs::remove_file(&path).map_err(backup::Error::io("remove", &path))?;
         }
         // If a file is outdated, still download the other files. The retry is then short, so it is less
         // likely to find another outdated file.
         for file in current.into_iter().filter(|file| !stored.contains(&path_of(file.id))) {
             let name = node::archive::file_name(file.id);
-            let call = self.call("archive").query("file", Some(&name));
+            let call = self.shard_request("archive").query("file", Some(&name));
             let call = call.query("log_index", Some(snapshot.log_index.to_string()));
-            match self.fetch(&call, &format!("the archive file {name}")).await {
+            match self.fetch_bytes(&call, &format!("the archive file {name}")).await {
                 Ok(bytes) => {
                     node::archive::restore_file(
                         Arc::new(RealDisk),
-                        self.out,
+                        self.out_dir,
                         ShardId(self.shard),
                         file,
                         &bytes,
                     )
-                    .map_err(backup::Error::io("store", &self.out.join(path_of(file.id))))?;
+                    .map_err(backup::Error::io("store", &self.out_dir.join(path_of(file.id))))?;
                 }
                 Err(Error::Refused { status: 409, .. }) => outdated = Some(name),
                 Err(error) => return Err(error),
@@ -104,16 +105,16 @@ impl ShardDownload<'_> {
         &self,
         snapshot: &VerifiedSnapshot,
         can_retry: bool,
-    ) -> Result<Journal, Error> {
+    ) -> Result<JournalOutcome, Error> {
         let (sender, mut receiver) = mpsc::channel::<EventBlock>(QUEUED_BLOCKS_MAX);
-        let (out, shard, through) = (self.out.to_owned(), ShardId(self.shard), snapshot.event_sequence);
+        let (out, shard, through) = (self.out_dir.to_owned(), ShardId(self.shard), snapshot.event_sequence);
         let writer = tokio::task::spawn_blocking(move || {
             let mut blocks = std::iter::from_fn(|| receiver.blocking_recv()).fuse().peekable();
-            let floor = blocks.peek().map_or(through, |block| block.first_sequence - 1);
-            node::journal::restore(Arc::new(RealDisk), &out, shard, floor, blocks.map(Ok))
+            let base_sequence = blocks.peek().map_or(through, |block| block.first_sequence - 1);
+            node::journal::restore(Arc::new(RealDisk), &out, shard, base_sequence, blocks.map(Ok))
         });
         let downloaded = self.send_events(snapshot, can_retry, sender).await;
-        let dir = self.out.join(manifest::journal_dir(self.shard));
+        let dir = self.out_dir.join(manifest::journal_dir(self.shard));
         writer.await.map_err(std::io::Error::other).flatten().map_err(backup::Error::io("write", &dir))?;
         downloaded
     }
@@ -125,40 +126,41 @@ impl ShardDownload<'_> {
         snapshot: &VerifiedSnapshot,
         can_retry: bool,
         sender: mpsc::Sender<EventBlock>,
-    ) -> Result<Journal, Error> {
+    ) -> Result<JournalOutcome, Error> {
         let (shard, mut after, through) = (self.shard, 0, snapshot.event_sequence);
         while after < through && !sender.is_closed() {
-            let call = self.call("journal").query("after", Some(after.to_string()));
+            let call = self.shard_request("journal").query("after", Some(after.to_string()));
             let call = call.query("through", Some(through.to_string()));
-            let bytes = self.fetch(&call, &format!("the events after number {after}")).await?;
+            let bytes = self.fetch_bytes(&call, &format!("the events after number {after}")).await?;
             let page = JournalPage::from_bytes(&bytes, after, through)
-                .map_err(backup::Error::io("download", &self.out.join(manifest::journal_dir(shard))))?;
-            let first_pending = after.max(snapshot.acknowledged) + 1;
-            if page.blocks.is_empty() && first_pending <= page.last {
-                if can_retry && page.acknowledged >= first_pending {
-                    return Ok(Journal::SnapshotOutdated);
+                .map_err(backup::Error::io("download", &self.out_dir.join(manifest::journal_dir(shard))))?;
+            let first_pending = after.max(snapshot.acknowledged_sequence) + 1;
+            if page.blocks.is_empty() && first_pending <= page.last_sequence {
+                if can_retry && page.acknowledged_sequence >= first_pending {
+                    return Ok(JournalOutcome::SnapshotOutdated);
                 }
-                output::note(format!(
+                output::print_note(format!(
                     "shard {shard}: events {first_pending} to {} are no longer retained; after a restore, \
                      webhooks and sinks that had not acknowledged them will miss them",
-                    page.last
+                    page.last_sequence
                 ));
             }
-            after = page.last;
+            after = page.last_sequence;
             for block in page.blocks {
                 // The writer reports its own failure.
                 drop(sender.send(block).await);
             }
         }
-        Ok(Journal::Downloaded)
+        Ok(JournalOutcome::Downloaded)
     }
 
     /// Downloads a response into memory, so it must be at most a few megabytes. `what` names it in an error.
-    async fn fetch(&self, call: &Call, what: &str) -> Result<Vec<u8>, Error> {
-        let path = self.out.join(DOWNLOAD_FILE);
+    async fn fetch_bytes(&self, call: &ApiRequest, what: &str) -> Result<Vec<u8>, Error> {
+        let path = self.out_dir.join(DOWNLOAD_FILE);
         let downloaded = self.api.download(call, &path).await.map_err(|error| match error {
             Error::NoResponse { reasons } => {
-                backup::Error::Unavailable { what: format!("{what} of shard {}", self.shard), reasons }.into()
+                backup::Error::DownloadFailed { what: format!("{what} of shard {}", self.shard), reasons }
+                    .into()
             }
             error => error,
         });
@@ -171,7 +173,7 @@ impl ShardDownload<'_> {
         bytes
     }
 
-    fn call(&self, resource: &str) -> Call {
-        Call::get(format!("/v1/cluster/shards/{}/{resource}", self.shard))
+    fn shard_request(&self, resource: &str) -> ApiRequest {
+        ApiRequest::get(format!("/v1/cluster/shards/{}/{resource}", self.shard))
     }
 }

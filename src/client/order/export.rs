@@ -6,9 +6,9 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use serde_json::Value;
 
-use super::query::{Filter, OrderDetails, Pages};
-use super::sheet::{self, KeyCounts, Sheet};
-use crate::client::{Api, Call, Error, Target};
+use super::csv_writer::{self, MetadataKeyCounts, OrderCsvWriter};
+use super::query::{OrderDetails, OrderFilter, Paginator};
+use crate::client::{ApiClient, ApiRequest, ConnectionArgs, Error};
 use crate::output;
 
 /// Writes orders to stdout as CSV or JSON Lines, newest first.
@@ -19,7 +19,7 @@ use crate::output;
 #[command(mut_arg("json", |json| json.help("Same as --format jsonl")))]
 pub(crate) struct Args {
     #[command(flatten)]
-    filter: Filter,
+    filter: OrderFilter,
     /// Only orders created at or after this time, such as 2030-11-27T10:00:00+01:00.
     #[arg(long, value_name = "TIME")]
     since: Option<String>,
@@ -28,50 +28,51 @@ pub(crate) struct Args {
     timezone: Option<TimeZone>,
     /// Output format.
     #[arg(long, value_enum, default_value = "csv", ignore_case = true, conflicts_with = "json")]
-    format: Format,
+    format: ExportFormat,
     #[command(flatten)]
-    csv: sheet::Options,
+    csv: csv_writer::CsvOptions,
     #[command(flatten)]
-    target: Target,
+    target: ConnectionArgs,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, clap::ValueEnum)]
-enum Format {
+enum ExportFormat {
     Csv,
     #[value(alias = "ndjson")]
     Jsonl,
 }
 
 pub(super) async fn run(args: Args) -> Result<(), Error> {
-    let is_jsonl = args.target.json || args.format == Format::Jsonl;
-    if is_jsonl && args.csv != sheet::Options::default() {
+    let is_jsonl = args.target.json || args.format == ExportFormat::Jsonl;
+    if is_jsonl && args.csv != csv_writer::CsvOptions::default() {
         return Err(Error::Usage("--metadata-keys, --delimiter and --bom need --format csv".to_owned()));
     }
     let since = args.since.map(|text| catalog::time::parse(&text, args.timezone.as_ref())).transpose();
     let since = since.map_err(|error| Error::Usage(format!("--since: {error}")))?;
-    let export = Export { api: args.target.api()?, filter: args.filter, created_since: since };
-    export.check_group().await?;
+    let export = OrderExport { api: args.target.api_client()?, filter: args.filter, created_since: since };
+    export.check_group_has_products().await?;
     let result =
         if is_jsonl { export.write_jsonl().await } else { export.write_csv(args.csv, args.timezone).await };
     let count =
         result.inspect_err(|_| output::print_error(&"the export is incomplete; discard its output"))?;
-    output::note(format_args!("exported {count} {}", if count == 1 { "order" } else { "orders" }));
+    output::print_note(format_args!("exported {count} {}", if count == 1 { "order" } else { "orders" }));
     Ok(())
 }
 
-struct Export {
-    api: Api,
-    filter: Filter,
+struct OrderExport {
+    api: ApiClient,
+    filter: OrderFilter,
     created_since: Option<Timestamp>,
 }
 
-impl Export {
+impl OrderExport {
     /// Fails if the selected group has no products. A mistyped group would otherwise look like a sale without
     /// orders.
-    async fn check_group(&self) -> Result<(), Error> {
+    async fn check_group_has_products(&self) -> Result<(), Error> {
         let Some(group) = &self.filter.group else { return Ok(()) };
-        let call = Call::get("/v1/products").query("group", Some(group)).query("consistent", Some("true"));
-        if Pages::new(&self.api, call).next::<Value>().await?.unwrap_or_default().is_empty() {
+        let call =
+            ApiRequest::get("/v1/products").query("group", Some(group)).query("consistent", Some("true"));
+        if Paginator::new(&self.api, call).next::<Value>().await?.unwrap_or_default().is_empty() {
             return Err(Error::Usage(format!("group {group} has no products; see `flashsale product list`")));
         }
         Ok(())
@@ -79,17 +80,22 @@ impl Export {
 
     async fn write_jsonl(&self) -> Result<u64, Error> {
         let mut out = BufWriter::new(io::stdout());
-        let count =
-            self.for_each_order(|_, _, json| writeln!(out, "{}", output::escape(&json.to_string()))).await?;
-        out.flush().map_err(|source| Error::Output { source })?;
+        let count = self
+            .for_each_order(|_, _, json| writeln!(out, "{}", output::escape_for_terminal(&json.to_string())))
+            .await?;
+        out.flush().map_err(|source| Error::WriteStdout { source })?;
         Ok(count)
     }
 
-    async fn write_csv(&self, mut options: sheet::Options, zone: Option<TimeZone>) -> Result<u64, Error> {
+    async fn write_csv(
+        &self,
+        mut options: csv_writer::CsvOptions,
+        zone: Option<TimeZone>,
+    ) -> Result<u64, Error> {
         // The header row is written first, but its metadata columns depend on all orders. Reading the orders
         // twice avoids holding them in memory.
         if options.metadata_keys.is_empty() {
-            let mut counts = KeyCounts::default();
+            let mut counts = MetadataKeyCounts::default();
             self.for_each_order(|order, _, _| {
                 order.metadata.into_keys().for_each(|key| counts.add(key));
                 Ok(())
@@ -97,9 +103,9 @@ impl Export {
             .await?;
             options.metadata_keys = counts.most_frequent();
         }
-        let output_error = |source| Error::Output { source };
-        let mut sheet =
-            Sheet::start(io::stdout(), io::stdout().is_terminal(), options, zone).map_err(output_error)?;
+        let output_error = |source| Error::WriteStdout { source };
+        let mut sheet = OrderCsvWriter::start(io::stdout(), io::stdout().is_terminal(), options, zone)
+            .map_err(output_error)?;
         let count = self.for_each_order(|order, created_at, _| sheet.write_order(&order, created_at)).await?;
         sheet.finish().map_err(output_error)?;
         Ok(count)
@@ -112,7 +118,8 @@ impl Export {
     ) -> Result<u64, Error> {
         // Request a consistent read for every page, because the export may switch to a lagging node if its
         // current node fails.
-        let mut pages = Pages::new(&self.api, self.filter.list_call().query("consistent", Some("true")));
+        let mut pages =
+            Paginator::new(&self.api, self.filter.list_request().query("consistent", Some("true")));
         let mut count = 0;
         while let Some(page) = pages.next::<OrderDetails>().await? {
             for (details, json) in page {
@@ -125,7 +132,7 @@ impl Export {
                 if self.created_since.is_some_and(|since| created_at < since) {
                     return Ok(count);
                 }
-                visit(details, created_at, json).map_err(|source| Error::Output { source })?;
+                visit(details, created_at, json).map_err(|source| Error::WriteStdout { source })?;
                 count += 1;
             }
         }

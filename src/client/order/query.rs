@@ -7,12 +7,12 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::client::reply::Reply;
-use crate::client::{Api, Call, Error, List, Order, path};
+use crate::client::reply::ApiResponse;
+use crate::client::{ApiClient, ApiRequest, Error, ListPage, Order, path};
 
 const RATE_LIMIT_PAUSE: Duration = Duration::from_millis(500);
 /// Maximum retries after status 429, enough to outlast a per-minute rate limit.
-const RATE_LIMIT_RETRIES: u32 = 150;
+const RATE_LIMIT_RETRIES_MAX: u32 = 150;
 
 /// An order with the fields that fulfilment needs.
 #[derive(Deserialize)]
@@ -24,7 +24,7 @@ pub(super) struct OrderDetails {
     pub(super) reference: Option<String>,
     #[serde(default)]
     pub(super) metadata: BTreeMap<String, String>,
-    pub(super) charges: Option<Vec<Charge>>,
+    pub(super) charges: Option<Vec<OrderCharge>>,
     /// Older servers omit it.
     pub(super) returned_quantity: Option<u64>,
     pub(super) dispute: Option<Dispute>,
@@ -32,7 +32,7 @@ pub(super) struct OrderDetails {
 
 /// An amount that the shop added to the price of the units.
 #[derive(Deserialize)]
-pub(super) struct Charge {
+pub(super) struct OrderCharge {
     #[serde(rename = "type")]
     pub(super) kind: String,
     /// In minor units (such as cents), and negative for a discount.
@@ -50,7 +50,7 @@ pub(super) struct Dispute {
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct Filter {
+pub(crate) struct OrderFilter {
     /// Only orders of this product.
     #[arg(long, value_name = "ID", conflicts_with = "group")]
     product: Option<String>,
@@ -68,14 +68,14 @@ pub(crate) struct Filter {
     reference: Option<String>,
 }
 
-impl Filter {
-    pub(super) fn list_call(&self) -> Call {
+impl OrderFilter {
+    pub(super) fn list_request(&self) -> ApiRequest {
         let call = match (&self.product, &self.buyer) {
             (Some(product), buyer) => {
-                Call::get(path::product_path(product, "/orders")).query("buyer_id", buyer.as_ref())
+                ApiRequest::get(path::product_path(product, "/orders")).query("buyer_id", buyer.as_ref())
             }
-            (None, Some(buyer)) => Call::get("/v1/orders").header("Buyer-Id", buyer),
-            (None, None) => Call::get("/v1/orders"),
+            (None, Some(buyer)) => ApiRequest::get("/v1/orders").header("Buyer-Id", buyer),
+            (None, None) => ApiRequest::get("/v1/orders"),
         };
         call.query("group", self.group.as_ref())
             .query("status", self.status.as_ref())
@@ -84,28 +84,28 @@ impl Filter {
 }
 
 /// The pages of a list. A cursor is valid on every node, so reading continues after a node fails.
-pub(super) struct Pages<'a> {
-    api: &'a Api,
-    first_call: Call,
-    next_call: Option<Call>,
+pub(super) struct Paginator<'a> {
+    api: &'a ApiClient,
+    first_request: ApiRequest,
+    next_request: Option<ApiRequest>,
 }
 
-impl Pages<'_> {
-    pub(super) fn new(api: &Api, list_call: Call) -> Pages<'_> {
-        let first_call = list_call.query("limit", Some("100"));
-        Pages { api, next_call: Some(first_call.clone()), first_call }
+impl Paginator<'_> {
+    pub(super) fn new(api: &ApiClient, list_call: ApiRequest) -> Paginator<'_> {
+        let first_request = list_call.query("limit", Some("100"));
+        Paginator { api, next_request: Some(first_request.clone()), first_request }
     }
 
     /// Returns the next page. Each item comes with its JSON, which may have fields that `T` lacks.
     pub(super) async fn next<T: DeserializeOwned>(&mut self) -> Result<Option<Vec<(T, Value)>>, Error> {
-        let Some(call) = self.next_call.take() else { return Ok(None) };
+        let Some(call) = self.next_request.take() else { return Ok(None) };
         let reply = self.fetch(call).await?;
         let url = reply.url.clone();
         let invalid = |reason: String| Error::InvalidResponse { url: url.clone(), reason };
-        let page: List<Value> = reply.json()?;
+        let page: ListPage<Value> = reply.json()?;
         if page.has_more {
             let cursor = page.next_cursor.ok_or_else(|| invalid("a page has no cursor".to_owned()))?;
-            self.next_call = Some(self.first_call.clone().query("after", Some(cursor)));
+            self.next_request = Some(self.first_request.clone().query("after", Some(cursor)));
         }
         let items = page.data.into_iter().map(|json| T::deserialize(&json).map(|item| (item, json)));
         items.collect::<Result<_, _>>().map(Some).map_err(|error| invalid(error.to_string()))
@@ -113,8 +113,8 @@ impl Pages<'_> {
 
     /// Sends `call`, retrying on 429. Viewer (read-only) tokens are rate-limited by IP address, and a long
     /// list exceeds the default limit.
-    async fn fetch(&self, call: Call) -> Result<Reply, Error> {
-        for _ in 0..RATE_LIMIT_RETRIES {
+    async fn fetch(&self, call: ApiRequest) -> Result<ApiResponse, Error> {
+        for _ in 0..RATE_LIMIT_RETRIES_MAX {
             match self.api.call(call.clone()).await {
                 Err(Error::Refused { status: 429, .. }) => tokio::time::sleep(RATE_LIMIT_PAUSE).await,
                 result => return result,

@@ -1,16 +1,26 @@
 //! Formats products as text.
 
 use crate::client::table::{self, Table};
-use crate::client::{List, Product, Stock};
+use crate::client::{ListPage, Product, Stock};
 
-pub(super) fn format_list(products: List<Product>) -> String {
+pub(super) fn format_list(products: ListPage<Product>) -> String {
     let mut table =
         Table::new(["product", "status", "price", "total", "available", "held", "sold", "name", "sku"]);
     for Product { id, status, price, current_stock, name, sku, .. } in products.data {
         let Stock { total, available, held, sold, .. } = current_stock;
-        table.row([&id, &status, &price, &total, &available, &held, &sold, &name, &sku.unwrap_or_default()]);
+        table.push_row([
+            &id,
+            &status,
+            &price,
+            &total,
+            &available,
+            &held,
+            &sold,
+            &name,
+            &sku.unwrap_or_default(),
+        ]);
     }
-    table::with_cursor(table.render(), products.next_cursor.filter(|_| products.has_more))
+    table::with_next_page_hint(table.render(), products.next_cursor.filter(|_| products.has_more))
 }
 
 pub(super) fn format_product(product: Product) -> String {
@@ -41,5 +51,5 @@ pub(super) fn format_product(product: Product) -> String {
     ];
     let optional = optional.into_iter().filter_map(|(name, value)| Some((name, value?)));
     let metadata = product.metadata.iter().map(|(key, value)| ("metadata", format!("{key}={value}")));
-    table::labeled(rows.into_iter().chain(optional).chain(metadata))
+    table::render_labeled_values(rows.into_iter().chain(optional).chain(metadata))
 }

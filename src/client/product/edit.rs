@@ -2,12 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
-use catalog::product::{self, Change};
+use catalog::product::{self, FieldChange};
 use serde_json::{Map, Value, json};
 
 use super::display;
-use super::fields::{self, Fields};
-use crate::client::{Api, Call, Error, Target, product_path};
+use super::fields::{self, ProductFieldArgs};
+use crate::client::{ApiClient, ApiRequest, ConnectionArgs, Error, product_path};
 use crate::output;
 
 /// Arguments of `product put`.
@@ -29,14 +29,14 @@ pub(crate) struct PutArgs {
     #[arg(long, value_name = "COUNT", conflicts_with = "file")]
     lanes: Option<u16>,
     #[command(flatten)]
-    fields: Fields,
+    fields: ProductFieldArgs,
     /// Pause the product in the same write, so that a new one is never on sale.
     #[arg(long)]
     paused: bool,
     #[command(flatten)]
-    precondition: Precondition,
+    precondition: IfMatchArgs,
     #[command(flatten)]
-    target: Target,
+    target: ConnectionArgs,
 }
 
 /// Arguments of `product update`.
@@ -51,23 +51,23 @@ pub(crate) struct UpdateArgs {
     #[arg(long, value_name = "COUNT", hide = true)]
     lanes: Option<u16>,
     #[command(flatten)]
-    fields: Fields,
+    fields: ProductFieldArgs,
     #[command(flatten)]
-    precondition: Precondition,
+    precondition: IfMatchArgs,
     #[command(flatten)]
-    target: Target,
+    target: ConnectionArgs,
 }
 
 /// Makes a write conditional.
 #[derive(Debug, clap::Args)]
-pub(crate) struct Precondition {
+pub(crate) struct IfMatchArgs {
     /// Fail unless the product is at this revision, as `product show` prints it.
     #[arg(long, value_name = "REVISION")]
     if_match: Option<String>,
 }
 
-impl Precondition {
-    pub(super) fn apply(&self, call: Call) -> Call {
+impl IfMatchArgs {
+    pub(super) fn add_if_match_header(&self, call: ApiRequest) -> ApiRequest {
         match &self.if_match {
             // Quote a revision number to make it an ETag. Any other value is either an ETag already, or a
             // mistake that the server reports.
@@ -96,24 +96,24 @@ pub(super) async fn put(args: PutArgs) -> Result<(), Error> {
     if args.paused || (input["status"] == "paused" && body.get("paused").is_none()) {
         body["paused"] = true.into();
     }
-    let call = Call::put(product_path(&args.id, ""), body);
+    let call = ApiRequest::put(product_path(&args.id, ""), body);
     let is_show_output = input.get("id").or(input.get("revision")).is_some();
     let call = if is_show_output && args.precondition.if_match.as_deref() != Some("*") {
-        guard_show_output(&args, &input, call).await?
+        add_overwrite_guard(&args, &input, call).await?
     } else {
-        args.precondition.apply(call)
+        args.precondition.add_if_match_header(call)
     };
     write_and_print(&args.target, &args.id, call).await
 }
 
 /// Adds a precondition to a PUT whose `input` is the output of `product show --json`, so that it cannot
 /// overwrite another product or undo a later edit.
-async fn guard_show_output(args: &PutArgs, input: &Value, call: Call) -> Result<Call, Error> {
+async fn add_overwrite_guard(args: &PutArgs, input: &Value, call: ApiRequest) -> Result<ApiRequest, Error> {
     let id = &args.id;
     let has_if_match = args.precondition.if_match.is_some();
-    let Some(current) = find_product(&args.target.api()?, id).await? else {
+    let Some(current) = find_product(&args.target.api_client()?, id).await? else {
         return Ok(if has_if_match {
-            args.precondition.apply(call)
+            args.precondition.add_if_match_header(call)
         } else {
             call.header("If-None-Match", "*")
         });
@@ -130,22 +130,24 @@ async fn guard_show_output(args: &PutArgs, input: &Value, call: Call) -> Result<
         )));
     }
     if has_if_match {
-        return Ok(args.precondition.apply(call));
+        return Ok(args.precondition.add_if_match_header(call));
     }
     let revision = &current["revision"];
-    if let Some(stale) = input.get("revision").filter(|&input| input != revision) {
-        return Err(usage_error(format!("the file has revision {stale}, but {id} is at {revision}")));
+    if let Some(stale_revision) = input.get("revision").filter(|&input| input != revision) {
+        return Err(usage_error(format!(
+            "the file has revision {stale_revision}, but {id} is at {revision}"
+        )));
     }
     if current["status"] == "paused" && input["status"] != "paused" && input["paused"] != false {
-        output::note(format_args!(
+        output::print_note(format_args!(
             "warning: {id} stays paused; run `flashsale product resume {id}` to resume it"
         ));
     }
     Ok(call.header("If-Match", format!("\"{revision}\"")))
 }
 
-async fn find_product(api: &Api, id: &str) -> Result<Option<Value>, Error> {
-    match api.call(Call::get(product_path(id, ""))).await {
+async fn find_product(api: &ApiClient, id: &str) -> Result<Option<Value>, Error> {
+    match api.call(ApiRequest::get(product_path(id, ""))).await {
         Ok(reply) => Ok(Some(reply.body)),
         // Either the product does not exist yet, or the write that follows fails too and reports the cause.
         Err(Error::Refused { .. }) => Ok(None),
@@ -164,38 +166,42 @@ pub(super) async fn update(args: UpdateArgs) -> Result<(), Error> {
     if body == json!({}) {
         return Err(Error::Usage("nothing to update; pass a field, such as --price".to_owned()));
     }
-    let call = Call::patch(product_path(&args.id, ""), body);
-    write_and_print(&args.target, &args.id, args.precondition.apply(call)).await
+    let call = ApiRequest::patch(product_path(&args.id, ""), body);
+    write_and_print(&args.target, &args.id, args.precondition.add_if_match_header(call)).await
 }
 
-fn build_body(fields: &Fields, file: Option<&Path>) -> Result<Value, Error> {
-    let body_from_flags = fields.body()?;
+fn build_body(fields: &ProductFieldArgs, file: Option<&Path>) -> Result<Value, Error> {
+    let body_from_flags = fields.to_request_body()?;
     let Some(path) = file else { return Ok(body_from_flags) };
     if body_from_flags != json!({}) {
         return Err(Error::Usage(
             "--file cannot be used with field flags; put the fields in the file".to_owned(),
         ));
     }
-    let invalid = |reason: String| Error::ProductFile { path: path.to_owned(), reason };
+    let invalid = |reason: String| Error::InvalidProductFile { path: path.to_owned(), reason };
     let text = catalog::text::read(path).map_err(|error| invalid(error.to_string()))?;
     let mut body =
         serde_json::from_str::<Map<_, _>>(&text).map_err(|error| invalid(error.to_string()))?.into();
-    fields.schedule.apply(&mut body)?;
+    fields.schedule.apply_to_body(&mut body)?;
     Ok(body)
 }
 
 /// Sends a write and prints the product. With `--json`, the changes go to stderr so that stdout has only the
 /// API response.
-pub(super) async fn write_and_print(target: &Target, id: &str, call: Call) -> Result<(), Error> {
-    let api = target.api()?;
+pub(super) async fn write_and_print(
+    target: &ConnectionArgs,
+    id: &str,
+    call: ApiRequest,
+) -> Result<(), Error> {
+    let api = target.api_client()?;
     let old = find_product(&api, id).await?;
     let reply = api.call(call).await?;
     let new = &reply.body;
     let summary = old.as_ref().map_or("created".to_owned(), |old| describe_changes(old, new));
     if let Some(currency) =
-        new["price"]["currency"].as_str().filter(|code| catalog::money::exponent(code).is_none())
+        new["price"]["currency"].as_str().filter(|code| catalog::money::decimal_places(code).is_none())
     {
-        output::note(format_args!(
+        output::print_note(format_args!(
             "warning: {currency} is not an ISO 4217 currency; correct it with `flashsale product update {id} --currency CODE`"
         ));
     }
@@ -204,15 +210,15 @@ pub(super) async fn write_and_print(target: &Target, id: &str, call: Call) -> Re
     };
     if let (Some(time), None) = (old.as_ref().and_then(future_opening), future_opening(new)) {
         let status = new["status"].as_str().unwrap_or_default();
-        output::note(format_args!(
+        output::print_note(format_args!(
             "warning: the sale was scheduled for {time} and is now {status}, with no future opening time; to undo this, run `flashsale product update {id} --opens-at {time}`"
         ));
     }
     if target.json {
-        output::note(summary);
-        output::line(&reply.text);
+        output::print_note(summary);
+        output::print_line(&reply.raw_body);
     } else {
-        output::line(format_args!("{}\n\n{summary}", display::format_product(reply.json()?)));
+        output::print_line(format_args!("{}\n\n{summary}", display::format_product(reply.json()?)));
     }
     Ok(())
 }
@@ -221,7 +227,7 @@ fn describe_changes(old: &Value, new: &Value) -> String {
     let mut changes = product::diff(old, new);
     if old["status"] != new["status"] {
         let (from, to) = (old["status"].clone(), new["status"].clone());
-        changes.push(Change { field: "status".to_owned(), from, to });
+        changes.push(FieldChange { field: "status".to_owned(), from, to });
     }
     let lines: Vec<_> = changes.iter().map(|change| format!("changed {change}")).collect();
     if lines.is_empty() { "nothing changed".to_owned() } else { lines.join("\n") }

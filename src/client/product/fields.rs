@@ -10,7 +10,7 @@ pub(in crate::client) use crate::product_input::{now, parse_time};
 
 /// A product's editable fields.
 #[derive(Debug, clap::Args)]
-pub(super) struct Fields {
+pub(super) struct ProductFieldArgs {
     /// The name shown to buyers.
     #[arg(long)]
     name: Option<String>,
@@ -57,14 +57,14 @@ pub(super) struct Fields {
     #[arg(long, value_name = "DURATION", value_parser = catalog::time::parse_seconds)]
     offer_seconds: Option<u64>,
     #[command(flatten)]
-    pub(super) schedule: Schedule,
+    pub(super) schedule: SaleScheduleArgs,
     /// Unset a field; repeat for more.
     #[arg(long, value_name = "FIELD", value_delimiter = ',')]
-    clear: Vec<Clearable>,
+    clear: Vec<ClearableField>,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
-enum Clearable {
+enum ClearableField {
     Sku,
     Description,
     #[value(alias = "image_url")]
@@ -83,7 +83,7 @@ enum Clearable {
 /// The opening and closing times of a sale.
 #[derive(Debug, clap::Args)]
 #[group(skip)]
-pub(crate) struct Schedule {
+pub(crate) struct SaleScheduleArgs {
     /// When the sale opens: 2030-11-27T10:00:00+01:00, a local time with --timezone, or `now`; open immediately if unset.
     #[arg(long, value_name = "TIME")]
     opens_at: Option<String>,
@@ -95,14 +95,14 @@ pub(crate) struct Schedule {
     timezone: Option<TimeZone>,
 }
 
-impl Fields {
+impl ProductFieldArgs {
     /// Builds a request body with only the fields that were given.
-    pub(super) fn body(&self) -> Result<Value, Error> {
-        let price = sparse_object([
+    pub(super) fn to_request_body(&self) -> Result<Value, Error> {
+        let price = object_without_empty_members([
             ("amount", json!(self.price)),
             ("currency", json!(self.currency.as_deref().map(str::to_lowercase))),
         ]);
-        let mut body = sparse_object([
+        let mut body = object_without_empty_members([
             ("name", json!(self.name)),
             ("price", price),
             ("sku", json!(self.sku)),
@@ -118,8 +118,8 @@ impl Fields {
             ("waitlist", json!(self.waitlist)),
             ("offer_seconds", json!(self.offer_seconds)),
         ]);
-        self.schedule.apply(&mut body)?;
-        for field in self.clear.iter().filter_map(Clearable::to_possible_value) {
+        self.schedule.apply_to_body(&mut body)?;
+        for field in self.clear.iter().filter_map(ClearableField::to_possible_value) {
             let flag = field.get_name();
             // Mutable indexing inserts a null for a missing key, and that null is what clears the field.
             if !body[flag.replace('-', "_")].take().is_null() {
@@ -132,10 +132,10 @@ impl Fields {
     }
 }
 
-impl Schedule {
+impl SaleScheduleArgs {
     /// Sets `opens_at` and `closes_at` in `body` to UTC times. A flag overrides a time that is already in
     /// `body`.
-    pub(super) fn apply(&self, body: &mut Value) -> Result<(), Error> {
+    pub(super) fn apply_to_body(&self, body: &mut Value) -> Result<(), Error> {
         for (field, flag, unset_keyword) in
             [("opens_at", &self.opens_at, "now"), ("closes_at", &self.closes_at, "never")]
         {
@@ -153,7 +153,7 @@ impl Schedule {
 }
 
 /// Builds an object from the members that are neither null nor an empty object.
-pub(in crate::client) fn sparse_object<const N: usize>(members: [(&str, Value); N]) -> Value {
+pub(in crate::client) fn object_without_empty_members<const N: usize>(members: [(&str, Value); N]) -> Value {
     members.into_iter().filter(|(_, value)| !value.is_null() && *value != json!({})).collect()
 }
 

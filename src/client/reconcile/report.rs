@@ -2,35 +2,41 @@
 
 use std::collections::HashMap;
 
-use catalog::money::display;
-use payment::reconcile::{Difference, Reconciliation};
+use catalog::money::format_with_currency;
+use payment::reconcile::{Difference, ReconciliationReport};
 use serde_json::{Value, json};
 
-use crate::output::escape;
+use crate::output::escape_for_terminal;
 
 /// Formats the result as text. `currencies` maps payment ids to currency codes.
-pub(super) fn to_text(result: &Reconciliation, currencies: &HashMap<String, String>) -> String {
-    let mut lines: Vec<String> =
-        result.differences.iter().map(|difference| escape(&describe(difference, currencies))).collect();
-    if result.unlisted > 0 {
-        lines.push(format!("and {} more", result.unlisted));
+pub(super) fn to_text(result: &ReconciliationReport, currencies: &HashMap<String, String>) -> String {
+    let mut lines: Vec<String> = result
+        .differences
+        .iter()
+        .map(|difference| escape_for_terminal(&describe_difference(difference, currencies)))
+        .collect();
+    if result.unlisted_difference_count > 0 {
+        lines.push(format!("and {} more", result.unlisted_difference_count));
     }
-    let Reconciliation { orders, intents, foreign_intents: foreign, .. } = result;
+    let ReconciliationReport { order_count, intent_count, foreign_intent_count: foreign, .. } = result;
     let summary = if result.is_clean() { "no differences" } else { "differences found" };
-    lines.push(format!("{summary}: {orders} orders, {intents} payments, {foreign} unrelated payments"));
+    lines.push(format!(
+        "{summary}: {order_count} orders, {intent_count} payments, {foreign} unrelated payments"
+    ));
     lines.join("\n")
 }
 
 /// Reformats an amount from the form in the JSON report, `500 usd`, to `5.00 USD`.
 fn reformat_money(money: &str) -> String {
-    let parsed =
-        money.split_once(' ').and_then(|(amount, currency)| Some(display(amount.parse().ok()?, currency)));
+    let parsed = money
+        .split_once(' ')
+        .and_then(|(amount, currency)| Some(format_with_currency(amount.parse().ok()?, currency)));
     parsed.unwrap_or_else(|| money.to_owned())
 }
 
-fn describe(difference: &Difference, currencies: &HashMap<String, String>) -> String {
+fn describe_difference(difference: &Difference, currencies: &HashMap<String, String>) -> String {
     let format_money = |amount: u64, intent: &str| match currencies.get(intent) {
-        Some(currency) => display(amount, currency),
+        Some(currency) => format_with_currency(amount, currency),
         None => format!("{amount} minor units"),
     };
     let remedy = |order| format!("run `flashsale order sync {order}` to record it");
@@ -73,15 +79,15 @@ fn describe(difference: &Difference, currencies: &HashMap<String, String>) -> St
     }
 }
 
-pub(super) fn to_json(result: &Reconciliation) -> Value {
+pub(super) fn to_json(result: &ReconciliationReport) -> Value {
     let differences: Vec<Value> = result.differences.iter().map(difference_json).collect();
     json!({
         "ok": result.is_clean(),
         "differences": differences,
-        "unlisted": result.unlisted,
-        "orders": result.orders,
-        "payments": result.intents,
-        "payments_of_others": result.foreign_intents,
+        "unlisted": result.unlisted_difference_count,
+        "orders": result.order_count,
+        "payments": result.intent_count,
+        "payments_of_others": result.foreign_intent_count,
     })
 }
 
@@ -124,8 +130,11 @@ mod tests {
             order: None,
             held: 500,
         };
-        let result =
-            Reconciliation { differences: vec![missing, held], orders: 1, ..Reconciliation::default() };
+        let result = ReconciliationReport {
+            differences: vec![missing, held],
+            order_count: 1,
+            ..ReconciliationReport::default()
+        };
         let text = to_text(&result, &HashMap::from([("pi_2".to_owned(), "usd".to_owned())]));
         assert_eq!(reformat_money("499 usd"), "4.99 USD");
         assert!(
@@ -137,6 +146,6 @@ mod tests {
         let object = to_json(&result);
         assert_eq!(object["differences"][0]["kind"], "missing_charge");
         assert_eq!(object["differences"][1]["order_id"], Value::Null);
-        assert_eq!(super::to_json(&Reconciliation::default())["ok"], true);
+        assert_eq!(super::to_json(&ReconciliationReport::default())["ok"], true);
     }
 }

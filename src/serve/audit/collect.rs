@@ -5,16 +5,16 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use engine::lane::LaneView;
-use engine::lanes::{CutError, check_cut, lane_shard};
+use engine::lanes::{CutError, check_consistent_cut, lane_shard};
 use engine::{CommandResult, ProductId, Query, Refusal, ShardId, ShardResponse};
 use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
-use gateway::port::AuditReport;
+use gateway::backend_api::AuditReport;
 use node::shard::request::ShardOp;
 use node::{Node, ReplicaReport};
 use tokio::time::{Instant, sleep};
 
-use super::{ShardReports, build_report, common_index, lanes};
+use super::{ShardReports, build_report, highest_common_hash_index, lanes};
 
 /// Maximum polls while waiting for the replicas to have a state hash at the same log index.
 const POLLS_MAX: u32 = 20;
@@ -22,30 +22,31 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum number of times that one audit recounts a shard's state.
 const RECOUNTS_MAX: u32 = 3;
 /// Time allowed for rereading lanes whose audits disagree because a stock transfer ran between the audits.
-const LANES_TIMEOUT: Duration = Duration::from_secs(5);
+const LANE_REREAD_TIMEOUT: Duration = Duration::from_secs(5);
 const CONCURRENT_PRODUCTS_MAX: usize = 16;
 
 /// Audits one product, or all products.
 pub(in crate::serve) async fn run(node: &Node, product: Option<&ProductId>) -> AuditReport {
-    let shard_count = node.config().shards;
+    let shard_count = node.config().shard_count;
     let shards = match product {
         None => audit_shards(node, (0..shard_count).map(ShardId).collect(), None).await,
         // Take the number of lanes from the first lane's audit, because the product cache may not have it
         // yet.
         Some(product) => {
             let mut shards = vec![audit_shard(node, product.shard(shard_count), Some(product)).await];
-            let count = lanes::by_product(&shards).get(product).map_or(1, |lanes| lanes::count(lanes));
+            let count =
+                lanes::group_by_product(&shards).get(product).map_or(1, |lanes| lanes::lane_count(lanes));
             let others = (1..count).map(|lane| lane_shard(product, lane, shard_count)).collect();
             shards.extend(audit_shards(node, others, Some(product)).await);
             shards
         }
     };
     let mut report = build_report(&shards);
-    let deadline = Instant::now() + LANES_TIMEOUT;
+    let deadline = Instant::now() + LANE_REREAD_TIMEOUT;
     let mut checks = Vec::new();
-    for (product, audited) in lanes::by_product(&shards) {
+    for (product, audited) in lanes::group_by_product(&shards) {
         let views = audited.iter().map(|lane| lane.view.clone()).collect();
-        checks.push(check_units(node, product, lanes::count(&audited), views, deadline));
+        checks.push(check_lane_totals(node, product, lanes::lane_count(&audited), views, deadline));
     }
     let violations: Vec<_> = stream::iter(checks).buffered(CONCURRENT_PRODUCTS_MAX).collect().await;
     report.violations.extend(violations.into_iter().flatten());
@@ -68,14 +69,14 @@ async fn audit_shards(
 /// first wait for lagging replicas.
 async fn audit_shard(node: &Node, shard: ShardId, product: Option<&ProductId>) -> ShardReports {
     for _ in 1..POLLS_MAX {
-        if is_comparable(&voter_reports(node, shard, false, None).await.reports) {
+        if can_compare_hashes(&voter_reports(node, shard, false, None).await.reports) {
             break;
         }
         sleep(POLL_INTERVAL).await;
     }
     let mut audited = voter_reports(node, shard, true, product).await;
     for _ in 1..RECOUNTS_MAX {
-        if is_comparable(&audited.reports) {
+        if can_compare_hashes(&audited.reports) {
             break;
         }
         sleep(POLL_INTERVAL).await;
@@ -93,13 +94,13 @@ async fn voter_reports(
     product: Option<&ProductId>,
 ) -> ShardReports {
     let voters = node.members(shard).all_voters();
-    let mut reports = node.reports(shard, include_audit, product.cloned()).await;
+    let mut reports = node.replica_reports(shard, include_audit, product.cloned()).await;
     reports.retain(|report| voters.contains(&report.node));
     ShardReports { shard, voters, reports }
 }
 
-fn is_comparable(reports: &[ReplicaReport]) -> bool {
-    reports.len() < 2 || common_index(reports).is_some()
+fn can_compare_hashes(reports: &[ReplicaReport]) -> bool {
+    reports.len() < 2 || highest_common_hash_index(reports).is_some()
 }
 
 /// Returns a violation if the lanes have gained or lost units.
@@ -109,7 +110,7 @@ fn is_comparable(reports: &[ReplicaReport]) -> bool {
 /// Lanes that were read at different instants can disagree about a stock transfer or a product edit. A
 /// disagreement is a violation only if two consecutive rounds of reads return the same state, which proves
 /// that all lanes were in that state at one instant between the rounds.
-async fn check_units(
+async fn check_lane_totals(
     node: &Node,
     product: &ProductId,
     lane_count: u16,
@@ -119,8 +120,8 @@ async fn check_units(
     let mut previous: Option<Vec<LaneView>> = None;
     let mut is_linearizable = false;
     loop {
-        let error = check_cut(&views).err()?;
-        if matches!(error, CutError::Total { .. })
+        let error = check_consistent_cut(&views).err()?;
+        if matches!(error, CutError::TotalMismatch { .. })
             || previous.is_some_and(|previous| is_unchanged(&previous, &views))
         {
             return Some(format!("product {product}: {error}"));
@@ -135,8 +136,7 @@ async fn check_units(
 }
 
 fn is_unchanged(before: &[LaneView], after: &[LaneView]) -> bool {
-    let is_same =
-        |(a, b): (&LaneView, &LaneView)| (a.terms_version, &a.neighbours) == (b.terms_version, &b.neighbours);
+    let is_same = |(a, b): (&LaneView, &LaneView)| (a.terms_version, &a.links) == (b.terms_version, &b.links);
     before.len() == after.len() && before.iter().zip(after).all(is_same)
 }
 
@@ -148,7 +148,7 @@ async fn read_lanes(
     deadline: Instant,
 ) -> Option<Vec<LaneView>> {
     let read = |lane| {
-        let shard = lane_shard(product, lane, node.config().shards);
+        let shard = lane_shard(product, lane, node.config().shard_count);
         node.request(shard, ShardOp::Query(Query::Lane(product.clone())), deadline)
     };
     let mut views = Vec::new();

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use engine::ProductId;
 use engine::lane::LaneView;
 use engine::snapshot::{PaymentStats, ProductAudit as EngineAudit};
-use gateway::port::{PaymentCounts, ProductAudit};
+use gateway::backend_api::{PaymentCounts, ProductAudit};
 
 use super::ShardReports;
 
@@ -18,9 +18,9 @@ pub(super) struct AuditedLane<'a> {
     pub(super) view: &'a LaneView,
 }
 
-pub(super) fn by_product(shards: &[ShardReports]) -> BTreeMap<&ProductId, Vec<AuditedLane<'_>>> {
+pub(super) fn group_by_product(shards: &[ShardReports]) -> BTreeMap<&ProductId, Vec<AuditedLane<'_>>> {
     let mut products = BTreeMap::<_, Vec<_>>::new();
-    for (node, latest) in shards.iter().filter_map(ShardReports::latest) {
+    for (node, latest) in shards.iter().filter_map(ShardReports::latest_audit) {
         for audit in &latest.products {
             if let Some(view) = audit.lane.0.as_deref() {
                 let lane = AuditedLane { node, index: latest.index, audit, view };
@@ -32,16 +32,16 @@ pub(super) fn by_product(shards: &[ShardReports]) -> BTreeMap<&ProductId, Vec<Au
 }
 
 /// Returns the product's number of lanes, including lanes that were not audited.
-pub(super) fn count(lanes: &[AuditedLane<'_>]) -> u16 {
-    lanes.first().map_or(1, |lane| u16::try_from(lane.view.neighbours.len()).unwrap_or(u16::MAX))
+pub(super) fn lane_count(lanes: &[AuditedLane<'_>]) -> u16 {
+    lanes.first().map_or(1, |lane| u16::try_from(lane.view.links.len()).unwrap_or(u16::MAX))
 }
 
 /// Returns whether units were ever sent to a lane that was not audited. All units start in lane 0, so a lane
 /// that was never sent any, such as a lane that is still being created, is known to be empty.
-fn has_unread_units(lanes: &[AuditedLane<'_>]) -> bool {
-    let is_unread = |index: usize| lanes.iter().all(|lane| usize::from(lane.view.lane) != index);
-    let mut neighbours = lanes.iter().flat_map(|lane| lane.view.neighbours.iter().enumerate());
-    neighbours.any(|(index, neighbour)| neighbour.last_sent > 0 && is_unread(index))
+fn has_units_in_unaudited_lane(lanes: &[AuditedLane<'_>]) -> bool {
+    let is_unaudited = |index: usize| lanes.iter().all(|lane| usize::from(lane.view.lane) != index);
+    let mut neighbours = lanes.iter().flat_map(|lane| lane.view.links.iter().enumerate());
+    neighbours.any(|(index, neighbour)| neighbour.last_sent_number > 0 && is_unaudited(index))
 }
 
 /// Returns the row for the whole product, with the node and log index of lane 0's audit.
@@ -49,14 +49,14 @@ fn has_unread_units(lanes: &[AuditedLane<'_>]) -> bool {
 /// Returns `None` if lane 0, or any other lane that may have units, was not audited. The missing lane's held
 /// and sold units would otherwise count as available.
 pub(super) fn merge(lanes: &[AuditedLane<'_>]) -> Option<ProductAudit> {
-    if has_unread_units(lanes) {
+    if has_units_in_unaudited_lane(lanes) {
         return None;
     }
     let first = lanes.iter().find(|lane| lane.view.lane == 0)?;
     let sum = |field: fn(&EngineAudit) -> u64| {
         lanes.iter().map(|lane| field(lane.audit)).fold(0, u64::saturating_add)
     };
-    let total = first.view.stock.total.saturating_add_signed(first.view.exported);
+    let total = first.view.stock.total.saturating_add_signed(first.view.net_exported_units);
     // Cap the sums at the total. Lanes are audited at different instants, so a unit counts twice if it was
     // freed in one lane and then taken in another.
     let cap = |held: u64, sold: u64| (held.min(total - sold.min(total)), sold.min(total));
@@ -74,7 +74,7 @@ pub(super) fn merge(lanes: &[AuditedLane<'_>]) -> Option<ProductAudit> {
         sold,
         counted_held,
         counted_sold,
-        orders: sum(|audit| audit.orders),
+        orders: sum(|audit| audit.order_count),
         frozen: lanes.iter().any(|lane| lane.audit.frozen),
         payments: PaymentCounts::from(&payments),
     })

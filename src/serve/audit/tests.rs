@@ -1,22 +1,22 @@
 //! Tests for combining replica reports.
 
-use engine::lane::{LaneView, Neighbour};
+use engine::lane::{LaneLink, LaneView};
 use engine::snapshot::OpenAlarm;
 use engine::{Extension, OrderId, PaymentAudit, ReservationId};
-use gateway::port::{self, AlarmKind};
+use gateway::backend_api::{self, AlarmKind};
 
 use super::*;
 
 const NODES: [u64; 3] = [1, 2, 3];
 
-fn report(node: u64, hash: u64) -> ReplicaReport {
+fn replica_report(node: u64, hash: u64) -> ReplicaReport {
     let product = EngineAudit {
         product: "shoe".parse().expect("a product"),
         lane: Default::default(),
         stock: Stock::default(),
         counted_held: 0,
         counted_sold: 0,
-        orders: 0,
+        order_count: 0,
         frozen: false,
         payments: PaymentStats::default(),
     };
@@ -41,7 +41,8 @@ fn report(node: u64, hash: u64) -> ReplicaReport {
 
 /// Audits shards that are each given as the `(node, state hash)` pairs of their reachable replicas.
 fn audit_hashes(shards: &[&[(u64, u64)]]) -> AuditReport {
-    let reports = |hashes: &&[(u64, u64)]| hashes.iter().map(|&(node, hash)| report(node, hash)).collect();
+    let reports =
+        |hashes: &&[(u64, u64)]| hashes.iter().map(|&(node, hash)| replica_report(node, hash)).collect();
     audit_reports(shards.iter().map(reports).collect())
 }
 
@@ -63,14 +64,14 @@ fn each_shard_needs_only_its_own_voters() {
     let audited = |shard, voters: [u64; 3], reached: &[u64]| ShardReports {
         shard: ShardId(shard),
         voters: voters.into(),
-        reports: reached.iter().map(|&node| report(node, 5)).collect(),
+        reports: reached.iter().map(|&node| replica_report(node, 5)).collect(),
     };
     let report = build_report(&[audited(0, [1, 2, 3], &[1, 2, 3]), audited(1, [4, 5, 6], &[4, 6])]);
     assert_eq!((report.ok, report.reached, report.not_reached), (true, vec![1, 2, 3, 4, 6], vec![5]));
 }
 
 #[test]
-fn minority_fails() {
+fn audit_fails_without_a_quorum_of_replicas() {
     let one = audit_hashes(&[&[(1, 5)]]);
     assert_eq!((one.ok, one.reached, one.not_reached), (false, vec![1], vec![2, 3]));
     assert_eq!(one.violations, ["shard 0: only 1 of 3 replicas could be reached"]);
@@ -83,20 +84,20 @@ fn hash_mismatch_is_violation() {
 }
 
 /// Returns the reports of one shard, for a product whose stock is split over two shards (lanes). This lane
-/// has sold all of its `units`, and has sent a net `exported` units to the other lane.
-fn lane_reports(lane: u16, units: u64, exported: i64) -> Vec<ReplicaReport> {
+/// has sold all of its `units`, and has sent a net `net_exported_units` units to the other lane.
+fn lane_reports(lane: u16, units: u64, net_exported_units: i64) -> Vec<ReplicaReport> {
     let stock = Stock { total: units, sold: units, ..Stock::default() };
-    let second = Neighbour { last_sent: u64::from(exported > 0), ..Neighbour::default() };
-    let neighbours = vec![Neighbour::default(), second];
-    let view = LaneView { lane, stock, exported, terms_version: 1, gain_count: 0, neighbours };
-    let mut report = report(1, 5);
+    let second = LaneLink { last_sent_number: u64::from(net_exported_units > 0), ..LaneLink::default() };
+    let links = vec![LaneLink::default(), second];
+    let view = LaneView { lane, stock, net_exported_units, terms_version: 1, stock_increase_count: 0, links };
+    let mut report = replica_report(1, 5);
     let product = &mut report.audit.as_mut().expect("the report has audit data").products[0];
     (product.lane, product.stock, product.counted_sold) = (Extension(Some(Box::new(view))), stock, units);
     vec![report]
 }
 
 #[test]
-fn product_has_no_row_if_an_unread_lane_may_have_units() {
+fn product_has_no_row_if_an_unaudited_lane_may_have_units() {
     let rows = |shards: Vec<Vec<ReplicaReport>>| {
         Vec::from_iter(audit_reports(shards).products.iter().map(|row| [row.total, row.available, row.sold]))
     };
@@ -116,8 +117,8 @@ fn alarm(number: u64) -> OpenAlarm {
 
 /// Returns the report of a replica at `index` with one unsettled-payment alarm for each of the reservation
 /// `numbers`.
-fn unsettled(node: u64, index: u64, numbers: impl Iterator<Item = u64>) -> ReplicaReport {
-    let mut report = report(node, 5);
+fn report_with_unsettled_alarms(node: u64, index: u64, numbers: impl Iterator<Item = u64>) -> ReplicaReport {
+    let mut report = replica_report(node, 5);
     let audit = report.audit.as_mut().expect("the report has audit data");
     audit.index = index;
     numbers.for_each(|number| audit.payments.alarms.unsettled.add(alarm(number)));
@@ -128,12 +129,17 @@ fn unsettled(node: u64, index: u64, numbers: impl Iterator<Item = u64>) -> Repli
 
 #[test]
 fn alarms_come_from_latest_replica_and_are_not_violations() {
-    let reports = vec![unsettled(1, 7, 0..9), unsettled(2, 8, 0..1), unsettled(3, 7, 0..9)];
+    let reports = vec![
+        report_with_unsettled_alarms(1, 7, 0..9),
+        report_with_unsettled_alarms(2, 8, 0..1),
+        report_with_unsettled_alarms(3, 7, 0..9),
+    ];
     let report = audit_reports(vec![reports]);
     assert!(report.ok, "{:?}", report.violations);
     assert_eq!(report.payments.counts.alarms.unsettled, 1);
     let alarms: Vec<_> = report.payments.open_alarms.iter().collect();
-    let [port::OpenAlarm { alarm, reservation_id, product_id, attempt, payment_id }] = alarms[..] else {
+    let [backend_api::OpenAlarm { alarm, reservation_id, product_id, attempt, payment_id }] = alarms[..]
+    else {
         panic!("{alarms:?}")
     };
     assert_eq!((alarm, *attempt), (&AlarmKind::Unsettled, 2));
@@ -143,8 +149,9 @@ fn alarms_come_from_latest_replica_and_are_not_violations() {
 
 #[test]
 fn alarms_are_summed_and_first_hundred_listed() {
-    let shard =
-        |numbers: std::ops::Range<u64>| (1..=3).map(|node| unsettled(node, 7, numbers.clone())).collect();
+    let shard = |numbers: std::ops::Range<u64>| {
+        (1..=3).map(|node| report_with_unsettled_alarms(node, 7, numbers.clone())).collect()
+    };
     let payments = audit_reports(vec![shard(100..220), shard(0..60)]).payments;
     assert_eq!(payments.counts.alarms.unsettled, 180);
     assert_eq!(payments.open_alarms.len(), 100);
@@ -155,10 +162,10 @@ fn alarms_are_summed_and_first_hundred_listed() {
 
 #[test]
 fn charge_mismatches_are_violations() {
-    let mut reports: Vec<ReplicaReport> = (1..=3).map(|node| report(node, 5)).collect();
+    let mut reports: Vec<ReplicaReport> = (1..=3).map(|node| replica_report(node, 5)).collect();
     let audit = reports[1].audit.as_mut().expect("the report has audit data");
     let (reservation, order) = (ReservationId::new(ShardId(0), 0, 1), OrderId::new(ShardId(0), 0, 2));
-    let mismatch = Mismatch { reservation, order: Some(order), kind: MismatchKind::OverRefunded };
+    let mismatch = PaymentMismatch { reservation, order: Some(order), kind: MismatchKind::OverRefunded };
     (0..102).for_each(|_| audit.payments.mismatches.add(mismatch.clone()));
     let report = audit_reports(vec![reports]);
     assert!(!report.ok);

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::{Mutex, MutexGuard, Weak};
 use std::time::{Duration, UNIX_EPOCH};
 
-use engine::access::ListName;
+use engine::access::WaitingListName;
 use engine::view::ReservationStatus;
 use engine::{
     CommandResult, Event, EventPayload, OrderId, ProductId, Query, ReservationId, ShardId, ShardResponse,
@@ -12,9 +12,9 @@ use engine::{
 use futures_util::{StreamExt, TryStreamExt, stream};
 use gateway::EventType;
 use node::Node;
-use node::delivery::{DeliveryError, Destination, EventBatch, Position};
+use node::delivery::{DeliveryError, EventBatch, EventDestination, Position};
 use node::shard::request::ShardOp;
-use sinks::kafka::{INVENTORY_RESERVED, Message, Options, Producer, SendError, TYPES};
+use sinks::kafka::{EVENT_TYPES, INVENTORY_RESERVED, Message, Options, Producer, SendError};
 use tokio::time::Instant;
 
 const BATCH_EVENTS_MAX: usize = 2_000;
@@ -49,7 +49,7 @@ impl KafkaDestination {
         options.validate().map_err(|error| error.to_string())?;
         Ok(KafkaDestination {
             producer: Producer::new(format!("flashsale-{name}"), options.clone()),
-            topics: TYPES.into_iter().filter_map(|kind| Some((kind, options.topic(kind)?))).collect(),
+            topics: EVENT_TYPES.into_iter().filter_map(|kind| Some((kind, options.topic(kind)?))).collect(),
             source: format!("/flashsale/{cluster}"),
             node,
             failed_batches: Mutex::default(),
@@ -74,13 +74,13 @@ impl KafkaDestination {
         }
         let deadline = Instant::now() + LOOKUP_TIMEOUT;
         stream::iter(orders)
-            .map(|order| async move { Ok((order, self.product_of(batch.shard, order, deadline).await?)) })
+            .map(|order| async move { Ok((order, self.fetch_order_product(batch.shard, order, deadline).await?)) })
             .buffer_unordered(CONCURRENT_LOOKUPS_MAX)
             .try_collect()
             .await
     }
 
-    async fn product_of(
+    async fn fetch_order_product(
         &self,
         shard: ShardId,
         order: OrderId,
@@ -104,22 +104,22 @@ impl KafkaDestination {
     fn messages<'a>(
         &'a self,
         batch: &'a EventBatch,
-        refunded: &'a HashMap<OrderId, ProductId>,
+        product_by_order: &'a HashMap<OrderId, ProductId>,
     ) -> Vec<Message<'a>> {
         let mut messages = Vec::new();
         let mut holds = HashSet::new();
         for event in &batch.events {
             if let Some(kind) = EventType::of(&event.payload) {
                 let id = event.id(batch.shard).to_string();
-                messages.extend(self.message(kind.as_str(), id, batch.shard, event, refunded));
+                messages.extend(self.message(kind.as_str(), id, batch.shard, event, product_by_order));
             }
-            if let Some(hold) = new_hold(event).filter(|&hold| holds.insert(hold)) {
+            if let Some(hold) = created_hold_id(event).filter(|&hold| holds.insert(hold)) {
                 messages.extend(self.message(
                     INVENTORY_RESERVED,
                     hold.to_string(),
                     batch.shard,
                     event,
-                    refunded,
+                    product_by_order,
                 ));
             }
         }
@@ -133,7 +133,7 @@ impl KafkaDestination {
         id: String,
         shard: ShardId,
         event: &'a Event,
-        refunded: &'a HashMap<OrderId, ProductId>,
+        product_by_order: &'a HashMap<OrderId, ProductId>,
     ) -> Option<Message<'a>> {
         let topic = self.topics.get(kind)?;
         let key: &str = match &event.payload {
@@ -141,14 +141,14 @@ impl KafkaDestination {
             EventPayload::Adjustment(adjustment) => &adjustment.product,
             EventPayload::Reservation(reservation) => &reservation.product,
             EventPayload::Order(order) => &order.product,
-            EventPayload::Refund(refund) => &refunded[&refund.order],
+            EventPayload::Refund(refund) => &product_by_order[&refund.order],
             EventPayload::Dispute(dispute) => &dispute.order.product,
             EventPayload::Return(returned) => &returned.order.product,
             EventPayload::Access(access) => match (&access.entry.units, &access.list) {
-                (Some((product, _)), _) | (None, ListName::Waitlist(product)) => product,
+                (Some((product, _)), _) | (None, WaitingListName::Waitlist(product)) => product,
                 // Queue and draw (lottery) events without a product, such as admissions, apply to a whole
                 // group.
-                (None, ListName::Queue(group) | ListName::Draw(group)) => group,
+                (None, WaitingListName::Queue(group) | WaitingListName::Draw(group)) => group,
             },
             EventPayload::Erasure(_) => return None,
         };
@@ -170,7 +170,7 @@ impl KafkaDestination {
 /// An edit of the hold in the millisecond of its creation is indistinguishable from the creation. The message
 /// therefore uses the reservation's id as its own, so that a consumer discards such an edit as a duplicate if
 /// the edit falls into the next batch.
-fn new_hold(event: &Event) -> Option<ReservationId> {
+fn created_hold_id(event: &Event) -> Option<ReservationId> {
     let EventPayload::Reservation(hold) = &event.payload else { return None };
     let is_new = hold.status == ReservationStatus::Held
         && hold.created_at == event.occurred_at
@@ -178,7 +178,7 @@ fn new_hold(event: &Event) -> Option<ReservationId> {
     is_new.then_some(hold.id)
 }
 
-impl Destination for KafkaDestination {
+impl EventDestination for KafkaDestination {
     fn batch_events_max(&self) -> usize {
         BATCH_EVENTS_MAX
     }
@@ -186,23 +186,24 @@ impl Destination for KafkaDestination {
     fn wants(&self, event: &Event) -> bool {
         let kinds = [
             EventType::of(&event.payload).map(EventType::as_str),
-            new_hold(event).map(|_| INVENTORY_RESERVED),
+            created_hold_id(event).map(|_| INVENTORY_RESERVED),
         ];
         kinds.into_iter().flatten().any(|kind| self.topics.contains_key(kind))
     }
 
     /// Connects to Kafka, so that wrong settings are reported before the first event.
     async fn resume(&self, _: ShardId, position: Position) -> Result<u64, DeliveryError> {
-        self.producer.check().await.map(|()| position.cursor).map_err(delivery_error)
+        self.producer.check_connection().await.map(|()| position.cursor).map_err(delivery_error)
     }
 
     async fn deliver(&self, batch: &EventBatch) -> Result<(), DeliveryError> {
-        let refunded = self.refunded_products(batch).await?;
+        let product_by_order = self.refunded_products(batch).await?;
         let EventBatch { shard, after, missed, .. } = *batch;
         let failed = self.failed_batches().remove(&shard);
         let retried = failed.filter(|failed| (failed.after, failed.missed) == (after, missed));
         let mut stored = retried.map(|failed| failed.stored).unwrap_or_default();
-        let Err(error) = self.producer.send(&self.messages(batch, &refunded), &mut stored).await else {
+        let Err(error) = self.producer.send(&self.messages(batch, &product_by_order), &mut stored).await
+        else {
             return Ok(());
         };
         self.failed_batches().insert(shard, FailedBatch { after, missed, stored });

@@ -1,10 +1,10 @@
 //! Connects the configured webhooks and sinks (PostgreSQL or Kafka destinations for events) to
 //! [`node::delivery`].
 
-mod control;
 #[cfg(feature = "kafka")]
 mod kafka;
 mod postgres;
+mod sink_admin;
 mod webhook;
 
 use std::collections::BTreeSet;
@@ -12,17 +12,18 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
-use control::NodeSinks;
 use engine::ShardId;
 use futures_util::FutureExt;
-use gateway::port::Sinks;
+use gateway::backend_api::SinkAdmin;
 use node::Node;
 use node::delivery::{
-    self, Consumer, ConsumerKind, DeliveryError, DeliveryPolicy, Destination, EventBatch, Position,
+    self, Consumer, ConsumerKind, ConsumerPosition, DeliveryError, DeliveryPolicy, EventBatch,
+    EventDestination,
 };
-use node::journal::READERS_CONSUMER;
+use node::journal::EVENT_FEED_CONSUMER;
 use prometheus_client::registry::Registry;
 use reqwest::Client;
+use sink_admin::NodeSinks;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -39,11 +40,11 @@ const SINK_BACKOFF_MAX: Duration = Duration::from_secs(15);
 
 pub(super) fn webhook_client(config: &Config) -> Result<Client, Error> {
     let urls = config.webhooks.iter().map(|webhook| &webhook.endpoint.url);
-    outbound::client(urls, config.outbound.proxy.as_ref()).map_err(Error::Webhooks)
+    outbound::client(urls, config.outbound.proxy.as_ref()).map_err(Error::WebhookClient)
 }
 
-/// The node's subscription and delivery tasks. Stop them with [`EventFeed::shutdown`].
-pub(super) struct EventFeed {
+/// The node's subscription and delivery tasks. Stop them with [`EventDeliveryTasks::shutdown`].
+pub(super) struct EventDeliveryTasks {
     node: Arc<Node>,
     consumers: Vec<Consumer>,
     runtime: Handle,
@@ -51,7 +52,7 @@ pub(super) struct EventFeed {
     tasks: TaskTracker,
 }
 
-impl EventFeed {
+impl EventDeliveryTasks {
     /// Starts the tasks. Deliveries run on `runtime`, and webhooks use `client`.
     pub(super) fn start(
         config: &Config,
@@ -59,25 +60,26 @@ impl EventFeed {
         registry: &mut Registry,
         runtime: Handle,
         client: Client,
-    ) -> EventFeed {
+    ) -> EventDeliveryTasks {
         metrics::delivery::register(registry, node);
         let (stop, tasks) = (CancellationToken::new(), TaskTracker::new());
-        let mut feed = EventFeed { node: Arc::clone(node), consumers: Vec::new(), runtime, stop, tasks };
+        let mut delivery_tasks =
+            EventDeliveryTasks { node: Arc::clone(node), consumers: Vec::new(), runtime, stop, tasks };
         for webhook in &config.webhooks {
             let (name, host) = (webhook.endpoint.name.clone(), Some(webhook.endpoint.address().to_owned()));
             let destination = WebhookDestination { config: webhook.clone(), client: client.clone() };
             let consumer = Consumer { name, kind: ConsumerKind::Webhook, host };
-            feed.spawn_delivery(consumer, destination, DeliveryPolicy::default());
+            delivery_tasks.spawn_delivery(consumer, destination, DeliveryPolicy::default());
         }
-        config.sinks.iter().for_each(|sink| feed.start_sink(sink));
-        let readers = config.cluster.keep_events.then(|| READERS_CONSUMER.parse().expect("a valid name"));
+        config.sinks.iter().for_each(|sink| delivery_tasks.start_sink(sink));
+        let readers = config.cluster.keep_events.then(|| EVENT_FEED_CONSUMER.parse().expect("a valid name"));
         let configured: BTreeSet<_> =
-            feed.consumers.iter().map(Consumer::cursor_name).chain(readers).collect();
-        let (node, stop) = (Arc::clone(node), feed.stop.clone());
-        feed.tasks.spawn(async move {
+            delivery_tasks.consumers.iter().map(Consumer::cursor_name).chain(readers).collect();
+        let (node, stop) = (Arc::clone(node), delivery_tasks.stop.clone());
+        delivery_tasks.tasks.spawn(async move {
             stop.run_until_cancelled(delivery::sync_subscriptions(&node, &configured)).await
         });
-        feed
+        delivery_tasks
     }
 
     fn start_sink(&mut self, SinkConfig { name, kind }: &SinkConfig) {
@@ -100,10 +102,15 @@ impl EventFeed {
         }
     }
 
-    fn spawn_sink(&mut self, name: &str, kind: ConsumerKind, created: Result<impl Destination, String>) {
+    fn spawn_sink(
+        &mut self,
+        name: &str,
+        kind: ConsumerKind,
+        destination_result: Result<impl EventDestination, String>,
+    ) {
         let consumer = Consumer { name: name.to_owned(), kind, host: None };
         let policy = DeliveryPolicy { backoff_max: SINK_BACKOFF_MAX, ..DeliveryPolicy::default() };
-        match created {
+        match destination_result {
             Ok(destination) => self.spawn_delivery(consumer, destination, policy),
             Err(reason) => {
                 let error =
@@ -113,7 +120,12 @@ impl EventFeed {
         }
     }
 
-    fn spawn_delivery(&mut self, consumer: Consumer, destination: impl Destination, policy: DeliveryPolicy) {
+    fn spawn_delivery(
+        &mut self,
+        consumer: Consumer,
+        destination: impl EventDestination,
+        policy: DeliveryPolicy,
+    ) {
         self.consumers.push(consumer.clone());
         let (node, stop) = (Arc::clone(&self.node), self.stop.clone());
         let run = async move {
@@ -128,7 +140,7 @@ impl EventFeed {
     }
 
     /// Returns the handle through which the gateway reads the delivery status and starts replays.
-    pub(super) fn sinks(&self) -> Arc<dyn Sinks> {
+    pub(super) fn sink_admin(&self) -> Arc<dyn SinkAdmin> {
         Arc::new(NodeSinks { node: Arc::downgrade(&self.node), consumers: self.consumers.clone() })
     }
 
@@ -144,12 +156,12 @@ impl EventFeed {
 /// events stay on disk, and the delivery status and the alert show the error.
 struct UnusableSink(DeliveryError);
 
-impl Destination for UnusableSink {
+impl EventDestination for UnusableSink {
     fn batch_events_max(&self) -> usize {
         1
     }
 
-    async fn resume(&self, _: ShardId, _: Position) -> Result<u64, DeliveryError> {
+    async fn resume(&self, _: ShardId, _: ConsumerPosition) -> Result<u64, DeliveryError> {
         Err(self.0.clone())
     }
 

@@ -3,10 +3,10 @@
 use std::sync::{Arc, Weak};
 
 use engine::archive::{ArchiveFile, ArchivedOrder};
-use engine::{Erasures, ShardId, StateSnapshot};
+use engine::{ErasedBuyers, ShardId, StateSnapshot};
 use node::Node;
-use node::delivery::{DeliveryError, Destination, EventBatch, Position};
-use sinks::postgres::{self, Error, Options, ShardState, Sink, Writer};
+use node::delivery::{ConsumerPosition, DeliveryError, EventBatch, EventDestination};
+use sinks::postgres::{self, Error, Options, ReplicaReader, Sink, WriterIdentity};
 use tokio::sync::OnceCell;
 
 pub(super) struct PostgresDestination {
@@ -15,7 +15,7 @@ pub(super) struct PostgresDestination {
     node: Weak<Node>,
     /// Identifies this cluster and sink to the database. Set once the local replica of shard 0 is
     /// initialized.
-    writer: OnceCell<Writer>,
+    writer: OnceCell<WriterIdentity>,
 }
 
 impl PostgresDestination {
@@ -30,12 +30,16 @@ impl PostgresDestination {
     /// Like the history id in the gateway's event cursors, it depends on the secret of shard 0 and on the
     /// cluster's name. A re-created cluster has a different secret, and a restored cluster has a different
     /// name.
-    async fn writer(&self) -> Result<&Writer, DeliveryError> {
+    async fn writer(&self) -> Result<&WriterIdentity, DeliveryError> {
         let identify = async {
-            let node = upgrade(&self.node)?;
-            let key = node.derive_key(ShardId(0), "origin of PostgreSQL rows").ok_or_else(not_ready)?;
-            let origin = key[..16].iter().map(|byte| format!("{byte:02x}")).collect();
-            Ok(Writer { origin, cluster: node.config().cluster.clone(), sink: self.name.clone() })
+            let node = upgrade_node(&self.node)?;
+            let key = node.derive_key(ShardId(0), "origin of PostgreSQL rows").ok_or_else(not_ready_error)?;
+            let cluster_origin_id = key[..16].iter().map(|byte| format!("{byte:02x}")).collect();
+            Ok(WriterIdentity {
+                cluster_origin_id,
+                cluster: node.config().cluster.clone(),
+                sink: self.name.clone(),
+            })
         };
         self.writer.get_or_try_init(|| identify).await.map_err(|error| self.delivery_error(error))
     }
@@ -50,26 +54,26 @@ impl PostgresDestination {
     }
 }
 
-impl Destination for PostgresDestination {
+impl EventDestination for PostgresDestination {
     fn batch_events_max(&self) -> usize {
         postgres::BATCH_EVENTS_MAX
     }
 
-    async fn resume(&self, shard: ShardId, position: Position) -> Result<u64, DeliveryError> {
+    async fn resume(&self, shard: ShardId, position: ConsumerPosition) -> Result<u64, DeliveryError> {
         let (writer, replica) = (self.writer().await?, LocalReplica { node: &self.node, shard });
         Box::pin(self.sink.resume(writer, sink_position(shard, position), &replica))
             .await
             .map_err(|error| self.delivery_error(error))
     }
 
-    async fn verify(&self, shard: ShardId, position: Position) -> Result<(), DeliveryError> {
-        Box::pin(self.sink.verify(self.writer().await?, sink_position(shard, position)))
+    async fn verify_cursor(&self, shard: ShardId, position: ConsumerPosition) -> Result<(), DeliveryError> {
+        Box::pin(self.sink.verify_position(self.writer().await?, sink_position(shard, position)))
             .await
             .map_err(|error| self.delivery_error(error))
     }
 
     async fn deliver(&self, batch: &EventBatch) -> Result<(), DeliveryError> {
-        let (writer, after) = (self.writer().await?, sink_position(batch.shard, batch.after));
+        let (writer, after) = (self.writer().await?, sink_position(batch.shard, batch.start_position));
         Box::pin(self.sink.write(writer, after, &batch.events))
             .await
             .map_err(|error| self.delivery_error(error))
@@ -78,7 +82,7 @@ impl Destination for PostgresDestination {
     async fn report_missed(
         &self,
         shard: ShardId,
-        after: Position,
+        after: ConsumerPosition,
         _missed: u64,
     ) -> Result<bool, DeliveryError> {
         let write = self.sink.write(self.writer().await?, sink_position(shard, after), &[]);
@@ -91,29 +95,29 @@ struct LocalReplica<'a> {
     shard: ShardId,
 }
 
-impl ShardState for LocalReplica<'_> {
+impl ReplicaReader for LocalReplica<'_> {
     async fn snapshot(&self) -> Result<StateSnapshot, Error> {
-        upgrade(self.node)?.state_snapshot(self.shard).await.ok_or_else(not_ready)
+        upgrade_node(self.node)?.state_snapshot(self.shard).await.ok_or_else(not_ready_error)
     }
 
     async fn read_archive_file(
         &self,
         file: &ArchiveFile,
-        erasures: &Erasures,
+        erasures: &ErasedBuyers,
     ) -> Result<Vec<ArchivedOrder>, Error> {
-        let orders = upgrade(self.node)?.read_archive_file(self.shard, file, erasures).await;
+        let orders = upgrade_node(self.node)?.read_archive_file(self.shard, file, erasures).await;
         orders.map_err(|error| Error::Unreachable(format!("the backfill cannot read the archive: {error}")))
     }
 }
 
-fn sink_position(shard: ShardId, position: Position) -> postgres::Position {
-    postgres::Position { shard, sequence: position.cursor, replay_count: position.replay_count }
+fn sink_position(shard: ShardId, position: ConsumerPosition) -> postgres::EventPosition {
+    postgres::EventPosition { shard, sequence: position.cursor, replay_count: position.replay_count }
 }
 
-fn upgrade(node: &Weak<Node>) -> Result<Arc<Node>, Error> {
-    node.upgrade().ok_or_else(not_ready)
+fn upgrade_node(node: &Weak<Node>) -> Result<Arc<Node>, Error> {
+    node.upgrade().ok_or_else(not_ready_error)
 }
 
-fn not_ready() -> Error {
+fn not_ready_error() -> Error {
     Error::Unreachable("this node is starting or stopping".to_owned())
 }

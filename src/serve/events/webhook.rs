@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use engine::{Event, LogTime, ShardId};
 use gateway::EventType;
-use node::delivery::{DeliveryError, Destination, EventBatch, Position};
+use node::delivery::{ConsumerPosition, DeliveryError, EventBatch, EventDestination};
 use reqwest::Client;
 
 use crate::config::WebhookConfig;
@@ -16,29 +16,35 @@ pub(super) struct WebhookDestination {
     pub(super) client: Client,
 }
 
-impl Destination for WebhookDestination {
+impl EventDestination for WebhookDestination {
     fn batch_events_max(&self) -> usize {
         self.config.batch_size
     }
 
     fn wants(&self, event: &Event) -> bool {
-        EventType::of(&event.payload).is_some_and(|found| self.config.events.contains(&found))
+        EventType::from_payload(&event.payload)
+            .is_some_and(|event_type| self.config.events.contains(&event_type))
     }
 
     async fn deliver(&self, batch: &EventBatch) -> Result<(), DeliveryError> {
         let Some(last) = batch.events.last() else { return Ok(()) };
-        let wanted: Vec<&Event> = batch.events.iter().filter(|event| self.wants(event)).collect();
+        let subscribed_events: Vec<&Event> = batch.events.iter().filter(|event| self.wants(event)).collect();
         // The last event's id and the number of events identify the batch's contents, whatever the batch
         // size.
-        let id = delivery_id(format!("{}_{}", last.id(batch.shard), wanted.len()), batch.after, batch.missed);
-        let body = gateway::webhook_body(batch.shard, &wanted, batch.missed, last.occurred_at);
+        let id = delivery_id(
+            format!("{}_{}", last.id(batch.shard), subscribed_events.len()),
+            batch.start_position,
+            batch.missed_count,
+        );
+        let body =
+            gateway::webhook_body(batch.shard, &subscribed_events, batch.missed_count, last.occurred_at);
         self.config.endpoint.post(&self.client, &id, body, RESPONSE_TIMEOUT).await
     }
 
     async fn report_missed(
         &self,
         shard: ShardId,
-        after: Position,
+        after: ConsumerPosition,
         missed: u64,
     ) -> Result<bool, DeliveryError> {
         let id = delivery_id(format!("gap_{shard}_{}", after.cursor), after, missed);
@@ -50,7 +56,7 @@ impl Destination for WebhookDestination {
 
 /// Appends the replay count and the number of missed events to `id`, if they are not zero. A receiver that
 /// deduplicates by id then discards neither a replay nor the report of a gap.
-fn delivery_id(mut id: String, after: Position, missed: u64) -> String {
+fn delivery_id(mut id: String, after: ConsumerPosition, missed: u64) -> String {
     if after.replay_count > 0 {
         id += &format!("_r{}", after.replay_count);
     }

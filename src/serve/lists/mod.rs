@@ -16,18 +16,18 @@ use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 use engine::{BuyerId, OrderId, ReservationId, ShardId};
 use futures_util::TryFutureExt;
 use futures_util::future::{join_all, try_join, try_join_all};
-use gateway::port::{Filter, Lists, ListsUnavailable, Page};
+use gateway::backend_api::{ListFilter, ListPage, ListReader, ListsUnavailable};
 use node::archive::{ArchiveUnavailable, ArchiveView};
 use node::{LocalLists, Node, PageQuery};
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Instant, sleep};
-use worker::{ListRequest, ListWorker, LiveOrders, PageRequest, Scope};
+use worker::{InMemoryOrdersPage, ListRequest, ListWorker, PageRequest, PageScope};
 
 /// Maximum queued page requests. A page takes tens of microseconds.
-const QUEUE_MAX: usize = 1_024;
-const QUEUE_FULL: &str = "too many list requests are queued";
+const QUEUED_REQUESTS_MAX: usize = 1_024;
+const QUEUE_FULL_MESSAGE: &str = "too many list requests are queued";
 /// Maximum orders of one buyer that are read directly from a shard. If the buyer has more, the worker's list
 /// index serves the page.
 const BUYER_ORDERS_MAX: usize = 1_000;
@@ -42,17 +42,17 @@ pub(super) struct NodeLists {
     is_stale: Arc<AtomicBool>,
     node: Weak<Node>,
     /// Bounds the pages in progress, because not all of them pass through the worker's queue.
-    pages: Arc<Semaphore>,
+    page_permits: Arc<Semaphore>,
 }
 
 impl NodeLists {
     /// Starts the worker thread, which exits when the last handle is dropped.
     pub(super) fn start(node: &Arc<Node>) -> (NodeLists, JoinHandle<()>) {
-        let (requests, receiver) = sync_channel(QUEUE_MAX);
+        let (requests, receiver) = sync_channel(QUEUED_REQUESTS_MAX);
         let is_stale = Arc::new(AtomicBool::new(false));
         let worker = ListWorker::new(Arc::downgrade(node), Handle::current(), Arc::clone(&is_stale));
-        let (node, pages) = (Arc::downgrade(node), Arc::new(Semaphore::new(QUEUE_MAX)));
-        (NodeLists { requests, is_stale, node, pages }, spawn_blocking(move || worker.run(&receiver)))
+        let (node, page_permits) = (Arc::downgrade(node), Arc::new(Semaphore::new(QUEUED_REQUESTS_MAX)));
+        (NodeLists { requests, is_stale, node, page_permits }, spawn_blocking(move || worker.run(&receiver)))
     }
 
     /// Makes the next page request reflect everything that this node has applied so far.
@@ -67,31 +67,31 @@ impl NodeLists {
     }
 
     /// Returns the shards that can have matches, split into local and remote shards.
-    fn shards_for<S>(&self, filter: &Filter<S>) -> Result<(Scope, Vec<ShardId>), ListsUnavailable> {
+    fn shards_for<S>(&self, filter: &ListFilter<S>) -> Result<(PageScope, Vec<ShardId>), ListsUnavailable> {
         let node = self.node()?;
-        let shard_count = node.config().shards;
+        let shard_count = node.config().shard_count;
         // A product's number of lanes (shards that share its stock) never changes, so a stale view is enough.
         let shards: Vec<ShardId> =
             match filter.product.as_ref().and_then(|id| node.product_cache().product(id)) {
-                Some(product) => {
-                    (0..product.terms.lanes).map(|lane| lane_shard(&product.id, lane, shard_count)).collect()
-                }
+                Some(product) => (0..product.terms.lane_count)
+                    .map(|lane| lane_shard(&product.id, lane, shard_count))
+                    .collect(),
                 None => (0..shard_count).map(ShardId).collect(),
             };
         let (shards, remote) = shards.into_iter().partition(|&shard| node.serves_shard(shard));
-        Ok((Scope { shards, sequence_min: 0 }, remote))
+        Ok((PageScope { shards, event_sequence_min: 0 }, remote))
     }
 
     async fn request_page<S, T>(
         &self,
-        scope: Scope,
+        scope: PageScope,
         query: PageQuery<S>,
         wrap: fn(PageRequest<S, T>) -> ListRequest,
     ) -> Result<T, ListsUnavailable> {
         let (reply, page) = oneshot::channel();
         self.requests
             .try_send(wrap(PageRequest { scope, query, reply }))
-            .map_err(|_| unavailable(QUEUE_FULL))?;
+            .map_err(|_| unavailable(QUEUE_FULL_MESSAGE))?;
         page.await.map_err(|_| unavailable("the lists could not be built"))
     }
 
@@ -99,14 +99,14 @@ impl NodeLists {
     /// with a newer state may succeed.
     async fn try_local_orders(
         &self,
-        scope: &Scope,
+        scope: &PageScope,
         query: &PageQuery<OrderStatus>,
-    ) -> Result<Result<Page<OrderView>, ArchiveUnavailable>, ListsUnavailable> {
-        let of_buyer = match &query.filter.buyer {
-            Some(buyer) => live_orders_of_buyer(&*self.node()?, &scope.shards, buyer, query).await,
+    ) -> Result<Result<ListPage<OrderView>, ArchiveUnavailable>, ListsUnavailable> {
+        let buyer_orders = match &query.filter.buyer {
+            Some(buyer) => in_memory_orders_of_buyer(&*self.node()?, &scope.shards, buyer, query).await,
             None => None,
         };
-        let LiveOrders { page, archives } = match of_buyer {
+        let InMemoryOrdersPage { page, archives } = match buyer_orders {
             Some(live) => live,
             None => self.request_page(scope.clone(), query.clone(), ListRequest::Orders).await?,
         };
@@ -115,9 +115,9 @@ impl NodeLists {
 
     async fn local_orders(
         &self,
-        scope: Scope,
+        scope: PageScope,
         query: &PageQuery<OrderStatus>,
-    ) -> Result<Page<OrderView>, ListsUnavailable> {
+    ) -> Result<ListPage<OrderView>, ListsUnavailable> {
         let deadline = Instant::now() + ARCHIVE_TIMEOUT;
         loop {
             match self.try_local_orders(&scope, query).await? {
@@ -156,16 +156,16 @@ impl NodeLists {
 
 /// Reads a buyer's in-memory orders directly from the shards, without the list index. Returns `None` if a
 /// shard has more than [`BUYER_ORDERS_MAX`] of them, or if its replica has closed.
-async fn live_orders_of_buyer(
+async fn in_memory_orders_of_buyer(
     node: &Node,
     shards: &[ShardId],
     buyer: &BuyerId,
     query: &PageQuery<OrderStatus>,
-) -> Option<LiveOrders> {
+) -> Option<InMemoryOrdersPage> {
     let inspect = |shard: ShardId| {
         let buyer = buyer.clone();
         node.inspect(shard, move |shard| {
-            Some((shard.orders_of_buyer(&buyer, BUYER_ORDERS_MAX)?, ArchiveView::of(shard)))
+            Some((shard.orders_of_buyer(&buyer, BUYER_ORDERS_MAX)?, ArchiveView::from_shard(shard)))
         })
     };
     let shards = join_all(shards.iter().copied().map(inspect)).await.into_iter().map(Option::flatten);
@@ -178,21 +178,21 @@ async fn live_orders_of_buyer(
     items.sort_unstable_by_key(ListCursor::of_order);
     let has_more = items.len() > query.limit;
     items.truncate(query.limit);
-    Some(LiveOrders { page: Page { items, has_more }, archives })
+    Some(InMemoryOrdersPage { page: ListPage { items, has_more }, archives })
 }
 
 fn unavailable(reason: impl ToString) -> ListsUnavailable {
     ListsUnavailable { reason: reason.to_string() }
 }
 
-impl Lists for NodeLists {
-    async fn reservations(
+impl ListReader for NodeLists {
+    async fn list_reservations(
         &self,
-        filter: Filter<ReservationStatus>,
+        filter: ListFilter<ReservationStatus>,
         after: Option<ReservationId>,
         limit: usize,
-    ) -> Result<Page<ReservationView>, ListsUnavailable> {
-        let _permit = self.pages.try_acquire().map_err(|_| unavailable(QUEUE_FULL))?;
+    ) -> Result<ListPage<ReservationView>, ListsUnavailable> {
+        let _permit = self.page_permits.try_acquire().map_err(|_| unavailable(QUEUE_FULL_MESSAGE))?;
         let after = match after {
             Some(id) => Some(self.node()?.reservation_cursor(id).await.map_err(unavailable)?),
             None => None,
@@ -206,16 +206,16 @@ impl Lists for NodeLists {
         let local = self.request_page(scope, query.clone(), ListRequest::Reservations);
         let (mut pages, local) = try_join(remote, local).await?;
         pages.push(local);
-        Ok(Page::merge(pages, limit, ListCursor::of_reservation))
+        Ok(ListPage::merge(pages, limit, ListCursor::of_reservation))
     }
 
-    async fn orders(
+    async fn list_orders(
         &self,
-        filter: Filter<OrderStatus>,
+        filter: ListFilter<OrderStatus>,
         after: Option<OrderId>,
         limit: usize,
-    ) -> Result<Page<OrderView>, ListsUnavailable> {
-        let _permit = self.pages.try_acquire().map_err(|_| unavailable(QUEUE_FULL))?;
+    ) -> Result<ListPage<OrderView>, ListsUnavailable> {
+        let _permit = self.page_permits.try_acquire().map_err(|_| unavailable(QUEUE_FULL_MESSAGE))?;
         let after = match after {
             Some(id) => Some(self.order_cursor(id).await?),
             None => None,
@@ -228,7 +228,7 @@ impl Lists for NodeLists {
         let remote = try_join_all(remote.into_iter().map(fetch));
         let (mut pages, local) = try_join(remote, self.local_orders(scope, query)).await?;
         pages.push(local);
-        Ok(Page::merge(pages, limit, ListCursor::of_order))
+        Ok(ListPage::merge(pages, limit, ListCursor::of_order))
     }
 }
 
@@ -236,21 +236,25 @@ impl LocalLists for NodeLists {
     async fn shard_reservations(
         &self,
         shard: ShardId,
-        sequence_min: u64,
+        event_sequence_min: u64,
         query: PageQuery<ReservationStatus>,
-    ) -> Option<Page<ReservationView>> {
-        self.request_page(Scope { shards: vec![shard], sequence_min }, query, ListRequest::Reservations)
-            .await
-            .ok()
+    ) -> Option<ListPage<ReservationView>> {
+        self.request_page(
+            PageScope { shards: vec![shard], event_sequence_min },
+            query,
+            ListRequest::Reservations,
+        )
+        .await
+        .ok()
     }
 
     async fn shard_orders(
         &self,
         shard: ShardId,
-        sequence_min: u64,
+        event_sequence_min: u64,
         query: PageQuery<OrderStatus>,
-    ) -> Option<Page<OrderView>> {
-        self.local_orders(Scope { shards: vec![shard], sequence_min }, &query).await.ok()
+    ) -> Option<ListPage<OrderView>> {
+        self.local_orders(PageScope { shards: vec![shard], event_sequence_min }, &query).await.ok()
     }
 }
 
@@ -263,18 +267,18 @@ mod tests {
     use super::*;
     use crate::serve::test_node::{sale_terms, start_cluster};
 
-    async fn command(node: &Node, command: Command) {
+    async fn submit_command(node: &Node, command: Command) {
         let deadline = Instant::now() + Duration::from_secs(60);
         let result = node.request(ShardId(0), request::ShardOp::Command(command, None), deadline).await;
         assert!(matches!(result, Ok(CommandResult::Done { .. })), "{result:?}");
     }
 
-    fn put() -> Command {
+    fn put_product_command() -> Command {
         let product = "shoe".parse().expect("valid product id");
         Command::PutProduct(Box::new(PutProduct { product, terms: sale_terms(), if_revision: None }))
     }
 
-    fn reserve(reservation: ReservationId) -> Command {
+    fn reserve_command(reservation: ReservationId) -> Command {
         Command::Reserve(Reserve {
             reservation,
             order: OrderId::default(),
@@ -288,7 +292,8 @@ mod tests {
     }
 
     async fn list_ids(lists: &NodeLists, after: Option<ReservationId>) -> Vec<ReservationId> {
-        let page = lists.reservations(Filter::default(), after, 10).await.expect("the node is running");
+        let page =
+            lists.list_reservations(ListFilter::default(), after, 10).await.expect("the node is running");
         page.items.iter().map(|reservation| reservation.id).collect()
     }
 
@@ -297,16 +302,16 @@ mod tests {
         let data = tempfile::tempdir().expect("a directory");
         let node = start_cluster(1, data.path()).await.remove(0);
         let (lists, worker) = NodeLists::start(&node);
-        command(&node, put()).await;
+        submit_command(&node, put_product_command()).await;
         assert_eq!(list_ids(&lists, None).await, []);
 
         let [first, second] = [1, 2].map(|random| ReservationId::new(ShardId(0), 1, random));
-        command(&node, reserve(first)).await;
+        submit_command(&node, reserve_command(first)).await;
         lists.invalidate();
         assert_eq!(list_ids(&lists, None).await, [first], "invalidation exposes earlier writes");
         assert_eq!(list_ids(&lists, Some(first)).await, []);
 
-        command(&node, reserve(second)).await;
+        submit_command(&node, reserve_command(second)).await;
         let deadline = Instant::now() + Duration::from_secs(60);
         let both = loop {
             let ids = list_ids(&lists, None).await;
@@ -327,7 +332,7 @@ mod tests {
         };
         node.stop().await;
         lists.invalidate();
-        assert!(lists.orders(Filter::default(), None, 10).await.is_err(), "the node has stopped");
+        assert!(lists.list_orders(ListFilter::default(), None, 10).await.is_err(), "the node has stopped");
         drop(lists);
         worker.await.expect("the worker exits when its handles are dropped");
     }

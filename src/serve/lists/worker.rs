@@ -8,7 +8,7 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use engine::ShardId;
-use engine::lists::{self, Page, ShardLists};
+use engine::lists::{self, ListPage, ShardLists};
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 use futures_util::future::join_all;
 use node::archive::ArchiveView;
@@ -23,28 +23,28 @@ const MAX_STALENESS: Duration = Duration::from_millis(500);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) enum ListRequest {
-    Reservations(PageRequest<ReservationStatus, Page<ReservationView>>),
-    Orders(PageRequest<OrderStatus, LiveOrders>),
+    Reservations(PageRequest<ReservationStatus, ListPage<ReservationView>>),
+    Orders(PageRequest<OrderStatus, InMemoryOrdersPage>),
 }
 
 /// A page of in-memory orders, and each shard's archive as of the state that the page was read from.
-pub(super) struct LiveOrders {
-    pub(super) page: Page<OrderView>,
+pub(super) struct InMemoryOrdersPage {
+    pub(super) page: ListPage<OrderView>,
     pub(super) archives: Vec<ArchiveView>,
 }
 
 /// The local shards that a page covers.
 #[derive(Clone)]
-pub(super) struct Scope {
+pub(super) struct PageScope {
     pub(super) shards: Vec<ShardId>,
     /// The sequence number of an event that each shard's lists must include. It is 0 unless the request is
     /// for a single shard.
-    pub(super) sequence_min: u64,
+    pub(super) event_sequence_min: u64,
 }
 
 /// The parameters and reply channel of a page request.
 pub(super) struct PageRequest<S, T> {
-    pub(super) scope: Scope,
+    pub(super) scope: PageScope,
     pub(super) query: PageQuery<S>,
     pub(super) reply: oneshot::Sender<T>,
 }
@@ -89,24 +89,24 @@ impl ListWorker {
     fn handle(&mut self, request: ListRequest) -> Option<()> {
         match request {
             ListRequest::Reservations(PageRequest { scope, query, reply }) => {
-                self.refresh_for(&scope, &reply)?;
+                self.refresh_stale_lists(&scope, &reply)?;
                 let shards = scope.shards.iter().map(|shard| &self.shards[shard].lists);
-                reply.send(lists::reservations(shards, &query.filter, query.after, query.limit)).ok()
+                reply.send(lists::list_reservations(shards, &query.filter, query.after, query.limit)).ok()
             }
             ListRequest::Orders(PageRequest { scope, query, reply }) => {
-                self.refresh_for(&scope, &reply)?;
+                self.refresh_stale_lists(&scope, &reply)?;
                 let shards = scope.shards.iter().map(|shard| &self.shards[shard].lists);
-                let page = lists::orders(shards, &query.filter, query.after, query.limit);
+                let page = lists::list_orders(shards, &query.filter, query.after, query.limit);
                 let archive =
-                    |shard: &ShardId| ArchiveView::of_snapshot(*shard, self.shards[shard].lists.state());
+                    |shard: &ShardId| ArchiveView::from_snapshot(*shard, self.shards[shard].lists.state());
                 let archives = scope.shards.iter().map(archive).filter(|view| !view.is_empty()).collect();
-                reply.send(LiveOrders { page, archives }).ok()
+                reply.send(InMemoryOrdersPage { page, archives }).ok()
             }
         }
     }
 
     /// Refreshes the stale lists of `scope`. Returns `None` without doing so if the client has gone.
-    fn refresh_for<T>(&mut self, scope: &Scope, reply: &oneshot::Sender<T>) -> Option<()> {
+    fn refresh_stale_lists<T>(&mut self, scope: &PageScope, reply: &oneshot::Sender<T>) -> Option<()> {
         if reply.is_closed() {
             return None;
         }
@@ -116,7 +116,7 @@ impl ListWorker {
         let is_fresh = |cached: &CachedLists| {
             !cached.is_stale
                 && cached.refreshed_at.elapsed() < MAX_STALENESS
-                && cached.lists.state().event_sequence() >= scope.sequence_min
+                && cached.lists.state().event_sequence() >= scope.event_sequence_min
         };
         let mut stale = scope.shards.clone();
         stale.retain(|shard| !self.shards.get(shard).is_some_and(is_fresh));

@@ -35,16 +35,16 @@ fn write(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResult {
         vec![("sink", stats.consumer.name.clone()), ("type", stats.consumer.kind.as_str().to_owned())]
     };
     let help = "Delivery attempts to a webhook or sink";
-    writer.counters("flashsale_sink_deliveries", help, by_outcome(&consumers, labels))?;
+    writer.counters("flashsale_sink_deliveries", help, series_by_outcome(&consumers, labels))?;
     let help = "Consecutive failed attempts of the pending delivery; 0 if none is waiting for a retry";
-    writer.gauges("flashsale_sink_failures", help, by_shard(&consumers, labels, failures))?;
+    writer.gauges("flashsale_sink_failures", help, series_by_shard(&consumers, labels, failures))?;
     let help = "Events that are not delivered yet, reported by the shard's leader";
     writer.gauges(
         "flashsale_sink_lag_events",
         help,
-        by_shard(&consumers, labels, |shard| shard.lag_events),
+        series_by_shard(&consumers, labels, |shard| shard.lag_events),
     )?;
-    let lags = by_shard(&consumers, labels, |shard| shard.lag.as_secs_f64());
+    let lags = series_by_shard(&consumers, labels, |shard| shard.lag.as_secs_f64());
     let help = "Age of the oldest event that is not delivered yet, reported by the shard's leader";
     writer.gauges("flashsale_sink_lag_seconds", help, lags)?;
     let missed = consumers.iter().map(|stats| (labels(stats), stats.missed_events));
@@ -64,21 +64,21 @@ fn write_webhooks(writer: &mut MetricWriter<'_, '_>, webhooks: &[DeliveryStats])
     writer.counters(
         "flashsale_event_deliveries",
         "Webhook delivery attempts",
-        by_outcome(webhooks, labels),
+        series_by_outcome(webhooks, labels),
     )?;
     let missed = webhooks.iter().map(|stats| (labels(stats), stats.missed_events));
     let help = "Events dropped because a webhook fell too far behind";
     writer.counters("flashsale_events_missed", help, missed)?;
     let help =
         "Consecutive failed attempts of the pending webhook delivery; 0 if none is waiting for a retry";
-    writer.gauges("flashsale_event_delivery_failures", help, by_shard(webhooks, labels, failures))
+    writer.gauges("flashsale_event_delivery_failures", help, series_by_shard(webhooks, labels, failures))
 }
 
 fn failures(shard: &ShardDeliveryStats) -> u64 {
     shard.failures.into()
 }
 
-fn by_outcome(
+fn series_by_outcome(
     consumers: &[DeliveryStats],
     labels: fn(&DeliveryStats) -> Labels,
 ) -> impl Iterator<Item = (Labels, u64)> {
@@ -88,7 +88,7 @@ fn by_outcome(
     })
 }
 
-fn by_shard<V>(
+fn series_by_shard<V>(
     consumers: &[DeliveryStats],
     labels: fn(&DeliveryStats) -> Labels,
     value: fn(&ShardDeliveryStats) -> V,

@@ -1,9 +1,9 @@
 //! Node metrics, read from the node's state and counters on each scrape. A test keeps them in sync with
 //! `docs/metrics.md`.
 
-mod access;
 pub(super) mod delivery;
-mod history;
+mod fair_access;
+mod journal_and_archive;
 mod lanes;
 pub(super) mod payments;
 mod process;
@@ -38,13 +38,13 @@ impl Collector for NodeMetrics {
         let Some(node) = self.0.upgrade() else { return Ok(()) };
         let writer = &mut MetricWriter(&mut encoder);
         sale::write(writer, &node)?;
-        access::write(writer, &node)?;
+        fair_access::write(writer, &node)?;
         lanes::write(writer, &node)?;
         shards::write_requests(writer, &node)?;
         shards::write_replication(writer, &node)?;
         shards::write_storage(writer, &node)?;
-        history::write_journal(writer, &node)?;
-        history::write_archive(writer, &node)?;
+        journal_and_archive::write_journal(writer, &node)?;
+        journal_and_archive::write_archive(writer, &node)?;
         process::write(writer, self.1.worker_total_busy_duration(0))
     }
 }
@@ -69,7 +69,7 @@ mod tests {
         text
     }
 
-    fn value(text: &str, name: &str) -> f64 {
+    fn metric_value(text: &str, name: &str) -> f64 {
         let line = text.lines().find_map(|line| line.strip_prefix(name));
         line.unwrap_or_else(|| panic!("no {name} in\n{text}")).trim().parse().expect("a number")
     }
@@ -92,7 +92,7 @@ mod tests {
             assert!(result.is_ok(), "{result:?}");
         }
         let texts: Vec<String> = nodes.iter().map(scrape).collect();
-        let is_leader = |text: &&String| value(text, "flashsale_raft_is_leader{shard=\"0\"}") == 1.0;
+        let is_leader = |text: &&String| metric_value(text, "flashsale_raft_is_leader{shard=\"0\"}") == 1.0;
         let leader = texts.iter().find(is_leader).expect("one node is the leader");
         let follower = texts.iter().find(|text| !is_leader(text)).expect("one node is a follower");
         for stage in ["queue", "commit"] {
@@ -100,13 +100,14 @@ mod tests {
             let inf_bucket = format!(
                 "flashsale_stage_duration_seconds_bucket{{le=\"+Inf\",shard=\"0\",stage=\"{stage}\"}}"
             );
-            assert!(value(leader, &count) >= 2.0, "{stage}");
-            assert_eq!(value(leader, &inf_bucket), value(leader, &count), "{stage}");
+            assert!(metric_value(leader, &count) >= 2.0, "{stage}");
+            assert_eq!(metric_value(leader, &inf_bucket), metric_value(leader, &count), "{stage}");
         }
         assert!(
-            value(follower, "flashsale_stage_duration_seconds_count{shard=\"0\",stage=\"forward\"}") >= 1.0
+            metric_value(follower, "flashsale_stage_duration_seconds_count{shard=\"0\",stage=\"forward\"}")
+                >= 1.0
         );
-        assert!(value(leader, "flashsale_raft_replication_lag_entries{shard=\"0\",node=\"3\"}") > 0.0);
+        assert!(metric_value(leader, "flashsale_raft_replication_lag_entries{shard=\"0\",node=\"3\"}") > 0.0);
         assert!(
             !follower.contains("flashsale_raft_replication_lag_entries{"),
             "only the leader reports replication lag"

@@ -12,13 +12,13 @@ use prometheus_client::registry::Registry;
 use super::writer::{MetricWriter, WriteResult};
 
 pub(in crate::serve) fn register(registry: &mut Registry, worker: &Arc<PaymentWorker>) {
-    registry.register_collector(Box::new(SagaMetrics(Arc::downgrade(worker))));
+    registry.register_collector(Box::new(PaymentMetrics(Arc::downgrade(worker))));
 }
 
 #[derive(Debug)]
-struct SagaMetrics(Weak<PaymentWorker>);
+struct PaymentMetrics(Weak<PaymentWorker>);
 
-impl Collector for SagaMetrics {
+impl Collector for PaymentMetrics {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> WriteResult {
         let Some(worker) = self.0.upgrade() else { return Ok(()) };
         write(&mut MetricWriter(&mut encoder), &worker)
@@ -39,8 +39,10 @@ fn write(writer: &mut MetricWriter<'_, '_>, worker: &PaymentWorker) -> WriteResu
         .map(|(endpoint, latencies)| ([("endpoint", endpoint.name())], latencies));
     let help = "Latency of calls to the payment provider";
     writer.histograms("flashsale_payment_call_duration_seconds", help, latencies)?;
-    let waiting =
-        metrics.waiting.iter().map(|(account, &count)| ([("account", account.to_string())], count as u64));
+    let waiting = metrics
+        .waiting_calls
+        .iter()
+        .map(|(account, &count)| ([("account", account.to_string())], count as u64));
     let help = "Calls queued by the payment provider's rate limit";
     writer.gauges("flashsale_payment_waiting_calls", help, waiting)?;
     let help = "Pending payment tasks of the shards that this node leads";
@@ -51,7 +53,7 @@ fn write(writer: &mut MetricWriter<'_, '_>, worker: &PaymentWorker) -> WriteResu
     let help = "Age of the oldest pending payment task, or 0 if there is none";
     writer.gauges("flashsale_payment_oldest_task_age_seconds", help, ages)?;
     let help = "Succeeded refunds that are rechecked in case the bank returns them";
-    writer.gauge("flashsale_payment_rechecks", help, saga_stats.rechecks as u64)?;
+    writer.gauge("flashsale_payment_rechecks", help, saga_stats.refund_rechecks as u64)?;
     let reports = [("recorded", saga_stats.reports), ("unrecorded", saga_stats.failed_reports)];
     let reports = reports.map(|(result, count)| ([("result", result)], count));
     let help = "Results from the payment provider, by whether they were recorded in the log";

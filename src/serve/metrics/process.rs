@@ -6,12 +6,12 @@ use rustix::process::{Resource, getrlimit};
 
 use super::writer::{MetricWriter, WriteResult};
 
-/// Writes resource usage and the main thread's `busy` time. Omits metrics that cannot be measured.
-pub(super) fn write(writer: &mut MetricWriter<'_, '_>, busy: Duration) -> WriteResult {
+/// Writes resource usage and the main thread's `main_thread_busy_time` time. Omits metrics that cannot be measured.
+pub(super) fn write(writer: &mut MetricWriter<'_, '_>, main_thread_busy_time: Duration) -> WriteResult {
     let cpus = std::thread::available_parallelism().map_or(0, |cpus| cpus.get() as u64);
     writer.gauge("flashsale_cpus", "CPUs available to this process", cpus)?;
     let help = "Time that the node's main thread was busy";
-    writer.counter("flashsale_node_busy_seconds", help, busy.as_secs_f64())?;
+    writer.counter("flashsale_node_busy_seconds", help, main_thread_busy_time.as_secs_f64())?;
     let Ok(usage) = platform::current().process_usage() else { return Ok(()) };
     let help = "User and system CPU time of this process";
     writer.counter("process_cpu_seconds", help, usage.cpu_time.as_secs_f64())?;
@@ -24,7 +24,7 @@ pub(super) fn write(writer: &mut MetricWriter<'_, '_>, busy: Duration) -> WriteR
     ] {
         count.map_or(Ok(()), |count| writer.gauge(name, help, count))?;
     }
-    let Some(age) = usage.age else { return Ok(()) };
+    let Some(age) = usage.uptime else { return Ok(()) };
     let help = "Start time of this process, in seconds since the Unix epoch";
     let started_at = telemetry::wall_clock::now().saturating_sub(age);
     writer.gauge("process_start_time_seconds", help, started_at.as_secs_f64())

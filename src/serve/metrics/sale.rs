@@ -13,7 +13,7 @@ use super::writer::{MetricWriter, WriteResult};
 
 /// Maximum number of products, or of product groups, that get their own label on a node. The rest are summed
 /// under one shared label.
-pub(super) const LABELED_MAX: usize = 100;
+pub(super) const DISTINCT_LABELS_MAX: usize = 100;
 /// Products read from the cache at a time. Each read holds a lock that blocks writers.
 const PAGE_SIZE: usize = 1_000;
 
@@ -33,7 +33,7 @@ const ORDER_STATUSES: [(&str, OrderStatus); 4] = [
 
 /// The values for one product, or the sum of the unlabeled products.
 #[derive(Debug, Default)]
-struct Row {
+struct ProductMetrics {
     product: String,
     stock: Stock,
     stats: SalesStats,
@@ -43,8 +43,15 @@ struct Row {
 pub(super) fn write(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResult {
     let led_shards =
         node.group_statuses().filter(|(_, group)| group.is_leader).map(|(shard, _)| shard).collect();
-    let rows = build_rows(node.product_cache(), &led_shards, node.config().shards, other_label(node));
-    let label = |row: &Row, name, value: &str| [("product", row.product.clone()), (name, value.to_owned())];
+    let rows = collect_product_metrics(
+        node.product_cache(),
+        &led_shards,
+        node.config().shard_count,
+        overflow_label(node),
+    );
+    let label = |row: &ProductMetrics, name, value: &str| {
+        [("product", row.product.clone()), (name, value.to_owned())]
+    };
     let units = rows.iter().flat_map(|row| {
         let Stock { available, held, sold, .. } = row.stock;
         [("available", available), ("held", held), ("sold", sold)]
@@ -53,12 +60,12 @@ pub(super) fn write(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResu
     writer.gauges("flashsale_stock_units", "Units of a product by state: available, held or sold", units)?;
     let reservations = rows.iter().flat_map(|row| {
         RESERVATION_STATUSES
-            .map(|(name, status)| (label(row, "status", name), row.stats.reservations(status)))
+            .map(|(name, status)| (label(row, "status", name), row.stats.reservation_count(status)))
     });
     let help = "Reservations by status; finished ones are counted for one day";
     writer.gauges("flashsale_reservations", help, reservations)?;
     let orders = rows.iter().flat_map(|row| {
-        ORDER_STATUSES.map(|(name, status)| (label(row, "status", name), row.stats.orders(status)))
+        ORDER_STATUSES.map(|(name, status)| (label(row, "status", name), row.stats.order_count(status)))
     });
     writer.gauges("flashsale_orders", "Orders by status", orders)?;
     let revenue_series = |amount: fn(&Revenue) -> u64| {
@@ -69,30 +76,33 @@ pub(super) fn write(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResu
         })
     };
     let help = "Total amount of all uncancelled orders, in minor currency units";
-    writer.gauges("flashsale_revenue_minor_units", help, revenue_series(|revenue| revenue.ordered))?;
+    writer.gauges("flashsale_revenue_minor_units", help, revenue_series(|revenue| revenue.ordered_amount))?;
     let help = "Refunded part of the revenue, in minor currency units";
-    writer.gauges("flashsale_refunds_minor_units", help, revenue_series(|revenue| revenue.refunded))
+    writer.gauges("flashsale_refunds_minor_units", help, revenue_series(|revenue| revenue.refunded_amount))
 }
 
-/// Returns the shared label of the products beyond `LABELED_MAX`. It cannot collide with a product id or with
+/// Returns the shared label of the products beyond `DISTINCT_LABELS_MAX`. It cannot collide with a product id or with
 /// another node's shared label, so sums across nodes stay correct.
-pub(super) fn other_label(node: &Node) -> String {
+pub(super) fn overflow_label(node: &Node) -> String {
     format!("other (node {})", node.config().node)
 }
 
-fn build_rows(
+fn collect_product_metrics(
     cache: &ProductCache,
     led_shards: &BTreeSet<ShardId>,
     shard_count: u16,
-    other_label: String,
-) -> Vec<Row> {
-    let (labeled, others) = split_labeled(led_products(cache, led_shards, shard_count));
+    overflow_label: String,
+) -> Vec<ProductMetrics> {
+    let (labeled, others) = split_labeled(products_of_led_shards(cache, led_shards, shard_count));
     let stats = |view: &ProductView| cache.sales_stats(&view.id).unwrap_or_default();
-    let row =
-        |view: &Arc<ProductView>| Row { product: view.id.to_string(), stock: view.stock, stats: stats(view) };
-    let mut rows: Vec<Row> = labeled.iter().map(row).collect();
+    let row = |view: &Arc<ProductView>| ProductMetrics {
+        product: view.id.to_string(),
+        stock: view.stock,
+        stats: stats(view),
+    };
+    let mut rows: Vec<ProductMetrics> = labeled.iter().map(row).collect();
     if !others.is_empty() {
-        let mut sum = Row { product: other_label, ..Row::default() };
+        let mut sum = ProductMetrics { product: overflow_label, ..ProductMetrics::default() };
         for view in others {
             sum.stock.available += view.stock.available;
             sum.stock.held += view.stock.held;
@@ -104,7 +114,7 @@ fn build_rows(
     rows
 }
 
-fn led_products(
+fn products_of_led_shards(
     cache: &ProductCache,
     led_shards: &BTreeSet<ShardId>,
     shard_count: u16,
@@ -132,7 +142,7 @@ fn split_labeled(mut products: Vec<Arc<ProductView>>) -> (Vec<Arc<ProductView>>,
         Reverse((is_on_sale, view.stock.version))
     };
     products.sort_by(|one, other| rank(one).cmp(&rank(other)).then_with(|| one.id.cmp(&other.id)));
-    let others = products.split_off(products.len().min(LABELED_MAX));
+    let others = products.split_off(products.len().min(DISTINCT_LABELS_MAX));
     products.sort_by(|one, other| one.id.cmp(&other.id));
     (products, others)
 }
@@ -161,7 +171,7 @@ mod tests {
 
     #[test]
     fn most_active_products_get_labels() {
-        let busy = (1..).take(LABELED_MAX).map(|version| (format!("p-{version:03}"), version));
+        let busy = (1..).take(DISTINCT_LABELS_MAX).map(|version| (format!("p-{version:03}"), version));
         let mut products: Vec<_> =
             busy.map(|(id, version)| product(&id, ProductStatus::SoldOut, version)).collect();
         products.push(product("closed", ProductStatus::Closed, 1_000_000));
@@ -171,7 +181,7 @@ mod tests {
             |views: &[Arc<ProductView>]| views.iter().map(|view| view.id.to_string()).collect::<Vec<_>>();
         assert_eq!(
             (labeled.len(), ids(&labeled[..2])),
-            (LABELED_MAX, vec!["hot".to_owned(), "p-002".to_owned()])
+            (DISTINCT_LABELS_MAX, vec!["hot".to_owned(), "p-002".to_owned()])
         );
         assert_eq!(ids(&others), ["p-001", "closed"]);
     }

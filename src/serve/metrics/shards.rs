@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use engine::ShardId;
-use engine::view::Alarms;
+use engine::view::AlarmCounts;
 use node::Node;
 use node::shard::stats::ShardStats;
 use telemetry::metrics::Histogram;
@@ -12,9 +12,9 @@ use super::writer::{MetricWriter, WriteResult};
 
 pub(super) type ShardLabel = [(&'static str, String); 1];
 /// A request stage's label and the accessor for its latency histogram.
-type Stage = (&'static str, fn(&ShardStats) -> &Histogram);
+type RequestStage = (&'static str, fn(&ShardStats) -> &Histogram);
 
-const STAGES: [Stage; 6] = [
+const REQUEST_STAGES: [RequestStage; 6] = [
     ("gateway", |stats| &stats.gateway_us),
     ("forward", |stats| &stats.forward_us),
     ("queue", |stats| &stats.queue_us),
@@ -25,18 +25,18 @@ const STAGES: [Stage; 6] = [
 
 /// Writes stage latencies, backlog, batch sizes, clock spread, frozen products, payment alarms and disputes.
 pub(super) fn write_requests(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResult {
-    let stages = STAGES.iter().flat_map(|(stage, histogram)| {
+    let stages = REQUEST_STAGES.iter().flat_map(|(stage, histogram)| {
         let labels = |shard: ShardId| [("shard", shard.to_string()), ("stage", (*stage).to_owned())];
         node.shard_stats().map(move |(shard, stats)| (labels(shard), histogram(stats).snapshot()))
     });
     let help = "Time spent in each stage of request processing";
     writer.histograms("flashsale_stage_duration_seconds", help, stages)?;
-    let backlogs = by_shard(node, |stats| stats.backlog());
+    let backlogs = series_by_shard(node, |stats| stats.backlog());
     let help = "Attempts waiting to be proposed or for in-flight proposals to finish";
     writer.gauges("flashsale_waiting_attempts", help, backlogs)?;
-    let batches = by_shard(node, |stats| stats.batch_commands.snapshot());
+    let batches = series_by_shard(node, |stats| stats.batch_commands.snapshot());
     writer.histograms("flashsale_batch_commands", "Commands per log entry proposed by this node", batches)?;
-    let spreads = by_shard(node, |stats| stats.clock_spread().0 as f64 / 1e3);
+    let spreads = series_by_shard(node, |stats| stats.clock_spread().0 as f64 / 1e3);
     let help = "Spread between the nodes' wall clocks, as measured by the shard's leader";
     writer.gauges("flashsale_clock_spread_seconds", help, spreads)?;
     let frozen = node.product_cache().frozen_counts();
@@ -45,7 +45,8 @@ pub(super) fn write_requests(writer: &mut MetricWriter<'_, '_>, node: &Node) -> 
     let help = "Products frozen after an invariant violation";
     writer.gauges("flashsale_frozen_products", help, frozen)?;
     let alarms = local_shards(node).flat_map(|(shard, stats)| {
-        let Alarms { unsettled, compensating, capture_failed, refund_returned, disputed: _ } = stats.alarms();
+        let AlarmCounts { unsettled, compensating, capture_failed, refund_returned, disputed: _ } =
+            stats.alarms();
         let kinds = [
             ("unsettled", unsettled),
             ("compensating", compensating),
@@ -58,7 +59,7 @@ pub(super) fn write_requests(writer: &mut MetricWriter<'_, '_>, node: &Node) -> 
     writer.gauges("flashsale_payment_alarms", help, alarms)?;
     // Disputes have their own metric, because they stay open for weeks and the alert rules for
     // `flashsale_payment_alarms` page an operator.
-    let disputes = by_shard(node, |stats| *stats.alarms().disputed);
+    let disputes = series_by_shard(node, |stats| *stats.alarms().disputed);
     writer.gauges("flashsale_disputes_open", "Orders with an open dispute", disputes)
 }
 
@@ -68,7 +69,7 @@ fn local_shards(node: &Node) -> impl Iterator<Item = (ShardId, &ShardStats)> {
 }
 
 /// Returns one series per shard of which this node has a replica.
-fn by_shard<V>(node: &Node, value: fn(&ShardStats) -> V) -> impl Iterator<Item = (ShardLabel, V)> {
+fn series_by_shard<V>(node: &Node, value: fn(&ShardStats) -> V) -> impl Iterator<Item = (ShardLabel, V)> {
     local_shards(node).map(move |(shard, stats)| (shard_label(shard), value(stats)))
 }
 
@@ -88,7 +89,7 @@ pub(super) fn write_replication(writer: &mut MetricWriter<'_, '_>, node: &Node) 
     writer.gauges("flashsale_raft_voters", "Voting replicas of the shard, on any node", voters)?;
     let terms = node.group_statuses().map(|(shard, group)| (shard_label(shard), group.term));
     writer.gauges("flashsale_raft_term", "Current Raft term, which increases with every election", terms)?;
-    let applied_indexes = by_shard(node, |stats| stats.applied_index());
+    let applied_indexes = series_by_shard(node, |stats| stats.applied_index());
     writer.gauges("flashsale_raft_applied_index", "Last applied log index", applied_indexes)?;
     let lags = node.apply_lags().map(|(shard, lag)| (shard_label(shard), lag));
     let help = "Entries in this node's log that are not yet applied";
@@ -98,12 +99,12 @@ pub(super) fn write_replication(writer: &mut MetricWriter<'_, '_>, node: &Node) 
         .map(|(shard, follower, lag)| ([("shard", shard.to_string()), ("node", follower.to_string())], lag));
     let help = "Log entries that a follower is not yet known to have, reported by the leader";
     writer.gauges("flashsale_raft_replication_lag_entries", help, lags)?;
-    let active_rules_version = by_shard(node, |stats| u64::from(stats.active_rules_version()));
+    let active_rules_version = series_by_shard(node, |stats| u64::from(stats.active_rules_version()));
     writer.gauges("flashsale_rules", "Active rules (state machine) version", active_rules_version)?;
-    let compared_indexes = by_shard(node, |stats| stats.compared_index());
+    let compared_indexes = series_by_shard(node, |stats| stats.compared_index());
     let help = "Log index of the last state hash comparison with other replicas";
     writer.gauges("flashsale_raft_compared_index", help, compared_indexes)?;
-    let differing_counts = by_shard(node, |stats| stats.differing_replicas());
+    let differing_counts = series_by_shard(node, |stats| stats.differing_replicas());
     let help = "Replicas whose state hash differed in the last comparison";
     writer.gauges("flashsale_raft_differing_replicas", help, differing_counts)?;
     let connected: BTreeSet<u64> = node.peers().connected_nodes().into_iter().collect();

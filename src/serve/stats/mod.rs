@@ -8,33 +8,35 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use cached::Cached;
-use engine::view::Alarms;
+use cached::CachedValue;
+use engine::view::AlarmCounts;
 use engine::{GroupId, LogTime, ProductFilter, ProductId, Query, ShardId, ShardResponse};
 use futures_util::future::BoxFuture;
 use gateway::AttemptCounters;
-use gateway::port::{AttemptCounts, ClusterAttempts, GroupTotals, SaleTotals, Statistics, Stats};
+use gateway::backend_api::{
+    AttemptCounts, ClusterAttemptCounts, GroupTotals, LiveStats, SaleTotals, StatsSource,
+};
 use node::{Node, attempt_counts};
 use tokio::task::spawn_blocking;
 
 /// Minimum time for which a result is cached. It is below the usual poll interval of a second.
-const LIFETIME_MIN: Duration = Duration::from_millis(400);
+const CACHE_TTL_MIN: Duration = Duration::from_millis(400);
 /// Cache time per scanned product. A scan takes about a microsecond per product, so scans use 1% of a CPU
 /// however large the catalog is.
-const LIFETIME_PER_PRODUCT: Duration = Duration::from_micros(100);
+const CACHE_TTL_PER_PRODUCT: Duration = Duration::from_micros(100);
 const CACHED_GROUPS_MAX: usize = 256;
 
 pub(super) struct NodeStatistics {
     node: Arc<Node>,
-    attempts: Cached<Arc<ClusterAttempts>>,
-    all_products: Cached<(SaleTotals, Arc<[GroupTotals]>)>,
+    attempts: CachedValue<Arc<ClusterAttemptCounts>>,
+    all_products: CachedValue<(SaleTotals, Arc<[GroupTotals]>)>,
     /// The cached totals of each requested group. Groups without products get no entry.
-    groups: Mutex<HashMap<GroupId, Arc<Cached<SaleTotals>>>>,
+    groups: Mutex<HashMap<GroupId, Arc<CachedValue<SaleTotals>>>>,
 }
 
 /// Makes the gateway's counters available to this node and its peers.
-pub(super) fn share_counters(node: &Node, counters: AttemptCounters) {
-    node.set_attempt_source(move || {
+pub(super) fn share_attempt_counters(node: &Node, counters: AttemptCounters) {
+    node.set_attempt_counts_reader(move || {
         let AttemptCounts { started_at, outcomes, latency_buckets } = counters.read();
         attempt_counts::AttemptCounts { started_at, outcomes, latency_buckets }
     });
@@ -47,7 +49,7 @@ impl NodeStatistics {
     }
 
     /// Returns the cache entry of `group`, or `None` if the group has no products.
-    fn cache_of(&self, group: &GroupId) -> Option<Arc<Cached<SaleTotals>>> {
+    fn group_cache(&self, group: &GroupId) -> Option<Arc<CachedValue<SaleTotals>>> {
         let filter = ProductFilter { sku: None, group: Some(group.clone()) };
         self.node.product_cache().search(&filter, None, 1).first()?;
         let mut groups = self.groups.lock().unwrap_or_else(PoisonError::into_inner);
@@ -57,75 +59,79 @@ impl NodeStatistics {
         Some(Arc::clone(groups.entry(group.clone()).or_default()))
     }
 
-    async fn stats(&self, group: Option<&GroupId>) -> Option<Stats> {
+    async fn stats(&self, group: Option<&GroupId>) -> Option<LiveStats> {
         let node = || Arc::clone(&self.node);
-        let of_group = match group {
-            Some(group) => Some((self.cache_of(group)?, group.clone())),
+        let cache_and_group = match group {
+            Some(group) => Some((self.group_cache(group)?, group.clone())),
             None => None,
         };
-        let of_group = async {
-            let (cached, group) = of_group?;
-            Some(cached.get(read_group(node(), group)).await)
+        let read_group_totals = async {
+            let (cached, group) = cache_and_group?;
+            Some(cached.get_or_refresh(read_group(node(), group)).await)
         };
-        let (attempts, (of_all, groups), of_group) = tokio::join!(
-            self.attempts.get(read_attempts(node())),
-            self.all_products.get(read_all_products(node())),
-            of_group
+        let (attempts, (overall_totals, groups), group_totals) = tokio::join!(
+            self.attempts.get_or_refresh(read_attempts(node())),
+            self.all_products.get_or_refresh(read_all_products(node())),
+            read_group_totals
         );
-        let alarms = (0..self.node.config().shards).map(|shard| self.node.alarms(ShardId(shard)));
-        Some(Stats {
-            answered_by: self.node.config().node,
+        let alarms = (0..self.node.config().shard_count).map(|shard| self.node.alarms(ShardId(shard)));
+        Some(LiveStats {
+            responding_node: self.node.config().node,
             attempts,
-            sale: of_group.unwrap_or(of_all),
+            sale: group_totals.unwrap_or(overall_totals),
             groups,
-            alarms: alarms.fold(Alarms::default(), Alarms::saturating_add),
+            alarms: alarms.fold(AlarmCounts::default(), AlarmCounts::saturating_add),
         })
     }
 }
 
-impl Statistics for NodeStatistics {
-    fn read<'a>(&'a self, group: Option<&'a GroupId>) -> BoxFuture<'a, Option<Stats>> {
+impl StatsSource for NodeStatistics {
+    fn read<'a>(&'a self, group: Option<&'a GroupId>) -> BoxFuture<'a, Option<LiveStats>> {
         Box::pin(self.stats(group))
     }
 }
 
-async fn read_attempts(node: Arc<Node>) -> (Arc<ClusterAttempts>, Duration) {
+async fn read_attempts(node: Arc<Node>) -> (Arc<ClusterAttemptCounts>, Duration) {
     let convert = |counts| {
         let attempt_counts::AttemptCounts { started_at, outcomes, latency_buckets } = counts;
         AttemptCounts { started_at, outcomes, latency_buckets }
     };
     let read_at = now();
     let nodes = node.attempt_counts().await.into_iter().map(|(id, counts)| (id, counts.map(convert)));
-    (Arc::new(ClusterAttempts { read_at, nodes: nodes.collect() }), LIFETIME_MIN)
+    (Arc::new(ClusterAttemptCounts { read_at, nodes: nodes.collect() }), CACHE_TTL_MIN)
 }
 
 async fn read_all_products(node: Arc<Node>) -> ((SaleTotals, Arc<[GroupTotals]>), Duration) {
-    node.update_access_views().await;
-    let access: Vec<_> = (0..node.config().shards).map(|shard| node.access_views(ShardId(shard))).collect();
-    let scan = spawn_blocking(move || scan::all(node.product_cache(), &access));
+    node.update_waiting_lists_views().await;
+    let access_views: Vec<_> =
+        (0..node.config().shard_count).map(|shard| node.waiting_lists_views(ShardId(shard))).collect();
+    let scan = spawn_blocking(move || scan::sum_all_products(node.product_cache(), &access_views));
     let (totals, groups) = scan.await.expect("a scan does not panic");
-    let lifetime = lifetime(&totals);
-    ((totals, groups.into()), lifetime)
+    let ttl = cache_ttl(&totals);
+    ((totals, groups.into()), ttl)
 }
 
 async fn read_group(node: Arc<Node>, group: GroupId) -> (SaleTotals, Duration) {
-    let (shard, name) = (ProductId::from(&group).shard(node.config().shards), group.clone());
-    let access = if node.serves_shard(shard) {
-        node.inspect(shard, move |engine| engine.access(&name).ok()).await.flatten()
-    } else if let Some(Ok(ShardResponse::Access(access))) = node.local_query(shard, Query::Access(name)).await
+    let (shard, name) = (ProductId::from(&group).shard(node.config().shard_count), group.clone());
+    let access_view = if node.serves_shard(shard) {
+        node.inspect(shard, move |engine| engine.group_waiting_lists(&name).ok()).await.flatten()
+    } else if let Some(Ok(ShardResponse::WaitingLists(access))) =
+        node.local_query(shard, Query::WaitingLists(name)).await
     {
         Some(*access)
     } else {
         None
     };
-    let scan = spawn_blocking(move || scan::group(node.product_cache(), group, access.as_ref()));
+    let scan = spawn_blocking(move || scan::sum_group(node.product_cache(), group, access_view.as_ref()));
     let totals = scan.await.expect("a scan does not panic");
-    let lifetime = lifetime(&totals);
-    (totals, lifetime)
+    let ttl = cache_ttl(&totals);
+    (totals, ttl)
 }
 
-fn lifetime(totals: &SaleTotals) -> Duration {
-    LIFETIME_PER_PRODUCT.saturating_mul(totals.products.try_into().unwrap_or(u32::MAX)).max(LIFETIME_MIN)
+fn cache_ttl(totals: &SaleTotals) -> Duration {
+    CACHE_TTL_PER_PRODUCT
+        .saturating_mul(totals.product_count.try_into().unwrap_or(u32::MAX))
+        .max(CACHE_TTL_MIN)
 }
 
 fn now() -> LogTime {

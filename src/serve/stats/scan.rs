@@ -5,13 +5,13 @@ use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use engine::access::{AccessView, ModeKind};
 use engine::view::ProductView;
+use engine::waiting_lists::{SaleModeKind, WaitingListsView};
 use engine::{GroupId, ProductFilter, ProductStatus, Stock};
-use gateway::port::{GroupTotals, SaleTotals};
+use gateway::backend_api::{GroupTotals, SaleTotals};
 use node::product_cache::ProductCache;
 
-const GROUPS_MAX: usize = 100;
+const LISTED_GROUPS_MAX: usize = 100;
 /// Products read from the cache at a time. Each read holds a lock that blocks the shards.
 const PAGE_SIZE: usize = 256;
 /// A group's status is the first status in this list that any of its products has.
@@ -26,24 +26,31 @@ const STATUS_ORDER: [ProductStatus; 7] = [
 ];
 
 /// Sums one group's products. `access` is the state of the group's queue, waitlists and draw (lottery).
-pub(super) fn group(cache: &ProductCache, group: GroupId, access: Option<&AccessView>) -> SaleTotals {
+pub(super) fn sum_group(
+    cache: &ProductCache,
+    group: GroupId,
+    access_view: Option<&WaitingListsView>,
+) -> SaleTotals {
     let mut totals = sum_products(cache, Some(group), |_| {});
-    access.into_iter().for_each(|access| totals.add_access(access));
+    access_view.into_iter().for_each(|access| totals.add_waiting_lists(access));
     totals
 }
 
 /// Sums all products, and lists the most active groups. `access` has, for each shard, the state of its
 /// groups' queues, waitlists and draws.
-pub(super) fn all(cache: &ProductCache, access: &[Arc<[AccessView]>]) -> (SaleTotals, Vec<GroupTotals>) {
+pub(super) fn sum_all_products(
+    cache: &ProductCache,
+    access_views: &[Arc<[WaitingListsView]>],
+) -> (SaleTotals, Vec<GroupTotals>) {
     let mut groups = HashMap::new();
     let mut totals = sum_products(cache, None, |product| add_to_group(&mut groups, product));
-    for view in access.iter().flat_map(|views| views.iter()) {
-        totals.add_access(view);
+    for view in access_views.iter().flat_map(|views| views.iter()) {
+        totals.add_waiting_lists(view);
         if let Some(group) = groups.get_mut(&view.group) {
             group.mode = view.mode;
         }
     }
-    (totals, most_active(groups.into_values().collect()))
+    (totals, most_active_groups(groups.into_values().collect()))
 }
 
 /// Sums the products of `group`, or all products, and passes each to `visit`.
@@ -59,7 +66,7 @@ fn sum_products(
         let Some(last) = page.last() else { return totals };
         after = Some(last.id.clone());
         for product in page {
-            totals.products += 1;
+            totals.product_count += 1;
             add_stock(&mut totals.stock, product.stock);
             if let Some(sales) = cache.sales_stats(&product.id) {
                 totals.sales.add(&sales);
@@ -75,12 +82,12 @@ fn add_to_group(groups: &mut HashMap<GroupId, GroupTotals>, product: &ProductVie
     let group = groups.entry(id).or_insert_with_key(|id| GroupTotals {
         group: id.clone(),
         name: product.terms.name.clone(),
-        mode: ModeKind::Open,
+        mode: SaleModeKind::Open,
         status: product.status,
-        products: 0,
+        product_count: 0,
         stock: Stock::default(),
     });
-    group.products += 1;
+    group.product_count += 1;
     add_stock(&mut group.stock, product.stock);
     if status_rank(product.status) < status_rank(group.status) {
         group.status = product.status;
@@ -99,21 +106,21 @@ fn status_rank(status: ProductStatus) -> Option<usize> {
     STATUS_ORDER.iter().position(|listed| *listed == status)
 }
 
-/// Returns the first [`GROUPS_MAX`] groups in this order: on sale, scheduled, closed, archived. Within each
+/// Returns the first [`LISTED_GROUPS_MAX`] groups in this order: on sale, scheduled, closed, archived. Within each
 /// class, groups with more stock changes come first.
-fn most_active(mut groups: Vec<GroupTotals>) -> Vec<GroupTotals> {
+fn most_active_groups(mut groups: Vec<GroupTotals>) -> Vec<GroupTotals> {
     let rank = |group: &GroupTotals| {
         // The statuses up to `SoldOut` have the same rank, so that a group keeps its place when it sells out
         // or pauses.
         let stage = status_rank(group.status).max(status_rank(ProductStatus::SoldOut));
         // A new product has version 1, which must not count as activity.
-        (stage, Reverse(group.stock.version.saturating_sub(group.products)))
+        (stage, Reverse(group.stock.version.saturating_sub(group.product_count)))
     };
     let order =
         |one: &GroupTotals, other: &GroupTotals| (rank(one), &one.group).cmp(&(rank(other), &other.group));
-    if groups.len() > GROUPS_MAX {
-        groups.select_nth_unstable_by(GROUPS_MAX, order);
-        groups.truncate(GROUPS_MAX);
+    if groups.len() > LISTED_GROUPS_MAX {
+        groups.select_nth_unstable_by(LISTED_GROUPS_MAX, order);
+        groups.truncate(LISTED_GROUPS_MAX);
     }
     groups.sort_unstable_by(order);
     groups

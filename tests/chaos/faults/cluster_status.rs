@@ -3,14 +3,14 @@
 
 use std::time::Duration;
 
-use cluster::{Cluster, Settings, ShardState, until};
+use cluster::{Cluster, ClusterSettings, ShardState, wait_until};
 use serde_json::json;
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[tokio::test]
 async fn status_lists_unreachable_nodes_and_no_leader_without_quorum() {
-    let mut cluster = Cluster::start(Settings::light()).await;
+    let mut cluster = Cluster::start(ClusterSettings::light_load()).await;
     let api = cluster.api.clone();
     let all_shards = async |predicate: fn(&ShardState) -> bool| {
         api.shards(1).await.is_some_and(|shards| !shards.is_empty() && shards.iter().all(predicate))
@@ -20,7 +20,7 @@ async fn status_lists_unreachable_nodes_and_no_leader_without_quorum() {
 
     cluster.kill(&[3]);
     let has_failed_over = || all_shards(|shard| shard.leader.is_some_and(|leader| leader != 3));
-    until("the others lead all shards", WAIT_TIMEOUT, has_failed_over).await;
+    wait_until("the others lead all shards", WAIT_TIMEOUT, has_failed_over).await;
     let two_up = api.audit(1).await.expect("an audit");
     assert_eq!(
         (&two_up["ok"], &two_up["reached"], &two_up["not_reached"]),
@@ -28,20 +28,20 @@ async fn status_lists_unreachable_nodes_and_no_leader_without_quorum() {
     );
 
     cluster.kill(&[2]);
-    until("no leader is reported", WAIT_TIMEOUT, || all_shards(|shard| shard.leader.is_none())).await;
+    wait_until("no leader is reported", WAIT_TIMEOUT, || all_shards(|shard| shard.leader.is_none())).await;
     let one_up = api.audit(1).await.expect("an audit");
     assert_eq!((&one_up["ok"], &one_up["not_reached"]), (&json!(false), &json!([2, 3])), "{one_up}");
 }
 
 #[tokio::test]
 async fn node_is_not_ready_without_quorum() {
-    let mut cluster = Cluster::start(Settings::light()).await;
+    let mut cluster = Cluster::start(ClusterSettings::light_load()).await;
     let api = cluster.api.clone();
     cluster.kill(&[1]);
     assert!(api.is_ready(2).await, "two of three nodes are a quorum");
     cluster.kill(&[2]);
-    until("node 3 reports not ready", WAIT_TIMEOUT, || async { !api.is_ready(3).await }).await;
+    wait_until("node 3 reports not ready", WAIT_TIMEOUT, || async { !api.is_ready(3).await }).await;
     cluster.start_node(1);
-    until("node 3 is ready again", WAIT_TIMEOUT, || api.is_ready(3)).await;
+    wait_until("node 3 is ready again", WAIT_TIMEOUT, || api.is_ready(3)).await;
     assert_eq!(cluster.running_nodes(), [1, 3]);
 }

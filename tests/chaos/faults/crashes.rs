@@ -2,10 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use cluster::invariants::{check_state, grant_order};
+use cluster::invariants::{check_cluster_state, grant_order};
 use cluster::{
-    AvailabilityProbe, BuyerLoad, Cluster, LoadProfile, NODES, Product, Settings, assert_no_violations,
-    count_ambiguous, count_granted, is_full_size, short_or_full,
+    AvailabilityProbe, BuyerLoad, Cluster, ClusterSettings, LoadProfile, NODES, Product,
+    assert_no_violations, count_ambiguous, count_granted, is_full_size, short_or_full,
 };
 
 /// Units per product, in the tests that restock.
@@ -14,15 +14,16 @@ const STOCK: u64 = 150;
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Returns a load profile that keeps many requests in flight at the time of a kill.
-fn high_concurrency() -> LoadProfile {
+fn high_concurrency_profile() -> LoadProfile {
     LoadProfile { buyers: 64, pause: Duration::from_millis(1), ..LoadProfile::default() }
 }
 
 #[tokio::test]
 async fn acknowledged_writes_survive_killing_all_nodes() {
-    let mut cluster = Cluster::start(Settings::default()).await;
+    let mut cluster = Cluster::start(ClusterSettings::default()).await;
     let mut probe = AvailabilityProbe::start(&cluster).await;
-    let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", STOCK), high_concurrency()).await;
+    let load =
+        BuyerLoad::start_sampled(&cluster, Product::new("shoe", STOCK), high_concurrency_profile()).await;
     for _ in 0..2 {
         load.wait_for_grants(300).await;
         cluster.kill(&NODES);
@@ -43,10 +44,11 @@ async fn acknowledged_writes_survive_killing_all_nodes() {
 async fn sale_survives_repeated_leader_kills() {
     // The stock must last until the last kill.
     let (kills, stock) = short_or_full((2, 1_100), (4, 2_000));
-    let mut cluster = Cluster::start(Settings::default()).await;
+    let mut cluster = Cluster::start(ClusterSettings::default()).await;
     let mut probe = AvailabilityProbe::start(&cluster).await;
     // No cancellations, so a sold-out product stays sold out.
-    let profile = LoadProfile { cancel_percent: 0, restock: false, ..LoadProfile::default() };
+    let profile =
+        LoadProfile { cancel_percent: 0, replaces_sold_out_product: false, ..LoadProfile::default() };
     let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", stock), profile).await;
     for _ in 0..kills {
         load.wait_for_grants(50).await;
@@ -65,7 +67,7 @@ async fn sale_survives_repeated_leader_kills() {
 
 #[tokio::test]
 async fn killed_leader_is_replaced_before_election_timeout() {
-    let mut cluster = Cluster::prepare(Settings::default());
+    let mut cluster = Cluster::prepare(ClusterSettings::default());
     for (name, timeout) in [("MIN", ELECTION_TIMEOUT), ("MAX", 2 * ELECTION_TIMEOUT)] {
         let variable = format!("FLASHSALE__CLUSTER__ELECTION_TIMEOUT_{name}");
         cluster.set_env(&variable, &format!("{}s", timeout.as_secs()));
@@ -81,12 +83,12 @@ async fn killed_leader_is_replaced_before_election_timeout() {
         assert!(killed_at.elapsed() < ELECTION_TIMEOUT, "failover waited for the election timeout");
         cluster.start_and_wait(&[leader]).await;
     }
-    check_state(&cluster, &load.stop().await).await;
+    check_cluster_state(&cluster, &load.stop().await).await;
 }
 
 #[tokio::test]
 async fn five_nodes_keep_selling_after_two_leaders_are_killed() {
-    let mut cluster = Cluster::start(Settings { nodes: 5, ..Settings::default() }).await;
+    let mut cluster = Cluster::start(ClusterSettings { nodes: 5, ..ClusterSettings::default() }).await;
     let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", STOCK), LoadProfile::default()).await;
     let mut killed = Vec::new();
     for _ in 0..2 {
@@ -102,8 +104,9 @@ async fn five_nodes_keep_selling_after_two_leaders_are_killed() {
 
 #[tokio::test]
 async fn one_node_keeps_every_acknowledged_write_across_kills() {
-    let mut cluster = Cluster::start(Settings { nodes: 1, ..Settings::small() }).await;
-    let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", STOCK), high_concurrency()).await;
+    let mut cluster = Cluster::start(ClusterSettings { nodes: 1, ..ClusterSettings::with_small_log() }).await;
+    let load =
+        BuyerLoad::start_sampled(&cluster, Product::new("shoe", STOCK), high_concurrency_profile()).await;
     for _ in 0..2 {
         load.wait_for_grants(200).await;
         cluster.kill(&[1]);

@@ -4,7 +4,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use cluster::{Cluster, Product, ReserveAttempt, Settings, let_time_pass};
+use cluster::{Cluster, ClusterSettings, Product, ReserveAttempt, let_time_pass};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -14,10 +14,10 @@ const CLIENT_TIMEOUT: Duration = Duration::from_millis(300);
 
 #[tokio::test]
 async fn request_read_after_pause_is_not_granted_after_refusal() {
-    let mut cluster = Cluster::start(Settings::light()).await;
+    let mut cluster = Cluster::start(ClusterSettings::light_load()).await;
     cluster.api.put_product(&Product::new("shoe", 1)).await;
     let leader = cluster.leader_of("shoe").await;
-    let [paused, other] = cluster.others(leader);
+    let [paused, other] = cluster.other_nodes(leader);
     let held = cluster.api.call(leader, &ReserveAttempt::new("shoe", "first", "first").request()).await;
 
     cluster.pause(paused);
@@ -25,7 +25,7 @@ async fn request_read_after_pause_is_not_granted_after_refusal() {
     let_time_pass(CLIENT_TIMEOUT).await;
     let refused = read_response(send_reservation(cluster.ports.http(other)).await).await;
     assert!(refused.starts_with("HTTP/1.1 409") && refused.contains("sold_out"), "{refused}");
-    let cancelled = cluster.api.call(leader, &cluster::cancel(held.text("id"), "first")).await;
+    let cancelled = cluster.api.call(leader, &cluster::cancel_request(held.str_field("id"), "first")).await;
     assert_eq!(cancelled.status, 200, "{cancelled:?}");
     cluster.resume(paused);
 

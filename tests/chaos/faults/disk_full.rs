@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use cluster::invariants::check_state;
+use cluster::invariants::check_cluster_state;
 use cluster::{
-    ApiRequest, BuyerLoad, Cluster, LoadProfile, Product, ReserveAttempt, Settings, SmallDisk, until,
+    ApiRequest, BuyerLoad, Cluster, ClusterSettings, LoadProfile, Product, ReserveAttempt, SmallDisk,
+    wait_until,
 };
 
 /// The shard whose preferred leader is node 1.
@@ -30,11 +31,11 @@ async fn full_disk_transfers_leadership_then_exits_without_data_loss() {
 
     cluster.timeline.record("fill the disk of 1");
     disk.fill();
-    until("node 1 reports low disk space", SEGMENT_FILL_TIMEOUT, || async {
+    wait_until("node 1 reports low disk space", SEGMENT_FILL_TIMEOUT, || async {
         low_disk_gauge(&cluster).await == Some(1)
     })
     .await;
-    until("another node leads", WAIT_TIMEOUT, || async {
+    wait_until("another node leads", WAIT_TIMEOUT, || async {
         leader(&cluster).await.is_some_and(|leader| leader != 1)
     })
     .await;
@@ -46,12 +47,12 @@ async fn full_disk_transfers_leadership_then_exits_without_data_loss() {
     load.wait_for_grants(20).await;
 
     cluster.timeline.record("free space on the disk of 1");
-    disk.free();
-    until("node 1 reports enough disk space", WAIT_TIMEOUT, || async {
+    disk.free_space();
+    wait_until("node 1 reports enough disk space", WAIT_TIMEOUT, || async {
         low_disk_gauge(&cluster).await == Some(0)
     })
     .await;
-    until("node 1 leads again", WAIT_TIMEOUT, || async { leader(&cluster).await == Some(1) }).await;
+    wait_until("node 1 leads again", WAIT_TIMEOUT, || async { leader(&cluster).await == Some(1) }).await;
     assert!(cluster.api.is_ready(1).await);
 
     cluster.timeline.record("fill the disk of 1 until it exits");
@@ -64,14 +65,14 @@ async fn full_disk_transfers_leadership_then_exits_without_data_loss() {
         }
     };
     assert_eq!(status.code(), Some(1), "expected exit code 1: {status}");
-    assert_eq!(cluster.node(1).log_count("no disk space left in"), 1, "the cause is logged once");
-    assert_eq!(cluster.node(1).log_count("panicked"), 0);
+    assert_eq!(cluster.node(1).count_in_log("no disk space left in"), 1, "the cause is logged once");
+    assert_eq!(cluster.node(1).count_in_log("panicked"), 0);
     load.wait_for_grants(20).await;
 
-    disk.free();
+    disk.free_space();
     cluster.start_and_wait(&[1]).await;
     load.wait_for_grants(20).await;
-    check_state(&cluster, &load.stop().await).await;
+    check_cluster_state(&cluster, &load.stop().await).await;
 }
 
 #[tokio::test]
@@ -80,54 +81,55 @@ async fn node_with_full_disk_leads_when_no_other_can() {
     cluster.api.put_product(&product).await;
     let product_id = product.id;
     // Send holds one at a time, so that the last segment does not fill before the test ends.
-    let mut held = 0;
+    let mut hold_count = 0;
     disk.fill();
     while low_disk_gauge(&cluster).await != Some(1) {
         assert!(
-            held < HOLDS_MAX,
-            "node 1 has not reported low disk space after {held} holds (over two segments)"
+            hold_count < HOLDS_MAX,
+            "node 1 has not reported low disk space after {hold_count} holds (over two segments)"
         );
-        hold(&cluster, &product_id, &mut held, 1).await;
+        create_hold(&cluster, &product_id, &mut hold_count, 1).await;
     }
-    until("another node leads", WAIT_TIMEOUT, || async { cluster.leader_of(&product_id).await != 1 }).await;
+    wait_until("another node leads", WAIT_TIMEOUT, || async { cluster.leader_of(&product_id).await != 1 })
+        .await;
 
     let leader = cluster.leader_of(&product_id).await;
     let lagging = if leader == 2 { 3 } else { 2 };
     cluster.pause(lagging);
     for _ in 0..MISSED_HOLDS {
-        hold(&cluster, &product_id, &mut held, leader).await;
+        create_hold(&cluster, &product_id, &mut hold_count, leader).await;
     }
     cluster.kill(&[leader]);
     cluster.resume(lagging);
     // Only node 1 has the latest entries, so it must lead first.
-    hold(&cluster, &product_id, &mut held, lagging).await;
-    until("the node with disk space leads", WAIT_TIMEOUT, || async {
+    create_hold(&cluster, &product_id, &mut hold_count, lagging).await;
+    wait_until("the node with disk space leads", WAIT_TIMEOUT, || async {
         cluster.leader_of(&product_id).await == lagging
     })
     .await;
-    hold(&cluster, &product_id, &mut held, lagging).await;
-    until("node 1 has every hold", WAIT_TIMEOUT, || async {
-        cluster.api.stock(1, &product_id).await.is_some_and(|stock| stock["held"] == held)
+    create_hold(&cluster, &product_id, &mut hold_count, lagging).await;
+    wait_until("node 1 has every hold", WAIT_TIMEOUT, || async {
+        cluster.api.stock(1, &product_id).await.is_some_and(|stock| stock["held"] == hold_count)
     })
     .await;
 }
 
 /// Starts a cluster in which node 1 has a disk that can be filled, and leads the shard of the returned product.
 async fn start_with_small_disk(segment_bytes: u32) -> (Cluster, SmallDisk, Product) {
-    let mut cluster = Cluster::prepare(Settings { segment_bytes, ..Settings::default() });
+    let mut cluster = Cluster::prepare(ClusterSettings { segment_bytes, ..ClusterSettings::default() });
     // Large enough that the load does not fill the disk while a test waits for the node to report free space.
     let disk = SmallDisk::mount(&cluster.data_dir(1), "256m");
     cluster.node(1).set_launcher(disk.launcher());
     cluster.start_all().await;
     let product = Product::on_shard(SHARD, "shoe", 100_000);
-    until("node 1 leads", WAIT_TIMEOUT, || async { cluster.leader_of(&product.id).await == 1 }).await;
+    wait_until("node 1 leads", WAIT_TIMEOUT, || async { cluster.leader_of(&product.id).await == 1 }).await;
     (cluster, disk, product)
 }
 
-/// Reserves one unit for a new buyer and increments `held`.
-async fn hold(cluster: &Cluster, product: &str, held: &mut u64, first_node: u64) {
-    *held += 1;
-    let attempt = ReserveAttempt::new(product, format!("buyer-{held}"), "hold");
+/// Reserves one unit for a new buyer and increments `hold_count`.
+async fn create_hold(cluster: &Cluster, product: &str, hold_count: &mut u64, first_node: u64) {
+    *hold_count += 1;
+    let attempt = ReserveAttempt::new(product, format!("buyer-{hold_count}"), "hold");
     let response = cluster.api.call(first_node, &attempt.request()).await;
     assert!(response.is_success(), "{response:?}");
 }
@@ -138,5 +140,5 @@ async fn leader(cluster: &Cluster) -> Option<u64> {
 }
 
 async fn low_disk_gauge(cluster: &Cluster) -> Option<u64> {
-    cluster.api.metric(1, "flashsale_log_short_of_room", "").await
+    cluster.api.metric_sum(1, "flashsale_log_short_of_room", "").await
 }

@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 
 use cluster::invariants::wait_until_caught_up;
 use cluster::{
-    AvailabilityProbe, Cluster, LinkState, NODES, Product, Settings, let_time_pass, short_or_full,
+    AvailabilityProbe, Cluster, ClusterSettings, LinkState, NODES, Product, let_time_pass, short_or_full,
 };
 
-use super::holds::{assert_expire_on_time, poll_until_expired, reserve_all};
+use super::holds::{assert_expire_on_time, poll_until_expired, reserve_for_buyers};
 
 const HOLDS: u64 = 40;
 /// Time between the kill and the first expiry. It is too short for an election to finish.
@@ -18,11 +18,11 @@ const DOWNTIME: Duration = Duration::from_millis(2_500);
 
 #[tokio::test]
 async fn holds_expire_on_time_across_failover() {
-    let mut cluster = Cluster::start_with_proxies(Settings::default()).await;
+    let mut cluster = Cluster::start_with_proxies(ClusterSettings::default()).await;
     let hold_duration = Duration::from_secs(short_or_full(2, 4));
     let mut probe = AvailabilityProbe::start(&cluster).await;
     cluster.api.put_product(&Product::new("shoe", HOLDS).with_hold_seconds(hold_duration.as_secs())).await;
-    let holds = reserve_all(&cluster.api, NODES[0], "shoe", hold_duration, 0..HOLDS).await;
+    let holds = reserve_for_buyers(&cluster.api, NODES[0], "shoe", hold_duration, 0..HOLDS).await;
     let first_grant_at = holds.iter().map(|hold| hold.granted_at).min().expect("at least one hold");
     let leader = cluster.leader_of("shoe").await;
     let pollers = poll_until_expired(&cluster.api, holds);
@@ -42,11 +42,11 @@ async fn holds_expire_on_time_across_failover() {
 
 #[tokio::test]
 async fn holds_expire_on_time_across_full_outage() {
-    let mut cluster = Cluster::start(Settings::default()).await;
+    let mut cluster = Cluster::start(ClusterSettings::default()).await;
     let hold_duration = Duration::from_secs(4);
     let mut probe = AvailabilityProbe::start(&cluster).await;
     cluster.api.put_product(&Product::new("shoe", HOLDS).with_hold_seconds(hold_duration.as_secs())).await;
-    let holds = reserve_all(&cluster.api, NODES[0], "shoe", hold_duration, 0..HOLDS).await;
+    let holds = reserve_for_buyers(&cluster.api, NODES[0], "shoe", hold_duration, 0..HOLDS).await;
     let pollers = poll_until_expired(&cluster.api, holds);
     cluster.kill(&NODES);
     // Holds keep aging during the outage.

@@ -4,10 +4,10 @@
 use std::future::ready;
 use std::time::{Duration, Instant};
 
-use cluster::invariants::{check_all, check_state};
+use cluster::invariants::{check_all_invariants, check_cluster_state};
 use cluster::{
-    AttemptRecord, AvailabilityProbe, BuyerLoad, Cluster, LinkState, LoadProfile, Product, ReplicaState,
-    Settings, short_or_full, until,
+    AttemptRecord, AvailabilityProbe, BuyerLoad, Cluster, ClusterSettings, LinkState, LoadProfile, Product,
+    ReplicaState, short_or_full, wait_until,
 };
 
 const STOCK: u64 = 5_000;
@@ -15,24 +15,24 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[tokio::test]
 async fn killed_follower_catches_up_from_log() {
-    let mut cluster = Cluster::start(Settings::default()).await;
+    let mut cluster = Cluster::start(ClusterSettings::default()).await;
     let mut probe = AvailabilityProbe::start(&cluster).await;
     let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", STOCK), LoadProfile::default()).await;
     load.wait_for_total_grants(50).await;
     let leader = cluster.leader_of("shoe").await;
-    let follower = cluster.others(leader)[0];
+    let follower = cluster.other_nodes(leader)[0];
     cluster.kill(&[follower]);
     probe.assert_recovers(Instant::now()).await;
     load.wait_for_total_grants(200).await;
     cluster.start_and_wait(&[follower]).await;
     load.stop_and_check(&cluster).await;
-    let caught_up = replica(&cluster, leader, follower).await;
+    let caught_up = replica_state(&cluster, leader, follower).await;
     assert_eq!(caught_up.snapshot_index, 0, "expected no snapshot: {caught_up:?}");
 }
 
 #[tokio::test]
 async fn follower_behind_purge_point_catches_up_from_snapshot() {
-    let mut cluster = Cluster::start(Settings::small()).await;
+    let mut cluster = Cluster::start(ClusterSettings::with_small_log()).await;
     let mut probe = AvailabilityProbe::start(&cluster).await;
     // Maximize the command rate while keeping few holds.
     let profile =
@@ -40,15 +40,15 @@ async fn follower_behind_purge_point_catches_up_from_snapshot() {
     let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", STOCK), profile).await;
     load.wait_for_total_grants(50).await;
     let leader = cluster.leader_of("shoe").await;
-    let follower = cluster.others(leader)[0];
-    let stale_replica = replica(&cluster, leader, follower).await;
+    let follower = cluster.other_nodes(leader)[0];
+    let stale_replica = replica_state(&cluster, leader, follower).await;
     cluster.kill(&[follower]);
     probe.assert_recovers(Instant::now()).await;
     let records = sell_until_purged(&mut cluster, load, leader, stale_replica).await;
-    let leader_replica = replica(&cluster, leader, leader).await;
+    let leader_replica = replica_state(&cluster, leader, leader).await;
     cluster.timeline.record(format!("behind: {stale_replica:?}; purged: {leader_replica:?}"));
     cluster.start_and_wait(&[follower]).await;
-    check_all(&cluster, &records).await;
+    check_all_invariants(&cluster, &records).await;
     let installed_index = assert_has_leaders_snapshot(&cluster, leader, follower).await;
     assert!(
         installed_index >= leader_replica.snapshot_index,
@@ -58,14 +58,14 @@ async fn follower_behind_purge_point_catches_up_from_snapshot() {
 
 #[tokio::test]
 async fn follower_killed_during_snapshot_transfer_recovers() {
-    let mut cluster = Cluster::start_with_proxies(Settings::small()).await;
+    let mut cluster = Cluster::start_with_proxies(ClusterSettings::with_small_log()).await;
     let profile =
         LoadProfile { buyers: 64, pause: Duration::ZERO, cancel_percent: 60, ..LoadProfile::default() };
     let load = BuyerLoad::start(&cluster, Product::new("shoe", STOCK), profile).await;
     load.wait_for_total_grants(20).await;
     let leader = cluster.leader_of("shoe").await;
-    let follower = cluster.others(leader)[0];
-    let stale_replica = replica(&cluster, leader, follower).await;
+    let follower = cluster.other_nodes(leader)[0];
+    let stale_replica = replica_state(&cluster, leader, follower).await;
     cluster.kill(&[follower]);
     let records = sell_until_purged(&mut cluster, load, leader, stale_replica).await;
 
@@ -79,20 +79,20 @@ async fn follower_killed_during_snapshot_transfer_recovers() {
     cluster.set_link(leader, follower, LinkState::Delayed(Duration::from_millis(80)));
     for _ in 0..short_or_full(2, 3) {
         cluster.start_node(follower);
-        until("the partial snapshot is removed", WAIT_TIMEOUT, || ready(!has_partial_snapshot())).await;
-        until("a snapshot transfer has started", WAIT_TIMEOUT, || ready(has_partial_snapshot())).await;
+        wait_until("the partial snapshot is removed", WAIT_TIMEOUT, || ready(!has_partial_snapshot())).await;
+        wait_until("a snapshot transfer has started", WAIT_TIMEOUT, || ready(has_partial_snapshot())).await;
         cluster.kill(&[follower]);
         assert!(has_partial_snapshot(), "the kill must interrupt the transfer");
     }
     cluster.set_link(leader, follower, LinkState::Healthy);
     cluster.start_and_wait(&[follower]).await;
-    check_state(&cluster, &records).await;
+    check_cluster_state(&cluster, &records).await;
     assert!(!has_partial_snapshot(), "the partial snapshot must be removed");
     assert_has_leaders_snapshot(&cluster, leader, follower).await;
 }
 
 /// Returns the state of the replica on `node`, as `leader` reports it.
-async fn replica(cluster: &Cluster, leader: u64, node: u64) -> ReplicaState {
+async fn replica_state(cluster: &Cluster, leader: u64, node: u64) -> ReplicaState {
     cluster.shard_state(leader, "shoe").await.replica(node).expect("replica is reachable")
 }
 
@@ -104,7 +104,7 @@ async fn sell_until_purged(
     stale_replica: ReplicaState,
 ) -> Vec<AttemptRecord> {
     let snapshot_index_min = stale_replica.last_log_index + node::Config::RETAINED_ENTRIES;
-    until("the leader's snapshot is far ahead of the follower", WAIT_TIMEOUT, || async {
+    wait_until("the leader's snapshot is far ahead of the follower", WAIT_TIMEOUT, || async {
         let shard = cluster.shard_state(leader, "shoe").await;
         shard.replica(leader).is_some_and(|leader| leader.snapshot_index > snapshot_index_min)
     })

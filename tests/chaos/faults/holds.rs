@@ -24,7 +24,7 @@ pub(crate) struct GrantedHold {
 
 /// Concurrently reserves one unit of `product` for each of `buyers`, trying `node` first. `duration` must
 /// match the product's hold duration.
-pub(crate) async fn reserve_all(
+pub(crate) async fn reserve_for_buyers(
     api: &Api,
     node: u64,
     product: &str,
@@ -36,7 +36,7 @@ pub(crate) async fn reserve_all(
         let result = api.send_with_retry(node, &attempt.request()).await;
         let (requested_at, granted_at) = (result.started_at, result.finished_at);
         let response = result.response.filter(|response| response.status == 201).expect("a grant");
-        let reservation = response.text("id").to_owned();
+        let reservation = response.str_field("id").to_owned();
         let ReserveAttempt { product, buyer, .. } = attempt;
         GrantedHold { product, reservation, buyer, duration, requested_at, granted_at, node: response.node }
     });
@@ -72,7 +72,7 @@ async fn observe_expiry(api: Api, hold: GrantedHold) -> ExpiryObservation {
     for node in NODES.into_iter().cycle() {
         let polled_at = Instant::now();
         let response = api.reservation(node, &hold.reservation, &hold.buyer).await;
-        match response.as_ref().map(|response| (response.status, response.text("status"))) {
+        match response.as_ref().map(|response| (response.status, response.str_field("status"))) {
             Ok((200, "held")) => last_held_at = polled_at,
             Ok((200, "expired")) => break,
             Ok((503, _)) | Err(_) => {}

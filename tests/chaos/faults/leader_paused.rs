@@ -4,21 +4,27 @@ use std::time::{Duration, Instant};
 
 use cluster::invariants::grant_order;
 use cluster::{
-    AvailabilityProbe, BuyerLoad, Cluster, LoadProfile, Product, Settings, assert_no_violations,
-    count_ambiguous, is_full_size, shard_of, until,
+    AvailabilityProbe, BuyerLoad, Cluster, ClusterSettings, LoadProfile, Product, assert_no_violations,
+    count_ambiguous, is_full_size, shard_of, wait_until,
 };
 
 const STOCK: u64 = 2_000;
 
 #[tokio::test]
 async fn paused_leader_sells_nothing_twice() {
-    let mut cluster = Cluster::start(Settings::default()).await;
+    let mut cluster = Cluster::start(ClusterSettings::default()).await;
     let mut probe = AvailabilityProbe::start(&cluster).await;
     // With a short timeout, buyers retry on other nodes during the pause. The old leader reads their original
     // requests when it resumes.
     let timeout = Duration::from_millis(700);
     let pause = Duration::from_millis(40);
-    let profile = LoadProfile { timeout, pause, cancel_percent: 0, restock: false, ..LoadProfile::default() };
+    let profile = LoadProfile {
+        timeout,
+        pause,
+        cancel_percent: 0,
+        replaces_sold_out_product: false,
+        ..LoadProfile::default()
+    };
     let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", STOCK), profile).await;
     for _ in 0..2 {
         load.wait_for_grants(50).await;
@@ -38,7 +44,7 @@ async fn paused_leader_sells_nothing_twice() {
 /// time after the pause and after the resume.
 async fn pause_leader(cluster: &mut Cluster, probe: &mut AvailabilityProbe) {
     let leader = cluster.leader_of("shoe").await;
-    let others = cluster.others(leader);
+    let others = cluster.other_nodes(leader);
     let term = cluster.shard_state(leader, "shoe").await.term;
     cluster.pause(leader);
     let paused_at = Instant::now();
@@ -46,7 +52,7 @@ async fn pause_leader(cluster: &mut Cluster, probe: &mut AvailabilityProbe) {
     probe.assert_recovers(paused_at).await;
     cluster.resume(leader);
     probe.assert_recovers(Instant::now()).await;
-    until("the old leader sees the new term", Duration::from_secs(10), || async {
+    wait_until("the old leader sees the new term", Duration::from_secs(10), || async {
         let shard = cluster.api.shard(leader, shard_of("shoe")).await;
         shard.is_some_and(|shard| shard.term > term && shard.leader.is_some())
     })

@@ -4,15 +4,15 @@
 use std::path::Path;
 use std::time::Duration;
 
-use cluster::{BuyerLoad, Cluster, LoadProfile, Product, Settings, ShardState, until};
+use cluster::{BuyerLoad, Cluster, ClusterSettings, LoadProfile, Product, ShardState, wait_until};
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 /// Number of entries that a follower may lag under load.
-const LAG_MAX: u64 = 64;
+const LAG_ENTRIES_MAX: u64 = 64;
 
 #[tokio::test]
 async fn node_is_rejected_until_its_directory_is_restored() {
-    let mut cluster = Cluster::start(Settings::default()).await;
+    let mut cluster = Cluster::start(ClusterSettings::default()).await;
     let load = BuyerLoad::start(&cluster, Product::new("shoe", 200), LoadProfile::default()).await;
     load.wait_for_grants(20).await;
     cluster.kill(&[2]);
@@ -34,16 +34,16 @@ async fn node_is_rejected_until_its_directory_is_restored() {
     let is_lagging = async || {
         let shards = cluster.api.shards(1).await.unwrap_or_default();
         let index = |shard: &ShardState, node| shard.replica(node).map_or(0, |replica| replica.applied_index);
-        shards.iter().any(|shard| index(shard, 2) + LAG_MAX < index(shard, 1))
+        shards.iter().any(|shard| index(shard, 2) + LAG_ENTRIES_MAX < index(shard, 1))
     };
-    until("node 2 has caught up", WAIT_TIMEOUT, || async { !is_lagging().await }).await;
+    wait_until("node 2 has caught up", WAIT_TIMEOUT, || async { !is_lagging().await }).await;
     load.wait_for_grants(20).await;
     load.stop().await;
 }
 
 #[tokio::test]
 async fn node_with_outdated_data_exits_and_refuses_to_restart() {
-    let mut cluster = Cluster::start(Settings::default()).await;
+    let mut cluster = Cluster::start(ClusterSettings::default()).await;
     // Use a shard that node 2 does not lead, so that the leader remembers what node 2 acknowledged.
     let load = BuyerLoad::start(&cluster, Product::on_shard(0, "shoe", 1_000), LoadProfile::default()).await;
     load.wait_for_grants(20).await;
@@ -62,7 +62,7 @@ async fn node_with_outdated_data_exits_and_refuses_to_restart() {
     load.wait_for_grants(20).await;
     load.stop().await;
     for node in [1, 3] {
-        assert_eq!(cluster.node(node).log_count("panicked"), 0, "the other nodes must not panic");
+        assert_eq!(cluster.node(node).count_in_log("panicked"), 0, "the other nodes must not panic");
     }
 }
 

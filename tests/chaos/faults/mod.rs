@@ -2,19 +2,19 @@
 
 mod cluster_status;
 mod crashes;
-mod damage;
 mod delayed_duplicate;
 mod disk_full;
 mod divergence;
-mod events;
 mod expiry;
 mod failed_sync;
+mod file_corruption;
 mod follower_killed;
+mod graceful_shutdown;
 mod holds;
+mod idempotency_key_reuse;
 mod leader_paused;
 mod log_volume;
 mod lost_directory;
-mod same_key;
 mod startup;
-mod stopping;
 mod wall_clock;
+mod webhook_delivery;

@@ -5,22 +5,22 @@ use std::time::{Duration, Instant, SystemTime};
 
 use cluster::invariants::wait_until_caught_up;
 use cluster::{
-    AvailabilityProbe, BackgroundTask, Cluster, NODES, NodeClock, Product, Settings, assert_no_violations,
-    let_time_pass, short_or_full, until,
+    AvailabilityProbe, BackgroundTask, Cluster, ClusterSettings, NODES, NodeClock, Product,
+    assert_no_violations, let_time_pass, short_or_full, wait_until,
 };
 
-use super::holds::{GrantedHold, assert_expire_on_time, poll_until_expired, reserve_all};
+use super::holds::{GrantedHold, assert_expire_on_time, poll_until_expired, reserve_for_buyers};
 
 /// The node with the skewed clock.
 const SKEWED_NODE: u64 = 2;
 /// The shard whose preferred leader is the skewed node.
 const SKEWED_SHARD: usize = 1;
 /// Number of holds per shard that expire in each scenario.
-const SHORT_HOLDS: u64 = 8;
+const SHORT_HOLD_COUNT: u64 = 8;
 /// Duration of the holds that must not expire. Shorter than the skew, so trusting the skewed clock would
 /// expire them.
-const LONG_HOLD: Duration = Duration::from_secs(1_800);
-const LONG_HOLDS: u64 = 30;
+const LONG_HOLD_DURATION: Duration = Duration::from_secs(1_800);
+const LONG_HOLD_COUNT: u64 = 30;
 /// Time between the kill and the first expiry.
 const KILL_LEAD_TIME: Duration = Duration::from_millis(400);
 const JUMP_INTERVAL: Duration = Duration::from_millis(15);
@@ -35,11 +35,11 @@ const SHARDS: u16 = 3;
 
 /// Clock offsets in milliseconds. With more than one, the clock cycles through them.
 #[derive(Clone, Copy, Debug)]
-struct Skew(&'static [i64]);
+struct ClockOffsetsMs(&'static [i64]);
 
 /// The leader to kill.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Victim {
+enum LeaderToKill {
     /// The skewed node. It restarts with the same skew and regains leadership.
     Skewed,
     /// Another node, so that the skewed clock is one of only two that remain.
@@ -48,36 +48,37 @@ enum Victim {
 
 /// Scenarios, run in order. A scenario that kills the skewed node waits until that node leads its preferred
 /// shard.
-const SCENARIOS: [(Skew, Victim); 5] = [
-    (Skew(&[HOUR_MS]), Victim::Skewed),
-    (Skew(&[-HOUR_MS]), Victim::Other),
-    (Skew(&[DAY_MS]), Victim::Other),
-    (Skew(&[-DAY_MS]), Victim::Skewed),
-    (Skew(&[DAY_MS, -DAY_MS, 0, HOUR_MS, -HOUR_MS]), Victim::Other),
+const SCENARIOS: [(ClockOffsetsMs, LeaderToKill); 5] = [
+    (ClockOffsetsMs(&[HOUR_MS]), LeaderToKill::Skewed),
+    (ClockOffsetsMs(&[-HOUR_MS]), LeaderToKill::Other),
+    (ClockOffsetsMs(&[DAY_MS]), LeaderToKill::Other),
+    (ClockOffsetsMs(&[-DAY_MS]), LeaderToKill::Skewed),
+    (ClockOffsetsMs(&[DAY_MS, -DAY_MS, 0, HOUR_MS, -HOUR_MS]), LeaderToKill::Other),
 ];
 
 #[tokio::test]
 async fn skewed_clock_does_not_affect_hold_expiry() {
-    let mut cluster = Cluster::prepare(Settings::exclusive());
+    let mut cluster = Cluster::prepare(ClusterSettings::whole_machine());
     cluster.install_clocks();
     cluster.start_all().await;
     let mut probe = AvailabilityProbe::start(&cluster).await;
-    let long_lived = products("kept", LONG_HOLDS, LONG_HOLD);
-    reserve_each(&cluster, &long_lived, LONG_HOLD, LONG_HOLDS).await;
+    let long_lived = product_per_shard("kept", LONG_HOLD_COUNT, LONG_HOLD_DURATION);
+    create_and_reserve_products(&cluster, &long_lived, LONG_HOLD_DURATION, LONG_HOLD_COUNT).await;
     let mut expired = Vec::new();
     for (number, (skew, victim)) in SCENARIOS.into_iter().enumerate() {
-        let products = products(&format!("scenario-{number}"), SHORT_HOLDS, short_hold());
+        let products =
+            product_per_shard(&format!("scenario-{number}"), SHORT_HOLD_COUNT, short_hold_duration());
         run_scenario(&mut cluster, &mut probe, &products, skew, victim).await;
         expired.extend(products);
     }
     wait_until_caught_up(&cluster).await;
-    let mut violations = stock_violations(&cluster, &long_lived, (0, LONG_HOLDS)).await;
-    violations.extend(stock_violations(&cluster, &expired, (SHORT_HOLDS, 0)).await);
+    let mut violations = stock_violations(&cluster, &long_lived, (0, LONG_HOLD_COUNT)).await;
+    violations.extend(stock_violations(&cluster, &expired, (SHORT_HOLD_COUNT, 0)).await);
     assert_no_violations(&violations);
 }
 
 /// Returns the duration of the holds that expire during the test.
-fn short_hold() -> Duration {
+fn short_hold_duration() -> Duration {
     Duration::from_secs(short_or_full(2, 3))
 }
 
@@ -87,31 +88,31 @@ async fn run_scenario(
     cluster: &mut Cluster,
     probe: &mut AvailabilityProbe,
     products: &[Product],
-    skew: Skew,
-    victim: Victim,
+    skew: ClockOffsetsMs,
+    victim: LeaderToKill,
 ) {
     cluster
         .timeline
         .record(format!("node {SKEWED_NODE} clock offsets: {skew:?} ms; next victim: {victim:?}"));
-    if victim == Victim::Skewed {
+    if victim == LeaderToKill::Skewed {
         // Wait for this shard in particular. Any other shard that the skewed node leads could move to its own
         // preferred leader before the kill.
-        until("the skewed node leads its preferred shard", LEADER_TIMEOUT, || async {
+        wait_until("the skewed node leads its preferred shard", LEADER_TIMEOUT, || async {
             cluster.api.leaders(SKEWED_NODE).await.get(SKEWED_SHARD) == Some(&Some(SKEWED_NODE))
         })
         .await;
     }
     let skew_task = start_skewing(cluster.clock(SKEWED_NODE), skew);
-    let holds = reserve_each(cluster, products, short_hold(), SHORT_HOLDS).await;
+    let holds = create_and_reserve_products(cluster, products, short_hold_duration(), SHORT_HOLD_COUNT).await;
     assert_ids_show_skew(&holds, skew);
     let first_request_at = holds.iter().map(|hold| hold.requested_at).min().expect("at least one hold");
     let pollers = poll_until_expired(&cluster.api, holds);
-    tokio::time::sleep_until((first_request_at + short_hold() - KILL_LEAD_TIME).into()).await;
+    tokio::time::sleep_until((first_request_at + short_hold_duration() - KILL_LEAD_TIME).into()).await;
     let mut leaders = Vec::new();
     for product in products {
         leaders.push((product.id.clone(), cluster.leader_of(&product.id).await));
     }
-    let is_victim = |leader: &u64| (*leader == SKEWED_NODE) == (victim == Victim::Skewed);
+    let is_victim = |leader: &u64| (*leader == SKEWED_NODE) == (victim == LeaderToKill::Skewed);
     let killed = leaders.iter().map(|(_, leader)| *leader).find(is_victim).expect("each node leads a shard");
     cluster.kill(&[killed]);
     let killed_at = Instant::now();
@@ -123,12 +124,12 @@ async fn run_scenario(
 }
 
 /// Returns one product per shard.
-fn products(name: &str, stock: u64, hold: Duration) -> Vec<Product> {
+fn product_per_shard(name: &str, stock: u64, hold: Duration) -> Vec<Product> {
     (0..SHARDS).map(|shard| Product::on_shard(shard, name, stock).with_hold_seconds(hold.as_secs())).collect()
 }
 
 /// Creates `products` and reserves `count` units of each through the skewed node.
-async fn reserve_each(
+async fn create_and_reserve_products(
     cluster: &Cluster,
     products: &[Product],
     duration: Duration,
@@ -140,7 +141,7 @@ async fn reserve_each(
         // Reserve two at a time, so that a jumping clock changes between requests.
         for buyer in (0..count).step_by(2) {
             holds.extend(
-                reserve_all(&cluster.api, SKEWED_NODE, &product.id, duration, buyer..buyer + 2).await,
+                reserve_for_buyers(&cluster.api, SKEWED_NODE, &product.id, duration, buyer..buyer + 2).await,
             );
         }
     }
@@ -148,7 +149,7 @@ async fn reserve_each(
 }
 
 /// Asserts that the skew took effect, using the timestamps in the ids that the node generated.
-fn assert_ids_show_skew(holds: &[GrantedHold], Skew(skew_ms): Skew) {
+fn assert_ids_show_skew(holds: &[GrantedHold], ClockOffsetsMs(skew_ms): ClockOffsetsMs) {
     let now = SystemTime::now()
         .duration_since(SystemTime::UNIX_EPOCH)
         .expect("clock is after the Unix epoch")
@@ -156,17 +157,17 @@ fn assert_ids_show_skew(holds: &[GrantedHold], Skew(skew_ms): Skew) {
     let now = i64::try_from(now).expect("timestamp fits in i64");
     let matches_offset =
         |skew_ms: &i64, created_at: i64| created_at.abs_diff(now + skew_ms) < ID_TOLERANCE_MS;
-    let mut seen = vec![false; skew_ms.len()];
+    let mut is_offset_observed = vec![false; skew_ms.len()];
     for hold in holds.iter().filter(|hold| hold.node == SKEWED_NODE) {
         let created_at = id_timestamp_ms(&hold.reservation);
         let index = skew_ms.iter().position(|skew_ms| matches_offset(skew_ms, created_at));
-        seen[index.unwrap_or_else(|| {
+        is_offset_observed[index.unwrap_or_else(|| {
             panic!("id matches none of the offsets {skew_ms:?} ms: {hold:?}, created at {created_at}")
         })] = true;
     }
-    let seen_count = seen.iter().filter(|seen| **seen).count();
+    let observed_count = is_offset_observed.iter().filter(|seen| **seen).count();
     assert!(
-        seen_count >= 1 && seen_count >= skew_ms.len().min(2),
+        observed_count >= 1 && observed_count >= skew_ms.len().min(2),
         "too few of the offsets {skew_ms:?} ms appear in ids"
     );
 }
@@ -198,12 +199,12 @@ async fn stock_violations(cluster: &Cluster, products: &[Product], expected: (u6
 }
 
 /// Cycles a clock through its offsets until stopped.
-fn start_skewing(clock: NodeClock, Skew(skew_ms): Skew) -> BackgroundTask<()> {
-    clock.set(skew_ms[0]);
+fn start_skewing(clock: NodeClock, ClockOffsetsMs(skew_ms): ClockOffsetsMs) -> BackgroundTask<()> {
+    clock.set_offset_ms(skew_ms[0]);
     BackgroundTask::spawn(move |stop| async move {
         let mut step = 0;
         while !stop.is_set() {
-            clock.set(skew_ms[step % skew_ms.len()]);
+            clock.set_offset_ms(skew_ms[step % skew_ms.len()]);
             step += 1;
             let_time_pass(JUMP_INTERVAL).await;
         }

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use cluster::invariants::{charged_once, check_settled, unknown_outcomes};
+use cluster::invariants::{charged_once, check_settled_payments, unknown_outcomes};
 use cluster::{
-    AttemptRecord, Card, Checkout, Cluster, Customer, HoldState, NODES, Product, ProviderSimulator, TestRng,
+    AttemptRecord, CheckoutClient, Cluster, Customer, HoldState, NODES, Product, ProviderSimulator, TestCard,
+    TestRng,
 };
 use tokio::task::JoinHandle;
 
@@ -16,12 +17,12 @@ const CONCURRENCY: usize = 4;
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Card sequences to choose from. Each sequence ends with a card that passes authentication if challenged.
-const WALLETS: [&[Card]; 5] = [
-    &[Card::GOOD.passing_auth()],
-    &[Card::GOOD.passing_auth()],
-    &[Card::INSUFFICIENT_FUNDS, Card::GOOD.passing_auth()],
-    &[Card::AUTH_SUCCEEDS],
-    &[Card::AUTH_FAILS, Card::GOOD.passing_auth()],
+const CARD_SEQUENCES: [&[TestCard]; 5] = [
+    &[TestCard::GOOD.passing_auth()],
+    &[TestCard::GOOD.passing_auth()],
+    &[TestCard::INSUFFICIENT_FUNDS, TestCard::GOOD.passing_auth()],
+    &[TestCard::AUTH_SUCCEEDS],
+    &[TestCard::AUTH_FAILS, TestCard::GOOD.passing_auth()],
 ];
 
 /// Provider faults as (kind, options, probability per request or event).
@@ -70,12 +71,12 @@ impl CardPayments {
         let mut rng = TestRng::new(cluster.seed, (1 << 40) + round);
         let first_number = usize::try_from(round).expect("few rounds") * CUSTOMERS;
         let customers = (first_number..first_number + CUSTOMERS).map(|number| {
-            let customer = Customer::new(&product.id, number, rng.pick(&WALLETS));
-            if rng.below(2) == 0 { customer.single_request() } else { customer }
+            let customer = Customer::new(&product.id, number, rng.pick(&CARD_SEQUENCES));
+            if rng.below(2) == 0 { customer.with_single_request() } else { customer }
         });
         let customers = customers.collect();
         self.products.push(product.id);
-        tokio::spawn(Checkout::new(cluster).run_all(customers, CONCURRENCY))
+        tokio::spawn(CheckoutClient::new(cluster).run_all(customers, CONCURRENCY))
     }
 
     /// Waits for the round's customers and for their payments to settle, then checks for duplicate charges.
@@ -93,7 +94,7 @@ impl CardPayments {
     /// Checks the provider's ledger against every node's orders, for all rounds.
     pub(crate) async fn check(&self, cluster: &Cluster) {
         let products: Vec<&str> = self.products.iter().map(String::as_str).collect();
-        check_settled(cluster, &self.provider, &products, &self.records).await;
+        check_settled_payments(cluster, &self.provider, &products, &self.records).await;
         assert!(self.has_coverage(), "no payment succeeded, or no provider fault fired: {}", self.summary());
     }
 

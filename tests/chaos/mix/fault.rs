@@ -5,7 +5,7 @@ use std::time::Duration;
 use cluster::{Cluster, LinkState, NODES, TestRng, let_time_pass};
 
 /// Upper bound of a fault's duration. Some faults end before an election and some long after.
-const DURATION_MS_MAX: u64 = 2_500;
+const FAULT_DURATION_MS_MAX: u64 = 2_500;
 /// Clock skew magnitudes: none, 30 seconds, an hour and a day.
 const SKEWS_MS: [i64; 4] = [0, 30_000, 3_600_000, 86_400_000];
 
@@ -17,14 +17,14 @@ pub(crate) enum Fault {
     Pause,
     Isolate,
     /// Breaks the link between two nodes in one direction.
-    OneWay,
+    OneWayPartition,
     /// Separates two nodes from each other, while both can still reach the third.
-    Bridge,
+    BridgePartition,
     SlowNetwork,
     LossyNetwork,
     IsolateAndKill,
     GracefulRestart,
-    WallClock,
+    ClockSkew,
 }
 
 pub(crate) const FAULTS: [Fault; 12] = [
@@ -33,13 +33,13 @@ pub(crate) const FAULTS: [Fault; 12] = [
     Fault::KillAll,
     Fault::Pause,
     Fault::Isolate,
-    Fault::OneWay,
-    Fault::Bridge,
+    Fault::OneWayPartition,
+    Fault::BridgePartition,
     Fault::SlowNetwork,
     Fault::LossyNetwork,
     Fault::IsolateAndKill,
     Fault::GracefulRestart,
-    Fault::WallClock,
+    Fault::ClockSkew,
 ];
 
 /// Injects faults into a cluster.
@@ -53,7 +53,7 @@ impl Nemesis<'_> {
     /// fault.
     pub(crate) async fn inject(&mut self, fault: Fault, leader: u64) {
         let victim = if self.rng.below(2) == 0 { leader } else { self.rng.pick(&NODES) };
-        let [one, other] = self.cluster.others(victim);
+        let [one, other] = self.cluster.other_nodes(victim);
         match fault {
             Fault::KillOne => self.kill_and_restart(&[victim]).await,
             Fault::KillTwo => self.kill_and_restart(&[victim, one]).await,
@@ -68,13 +68,13 @@ impl Nemesis<'_> {
                 self.cluster.set_node_links(victim, link_state);
                 self.wait_and_heal().await;
             }
-            Fault::OneWay => {
+            Fault::OneWayPartition => {
                 let link_state = self.random_partition();
                 let (from, to) = if self.rng.below(2) == 0 { (victim, one) } else { (other, victim) };
                 self.cluster.set_link(from, to, link_state);
                 self.wait_and_heal().await;
             }
-            Fault::Bridge => {
+            Fault::BridgePartition => {
                 let link_state = self.random_partition();
                 self.cluster.set_links_between(victim, one, link_state);
                 self.wait_and_heal().await;
@@ -101,7 +101,7 @@ impl Nemesis<'_> {
                 self.wait_fault_duration().await;
                 self.cluster.start_node(leader);
             }
-            Fault::WallClock => self.skew_clock(),
+            Fault::ClockSkew => self.skew_clock(),
         }
     }
 
@@ -114,7 +114,7 @@ impl Nemesis<'_> {
         let magnitude = self.rng.pick(&SKEWS_MS);
         let offset_ms = if self.rng.below(2) == 0 { magnitude } else { -magnitude };
         self.cluster.timeline.record(format!("the clock of {node} is {offset_ms} ms ahead"));
-        self.cluster.clock(node).set(offset_ms);
+        self.cluster.clock(node).set_offset_ms(offset_ms);
     }
 
     async fn kill_and_restart(&mut self, victims: &[u64]) {
@@ -128,7 +128,7 @@ impl Nemesis<'_> {
     }
 
     async fn wait_fault_duration(&mut self) {
-        let_time_pass(Duration::from_millis(self.rng.below(DURATION_MS_MAX))).await;
+        let_time_pass(Duration::from_millis(self.rng.below(FAULT_DURATION_MS_MAX))).await;
     }
 
     async fn wait_and_heal(&mut self) {

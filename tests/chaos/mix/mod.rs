@@ -11,9 +11,9 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use card_payments::CardPayments;
-use cluster::invariants::{check_replays, check_state};
+use cluster::invariants::{check_cluster_state, check_idempotent_replays};
 use cluster::{
-    AttemptRecord, AvailabilityProbe, BuyerLoad, Cluster, LoadProfile, Product, Settings, TestRng,
+    AttemptRecord, AvailabilityProbe, BuyerLoad, Cluster, ClusterSettings, LoadProfile, Product, TestRng,
     count_ambiguous, count_granted, env_number, is_full_size, let_time_pass,
 };
 use fault::{FAULTS, Fault, Nemesis};
@@ -24,16 +24,16 @@ const STOCK: u64 = 60;
 const FAULTS_PER_ROUND: usize = 5;
 /// Default duration of the run, which `FLASHSALE_MINUTES` overrides. A short run stops earlier, once a
 /// request has been interrupted, a payment has succeeded and a provider fault has fired.
-const MINUTES: f64 = 0.5;
+const DEFAULT_RUN_MINUTES: f64 = 0.5;
 /// Upper bound of the random delay before a fault.
-const DELAY_MS_MAX: u64 = 500;
+const FAULT_DELAY_MS_MAX: u64 = 500;
 
 #[tokio::test]
 async fn invariants_hold_under_random_faults() {
     let minutes = env_number::<f64>("FLASHSALE_MINUTES");
     let is_short = minutes.is_none() && !is_full_size();
-    let mut mix = MixRun::start().await;
-    let deadline = Instant::now() + Duration::from_secs_f64(60.0 * minutes.unwrap_or(MINUTES));
+    let mut mix = RandomFaultRun::start().await;
+    let deadline = Instant::now() + Duration::from_secs_f64(60.0 * minutes.unwrap_or(DEFAULT_RUN_MINUTES));
     while Instant::now() < deadline || mix.fault_counts.is_empty() {
         mix.run_round().await;
         mix.print_progress();
@@ -43,15 +43,15 @@ async fn invariants_hold_under_random_faults() {
     }
     if mix.rounds > 1 {
         // Writes acknowledged in earlier rounds must have survived all later faults.
-        check_state(&mix.cluster, &mix.records).await;
+        check_cluster_state(&mix.cluster, &mix.records).await;
     }
-    check_replays(&mix.cluster, &mix.records).await;
+    check_idempotent_replays(&mix.cluster, &mix.records).await;
     mix.payments.check(&mix.cluster).await;
     mix.print_progress();
     assert!(count_ambiguous(&mix.records) > 0, "no fault interrupted a request");
 }
 
-struct MixRun {
+struct RandomFaultRun {
     cluster: Cluster,
     probe: AvailabilityProbe,
     rng: TestRng,
@@ -61,16 +61,17 @@ struct MixRun {
     rounds: u64,
 }
 
-impl MixRun {
-    async fn start() -> MixRun {
-        let mut cluster = Cluster::prepare(Settings { has_provider: true, ..Settings::small() });
+impl RandomFaultRun {
+    async fn start() -> RandomFaultRun {
+        let mut cluster =
+            Cluster::prepare(ClusterSettings { has_provider: true, ..ClusterSettings::with_small_log() });
         let payments = CardPayments::prepare(&cluster).await;
         cluster.install_proxies().await;
         cluster.install_clocks();
         cluster.start_all().await;
         let probe = AvailabilityProbe::start(&cluster).await;
         let rng = TestRng::new(cluster.seed, u64::MAX);
-        MixRun {
+        RandomFaultRun {
             cluster,
             probe,
             rng,
@@ -92,11 +93,11 @@ impl MixRun {
         let pending_payments = self.payments.start_round(&self.cluster, self.rounds).await;
         for _ in 0..FAULTS_PER_ROUND {
             load.wait_for_grants(1).await;
-            let_time_pass(Duration::from_millis(self.rng.below(DELAY_MS_MAX))).await;
+            let_time_pass(Duration::from_millis(self.rng.below(FAULT_DELAY_MS_MAX))).await;
             let fault = self.rng.pick(&FAULTS);
             *self.fault_counts.entry(fault).or_default() += 1;
             self.cluster.timeline.record(format!("{fault:?}"));
-            let leader = self.cluster.leader_of(&load.product()).await;
+            let leader = self.cluster.leader_of(&load.current_product()).await;
             let (cluster, rng) = (&mut self.cluster, &mut self.rng);
             Nemesis { cluster, rng }.inject(fault, leader).await;
             self.probe.assert_recovers(Instant::now()).await;
@@ -107,7 +108,7 @@ impl MixRun {
         }
         self.cluster.wait_until_ready().await;
         let records = load.stop().await;
-        check_state(&self.cluster, &records).await;
+        check_cluster_state(&self.cluster, &records).await;
         self.records.extend(records);
         self.payments.finish_round(&self.cluster, pending_payments).await;
     }
@@ -117,7 +118,7 @@ impl MixRun {
     fn print_progress(&self) {
         let fault_total: u64 = self.fault_counts.values().sum();
         let (granted, ambiguous) = (count_granted(&self.records), count_ambiguous(&self.records));
-        let sends: u64 = self.records.iter().map(|record| u64::from(record.sends)).sum();
+        let sends: u64 = self.records.iter().map(|record| u64::from(record.send_count)).sum();
         eprintln!(
             "seed {}: {} rounds, {fault_total} faults {:?}; {} attempts in {sends} sends, {granted} granted, \
              {ambiguous} ambiguous; {}; 0 violations",

@@ -12,26 +12,26 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-use cluster::invariants::{check_settled, payment_deadlines, unknown_outcomes};
+use cluster::invariants::{check_settled_payments, payment_deadlines, unknown_outcomes};
 use cluster::{
-    AvailabilityProbe, CardSale, Cluster, Customer, KillCycle, KillTarget, MachineShare, NODES, PRODUCT,
-    Product, ProviderSimulator, Settings, StockSampler, TestRng, assert_no_violations, env_number, shard_of,
-    until, until_empty,
+    AvailabilityProbe, CardPaymentFixture, Cluster, ClusterSettings, Customer, KillCycle, KillTarget,
+    MachineShare, NODES, PRODUCT, Product, ProviderSimulator, StockSampler, TestRng, assert_no_violations,
+    env_number, shard_of, wait_until, wait_until_empty,
 };
 use futures_util::future::join_all;
 use tokio::sync::Semaphore;
 
 use super::buyers::{ProductIds, generate_customer};
 use super::coverage::{PAYMENTS_PER_KILL_CYCLE, ScenarioCoverage};
-use super::forger::start_forging;
+use super::forged_webhooks::start_forging_webhooks;
 use super::provider_faults::ProviderFaults;
 use super::session::{BuyerSession, SessionRunner};
-use super::settlement::{FinalState, SettlementReader};
+use super::settlement::{FinalPaymentState, SettlementReader};
 
 /// Default number of payments, which `FLASHSALE_PAYMENTS` overrides.
-pub(super) const PAYMENTS: usize = 150;
+pub(super) const DEFAULT_PAYMENT_COUNT: usize = 150;
 /// Minimum number of payments in a long run.
-const LONG_RUN_MIN: usize = 500;
+const LONG_RUN_PAYMENTS_MIN: usize = 500;
 const CONCURRENCY: usize = 32;
 /// Minimum number of payments in flight before a kill cycle starts.
 const IN_FLIGHT_MIN: u64 = 8;
@@ -43,27 +43,27 @@ const PROGRESS_TIMEOUT: Duration = Duration::from_secs(120);
 const PAYMENT_TIMEOUT: Duration = Duration::from_secs(300);
 /// Interval for rechecking succeeded refunds. It is short, so that a later failure is found during the test
 /// even if its webhook is dropped.
-const REFUND_RECHECK: &str = "5s";
+const REFUND_RECHECK_INTERVAL: &str = "5s";
 /// Time allowed for everything to settle after the last buyer. Stalled calls time out after 80 seconds, and
 /// retry backoff grows to 60 seconds.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(300);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn payments_settle_under_combined_faults() {
-    let payments = env_number("FLASHSALE_PAYMENTS").unwrap_or(PAYMENTS);
-    let is_long_run = payments >= LONG_RUN_MIN;
+    let payments = env_number("FLASHSALE_PAYMENTS").unwrap_or(DEFAULT_PAYMENT_COUNT);
+    let is_long_run = payments >= LONG_RUN_PAYMENTS_MIN;
     let script = |seed| ProviderFaults::new(seed, is_long_run).script();
-    let settings = Settings {
-        refund_recheck: Some(REFUND_RECHECK),
-        share: MachineShare::Half,
-        ..Settings::with_provider()
+    let settings = ClusterSettings {
+        refund_recheck_interval: Some(REFUND_RECHECK_INTERVAL),
+        machine_share: MachineShare::Half,
+        ..ClusterSettings::with_provider()
     };
-    let CardSale { mut cluster, provider, checkout, sampler } =
-        CardSale::start_with(settings, payments as u64, script).await;
+    let CardPaymentFixture { mut cluster, provider, checkout, sampler } =
+        CardPaymentFixture::start_with(settings, payments as u64, script).await;
     let started_at = Instant::now();
     let (provider, provider_faults) = (Arc::new(provider), ProviderFaults::new(cluster.seed, is_long_run));
     let (products, short_sampler) = create_short_hold_product(&cluster, payments).await;
-    let forger = start_forging(&cluster, Arc::clone(&provider));
+    let forger = start_forging_webhooks(&cluster, Arc::clone(&provider));
     let runner = SessionRunner {
         api: cluster.api.clone(),
         checkout: checkout.with_timeout(PAYMENT_TIMEOUT),
@@ -78,7 +78,7 @@ async fn payments_settle_under_combined_faults() {
     let kill_cycles = run_kill_cycles(&mut cluster, &runner, &products, payments, &completed).await;
     let sessions = buyers.await.expect("buyer task does not panic");
     cluster.wait_until_ready().await;
-    let forged = forger.stop().await;
+    let forgery_results = forger.stop().await;
     cluster.timeline.record(format!(
         "all buyers finished; provider faults: {:?}",
         provider_faults.fire_counts(&provider)
@@ -87,17 +87,22 @@ async fn payments_settle_under_combined_faults() {
     sampler.stop_and_check().await;
     short_sampler.stop_and_check().await;
     let final_state = wait_until_settled(&cluster, &provider, &products, &sessions).await;
-    check_settled(&cluster, &provider, &[&products.long_hold, &products.short_hold], &final_state.records)
-        .await;
+    check_settled_payments(
+        &cluster,
+        &provider,
+        &[&products.long_hold, &products.short_hold],
+        &final_state.records,
+    )
+    .await;
     check_alarms(&cluster, &final_state).await;
     check_reservation_replays(&cluster, &customers, &final_state).await;
-    let coverage = ScenarioCoverage::new(&sessions, &final_state, &kill_cycles, &forged);
+    let coverage = ScenarioCoverage::new(&sessions, &final_state, &kill_cycles, &forgery_results);
     let violations = [
         payment_deadlines::violations(&final_state.timings),
         intent_count_violations(&provider, &provider_faults, &final_state),
-        provider_faults.unfired(&provider),
-        coverage.missing(is_long_run),
-        forged.violations,
+        provider_faults.unfired_faults(&provider),
+        coverage.missing_scenarios(is_long_run),
+        forgery_results.violations,
     ];
     assert_no_violations(&violations.concat());
     let fired = provider_faults
@@ -160,8 +165,11 @@ async fn run_kill_cycles(
     let count = (payments / PAYMENTS_PER_KILL_CYCLE).max(1);
     for number in 1..=count {
         let completed_min = (payments * number / (count + 2)) as u64;
-        until("enough checkouts are complete and others are in flight", PROGRESS_TIMEOUT, || {
-            ready(completed.load(Relaxed) >= completed_min && runner.checkout.in_flight() >= IN_FLIGHT_MIN)
+        wait_until("enough checkouts are complete and others are in flight", PROGRESS_TIMEOUT, || {
+            ready(
+                completed.load(Relaxed) >= completed_min
+                    && runner.checkout.payments_in_flight() >= IN_FLIGHT_MIN,
+            )
         })
         .await;
         let product = rng.pick(&[&products.long_hold, &products.short_hold]);
@@ -179,11 +187,11 @@ async fn wait_until_settled(
     provider: &ProviderSimulator,
     products: &ProductIds,
     sessions: &[BuyerSession],
-) -> FinalState {
+) -> FinalPaymentState {
     let records: Vec<_> = sessions.iter().map(|session| session.record.clone()).collect();
     provider.assert_no_violations(&unknown_outcomes(&records));
     let reader = SettlementReader { api: &cluster.api, provider, products };
-    until_empty("all payments have settled", SETTLE_TIMEOUT, || reader.unsettled()).await;
+    wait_until_empty("all payments have settled", SETTLE_TIMEOUT, || reader.list_unsettled()).await;
     let final_state = reader.final_state(sessions).await;
     provider.assert_no_violations(&final_state.violations);
     final_state
@@ -191,18 +199,18 @@ async fn wait_until_settled(
 
 /// Checks that every node has exactly one alarm for each failed capture and each refund that failed after
 /// restocking, and no others.
-async fn check_alarms(cluster: &Cluster, final_state: &FinalState) {
+async fn check_alarms(cluster: &Cluster, final_state: &FinalPaymentState) {
     let mut violations = Vec::new();
     for node in NODES {
         let expected = [
             ("unsettled", 0),
             ("compensating", 0),
             ("capture_failed", final_state.failed_captures as u64),
-            ("refund_returned", final_state.returned_refunds as u64),
+            ("refund_returned", final_state.refunds_failed_after_restock as u64),
         ];
         for (kind, expected) in expected {
             let label = format!("kind=\"{kind}\"");
-            let alarms = cluster.api.metric(node, "flashsale_payment_alarms", &label).await;
+            let alarms = cluster.api.metric_sum(node, "flashsale_payment_alarms", &label).await;
             if alarms != Some(expected) {
                 violations.push(format!(
                     "charges and orders (I5): node {node} has {alarms:?} {kind} alarms, expected {expected}"
@@ -214,12 +222,16 @@ async fn check_alarms(cluster: &Cluster, final_state: &FinalState) {
 }
 
 /// Checks that resending a granted reservation request replays its result.
-async fn check_reservation_replays(cluster: &Cluster, customers: &[Customer], final_state: &FinalState) {
+async fn check_reservation_replays(
+    cluster: &Cluster,
+    customers: &[Customer],
+    final_state: &FinalPaymentState,
+) {
     let mut violations = Vec::new();
     for (customer, record) in customers.iter().zip(&final_state.records) {
         let Some(reservation) = record.reservation() else { continue };
         let response = cluster.api.call(1, &customer.reservation_request()).await;
-        if !(response.is_success() && response.is_replay && response.text("id") == reservation) {
+        if !(response.is_success() && response.is_replay && response.str_field("id") == reservation) {
             violations.push(format!(
                 "idempotency (I7): granted as {record:?}, but the resend returned {response:?}"
             ));
@@ -233,7 +245,7 @@ async fn check_reservation_replays(cluster: &Cluster, customers: &[Customer], fi
 fn intent_count_violations(
     provider: &ProviderSimulator,
     provider_faults: &ProviderFaults,
-    final_state: &FinalState,
+    final_state: &FinalPaymentState,
 ) -> Vec<String> {
     let failed_creates = provider_faults.fire_counts(provider)[&("error_after", "create")];
     let intents = provider.ledger().len() as u64;

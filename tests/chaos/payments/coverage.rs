@@ -2,9 +2,9 @@
 
 use cluster::{HoldState, KillCycle};
 
-use super::forger::ForgeryResults;
+use super::forged_webhooks::ForgeryResults;
 use super::session::BuyerSession;
-use super::settlement::FinalState;
+use super::settlement::FinalPaymentState;
 
 pub(crate) const PAYMENTS_PER_KILL_CYCLE: usize = 50;
 
@@ -20,10 +20,10 @@ pub(crate) struct ScenarioCoverage {
     refunds_requested: usize,
     units_restocked: usize,
     /// Refunds that failed after their units were restocked.
-    refunds_returned: usize,
+    refunds_failed_after_restock: usize,
     still_held: usize,
-    expired: usize,
-    abandoned: usize,
+    expired_holds: usize,
+    abandoned_payments: usize,
     /// Webhook events with an invalid or stale signature that were rejected.
     forged_events_rejected: usize,
     /// Correctly signed webhook events with made-up content that were accepted.
@@ -36,9 +36,9 @@ pub(crate) struct ScenarioCoverage {
 impl ScenarioCoverage {
     pub(crate) fn new(
         sessions: &[BuyerSession],
-        final_state: &FinalState,
+        final_state: &FinalPaymentState,
         kill_cycles: &[KillCycle],
-        forged: &ForgeryResults,
+        forgery_results: &ForgeryResults,
     ) -> ScenarioCoverage {
         let count_in_state = |predicate: fn(&HoldState) -> bool| {
             final_state.records.iter().filter(|record| predicate(&record.hold_state)).count()
@@ -49,13 +49,13 @@ impl ScenarioCoverage {
             late_orders: final_state.late_orders,
             failed_captures: final_state.failed_captures,
             refunds_requested: sessions.iter().filter(|session| session.refund.is_some()).count(),
-            refunds_returned: final_state.returned_refunds,
+            refunds_failed_after_restock: final_state.refunds_failed_after_restock,
             units_restocked: count_in_state(|hold_state| matches!(hold_state, HoldState::Reversed { .. })),
             still_held: count_in_state(|hold_state| *hold_state == HoldState::Held),
-            expired: count_in_state(|hold_state| *hold_state == HoldState::Expired),
-            abandoned: sessions.iter().filter(|session| session.abandoned.is_some()).count(),
-            forged_events_rejected: forged.rejected,
-            false_events_accepted: forged.accepted,
+            expired_holds: count_in_state(|hold_state| *hold_state == HoldState::Expired),
+            abandoned_payments: sessions.iter().filter(|session| session.abandoned_payment.is_some()).count(),
+            forged_events_rejected: forgery_results.rejected,
+            false_events_accepted: forgery_results.accepted,
             kill_cycles: kill_cycles.len(),
             leader_kills: kill_cycles.iter().filter(|cycle| cycle.killed_leader).count(),
             kills: kill_cycles.iter().map(|cycle| cycle.victims.len()).sum(),
@@ -63,7 +63,7 @@ impl ScenarioCoverage {
     }
 
     /// Reports the scenarios that occurred too rarely.
-    pub(crate) fn missing(&self, is_long_run: bool) -> Vec<String> {
+    pub(crate) fn missing_scenarios(&self, is_long_run: bool) -> Vec<String> {
         let (one, half) = (1, self.payments / 2);
         let required = [
             ("orders", self.orders, half),
@@ -71,10 +71,10 @@ impl ScenarioCoverage {
             ("failed captures", self.failed_captures, one),
             ("refunds", self.refunds_requested, self.payments / 10),
             ("restocked units", self.units_restocked, one),
-            ("refunds returned", self.refunds_returned, usize::from(is_long_run)),
+            ("refunds returned", self.refunds_failed_after_restock, usize::from(is_long_run)),
             ("holds that outlasted their payment", self.still_held, one),
-            ("expired holds", self.expired, one),
-            ("abandoned payments", self.abandoned, if is_long_run { self.payments / 50 } else { 0 }),
+            ("expired holds", self.expired_holds, one),
+            ("abandoned payments", self.abandoned_payments, if is_long_run { self.payments / 50 } else { 0 }),
             ("forged events", self.forged_events_rejected, one),
             ("false events", self.false_events_accepted, one),
             ("kill cycles", self.kill_cycles, self.payments / PAYMENTS_PER_KILL_CYCLE),

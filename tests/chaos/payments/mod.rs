@@ -5,9 +5,9 @@
 mod buyers;
 mod combined_faults;
 mod coverage;
-mod forger;
+mod forged_webhooks;
 mod order_changes;
 mod provider_faults;
 mod session;
 mod settlement;
-mod unrecorded;
+mod uncommitted_result;

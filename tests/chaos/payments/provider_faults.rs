@@ -51,9 +51,9 @@ const WEBHOOK_FAULTS: [(&str, &str, f64); 5] = [
 
 /// Number of a step's first requests among which each guaranteed fault is placed. Even the smallest run has
 /// more refunds than this number.
-const FIRST_REQUESTS: u64 = 10;
+const GUARANTEED_FAULT_NTH_MAX: u64 = 10;
 /// For one in this many orders, the authorization expires before the capture.
-const EXPIRE_AUTH_EVERY: u64 = 11;
+const EXPIRE_AUTH_EVERY_NTH_ORDER: u64 = 11;
 
 /// One rule of the fault script.
 struct ScriptRule {
@@ -76,12 +76,12 @@ impl ProviderFaults {
         let mut rng = TestRng::new(seed, u64::MAX - 1);
         for (kind, options, _) in REQUEST_FAULTS {
             for step in WRITE_STEPS {
-                let nth = 1 + rng.below(FIRST_REQUESTS);
+                let nth = 1 + rng.below(GUARANTEED_FAULT_NTH_MAX);
                 faults.add(kind, step, format!("nth = {nth}\n{options}"));
             }
         }
         for (kind, options, probability) in OUTCOME_FAULTS {
-            let nth = 1 + rng.below(FIRST_REQUESTS);
+            let nth = 1 + rng.below(GUARANTEED_FAULT_NTH_MAX);
             faults.add(kind, "", format!("nth = {nth}\n{options}"));
             faults.add(kind, "", format!("times_per_order = 1\nprobability = {probability}\n{options}"));
         }
@@ -99,7 +99,7 @@ impl ProviderFaults {
 
     /// Makes some authorizations expire after one second and delays their captures by three seconds.
     fn add_expired_authorizations(&mut self) {
-        let every = format!("every_order = {EXPIRE_AUTH_EVERY}\ntimes_per_order = 1\n");
+        let every = format!("every_order = {EXPIRE_AUTH_EVERY_NTH_ORDER}\ntimes_per_order = 1\n");
         self.add("hold_ends", "confirm", format!("{every}seconds = 1"));
         self.add("delay_before", "capture", format!("{every}milliseconds = 3000"));
     }
@@ -144,7 +144,7 @@ impl ProviderFaults {
     }
 
     /// Reports the required faults that never fired.
-    pub(crate) fn unfired(&self, provider: &ProviderSimulator) -> Vec<String> {
+    pub(crate) fn unfired_faults(&self, provider: &ProviderSimulator) -> Vec<String> {
         let fire_counts = self.fire_counts(provider);
         let request_faults =
             REQUEST_FAULTS.iter().flat_map(|(kind, _, _)| WRITE_STEPS.map(|step| (*kind, step)));

@@ -4,8 +4,8 @@
 use std::time::{Duration, SystemTime};
 
 use cluster::{
-    Api, ApiRequest, AttemptRecord, Card, Checkout, Customer, HoldState, NODES, PRICE, TestRng, Timeline,
-    timestamp,
+    Api, ApiRequest, AttemptRecord, CheckoutClient, Customer, HoldState, NODES, PRICE, TestCard, TestRng,
+    Timeline, timestamp_field,
 };
 use serde_json::{Value, json};
 
@@ -22,7 +22,7 @@ const ABANDONED_TIMEOUT: Duration = Duration::from_secs(420);
 pub(crate) struct BuyerSession {
     pub(crate) record: AttemptRecord,
     pub(crate) refund: Option<RequestedRefund>,
-    pub(crate) abandoned: Option<AbandonedPayment>,
+    pub(crate) abandoned_payment: Option<AbandonedPayment>,
 }
 
 /// A refund that the cluster accepted.
@@ -35,7 +35,7 @@ pub(crate) struct RequestedRefund {
 
 impl BuyerSession {
     /// Returns whether a refund with restocking was requested.
-    pub(crate) fn restocks(&self) -> bool {
+    pub(crate) fn has_restocking_refund(&self) -> bool {
         self.refund.as_ref().is_some_and(|refund| refund.restock)
     }
 }
@@ -53,7 +53,7 @@ pub(crate) struct AbandonedPayment {
 #[derive(Clone, Debug)]
 pub(crate) struct SessionRunner {
     pub(crate) api: Api,
-    pub(crate) checkout: Checkout,
+    pub(crate) checkout: CheckoutClient,
     pub(crate) timeline: Timeline,
     pub(crate) seed: u64,
 }
@@ -66,7 +66,7 @@ impl SessionRunner {
         let refund = match &record.hold_state {
             // This card is rare, so always refund its orders. The run must include a refund that fails after
             // restocking.
-            HoldState::Paid { order } if pays_with(customer, Card::REFUND_FAILS) => {
+            HoldState::Paid { order } if pays_with(customer, TestCard::REFUND_FAILS) => {
                 self.request_refund(order, rng.pick(&NODES), None, true).await
             }
             HoldState::Paid { order } if rng.below(100) < REFUND_PERCENT => {
@@ -79,7 +79,7 @@ impl SessionRunner {
             }
             _ => None,
         };
-        BuyerSession { record, refund, abandoned: None }
+        BuyerSession { record, refund, abandoned_payment: None }
     }
 
     /// Requests a refund through `node`, in full unless `amount` is given. Returns `None` if it is refused
@@ -92,13 +92,14 @@ impl SessionRunner {
         restock: bool,
     ) -> Option<RequestedRefund> {
         let body = json!({ "amount": amount, "restock": restock });
-        let response = self.api.call(node, &cluster::refund(order, &format!("refund-{order}"), body)).await;
+        let response =
+            self.api.call(node, &cluster::refund_request(order, &format!("refund-{order}"), body)).await;
         if response.status == 409 {
             self.timeline.record(format!("cannot refund {order}: {response:?}"));
             return None;
         }
         assert_eq!(response.status, 202, "{response:?}");
-        Some(RequestedRefund { id: response.text("id").to_owned(), restock })
+        Some(RequestedRefund { id: response.str_field("id").to_owned(), restock })
     }
 
     /// Polls the session's payment until it ends, if it was abandoned.
@@ -117,7 +118,7 @@ impl SessionRunner {
             let Some(response) = self.api.send_with_retry(node, &poll_request).await.response else {
                 continue;
             };
-            if response.text("status") != "paying" {
+            if response.str_field("status") != "paying" {
                 break;
             }
             let waited = now.duration_since(started_at).unwrap_or_default();
@@ -128,14 +129,14 @@ impl SessionRunner {
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
-        session.abandoned = Some(observed);
+        session.abandoned_payment = Some(observed);
         session
     }
 }
 
 /// Returns whether the customer's last card has the same payment method as `card`.
-fn pays_with(customer: &Customer, card: Card) -> bool {
-    customer.cards.last().is_some_and(|last| last.method == card.method)
+fn pays_with(customer: &Customer, card: TestCard) -> bool {
+    customer.cards.last().is_some_and(|last| last.payment_method == card.payment_method)
 }
 
 /// Returns whether an authorization would still create an order.
@@ -145,7 +146,10 @@ fn is_payable(reservation: &Value) -> bool {
 }
 
 /// Returns a reservation's authorization deadline and the deadline for releasing its units.
-pub(crate) fn deadlines(reservation: &Value) -> Option<(SystemTime, SystemTime)> {
+pub(crate) fn payment_deadlines(reservation: &Value) -> Option<(SystemTime, SystemTime)> {
     const GRACE: Duration = Duration::from_secs(15 * 60);
-    Some((timestamp(&reservation["payment"], "pay_by")?, timestamp(reservation, "expires_at")? + GRACE))
+    Some((
+        timestamp_field(&reservation["payment"], "pay_by")?,
+        timestamp_field(reservation, "expires_at")? + GRACE,
+    ))
 }

@@ -6,12 +6,12 @@ use std::time::{Duration, SystemTime};
 use cluster::invariants::order_charges;
 use cluster::invariants::payment_deadlines::PaymentTiming;
 use cluster::{
-    Api, ApiRequest, AttemptRecord, HoldState, NODES, Order, ProviderSimulator, list_orders, timestamp,
+    Api, ApiRequest, AttemptRecord, HoldState, NODES, Order, ProviderSimulator, list_orders, timestamp_field,
 };
 use serde_json::Value;
 
 use super::buyers::ProductIds;
-use super::session::{BuyerSession, deadlines};
+use super::session::{BuyerSession, payment_deadlines};
 
 /// Reads payment state from the cluster and the provider.
 pub(crate) struct SettlementReader<'a> {
@@ -22,7 +22,7 @@ pub(crate) struct SettlementReader<'a> {
 
 /// Final state of all payments.
 #[derive(Debug, Default)]
-pub(crate) struct FinalState {
+pub(crate) struct FinalPaymentState {
     /// Records of the reservation requests, updated to the final hold state.
     pub(crate) records: Vec<AttemptRecord>,
     pub(crate) timings: Vec<PaymentTiming>,
@@ -31,7 +31,7 @@ pub(crate) struct FinalState {
     /// Number of orders cancelled because the capture failed.
     pub(crate) failed_captures: usize,
     /// Number of orders whose units were restocked by a refund that later failed.
-    pub(crate) returned_refunds: usize,
+    pub(crate) refunds_failed_after_restock: usize,
     /// Number of orders authorized after the hold's expiry time.
     pub(crate) late_orders: usize,
     pub(crate) violations: Vec<String>,
@@ -40,20 +40,20 @@ pub(crate) struct FinalState {
 impl SettlementReader<'_> {
     /// Lists everything unsettled: uncaptured authorizations, pending refunds, payment tasks, and orders that
     /// differ from the ledger. Ignores refunds that take days and the tasks that poll them.
-    pub(crate) async fn unsettled(&self) -> Vec<String> {
+    pub(crate) async fn list_unsettled(&self) -> Vec<String> {
         let ledger = self.provider.ledger();
         let uncaptured = ledger.iter().filter(|intent| intent.is_uncaptured());
         let mut pending: Vec<String> =
             uncaptured.map(|intent| format!("uncaptured authorization: {intent:?}")).collect();
         let tomorrow = SystemTime::now() + Duration::from_secs(86_400);
-        let transitions = ledger.iter().flat_map(|intent| &intent.refund_transitions).copied();
+        let transitions = ledger.iter().flat_map(|intent| &intent.refund_transition_times).copied();
         let (long_running, soon): (Vec<SystemTime>, Vec<SystemTime>) =
             transitions.partition(|time| *time > tomorrow);
         let long_running = long_running.len() as u64;
         if !soon.is_empty() {
             pending.push(format!("refunds will change status at {soon:?}"));
         }
-        let tasks = self.api.payment_tasks(&NODES).await;
+        let tasks = self.api.payment_task_count(&NODES).await;
         if tasks != Some(long_running) {
             pending
                 .push(format!("{tasks:?} tasks remain, expected {long_running} for refunds that take days"));
@@ -77,7 +77,7 @@ impl SettlementReader<'_> {
     }
 
     /// Collects the final state of all payments. Call this once nothing is unsettled.
-    pub(crate) async fn final_state(&self, sessions: &[BuyerSession]) -> FinalState {
+    pub(crate) async fn final_state(&self, sessions: &[BuyerSession]) -> FinalPaymentState {
         let orders = self.orders(NODES[0]).await.expect("node lists its orders");
         let orders: HashMap<&str, &Order> = orders.iter().map(|order| (order.id.as_str(), order)).collect();
         let mut intent_created_at: HashMap<String, SystemTime> = HashMap::new();
@@ -85,12 +85,18 @@ impl SettlementReader<'_> {
             let latest = intent_created_at.entry(intent.reservation).or_insert(intent.created_at);
             *latest = intent.created_at.max(*latest);
         }
-        let returned = self.reservations_with_returned_refund().await;
-        let mut state = FinalState { returned_refunds: returned.len(), ..FinalState::default() };
-        let has_alarm =
-            |session: &&BuyerSession| session.record.reservation().is_some_and(|id| returned.contains(id));
-        let (restocking_count, alarm_count) =
-            (sessions.iter().filter(has_alarm).filter(|session| session.restocks()).count(), returned.len());
+        let failed_refund_reservations = self.reservations_with_returned_refund().await;
+        let mut state = FinalPaymentState {
+            refunds_failed_after_restock: failed_refund_reservations.len(),
+            ..FinalPaymentState::default()
+        };
+        let has_alarm = |session: &&BuyerSession| {
+            session.record.reservation().is_some_and(|id| failed_refund_reservations.contains(id))
+        };
+        let (restocking_count, alarm_count) = (
+            sessions.iter().filter(has_alarm).filter(|session| session.has_restocking_refund()).count(),
+            failed_refund_reservations.len(),
+        );
         if restocking_count != alarm_count {
             state.violations.push(format!(
                 "charges and orders (I5): {alarm_count} refund_returned alarms, but only {restocking_count} are for restocking refunds"
@@ -104,7 +110,10 @@ impl SettlementReader<'_> {
                 state.payment_attempts += reservation_json["payment"]["try"].as_u64().unwrap_or(0);
                 let order = record.order().and_then(|order| orders.get(order)).copied();
                 state.failed_captures += usize::from(order.is_some_and(|order| order.status == "cancelled"));
-                match self.final_hold_state(session, order, &reservation_json, &returned).await {
+                match self
+                    .final_hold_state(session, order, &reservation_json, &failed_refund_reservations)
+                    .await
+                {
                     Some(hold_state) => record.hold_state = hold_state,
                     None => state
                         .violations
@@ -126,7 +135,7 @@ impl SettlementReader<'_> {
         let request = ApiRequest::get(path);
         let request = match buyer {
             Some(buyer) => request.buyer(buyer),
-            None => request.admin(),
+            None => request.with_admin_token(),
         };
         self.api.call(NODES[0], &request).await.body
     }
@@ -137,13 +146,13 @@ impl SettlementReader<'_> {
         session: &BuyerSession,
         order: Option<&Order>,
         reservation_json: &Value,
-        returned: &HashSet<String>,
+        failed_refund_reservations: &HashSet<String>,
     ) -> Option<HoldState> {
-        let is_past_expiry = timestamp(reservation_json, "expires_at")
+        let is_past_expiry = timestamp_field(reservation_json, "expires_at")
             .is_some_and(|expires_at| SystemTime::now() > expires_at);
         match (&session.record.hold_state, reservation_json["status"].as_str()?) {
             (HoldState::Paid { order: id }, "paid") => {
-                let is_returned = returned.contains(&order?.reservation);
+                let is_returned = failed_refund_reservations.contains(&order?.reservation);
                 let is_reversed =
                     order?.status == "cancelled" || is_returned || self.is_restocked(session).await;
                 let order = id.clone();
@@ -177,7 +186,7 @@ impl SettlementReader<'_> {
     }
 }
 
-impl FinalState {
+impl FinalPaymentState {
     fn add_timing(
         &mut self,
         session: &BuyerSession,
@@ -185,14 +194,15 @@ impl FinalState {
         reservation_json: &Value,
         intent_created_at: Option<SystemTime>,
     ) {
-        let Some((pay_by, release_by)) = deadlines(reservation_json) else {
+        let Some((pay_by, release_by)) = payment_deadlines(reservation_json) else {
             if !reservation_json["payment"].is_null() {
                 self.violations.push(format!("deadlines (I6): payment has no deadlines: {reservation_json}"));
             }
             return;
         };
         let is_late = |order: &Order| {
-            timestamp(reservation_json, "expires_at").is_some_and(|expires_at| order.created_at > expires_at)
+            timestamp_field(reservation_json, "expires_at")
+                .is_some_and(|expires_at| order.created_at > expires_at)
         };
         self.late_orders += usize::from(order.is_some_and(is_late));
         self.timings.push(PaymentTiming {
@@ -201,8 +211,8 @@ impl FinalState {
             release_by,
             intent_created_at,
             ordered_at: order.map(|order| order.created_at),
-            last_payable_at: session.abandoned.map(|abandoned| abandoned.last_payable_at),
-            last_paying_at: session.abandoned.map(|abandoned| abandoned.last_paying_at),
+            last_payable_at: session.abandoned_payment.map(|abandoned| abandoned.last_payable_at),
+            last_paying_at: session.abandoned_payment.map(|abandoned| abandoned.last_paying_at),
         });
     }
 }

@@ -9,49 +9,53 @@ use http::StatusCode;
 use http::request::Parts;
 use serde_json::json;
 
-use crate::catalog::{IMPORT, Shop};
+use crate::catalog::{CliFixture, IMPORT_COMMAND};
 
 #[tokio::test]
 async fn an_import_validates_first_and_can_be_repeated() {
-    let shop = Shop::start(1).await;
-    shop.expect(&format!("{IMPORT} --skip-invalid"), 2, "no payment provider");
-    shop.expect(&IMPORT.replace("EUR", "eru"), 2, "ISO 4217");
-    let import = format!("{IMPORT} --payment external");
-    shop.expect(&import, 2, r#"row 10, column "Variant Inventory Qty": "-3" is negative"#);
+    let fixture = CliFixture::start(1).await;
+    fixture.run_expecting(&format!("{IMPORT_COMMAND} --skip-invalid"), 2, "no payment provider");
+    fixture.run_expecting(&IMPORT_COMMAND.replace("EUR", "eru"), 2, "ISO 4217");
+    let import = format!("{IMPORT_COMMAND} --payment external");
+    fixture.run_expecting(&import, 2, r#"row 10, column "Variant Inventory Qty": "-3" is negative"#);
     let import = format!("{import} --skip-invalid");
-    shop.expect(&format!("{import} --dry-run"), 0, r#"create camp-mug: "Camp Mug", 12.00 EUR, stock 50"#);
-    shop.expect(
+    fixture.run_expecting(
+        &format!("{import} --dry-run"),
+        0,
+        r#"create camp-mug: "Camp Mug", 12.00 EUR, stock 50"#,
+    );
+    fixture.run_expecting(
         &format!("{import} --opens-at 2130-01-01T00:00Z"),
         0,
         "7 created, 0 updated, 0 unchanged, 1 invalid",
     );
-    assert_eq!(shop.json("product show winter-tent")["status"], "paused");
-    assert_eq!(shop.json(&import)["unchanged"], 7);
+    assert_eq!(fixture.run_json("product show winter-tent")["status"], "paused");
+    assert_eq!(fixture.run_json(&import)["unchanged"], 7);
 
     let state = || {
-        let product = shop.json("product show trail-runner.42");
+        let product = fixture.run_json("product show trail-runner.42");
         json!([product["price"]["amount"], product["current_stock"]["total"], product["status"]])
     };
     let import_sheet =
-        format!("product import {}", shop.write_file("sku;price;stock\nTrail Runner - 42;99,50;3\n"));
-    shop.expect(&format!("{import_sheet} --dry-run"), 0, "price: 129.00 EUR -> 99.50 EUR");
-    shop.expect(&import_sheet, 0, "existing stock is left unchanged");
+        format!("product import {}", fixture.write_file("sku;price;stock\nTrail Runner - 42;99,50;3\n"));
+    fixture.run_expecting(&format!("{import_sheet} --dry-run"), 0, "price: 129.00 EUR -> 99.50 EUR");
+    fixture.run_expecting(&import_sheet, 0, "existing stock is left unchanged");
     assert_eq!(state(), json!([9950, 20, "scheduled"]));
-    shop.expect(&format!("{import_sheet} --stock-is on-hand"), 0, "1 updated");
+    fixture.run_expecting(&format!("{import_sheet} --stock-is on-hand"), 0, "1 updated");
     assert_eq!(state(), json!([9950, 3, "scheduled"]));
-    shop.expect(&format!("{import} --stock-is total"), 0, "1 updated");
+    fixture.run_expecting(&format!("{import} --stock-is total"), 0, "1 updated");
     assert_eq!(state(), json!([12900, 20, "scheduled"]));
 
-    let shown = shop.write_file(shop.json("product show trail-runner.42").to_string());
-    shop.expect(&format!("product import {shown}"), 0, "1 unchanged");
-    let longest = shop.write_file(format!("sku,description\nTENT/2P,{}\n", "語".repeat(20_000)));
-    shop.expect(&format!("product import {longest}"), 0, "1 updated");
+    let shown = fixture.write_file(fixture.run_json("product show trail-runner.42").to_string());
+    fixture.run_expecting(&format!("product import {shown}"), 0, "1 unchanged");
+    let longest = fixture.write_file(format!("sku,description\nTENT/2P,{}\n", "語".repeat(20_000)));
+    fixture.run_expecting(&format!("product import {longest}"), 0, "1 updated");
 }
 
 /// Starts a proxy for node 1. `fault` receives a write's path and how many times it has been sent, and may
 /// return a status that replaces the response. A write that gets 504 is still forwarded.
-async fn proxy(shop: &Shop, fault: fn(&str, u32) -> Option<StatusCode>) -> String {
-    let node = shop.cluster.nodes[0].http;
+async fn start_faulty_proxy(fixture: &CliFixture, fault: fn(&str, u32) -> Option<StatusCode>) -> String {
+    let node = fixture.cluster.nodes[0].http;
     let client = http_client_builder().build().expect("a client");
     let send_counts = Arc::new(Mutex::new(HashMap::new()));
     let forward = move |request: Parts, body: Bytes| async move {
@@ -75,32 +79,35 @@ async fn proxy(shop: &Shop, fault: fn(&str, u32) -> Option<StatusCode>) -> Strin
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rate_limits_and_lost_responses_are_retried() {
-    let mut shop = Shop::start(1).await;
-    shop.urls = proxy(&shop, |_, send_count| match send_count {
+    let mut fixture = CliFixture::start(1).await;
+    fixture.urls = start_faulty_proxy(&fixture, |_, send_count| match send_count {
         1 => Some(StatusCode::TOO_MANY_REQUESTS),
         2 => Some(StatusCode::GATEWAY_TIMEOUT),
         _ => None,
     })
     .await;
-    shop.expect(&format!("{IMPORT} --payment none --skip-invalid"), 0, "7 created");
-    shop.expect(
-        &format!("product import {} --stock-is total", shop.write_file("sku,price,stock\nTENT/2P,999,8\n")),
+    fixture.run_expecting(&format!("{IMPORT_COMMAND} --payment none --skip-invalid"), 0, "7 created");
+    fixture.run_expecting(
+        &format!(
+            "product import {} --stock-is total",
+            fixture.write_file("sku,price,stock\nTENT/2P,999,8\n")
+        ),
         0,
         "1 updated",
     );
-    let tent = shop.json("product show winter-tent");
+    let tent = fixture.run_json("product show winter-tent");
     assert_eq!([&tent["price"]["amount"], &tent["current_stock"]["total"]], [99_900, 8]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_second_run_finishes_an_interrupted_import() {
-    let mut shop = Shop::start(1).await;
-    shop.urls = proxy(&shop, |path, send_count| {
+    let mut fixture = CliFixture::start(1).await;
+    fixture.urls = start_faulty_proxy(&fixture, |path, send_count| {
         (path.ends_with(".42") && send_count == 1).then_some(StatusCode::INTERNAL_SERVER_ERROR)
     })
     .await;
-    let import = format!("{IMPORT} --payment none --skip-invalid --opens-at 2130-01-01T00:00Z");
-    shop.expect(&import, 1, "1 of 7 rows are not confirmed");
-    shop.expect(&import, 0, "1 created, 0 updated, 6 unchanged");
-    assert_eq!(shop.json("product show trail-runner.42")["status"], "scheduled");
+    let import = format!("{IMPORT_COMMAND} --payment none --skip-invalid --opens-at 2130-01-01T00:00Z");
+    fixture.run_expecting(&import, 1, "1 of 7 rows are not confirmed");
+    fixture.run_expecting(&import, 0, "1 created, 0 updated, 6 unchanged");
+    assert_eq!(fixture.run_json("product show trail-runner.42")["status"], "scheduled");
 }

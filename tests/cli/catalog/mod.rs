@@ -5,30 +5,30 @@ mod importing;
 mod previewing;
 mod selling;
 
-use cluster::{ADMIN_TOKEN, Cluster, Settings};
+use cluster::{ADMIN_TOKEN, Cluster, ClusterSettings};
 use serde_json::Value;
 
-use crate::runner::{CliOutput, flashsale};
+use crate::runner::{CliOutput, run_flashsale};
 
 /// Command line that imports a file with seven valid products and a negative stock in row 10. The path is
 /// relative to the package's directory, where tests run.
-const IMPORT: &str = "product import examples/shopify-products.csv --currency EUR";
+const IMPORT_COMMAND: &str = "product import examples/shopify-products.csv --currency EUR";
 
 /// A cluster without a payment provider, and the CLI pointed at it.
-pub(crate) struct Shop {
+pub(crate) struct CliFixture {
     pub(crate) cluster: Cluster,
     urls: String,
 }
 
-impl Shop {
-    async fn start(nodes: u64) -> Shop {
-        Shop::start_with(Settings { nodes, ..Settings::light() }).await
+impl CliFixture {
+    async fn start(nodes: u64) -> CliFixture {
+        CliFixture::start_with(ClusterSettings { nodes, ..ClusterSettings::light_load() }).await
     }
 
-    pub(crate) async fn start_with(settings: Settings) -> Shop {
+    pub(crate) async fn start_with(settings: ClusterSettings) -> CliFixture {
         let cluster = Cluster::start(settings).await;
         let urls = cluster.nodes.iter().map(|node| format!("http://{} ", node.http)).collect();
-        Shop { cluster, urls }
+        CliFixture { cluster, urls }
     }
 
     /// Runs a command line. Single quotes group words.
@@ -37,12 +37,12 @@ impl Shop {
         let args: Vec<_> = parts
             .flat_map(|(n, part)| if n % 2 == 1 { vec![part] } else { part.split_whitespace().collect() })
             .collect();
-        flashsale(&args, &[("FLASHSALE_URL", &self.urls), ("FLASHSALE_TOKEN", ADMIN_TOKEN)])
+        run_flashsale(&args, &[("FLASHSALE_URL", &self.urls), ("FLASHSALE_TOKEN", ADMIN_TOKEN)])
     }
 
     /// Runs a command, and asserts its exit status and that stdout or stderr contains `expected`.
     #[track_caller]
-    pub(crate) fn expect(&self, line: &str, status: i32, expected: &str) -> CliOutput {
+    pub(crate) fn run_expecting(&self, line: &str, status: i32, expected: &str) -> CliOutput {
         let run = self.run(line);
         let output = format!("{}{}", run.stdout, run.stderr);
         assert!(
@@ -54,13 +54,13 @@ impl Shop {
     }
 
     #[track_caller]
-    pub(crate) fn json(&self, line: &str) -> Value {
-        self.expect(&format!("{line} --json"), 0, "").json()
+    pub(crate) fn run_json(&self, line: &str) -> Value {
+        self.run_expecting(&format!("{line} --json"), 0, "").json()
     }
 
     /// Writes a file and returns its quoted path.
     pub(crate) fn write_file(&self, content: impl AsRef<[u8]>) -> String {
-        let path = self.cluster.file("input");
+        let path = self.cluster.file_path("input");
         std::fs::write(&path, content).expect("written");
         format!("'{}'", path.display())
     }

@@ -3,25 +3,25 @@
 use cluster::{ADMIN_TOKEN, http_client_builder};
 use serde_json::{Value, json};
 
-use crate::catalog::{IMPORT, Shop};
+use crate::catalog::{CliFixture, IMPORT_COMMAND};
 
-const SHOPIFY: &str = include_str!("../../../examples/shopify-products.csv");
+const SHOPIFY_CSV: &str = include_str!("../../../examples/shopify-products.csv");
 
-async fn preview(shop: &Shop, query: &str, file: impl Into<reqwest::Body>) -> (u16, Value) {
-    let url = format!("http://{}/v1/product-imports/preview?{query}", shop.cluster.nodes[0].http);
+async fn preview(fixture: &CliFixture, query: &str, file: impl Into<reqwest::Body>) -> (u16, Value) {
+    let url = format!("http://{}/v1/product-imports/preview?{query}", fixture.cluster.nodes[0].http);
     let request = http_client_builder().build().expect("a client").post(url).bearer_auth(ADMIN_TOKEN);
     let response = request.body(file).send().await.expect("a response");
     (response.status().as_u16(), response.json().await.expect("a JSON body"))
 }
 
 #[tokio::test]
-async fn a_node_previews_an_import() {
-    let shop = Shop::start(1).await;
+async fn preview_matches_the_import_command_and_enforces_limits() {
+    let fixture = CliFixture::start(1).await;
     let flags = "--payment external --opens-at '2130-01-01 10:00' --timezone Europe/Berlin --skip-invalid";
     let query = "currency=EUR&payment=external&opens_at=2130-01-01+10:00&timezone=Europe/Berlin&sheet=";
-    let (status, plan) = preview(&shop, query, SHOPIFY).await;
+    let (status, plan) = preview(&fixture, query, SHOPIFY_CSV).await;
     // The command reports all 7 products as created, which shows that the preview created none.
-    let imported = shop.json(&format!("{IMPORT} {flags}"));
+    let imported = fixture.run_json(&format!("{IMPORT_COMMAND} {flags}"));
     assert_eq!((status, &imported["created"]), (200, &json!(7)), "{plan}");
     for field in ["layout", "encoding", "ignored_columns", "invalid"] {
         assert_eq!(plan[field], imported[field]);
@@ -33,17 +33,17 @@ async fn a_node_previews_an_import() {
     }
 
     let sheet = "sku;name;price;stock\nTrail Runner - 42;;99,50;3\nTENT/2P;;;\nnew;New;1;1\n";
-    let (_, plan) = preview(&shop, "stock_is=on_hand", sheet).await;
+    let (_, plan) = preview(&fixture, "stock_is=on_hand", sheet).await;
     let update = json!({
         "row": 2, "id": "trail-runner.42", "sku": "Trail Runner - 42", "action": "update", "product": null,
-        "revision": shop.json("product show trail-runner.42")["revision"],
+        "revision": fixture.run_json("product show trail-runner.42")["revision"],
         "patch": { "price": { "amount": 9950, "currency": "eur" } },
         "adjustment": { "on_hand": 3, "expected_sold": 0, "reason": "catalog import" },
         "changes": ["price: 129.00 EUR -> 99.50 EUR", "total: 20 -> 3"],
     });
     assert_eq!((&plan["products"][0], &plan["products"][1]["action"]), (&update, &json!("unchanged")));
     assert_eq!(plan["invalid"][0]["message"], "missing; set the `currency` option or add a currency column");
-    let (_, plan) = preview(&shop, "currency=EUR", sheet).await;
+    let (_, plan) = preview(&fixture, "currency=EUR", sheet).await;
     let message =
         "existing stock is left unchanged; set the `stock_is` option to total or on_hand to change it";
     assert_eq!(plan["warnings"], json!([{ "message": message, "rows": [2] }]));
@@ -69,7 +69,7 @@ async fn a_node_previews_an_import() {
             "32 MiB",
         ),
     ] {
-        let (status, problem) = preview(&shop, query, file).await;
+        let (status, problem) = preview(&fixture, query, file).await;
         assert!(
             status == 400 && problem["detail"].to_string().contains(expected),
             "{expected}: {problem:.500}"

@@ -7,25 +7,26 @@ use cluster::{Api, ApiRequest, ApiResponse};
 use futures_util::{StreamExt, stream};
 use serde_json::json;
 
-use crate::catalog::{IMPORT, Shop};
+use crate::catalog::{CliFixture, IMPORT_COMMAND};
 
 /// The size, stock and price of each variant in the file.
 const VARIANTS: [(u32, usize, u64); 3] = [(41, 10, 12_900), (42, 20, 12_900), (43, 10, 13_450)];
 
 #[tokio::test]
-async fn a_drop_sells_out_on_one_node() {
+async fn imported_products_sell_out_on_one_node() {
     sell_out(1).await;
 }
 
 #[tokio::test]
-async fn a_drop_sells_out_on_three_nodes_while_the_leader_is_killed() {
+async fn imported_products_sell_out_on_three_nodes_while_the_leader_is_killed() {
     sell_out(3).await;
 }
 
 /// Reserves one unit and confirms its payment. Returns the last response.
 async fn buy(api: &Api, node: u64, buyer: &str, (size, _, price): (u32, usize, u64)) -> ApiResponse {
     let post = async |path: String, body| {
-        let request = ApiRequest::post(&path).buyer(buyer).key(path).admin().body(body);
+        let request =
+            ApiRequest::post(&path).buyer(buyer).idempotency_key(path).with_admin_token().body(body);
         api.call(node, &request).await
     };
     let body =
@@ -35,25 +36,25 @@ async fn buy(api: &Api, node: u64, buyer: &str, (size, _, price): (u32, usize, u
         return hold;
     }
     post(
-        format!("/v1/reservations/{}/confirm", hold.text("id")),
+        format!("/v1/reservations/{}/confirm", hold.str_field("id")),
         json!({"payment_reference": buyer, "amount": price, "currency": "EUR"}),
     )
     .await
 }
 
 async fn sell_out(nodes: u64) {
-    let mut shop = Shop::start(nodes).await;
-    let api = &shop.cluster.api.clone();
+    let mut fixture = CliFixture::start(nodes).await;
+    let api = &fixture.cluster.api.clone();
     let import = format!(
-        "{IMPORT} --payment external --skip-invalid --opens-at '2130-01-01 10:00' --timezone Europe/Berlin"
+        "{IMPORT_COMMAND} --payment external --skip-invalid --opens-at '2130-01-01 10:00' --timezone Europe/Berlin"
     );
-    shop.expect(&import, 0, "7 created");
-    assert_eq!(buy(api, 1, "early", VARIANTS[0]).await.text("code"), "sale_not_started");
+    fixture.run_expecting(&import, 0, "7 created");
+    assert_eq!(buy(api, 1, "early", VARIANTS[0]).await.str_field("code"), "sale_not_started");
 
     let soon = jiff::Timestamp::now() + Duration::from_secs(1);
-    shop.expect(&format!("product schedule --group trail-runner --opens-at {soon}"), 0, "3 of 3");
-    cluster::until("the sale opens", Duration::from_secs(30), || async {
-        shop.json("product show trail-runner.41")["status"] == "open"
+    fixture.run_expecting(&format!("product schedule --group trail-runner --opens-at {soon}"), 0, "3 of 3");
+    cluster::wait_until("the sale opens", Duration::from_secs(30), || async {
+        fixture.run_json("product show trail-runner.41")["status"] == "open"
     })
     .await;
 
@@ -66,19 +67,19 @@ async fn sell_out(nodes: u64) {
     let mut acknowledged = BTreeMap::new();
     while let Some((response, buyer, size)) = purchases.next().await {
         if !response.is_success() {
-            assert_eq!(response.text("code"), "sold_out", "{response:?}");
+            assert_eq!(response.str_field("code"), "sold_out", "{response:?}");
             continue;
         }
         acknowledged.insert(buyer, format!("Trail Runner - {size}"));
         if nodes > 1 && acknowledged.len() == 10 {
-            let leader = shop.cluster.leader_of("trail-runner.41").await;
-            shop.cluster.kill(&[leader]);
+            let leader = fixture.cluster.leader_of("trail-runner.41").await;
+            fixture.cluster.kill(&[leader]);
         }
     }
 
     // Importing again must not restock or reschedule the sale.
-    shop.expect(&import, 0, "7 unchanged");
-    let export = shop.expect("order export --group trail-runner", 0, "").stdout;
+    fixture.run_expecting(&import, 0, "7 unchanged");
+    let export = fixture.run_expecting("order export --group trail-runner", 0, "").stdout;
     let mut exported = BTreeMap::new();
     for row in csv::Reader::from_reader(export.as_bytes()).deserialize() {
         let row: HashMap<String, String> = row.expect("a CSV row");
@@ -91,10 +92,10 @@ async fn sell_out(nodes: u64) {
     }
     assert_eq!(exported, acknowledged);
     for (size, stock, _) in VARIANTS {
-        let product = shop.json(&format!("product show trail-runner.{size}"));
+        let product = fixture.run_json(&format!("product show trail-runner.{size}"));
         assert_eq!(product["status"], "sold_out");
         assert_eq!(product["current_stock"]["sold"], stock);
         assert_eq!(exported.values().filter(|sku| product["sku"] == **sku).count(), stock);
     }
-    assert_eq!(shop.json("product show camp-mug")["status"], "scheduled");
+    assert_eq!(fixture.run_json("product show camp-mug")["status"], "scheduled");
 }

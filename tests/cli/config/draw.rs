@@ -4,8 +4,8 @@ use super::*;
 
 #[test]
 fn invalid_beacon_settings_are_rejected() {
-    let urls = |url: &str| with_section("[draw]", &format!("beacon_urls = [\"{url}\"]"));
-    let chain = |file: &str| with_section("[draw]", &format!("chain_file = \"{file}\""));
+    let urls = |url: &str| config_with_section("[draw]", &format!("beacon_urls = [\"{url}\"]"));
+    let chain = |file: &str| config_with_section("[draw]", &format!("chain_file = \"{file}\""));
     let invalid_url: &[&str] = &["cluster.toml:4", "`draw.beacon_urls` cannot be", "http:// or https://"];
     let cases: &[(String, &[&str])] = &[
         (urls("api.drand.sh"), invalid_url),
@@ -20,7 +20,9 @@ fn invalid_beacon_settings_are_rejected() {
 
 #[test]
 fn public_relays_are_the_default_only_for_quicknet() {
-    let urls = |env: &[(&str, &str)]| setting(&report(VALID, env), "draw.beacon_urls")["value"].clone();
+    let urls = |env: &[(&str, &str)]| {
+        find_setting(&config_report(VALID_CONFIG, env), "draw.beacon_urls")["value"].clone()
+    };
     assert_eq!(urls(&[]), json!(::draw::DEFAULT_RELAYS.map(|url| format!("{url}/"))));
     let no_urls = ("FLASHSALE__DRAW__BEACON_URLS", "");
     assert_eq!(urls(&[no_urls]), json!([]));
@@ -28,7 +30,10 @@ fn public_relays_are_the_default_only_for_quicknet() {
     let file = tempfile::NamedTempFile::new().expect("a file");
     std::fs::write(&file, ::draw::LocalBeacon::new([1; 32], 1, 1).to_info_json()).expect("file is written");
     let chain = ("FLASHSALE__DRAW__CHAIN_FILE", file.path().to_str().expect("a UTF-8 path"));
-    let refused = check(VALID, &[chain]);
+    let refused = run_config_check(VALID_CONFIG, &[chain]);
     assert!(refused.stderr.contains("`draw.beacon_urls` is missing"), "{}", refused.stderr);
-    assert_eq!(setting(&report(VALID, &[chain, no_urls]), "draw.chain_file")["scope"], "cluster");
+    assert_eq!(
+        find_setting(&config_report(VALID_CONFIG, &[chain, no_urls]), "draw.chain_file")["scope"],
+        "cluster"
+    );
 }

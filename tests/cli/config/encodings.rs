@@ -4,7 +4,7 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::process::Command;
 
-use cluster::{ADMIN_TOKEN, Cluster, Settings};
+use cluster::{ADMIN_TOKEN, Cluster, ClusterSettings};
 
 use super::*;
 use crate::runner::windows_encodings;
@@ -12,13 +12,13 @@ use crate::runner::windows_encodings;
 #[test]
 fn all_files_accept_windows_encodings() {
     let auth = "\"jwt\"\ntokens.admin = [\"file:token\"]\njwt.keys = \"jwks\"\n[tls]\ndirectory = \".\"";
-    let file = config_file(&replaced("\"open\"", auth));
+    let file = write_config_file(&config_replacing("\"open\"", auth));
     let jwks = format!(r#"{{"keys": [{{"kty": "oct", "k": "{}"}}]}}"#, "c2VjcmV0".repeat(6));
     std::fs::write(file.path.with_file_name("jwks"), jwks).expect("write file");
     // A short token, so that a warning shows the length that was read.
     std::fs::write(file.path.with_file_name("token"), "short\n").expect("write file");
-    assert_eq!(flashsale(&["certs", "--config", path_str(&file.path)], &[]).status, 0);
-    let check = || file.check(&["--node", "1"], &[]);
+    assert_eq!(run_flashsale(&["certs", "--config", path_str(&file.path)], &[]).status, 0);
+    let check = || file.run_config_check(&["--node", "1"], &[]);
     let expected = check();
     assert_eq!(expected.status, 0, "{}", expected.stderr);
     for name in ["cluster.toml", "token", "jwks", "ca.crt", "node-1.crt", "node-1.key"] {
@@ -33,7 +33,7 @@ fn all_files_accept_windows_encodings() {
 
 #[test]
 fn variables_may_hold_the_contents_of_a_windows_file() {
-    let file = config_file(&replaced("\"open\"", "\"open\"\ntokens.admin = [\"env:TOKEN\"]"));
+    let file = write_config_file(&config_replacing("\"open\"", "\"open\"\ntokens.admin = [\"env:TOKEN\"]"));
     for mut bytes in windows_encodings("short\n") {
         // Imitates `$(cat FILE)`, which drops NUL bytes and the trailing newline.
         bytes.retain(|byte| !b"\0\n".contains(byte));
@@ -55,13 +55,13 @@ fn base_urls_may_end_with_a_slash() {
         ("FLASHSALE__PAYMENT__BASE_URL", "http://127.0.0.1:12111/"),
         ("FLASHSALE__TRACES__COLLECTOR", "http://127.0.0.1:4318/"),
     ];
-    let run = check(&with_account(VALID_ACCOUNT), &env);
+    let run = run_config_check(&config_with_account(VALID_ACCOUNT), &env);
     assert_eq!(run.status, 0, "{}", run.stderr);
 }
 
 #[tokio::test]
 async fn accepts_pasted_origin_token_with_bom_and_resaved_manifest() {
-    let mut cluster = Cluster::prepare(Settings { nodes: 1, ..Settings::default() });
+    let mut cluster = Cluster::prepare(ClusterSettings { nodes: 1, ..ClusterSettings::default() });
     cluster
         .node(1)
         .add_env(vec![("FLASHSALE__CORS__ORIGINS".to_owned(), "https://Shop.example/".to_owned())]);
@@ -75,15 +75,16 @@ async fn accepts_pasted_origin_token_with_bom_and_resaved_manifest() {
         "https://shop.example"
     );
 
-    let (backup, token) = (cluster.file("backup"), format!("\u{feff}{ADMIN_TOKEN}\r"));
+    let (backup, token) = (cluster.file_path("backup"), format!("\u{feff}{ADMIN_TOKEN}\r"));
     let run =
-        flashsale(&["backup", "--url", &url, "--out", path_str(&backup)], &[("FLASHSALE_TOKEN", &token)]);
+        run_flashsale(&["backup", "--url", &url, "--out", path_str(&backup)], &[("FLASHSALE_TOKEN", &token)]);
     assert_eq!(run.status, 0, "{}", run.stderr);
     let manifest = backup.join("manifest.json");
     for bytes in windows_encodings(&std::fs::read_to_string(&manifest).expect("valid UTF-8")) {
         std::fs::write(&manifest, bytes).expect("write file");
-        let file = config_file(&replaced("\"test\"", "\"restored\""));
-        let run = flashsale(&["restore", "--from", path_str(&backup), "--config", path_str(&file.path)], &[]);
+        let file = write_config_file(&config_replacing("\"test\"", "\"restored\""));
+        let run =
+            run_flashsale(&["restore", "--from", path_str(&backup), "--config", path_str(&file.path)], &[]);
         assert_eq!(run.status, 0, "{}", run.stderr);
     }
 }
@@ -91,11 +92,11 @@ async fn accepts_pasted_origin_token_with_bom_and_resaved_manifest() {
 #[test]
 fn pasted_lookalike_characters_are_named() {
     assert_usage_error(
-        &check(&replaced("name = ", "name =\u{a0}"), &[]),
+        &run_config_check(&config_replacing("name = ", "name =\u{a0}"), &[]),
         &["cluster.toml:2", "non-breaking space"],
     );
     assert_usage_error(
-        &check(&replaced("\"test\"", "“test”"), &[]),
+        &run_config_check(&config_replacing("\"test\"", "“test”"), &[]),
         &["cluster.toml:2", "typographic quotes"],
     );
 }

@@ -10,8 +10,8 @@ fn environment_overrides_file() {
         ("FLASHSALE__AUTH__TOKENS__ADMIN", "env:TOKEN, the-second-token-of-all"),
         ("TOKEN", "the-first-token-of-all"),
     ];
-    let report = report(VALID, &env);
-    let line = |key| setting(&report, key);
+    let report = config_report(VALID_CONFIG, &env);
+    let line = |key| find_setting(&report, key);
     assert_eq!((&report["ok"], &report["warnings"]), (&true.into(), &json!([])));
     assert_eq!(line("cluster.shards")["value"], 5);
     assert_eq!(line("cluster.insecure")["value"], false);
@@ -38,6 +38,6 @@ fn invalid_overrides_are_reported() {
         ("FLASHSALE__NODE__1__HTTP__LISTEN", "here", &["FLASHSALE__NODE__1", "\"here\"", "an IP address"]),
     ];
     for (name, value, expected) in cases {
-        assert_usage_error(&check(VALID, &[(name, value)]), expected);
+        assert_usage_error(&run_config_check(VALID_CONFIG, &[(name, value)]), expected);
     }
 }

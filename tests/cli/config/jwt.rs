@@ -2,8 +2,8 @@
 
 use super::*;
 
-fn with_jwt(settings: &str) -> String {
-    replaced("\"open\"", &format!("\"jwt\"\n[auth.jwt]\n{settings}"))
+fn config_with_jwt(settings: &str) -> String {
+    config_replacing("\"open\"", &format!("\"jwt\"\n[auth.jwt]\n{settings}"))
 }
 
 #[test]
@@ -18,57 +18,68 @@ fn jwt_settings_are_validated() {
     let jwks = format!("{{\"keys\": [{{\"kty\": \"oct\", \"k\": \"{secret}\"}}]}}");
     let short_key_jwks = jwks.replace(secret, "c2VjcmV0");
     let cases: &[(String, &[&str])] = &[
-        (with_jwt(""), &["cluster.toml:4", "`auth.jwt.keys` or `auth.jwt.secrets`"]),
+        (config_with_jwt(""), &["cluster.toml:4", "`auth.jwt.keys` or `auth.jwt.secrets`"]),
         (
-            with_jwt("keys = \"none.json\""),
+            config_with_jwt("keys = \"none.json\""),
             &["cluster.toml:6", "`auth.jwt.keys`", "none.json: cannot be read"],
         ),
         (
-            with_jwt(&keys_setting("empty", "")),
+            config_with_jwt(&keys_setting("empty", "")),
             &["cluster.toml:6", "neither a JWKS", "-----BEGIN PUBLIC KEY-----"],
         ),
-        (with_jwt(&keys_setting("short", &short_key_jwks)), &["cluster.toml:6", "key number 1 is malformed"]),
         (
-            with_jwt("secrets = [\"four\"]"),
+            config_with_jwt(&keys_setting("short", &short_key_jwks)),
+            &["cluster.toml:6", "key number 1 is malformed"],
+        ),
+        (
+            config_with_jwt("secrets = [\"four\"]"),
             &["cluster.toml:6", "4 bytes", "at least 32", "openssl rand -hex 32"],
         ),
-        (with_jwt("issuers = [\"\"]\nsecrets = [\"four\"]"), &["cluster.toml:7", "4 bytes"]),
+        (config_with_jwt("issuers = [\"\"]\nsecrets = [\"four\"]"), &["cluster.toml:7", "4 bytes"]),
         (
-            with_jwt(&format!("issuers = \"id.example\"\n{}", keys_setting("good", &jwks))),
+            config_with_jwt(&format!("issuers = \"id.example\"\n{}", keys_setting("good", &jwks))),
             &["cluster.toml:6", "`auth.jwt.issuers` cannot be \"id.example\"", "a list"],
         ),
-        (with_jwt("leeway = \"1h\"\nsecrets = []"), &["cluster.toml:4", "`auth.jwt.keys`"]),
+        (config_with_jwt("leeway = \"1h\"\nsecrets = []"), &["cluster.toml:4", "`auth.jwt.keys`"]),
         (
-            with_jwt(&format!("leeway = \"1h\"\n{}", keys_setting("good", &jwks))),
+            config_with_jwt(&format!("leeway = \"1h\"\n{}", keys_setting("good", &jwks))),
             &["cluster.toml:6", "\"0s\" to \"5m\""],
         ),
-        (with_jwt("key = \"a\""), &["nearest is `auth.jwt.keys`"]),
+        (config_with_jwt("key = \"a\""), &["nearest is `auth.jwt.keys`"]),
     ];
     assert_rejected(cases, &["c2VjcmV0", "four"]);
-    let valid = with_jwt(&format!(
+    let valid = config_with_jwt(&format!(
         "{}\nsecrets = [\"{secret}\"]\nissuers = [\"https://id.example/\"]",
         keys_setting("good", &jwks)
     ));
-    let run = check(&valid, &[]);
+    let run = run_config_check(&valid, &[]);
     assert_eq!(run.status, 0, "{}", run.stderr);
     assert!(run.stdout.contains("[https://id.example/]") && !run.stdout.contains(secret), "{}", run.stdout);
     assert!(run.stdout.contains("warning: `auth.jwt.audiences` is empty"), "{}", run.stdout);
-    let run = check(&valid, &[("FLASHSALE__AUTH__JWT__AUDIENCES", "web, app")]);
+    let run = run_config_check(&valid, &[("FLASHSALE__AUTH__JWT__AUDIENCES", "web, app")]);
     assert!(run.stdout.contains("[web, app]") && !run.stdout.contains("warning"), "{}", run.stdout);
 }
 
 #[test]
 fn identity_provider_settings_are_validated() {
     let cases: &[(String, &[&str])] = &[
-        (with_jwt("keys = \"https://id.example/keys\""), &["use `auth.jwt.keys_url`"]),
-        (with_jwt("keys_url = \"http://id.example/keys\""), &["cluster.toml:6", "http:// only on loopback"]),
-        (with_jwt("keys_url = \"https://me:hidden@id.example/keys\""), &["without credentials"]),
-        (with_jwt("keys_url = \"https://id.example/keys\""), &["requires `auth.jwt.issuers` or"]),
-        (with_jwt("discovery_url = \"id.example\""), &["`auth.jwt.discovery_url`", "https:// URL"]),
-        (with_jwt("discovery_url = \"https://id.example/.well-known/jwks.json\""), &["discovery document"]),
-        (with_jwt("discovery_url = \"https://id.example\"\nkeys = \"a\""), &["only one of"]),
+        (config_with_jwt("keys = \"https://id.example/keys\""), &["use `auth.jwt.keys_url`"]),
         (
-            with_jwt("discovery_url = \"https://id.example\"\nrequired_claims = [\"is_anonymous: false\"]"),
+            config_with_jwt("keys_url = \"http://id.example/keys\""),
+            &["cluster.toml:6", "http:// only on loopback"],
+        ),
+        (config_with_jwt("keys_url = \"https://me:hidden@id.example/keys\""), &["without credentials"]),
+        (config_with_jwt("keys_url = \"https://id.example/keys\""), &["requires `auth.jwt.issuers` or"]),
+        (config_with_jwt("discovery_url = \"id.example\""), &["`auth.jwt.discovery_url`", "https:// URL"]),
+        (
+            config_with_jwt("discovery_url = \"https://id.example/.well-known/jwks.json\""),
+            &["discovery document"],
+        ),
+        (config_with_jwt("discovery_url = \"https://id.example\"\nkeys = \"a\""), &["only one of"]),
+        (
+            config_with_jwt(
+                "discovery_url = \"https://id.example\"\nrequired_claims = [\"is_anonymous: false\"]",
+            ),
             &["cluster.toml:7", "\"is_anonymous: false\"", "NAME != VALUE"],
         ),
     ];
@@ -81,6 +92,6 @@ fn documented_provider_settings_are_valid() {
     let examples: Vec<_> = examples.filter_map(|text| text.split("```").next()).collect();
     assert_eq!(examples.len(), 5);
     for example in examples {
-        assert_eq!(report(&with_jwt(example), &[])["warnings"], json!([]), "{example}");
+        assert_eq!(config_report(&config_with_jwt(example), &[])["warnings"], json!([]), "{example}");
     }
 }

@@ -4,8 +4,8 @@ use super::*;
 
 #[test]
 fn invalid_proxy_settings_are_rejected() {
-    let proxy = |url: &str| with_section("[outbound]", &format!("proxy = \"{url}\""));
-    let no_proxy = |entry: &str| with_section("[outbound]", &format!("no_proxy = [\"{entry}\"]"));
+    let proxy = |url: &str| config_with_section("[outbound]", &format!("proxy = \"{url}\""));
+    let no_proxy = |entry: &str| config_with_section("[outbound]", &format!("no_proxy = [\"{entry}\"]"));
     let invalid_url: &[&str] = &["cluster.toml:4", "`outbound.proxy`", "http:// or https://"];
     let cases: &[(String, &[&str])] = &[
         (proxy("socks5://me:hidden@proxy.example"), invalid_url),
@@ -29,14 +29,17 @@ fn invalid_proxy_settings_are_rejected() {
 
 #[test]
 fn proxy_is_optional_and_masked() {
-    assert_eq!(setting(&report(VALID, &[]), "outbound.proxy")["value"], Value::Null);
+    assert_eq!(find_setting(&config_report(VALID_CONFIG, &[]), "outbound.proxy")["value"], Value::Null);
     let env = [
         ("FLASHSALE__OUTBOUND__PROXY", "https://me:hidden@proxy.example:3128"),
         ("FLASHSALE__OUTBOUND__NO_PROXY", ".example, 10.0.0.0/8, ::1"),
     ];
-    let report = report(VALID, &env);
-    let proxy = setting(&report, "outbound.proxy");
+    let report = config_report(VALID_CONFIG, &env);
+    let proxy = find_setting(&report, "outbound.proxy");
     assert_eq!((&proxy["value"], &proxy["scope"]), (&json!("(secret)"), &json!("node")));
-    assert_eq!(setting(&report, "outbound.no_proxy")["value"], json!([".example", "10.0.0.0/8", "::1"]));
-    assert!(!report.to_string().contains("hidden") && !check(VALID, &env).stdout.contains("hidden"));
+    assert_eq!(find_setting(&report, "outbound.no_proxy")["value"], json!([".example", "10.0.0.0/8", "::1"]));
+    assert!(
+        !report.to_string().contains("hidden")
+            && !run_config_check(VALID_CONFIG, &env).stdout.contains("hidden")
+    );
 }

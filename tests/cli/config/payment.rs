@@ -4,7 +4,7 @@
 use super::*;
 
 /// Returns the settings of an account whose keys have the prefixes `secret` and `publishable`.
-fn account(name: &str, secret: &str, publishable: &str) -> String {
+fn account_settings(name: &str, secret: &str, publishable: &str) -> String {
     format!(
         "name = \"{name}\"\nsecret_key = \"{secret}_{name}\"\npublishable_key = \"{publishable}_{name}\"\n\
          webhook_secrets = [\"whsec_1\"]\n"
@@ -14,36 +14,47 @@ fn account(name: &str, secret: &str, publishable: &str) -> String {
 #[test]
 fn test_keys_default_to_the_sandbox_rate() {
     for (settings, expected) in [
-        (account("eu", "sk_test", "pk_test"), 25),
-        (account("eu", "rk_test", "pk_test"), 25),
-        (account("eu", "sk_live", "pk_live"), 100),
-        (account("eu", "sk_test", "pk_test") + "requests_per_second = 100", 100),
+        (account_settings("eu", "sk_test", "pk_test"), 25),
+        (account_settings("eu", "rk_test", "pk_test"), 25),
+        (account_settings("eu", "sk_live", "pk_live"), 100),
+        (account_settings("eu", "sk_test", "pk_test") + "requests_per_second = 100", 100),
     ] {
-        let report = report(&with_account(&settings), &[]);
-        assert_eq!(setting(&report, "payment.account.eu.requests_per_second")["value"], expected);
+        let report = config_report(&config_with_account(&settings), &[]);
+        assert_eq!(find_setting(&report, "payment.account.eu.requests_per_second")["value"], expected);
         assert_eq!(report["warnings"], json!([]));
     }
 }
 
 #[test]
 fn mixed_test_and_live_keys_cause_a_warning() {
-    let two_accounts = [account("eu", "sk_live", "pk_live"), account("us", "rk_test", "pk_test")]
-        .join("[[payment.account]]\n");
+    let two_accounts =
+        [account_settings("eu", "sk_live", "pk_live"), account_settings("us", "rk_test", "pk_test")]
+            .join("[[payment.account]]\n");
     for (settings, expected) in [
-        (&account("eu", "sk_live", "pk_test"), "eu has a live `secret_key` and a test `publishable_key`"),
-        (&account("eu", "sk_test", "pk_live"), "eu has a test `secret_key` and a live `publishable_key`"),
+        (
+            &account_settings("eu", "sk_live", "pk_test"),
+            "eu has a live `secret_key` and a test `publishable_key`",
+        ),
+        (
+            &account_settings("eu", "sk_test", "pk_live"),
+            "eu has a test `secret_key` and a live `publishable_key`",
+        ),
         (&two_accounts, "us has a test key and eu has a live key"),
     ] {
-        let warnings = report(&with_account(settings), &[])["warnings"].to_string();
+        let warnings = config_report(&config_with_account(settings), &[])["warnings"].to_string();
         assert!(warnings.contains(expected), "{warnings}");
     }
-    assert_eq!(report(&with_account(&(two_accounts + "retired = true")), &[])["warnings"], json!([]));
+    assert_eq!(
+        config_report(&config_with_account(&(two_accounts + "retired = true")), &[])["warnings"],
+        json!([])
+    );
 }
 
 #[test]
 fn timing_settings_are_bounded() {
-    let payment =
-        |setting| with_section("[payment]", &format!("{setting}\n[[payment.account]]\n{VALID_ACCOUNT}"));
+    let payment = |setting| {
+        config_with_section("[payment]", &format!("{setting}\n[[payment.account]]\n{VALID_ACCOUNT}"))
+    };
     let cases: &[(String, &[&str])] = &[
         (payment("window = \"15m\""), &["`payment.window`", "\"5s\" to \"14m\""]),
         (payment("event_poll = \"0s\""), &["`payment.event_poll`", "\"100ms\" to \"24h\""]),

@@ -2,11 +2,11 @@
 
 use super::*;
 
-const VERIFIER: &str = "[limits.verifier]\nsite_key = \"k\"\nsecret = \"s\"\nurl = ";
+const CAPTCHA_SECTION_PREFIX: &str = "[limits.verifier]\nsite_key = \"k\"\nsecret = \"s\"\nurl = ";
 
 #[test]
 fn invalid_shop_settings_are_rejected() {
-    let shop = |line: &str| with_section("[shop]", line);
+    let shop = |line: &str| config_with_section("[shop]", line);
     let invalid_color: &[&str] = &["cluster.toml:4", "`shop.color` cannot be", "like \"#0a7d55\""];
     let cases: &[(String, &[&str])] = &[
         (shop("color = \"teal\""), invalid_color),
@@ -24,7 +24,7 @@ fn invalid_shop_settings_are_rejected() {
         ),
         (shop("enabled = true\ncaptcha = \"hcaptcha\""), &["`limits.verifier.url` is missing"]),
         (
-            shop(&format!("enabled = true\n{VERIFIER}\"https://captcha.example/siteverify\"")),
+            shop(&format!("enabled = true\n{CAPTCHA_SECTION_PREFIX}\"https://captcha.example/siteverify\"")),
             &["`shop.captcha` is missing", "\"turnstile\""],
         ),
     ];
@@ -32,15 +32,15 @@ fn invalid_shop_settings_are_rejected() {
 }
 
 #[test]
-fn usual_notations_are_accepted() {
+fn common_color_notations_and_captcha_urls_are_accepted() {
     for (color, verifier) in [
         ("#0A7D55", "https://challenges.cloudflare.com/turnstile/v0/siteverify"),
         ("0a7d55", "https://api.hcaptcha.com/siteverify"),
         (" RGB(10, 125, 85) ", "https://www.google.com/recaptcha/api/siteverify"),
     ] {
-        let lines = format!("enabled = true\ncolor = \"{color}\"\n{VERIFIER}\"{verifier}\"");
-        let report = report(&with_section("[shop]", &lines), &[]);
-        assert_eq!(setting(&report, "shop.color")["scope"], "cluster");
+        let lines = format!("enabled = true\ncolor = \"{color}\"\n{CAPTCHA_SECTION_PREFIX}\"{verifier}\"");
+        let report = config_report(&config_with_section("[shop]", &lines), &[]);
+        assert_eq!(find_setting(&report, "shop.color")["scope"], "cluster");
         assert!(report["warnings"].to_string().contains("could use an operator's session"), "{report}");
     }
 }

@@ -2,7 +2,7 @@
 
 use super::*;
 
-const EXAMPLE: &str = include_str!("../../../deploy/single-node.toml");
+const EXAMPLE_CONFIG: &str = include_str!("../../../deploy/single-node.toml");
 const ENV: [(&str, &str); 3] = [
     ("FLASHSALE_ADMIN_TOKEN", "0123456789abcdef"),
     ("FLASHSALE_SERVICE_TOKEN", "fedcba9876543210"),
@@ -11,7 +11,7 @@ const ENV: [(&str, &str); 3] = [
 
 #[test]
 fn example_is_valid_and_warns_only_about_failover() {
-    let run = check(EXAMPLE, &ENV);
+    let run = run_config_check(EXAMPLE_CONFIG, &ENV);
     assert_eq!(run.status, 0, "{}", run.stderr);
     assert_eq!(run.stdout.matches("warning: ").count(), 1, "{}", run.stdout);
     assert!(run.stdout.contains("no failover"), "{}", run.stdout);
@@ -19,18 +19,18 @@ fn example_is_valid_and_warns_only_about_failover() {
 
 #[test]
 fn larger_clusters_need_peer_addresses() {
-    let run = check(&replaced("peer = { listen = \"127.0.0.1:9080\" }", ""), &[]);
+    let run = run_config_check(&config_replacing("peer = { listen = \"127.0.0.1:9080\" }", ""), &[]);
     assert_usage_error(&run, &["`node.1.peer.listen` is missing"]);
 }
 
 #[test]
 fn https_needs_no_cluster_ca() {
-    let file = config_file(&format!(
-        "{EXAMPLE}[tls]\ndirectory = \".\"\ncertificate = \"a.pem\"\nkey = \"a.pem\"\n"
+    let file = write_config_file(&format!(
+        "{EXAMPLE_CONFIG}[tls]\ndirectory = \".\"\ncertificate = \"a.pem\"\nkey = \"a.pem\"\n"
     ));
     let site = rcgen::generate_simple_self_signed(["shop.example".to_owned()]).expect("generate certificate");
     let pem = site.cert.pem() + &site.signing_key.serialize_pem();
     std::fs::write(file.path.with_file_name("a.pem"), pem).expect("write file");
-    let run = file.check(&["--node", "1"], &ENV);
+    let run = file.run_config_check(&["--node", "1"], &ENV);
     assert!(run.stdout.contains("node 1 presents to clients"), "{}{}", run.stdout, run.stderr);
 }

@@ -2,11 +2,11 @@
 
 use super::*;
 
-const KEY: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
+const SIGNING_KEY: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
 
 /// Returns a configuration with `settings` in a `[[webhook]]` section that starts on line 3.
-fn with_webhook(settings: &str) -> String {
-    with_section("[[webhook]]", settings)
+fn config_with_webhook(settings: &str) -> String {
+    config_with_section("[[webhook]]", settings)
 }
 
 #[test]
@@ -16,44 +16,56 @@ fn webhook_settings_are_validated() {
     };
     let url = "https://shop.example/events";
     let too_many: String = (0..16)
-        .map(|number| format!("[[webhook]]\n{}\n", settings(&format!("n{number}"), url, KEY)))
+        .map(|number| format!("[[webhook]]\n{}\n", settings(&format!("n{number}"), url, SIGNING_KEY)))
         .collect();
     let cases: &[(String, &[&str])] = &[
-        (replaced("[auth]", "[webhook]\n[auth]"), &["cluster.toml:3", "[[webhook]] sections"]),
-        (with_webhook("url = \"a\""), &["cluster.toml:3", "`webhook.name` is missing", "a-z 0-9 _ -"]),
-        (with_webhook("name = \"books\""), &["`webhook.books.url` is missing", "https://"]),
-        (with_webhook(&settings(&"n".repeat(49), url, KEY)), &["cluster.toml:4", "1 to 48 characters"]),
+        (config_replacing("[auth]", "[webhook]\n[auth]"), &["cluster.toml:3", "[[webhook]] sections"]),
+        (config_with_webhook("url = \"a\""), &["cluster.toml:3", "`webhook.name` is missing", "a-z 0-9 _ -"]),
+        (config_with_webhook("name = \"books\""), &["`webhook.books.url` is missing", "https://"]),
         (
-            with_webhook(&settings("books", "shop.example", KEY)),
+            config_with_webhook(&settings(&"n".repeat(49), url, SIGNING_KEY)),
+            &["cluster.toml:4", "1 to 48 characters"],
+        ),
+        (
+            config_with_webhook(&settings("books", "shop.example", SIGNING_KEY)),
             &["cluster.toml:5", "`webhook.books.url` cannot be"],
         ),
-        (with_webhook(&settings("books", "ftp://shop.example/", KEY)), &["cluster.toml:5", "http:// URL"]),
         (
-            with_webhook(&settings("books", "https://me:hidden@shop.example/", KEY)),
+            config_with_webhook(&settings("books", "ftp://shop.example/", SIGNING_KEY)),
+            &["cluster.toml:5", "http:// URL"],
+        ),
+        (
+            config_with_webhook(&settings("books", "https://me:hidden@shop.example/", SIGNING_KEY)),
             &["cluster.toml:5", "a URL with credentials"],
         ),
         (
-            with_webhook(&settings("books", url, "hidden")),
+            config_with_webhook(&settings("books", url, "hidden")),
             &["cluster.toml:6", "invalid signing key", "openssl rand -base64 32"],
         ),
         (
-            with_webhook("name = \"books\"\nurl = \"http://a/\"\nsecrets = []"),
+            config_with_webhook("name = \"books\"\nurl = \"http://a/\"\nsecrets = []"),
             &["cluster.toml:6", "an empty list"],
         ),
         (
-            with_webhook(&format!("{}\nevents = [\"sale\"]", settings("books", url, KEY))),
+            config_with_webhook(&format!("{}\nevents = [\"sale\"]", settings("books", url, SIGNING_KEY))),
             &["cluster.toml:7", "[\"sale\"]", "\"refund\"", "\"draw_win\" and \"draw_loss\""],
         ),
-        (replaced("[auth]", &format!("{too_many}[auth]")), &["16 [[webhook]] sections", "at most 15"]),
+        (
+            config_replacing("[auth]", &format!("{too_many}[auth]")),
+            &["16 [[webhook]] sections", "at most 15"],
+        ),
     ];
-    assert_rejected(cases, &["hidden", KEY]);
-    let valid = with_webhook(&format!("{}\nevents = [\"order\", \"draw_win\"]", settings("books", url, KEY)));
-    let run = check(&valid, &[("FLASHSALE__WEBHOOK__BOOKS__URL", "http://127.0.0.1:3000/")]);
+    assert_rejected(cases, &["hidden", SIGNING_KEY]);
+    let valid = config_with_webhook(&format!(
+        "{}\nevents = [\"order\", \"draw_win\"]",
+        settings("books", url, SIGNING_KEY)
+    ));
+    let run = run_config_check(&valid, &[("FLASHSALE__WEBHOOK__BOOKS__URL", "http://127.0.0.1:3000/")]);
     assert_eq!(run.status, 0, "{}", run.stderr);
     assert!(
         run.stdout.contains("http://127.0.0.1:3000/") && run.stdout.contains("[order, draw_win]"),
         "{}",
         run.stdout
     );
-    assert!(!run.stdout.contains(KEY), "{}", run.stdout);
+    assert!(!run.stdout.contains(SIGNING_KEY), "{}", run.stdout);
 }

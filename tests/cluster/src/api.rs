@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 
 use crate::client::{ApiRequest, ApiResponse, ClusterClient, RequestFailure, RetryResult};
 use crate::product::{PRICE, Product};
-use crate::settings::ACCOUNTS;
-use crate::wait::until;
+use crate::settings::PROVIDER_ACCOUNT_COUNT;
+use crate::wait::wait_until;
 
 /// Time allowed for a definite response (any status except 503 and 504). Covers several elections on a loaded
 /// machine.
@@ -69,45 +69,45 @@ impl ReserveAttempt {
     /// Builds the request for `quantity` units, with the same idempotency key.
     pub fn request_with_quantity(&self, quantity: u32) -> ApiRequest {
         let path = format!("/v1/products/{}/reservations", self.product);
-        let request = ApiRequest::post(path).buyer(&self.buyer).key(&self.key);
+        let request = ApiRequest::post(path).buyer(&self.buyer).idempotency_key(&self.key);
         request.body(json!({ "quantity": quantity }))
     }
 }
 
-pub fn cancel(reservation: &str, buyer: &str) -> ApiRequest {
+pub fn cancel_request(reservation: &str, buyer: &str) -> ApiRequest {
     ApiRequest::new(Method::DELETE, format!("/v1/reservations/{reservation}")).buyer(buyer)
 }
 
 /// Builds a request that confirms an external payment for a reservation.
-pub fn confirm(reservation: &str, buyer: &str) -> ApiRequest {
+pub fn confirm_request(reservation: &str, buyer: &str) -> ApiRequest {
     let body = json!({ "payment_reference": format!("paid-{buyer}"), "amount": PRICE, "currency": "usd" });
     let request = ApiRequest::post(format!("/v1/reservations/{reservation}/confirm"));
-    request.buyer(buyer).key(format!("confirm-{reservation}")).service().body(body)
+    request.buyer(buyer).idempotency_key(format!("confirm-{reservation}")).with_service_token().body(body)
 }
 
-pub fn refund(order: &str, key: &str, body: Value) -> ApiRequest {
-    ApiRequest::post(format!("/v1/orders/{order}/refunds")).admin().key(key).body(body)
+pub fn refund_request(order: &str, key: &str, body: Value) -> ApiRequest {
+    ApiRequest::post(format!("/v1/orders/{order}/refunds")).with_admin_token().idempotency_key(key).body(body)
 }
 
-pub fn return_units(order: &str, key: &str, quantity: u64) -> ApiRequest {
+pub fn return_units_request(order: &str, key: &str, quantity: u64) -> ApiRequest {
     let request = ApiRequest::post(format!("/v1/orders/{order}/returns"));
-    request.admin().key(key).body(json!({ "quantity": quantity }))
+    request.with_admin_token().idempotency_key(key).body(json!({ "quantity": quantity }))
 }
 
 /// Builds an anonymous request that edits a reservation.
-pub fn edit(reservation: &str, body: Value) -> ApiRequest {
+pub fn edit_reservation_request(reservation: &str, body: Value) -> ApiRequest {
     ApiRequest::new(Method::PATCH, format!("/v1/reservations/{reservation}")).body(body)
 }
 
 /// Builds a request that abandons a payment that waits for 3-D Secure.
-pub fn abandon_payment(reservation: &str, buyer: &str) -> ApiRequest {
+pub fn abandon_payment_request(reservation: &str, buyer: &str) -> ApiRequest {
     ApiRequest::new(Method::DELETE, format!("/v1/reservations/{reservation}/payment")).buyer(buyer)
 }
 
 /// Builds a request that pays for a reservation by card.
-pub fn pay(reservation: &str, buyer: &str, key: &str, card: &str) -> ApiRequest {
+pub fn pay_request(reservation: &str, buyer: &str, key: &str, card: &str) -> ApiRequest {
     let request = ApiRequest::post(format!("/v1/reservations/{reservation}/payment"));
-    request.buyer(buyer).key(key).body(json!({ "payment_method": card }))
+    request.buyer(buyer).idempotency_key(key).body(json!({ "payment_method": card }))
 }
 
 impl Api {
@@ -116,18 +116,18 @@ impl Api {
     }
 
     pub async fn put_product(&self, product: &Product) {
-        let response = self.put_product_with(product, json!({})).await;
+        let response = self.put_product_with_fields(product, json!({})).await;
         assert!(response.is_success(), "cannot create product {}: {response:?}", product.id);
     }
 
     /// Creates a product with further `fields`, which also override those of `product`.
-    pub async fn put_product_with(&self, product: &Product, fields: Value) -> ApiResponse {
+    pub async fn put_product_with_fields(&self, product: &Product, fields: Value) -> ApiResponse {
         let mut body = product.to_json();
         for (name, value) in fields.as_object().expect("fields are a JSON object") {
             body[name] = value.clone();
         }
         let path = format!("/v1/products/{}", product.id);
-        self.call(1, &ApiRequest::new(Method::PUT, path).admin().body(body)).await
+        self.call(1, &ApiRequest::new(Method::PUT, path).with_admin_token().body(body)).await
     }
 
     /// Retries a request across the nodes until the response is definite or time runs out.
@@ -142,7 +142,7 @@ impl Api {
     }
 
     /// Sends a request to `node` once, and returns the body if it succeeds.
-    pub async fn read(&self, node: u64, request: &ApiRequest) -> Option<Value> {
+    pub async fn try_fetch_json(&self, node: u64, request: &ApiRequest) -> Option<Value> {
         let response = self.client.send(node, request).await.ok()?;
         response.is_success().then_some(response.body)
     }
@@ -153,16 +153,16 @@ impl Api {
     }
 
     pub async fn stock(&self, node: u64, product: &str) -> Option<Value> {
-        self.read(node, &ApiRequest::get(format!("/v1/products/{product}/stock"))).await
+        self.try_fetch_json(node, &ApiRequest::get(format!("/v1/products/{product}/stock"))).await
     }
 
     pub async fn audit(&self, node: u64) -> Option<Value> {
-        self.read(node, &ApiRequest::get("/v1/audit").admin()).await
+        self.try_fetch_json(node, &ApiRequest::get("/v1/audit").with_admin_token()).await
     }
 
     /// Returns the sum of a gauge or counter on `node` over all series whose labels contain `label`.
-    pub async fn metric(&self, node: u64, name: &str, label: &str) -> Option<u64> {
-        let text = self.client.send_for_text(node, &ApiRequest::get("/metrics").admin()).await?;
+    pub async fn metric_sum(&self, node: u64, name: &str, label: &str) -> Option<u64> {
+        let text = self.client.send_for_text(node, &ApiRequest::get("/metrics").with_admin_token()).await?;
         let values = text.lines().filter_map(|line| {
             let rest = line.strip_prefix(name)?;
             let (labels, value) = rest.rsplit_once(' ')?;
@@ -173,18 +173,18 @@ impl Api {
     }
 
     /// Returns the total number of payment tasks on `nodes`.
-    pub async fn payment_tasks(&self, nodes: &[u64]) -> Option<u64> {
+    pub async fn payment_task_count(&self, nodes: &[u64]) -> Option<u64> {
         let mut tasks = 0;
         for &node in nodes {
-            tasks += self.metric(node, "flashsale_payment_tasks", "").await?;
+            tasks += self.metric_sum(node, "flashsale_payment_tasks", "").await?;
         }
         Some(tasks)
     }
 
     /// Waits until `nodes` have `count` payment tasks in total. A shard reports none while it has no leader.
     pub async fn wait_for_payment_tasks(&self, nodes: &[u64], count: u64, timeout: Duration) {
-        until(&format!("{count} payment tasks remain"), timeout, || async {
-            let is_reached = self.payment_tasks(nodes).await == Some(count);
+        wait_until(&format!("{count} payment tasks remain"), timeout, || async {
+            let is_reached = self.payment_task_count(nodes).await == Some(count);
             if !is_reached {
                 tokio::time::sleep(SCRAPE_INTERVAL).await;
             }
@@ -196,16 +196,17 @@ impl Api {
     /// Waits until node 1, the preferred leader of shard 0, has listed the provider events of every account.
     /// Unless that leader changes, the next poll is then a whole interval away.
     pub async fn wait_for_first_event_poll(&self) {
-        until("node 1 has polled the provider's events", RETRY_TIMEOUT, || async {
-            let polls = self.metric(1, "flashsale_payment_event_polls_total", "completed").await;
-            polls >= Some(u64::from(ACCOUNTS)) && self.leaders(1).await.first() == Some(&Some(1))
+        wait_until("node 1 has polled the provider's events", RETRY_TIMEOUT, || async {
+            let polls = self.metric_sum(1, "flashsale_payment_event_polls_total", "completed").await;
+            polls >= Some(u64::from(PROVIDER_ACCOUNT_COUNT))
+                && self.leaders(1).await.first() == Some(&Some(1))
         })
         .await;
     }
 
     /// Returns whether `/readyz` succeeds on `node`.
     pub async fn is_ready(&self, node: u64) -> bool {
-        self.read(node, &ApiRequest::get("/readyz")).await.is_some()
+        self.try_fetch_json(node, &ApiRequest::get("/readyz")).await.is_some()
     }
 
     /// Returns `node`'s view of a shard.
@@ -220,7 +221,7 @@ impl Api {
 
     /// Returns `node`'s view of all shards, in shard order.
     pub async fn shards(&self, node: u64) -> Option<Vec<ShardState>> {
-        let status = self.read(node, &ApiRequest::get("/v1/cluster").admin()).await?;
+        let status = self.try_fetch_json(node, &ApiRequest::get("/v1/cluster").with_admin_token()).await?;
         Some(status["shards"].as_array()?.iter().map(shard_state).collect())
     }
 }

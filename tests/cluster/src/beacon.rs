@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use draw::{Chain, LocalBeacon, LocalRelay, Signature};
+use draw::{BeaconChain, LocalBeacon, LocalRelay, Signature};
 use tempfile::TempDir;
 
 use crate::environment;
@@ -26,7 +26,7 @@ impl TestBeacon {
         started
     }
 
-    pub fn chain(&self) -> Chain {
+    pub fn chain(&self) -> BeaconChain {
         self.beacon.chain()
     }
 

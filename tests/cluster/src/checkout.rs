@@ -8,17 +8,17 @@ use std::time::{Duration, Instant, SystemTime};
 use reqwest::redirect::Policy;
 use serde_json::{Value, json};
 
-use crate::api::{Api, ReserveAttempt, abandon_payment};
+use crate::api::{Api, ReserveAttempt, abandon_payment_request};
+use crate::attempt_record::{AttemptRecord, HoldState};
 use crate::client::{ApiRequest, http_client_builder};
-use crate::local::Cluster;
-use crate::order::timestamp;
+use crate::local_cluster::Cluster;
+use crate::order::timestamp_field;
 use crate::product::Product;
 use crate::provider::ProviderSimulator;
-use crate::record::{AttemptRecord, HoldState};
 use crate::report::Timeline;
 use crate::rng::TestRng;
 use crate::sampler::StockSampler;
-use crate::settings::Settings;
+use crate::settings::ClusterSettings;
 
 /// Default time allowed for a payment, including faults and elections.
 const PAYMENT_TIMEOUT: Duration = Duration::from_secs(90);
@@ -29,8 +29,8 @@ const RETURN_URL: &str = "http://127.0.0.1:9/back";
 
 /// A test card and its holder's response to a 3-D Secure challenge.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Card {
-    pub method: &'static str,
+pub struct TestCard {
+    pub payment_method: &'static str,
     /// Challenge outcome to submit, or `None` to abandon the payment.
     pub challenge_outcome: Option<&'static str>,
     /// Whether the holder responds only after the hold's expiry time.
@@ -39,37 +39,38 @@ pub struct Card {
     pub cancels_challenge: bool,
 }
 
-impl Card {
-    pub const GOOD: Card = Card::new("pm_card_visa", None);
-    pub const INSUFFICIENT_FUNDS: Card = Card::new("pm_card_visa_chargeDeclinedInsufficientFunds", None);
-    pub const AUTH_SUCCEEDS: Card = Card::new("pm_card_authenticationRequired", Some("succeed"));
-    pub const AUTH_FAILS: Card = Card::new("pm_card_authenticationRequired", Some("fail"));
-    pub const AUTH_ABANDONED: Card = Card::new("pm_card_authenticationRequired", None);
-    pub const AUTH_CANCELLED: Card = Card { cancels_challenge: true, ..Card::AUTH_ABANDONED };
-    pub const DECLINED_AFTER_AUTH: Card =
-        Card::new("pm_card_threeDSecureRequiredChargeDeclined", Some("succeed"));
+impl TestCard {
+    pub const GOOD: TestCard = TestCard::new("pm_card_visa", None);
+    pub const INSUFFICIENT_FUNDS: TestCard =
+        TestCard::new("pm_card_visa_chargeDeclinedInsufficientFunds", None);
+    pub const AUTH_SUCCEEDS: TestCard = TestCard::new("pm_card_authenticationRequired", Some("succeed"));
+    pub const AUTH_FAILS: TestCard = TestCard::new("pm_card_authenticationRequired", Some("fail"));
+    pub const AUTH_ABANDONED: TestCard = TestCard::new("pm_card_authenticationRequired", None);
+    pub const AUTH_CANCELLED: TestCard = TestCard { cancels_challenge: true, ..TestCard::AUTH_ABANDONED };
+    pub const DECLINED_AFTER_AUTH: TestCard =
+        TestCard::new("pm_card_threeDSecureRequiredChargeDeclined", Some("succeed"));
 
     /// Succeeds. Its refunds report success and fail five seconds later.
-    pub const REFUND_FAILS: Card = Card::new("pm_card_refundFail", None);
+    pub const REFUND_FAILS: TestCard = TestCard::new("pm_card_refundFail", None);
     /// Succeeds. Its refunds stay pending for five seconds.
-    pub const REFUND_PENDS: Card = Card::new("pm_card_pendingRefund", None);
+    pub const REFUND_PENDS: TestCard = TestCard::new("pm_card_pendingRefund", None);
 
-    const fn new(method: &'static str, challenge_outcome: Option<&'static str>) -> Card {
-        Card { method, challenge_outcome, responds_late: false, cancels_challenge: false }
+    const fn new(payment_method: &'static str, challenge_outcome: Option<&'static str>) -> TestCard {
+        TestCard { payment_method, challenge_outcome, responds_late: false, cancels_challenge: false }
     }
 
     /// Makes the holder pass a challenge, even if the card does not normally require one.
-    pub const fn passing_auth(self) -> Card {
-        Card { challenge_outcome: Some("succeed"), ..self }
+    pub const fn passing_auth(self) -> TestCard {
+        TestCard { challenge_outcome: Some("succeed"), ..self }
     }
 
     /// Makes the holder respond to the challenge only after the hold's expiry time.
-    pub const fn responding_late(self) -> Card {
-        Card { responds_late: true, ..self }
+    pub const fn responding_late(self) -> TestCard {
+        TestCard { responds_late: true, ..self }
     }
 
     fn to_json(self) -> Value {
-        json!({ "payment_method": self.method, "return_url": RETURN_URL })
+        json!({ "payment_method": self.payment_method, "return_url": RETURN_URL })
     }
 }
 
@@ -80,22 +81,22 @@ pub struct Customer {
     pub buyer: String,
     /// Whether the customer reserves and pays in one request instead of two.
     pub is_single_request: bool,
-    pub cards: Vec<Card>,
+    pub cards: Vec<TestCard>,
 }
 
 impl Customer {
     /// Creates a customer that reserves and pays in separate requests.
-    pub fn new(product: &str, number: usize, cards: &[Card]) -> Customer {
+    pub fn new(product: &str, number: usize, cards: &[TestCard]) -> Customer {
         let (product, buyer) = (product.to_owned(), format!("customer-{number}"));
         Customer { product, buyer, is_single_request: false, cards: cards.to_vec() }
     }
 
     /// Makes the customer reserve and pay in one request.
-    pub fn single_request(self) -> Customer {
+    pub fn with_single_request(self) -> Customer {
         Customer { is_single_request: true, ..self }
     }
 
-    fn key(&self) -> String {
+    fn idempotency_key(&self) -> String {
         format!("attempt-{}", self.buyer)
     }
 
@@ -107,13 +108,13 @@ impl Customer {
         };
         body["quantity"] = json!(1);
         let path = format!("/v1/products/{}/{route}", self.product);
-        ApiRequest::post(path).buyer(&self.buyer).key(self.key()).body(body)
+        ApiRequest::post(path).buyer(&self.buyer).idempotency_key(self.idempotency_key()).body(body)
     }
 
-    fn payment_request(&self, reservation: &str, number: usize, card: Card) -> ApiRequest {
+    fn payment_request(&self, reservation: &str, number: usize, card: TestCard) -> ApiRequest {
         let path = format!("/v1/reservations/{reservation}/payment");
         let key = format!("pay-{}-{number}", self.buyer);
-        ApiRequest::post(path).buyer(&self.buyer).key(key).body(card.to_json())
+        ApiRequest::post(path).buyer(&self.buyer).idempotency_key(key).body(card.to_json())
     }
 }
 
@@ -129,7 +130,7 @@ enum PaymentResult {
 
 /// Runs customers through reservation and payment. Clones share the count of payments in flight.
 #[derive(Clone, Debug)]
-pub struct Checkout {
+pub struct CheckoutClient {
     api: Api,
     timeline: Timeline,
     seed: u64,
@@ -138,10 +139,10 @@ pub struct Checkout {
     in_flight: Arc<AtomicU64>,
 }
 
-impl Checkout {
-    pub fn new(cluster: &Cluster) -> Checkout {
+impl CheckoutClient {
+    pub fn new(cluster: &Cluster) -> CheckoutClient {
         let browser = http_client_builder().redirect(Policy::none()).build();
-        Checkout {
+        CheckoutClient {
             api: cluster.api.clone(),
             timeline: cluster.timeline.clone(),
             seed: cluster.seed,
@@ -152,12 +153,12 @@ impl Checkout {
     }
 
     /// Sets the time allowed for each payment.
-    pub fn with_timeout(self, timeout: Duration) -> Checkout {
-        Checkout { timeout, ..self }
+    pub fn with_timeout(self, timeout: Duration) -> CheckoutClient {
+        CheckoutClient { timeout, ..self }
     }
 
     /// Returns the number of payments whose result is still being polled.
-    pub fn in_flight(&self) -> u64 {
+    pub fn payments_in_flight(&self) -> u64 {
         self.in_flight.load(Relaxed)
     }
 
@@ -178,7 +179,7 @@ impl Checkout {
             .api
             .send_with_retry(rng.pick(&self.api.client.members()), &customer.reservation_request())
             .await;
-        let attempt = ReserveAttempt::new(&customer.product, &customer.buyer, customer.key());
+        let attempt = ReserveAttempt::new(&customer.product, &customer.buyer, customer.idempotency_key());
         let mut record = AttemptRecord::new(attempt, &result);
         if let Some(reservation) = record.reservation().map(str::to_owned) {
             record.hold_state = self.pay(customer, &reservation, &mut rng).await;
@@ -220,7 +221,7 @@ impl Checkout {
         &self,
         customer: &Customer,
         reservation: &str,
-        card: Card,
+        card: TestCard,
         rng: &mut TestRng,
     ) -> PaymentResult {
         let (started_at, mut is_submitted) = (Instant::now(), false);
@@ -232,8 +233,8 @@ impl Checkout {
             let result = self.api.send_with_retry(rng.pick(&self.api.client.members()), &poll_request).await;
             let Some(response) = result.response else { continue };
             let action = &response.body["payment"]["next_action"]["redirect_to_url"]["url"];
-            match (response.text("status"), action.as_str()) {
-                ("paid", _) => return PaymentResult::Paid(response.text("order_id").to_owned()),
+            match (response.str_field("status"), action.as_str()) {
+                ("paid", _) => return PaymentResult::Paid(response.str_field("order_id").to_owned()),
                 ("held", _) if response.body["payment"]["status"] == "declined" => {
                     return PaymentResult::Declined;
                 }
@@ -244,7 +245,7 @@ impl Checkout {
                 ("paying", Some(_)) if card.responds_late && !is_past_expiry(&response.body) => {}
                 ("paying", Some(_)) if card.cancels_challenge => {
                     // If this fails, the next poll still shows the challenge.
-                    let request = abandon_payment(reservation, &customer.buyer);
+                    let request = abandon_payment_request(reservation, &customer.buyer);
                     self.api.send_with_retry(response.node, &request).await;
                 }
                 ("paying", Some(url)) if !is_submitted => {
@@ -274,38 +275,39 @@ impl Checkout {
 
 /// Returns whether a reservation's `expires_at` has passed.
 fn is_past_expiry(reservation: &Value) -> bool {
-    timestamp(reservation, "expires_at").is_some_and(|expires_at| SystemTime::now() > expires_at)
+    timestamp_field(reservation, "expires_at").is_some_and(|expires_at| SystemTime::now() > expires_at)
 }
 
-/// The product of every [`CardSale`].
+/// The product of every [`CardPaymentFixture`].
 pub const PRODUCT: &str = "shoe";
 
 /// A cluster with one product on sale, its provider simulator, a checkout client and a stock sampler.
-pub struct CardSale {
+pub struct CardPaymentFixture {
     pub cluster: Cluster,
     pub provider: ProviderSimulator,
-    pub checkout: Checkout,
+    pub checkout: CheckoutClient,
     pub sampler: StockSampler,
 }
 
-impl CardSale {
+impl CardPaymentFixture {
     /// Starts a sale of `stock` units, with a fault script for the provider simulator.
-    pub async fn start(stock: u64, fault_script: &str) -> CardSale {
-        CardSale::start_with(Settings::with_provider(), stock, |_| fault_script.to_owned()).await
+    pub async fn start(stock: u64, fault_script: &str) -> CardPaymentFixture {
+        CardPaymentFixture::start_with(ClusterSettings::with_provider(), stock, |_| fault_script.to_owned())
+            .await
     }
 
     /// Starts a sale with custom settings and a fault script derived from the test's seed.
     pub async fn start_with(
-        settings: Settings,
+        settings: ClusterSettings,
         stock: u64,
         fault_script: impl FnOnce(u64) -> String,
-    ) -> CardSale {
+    ) -> CardPaymentFixture {
         let mut cluster = Cluster::prepare(settings);
         let provider = ProviderSimulator::start(&cluster, &fault_script(cluster.seed)).await;
         cluster.start_all().await;
         cluster.api.put_product(&Product::new(PRODUCT, stock).with_provider_payment()).await;
         let sampler = StockSampler::start(&cluster.api, stock, || PRODUCT.to_owned());
-        let checkout = Checkout::new(&cluster);
-        CardSale { cluster, provider, checkout, sampler }
+        let checkout = CheckoutClient::new(&cluster);
+        CardPaymentFixture { cluster, provider, checkout, sampler }
     }
 }

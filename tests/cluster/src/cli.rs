@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::wait::until_some;
+use crate::wait::wait_until_some;
 
 /// Time allowed for a command, long enough for a node replacement on a loaded machine.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
@@ -86,7 +86,7 @@ impl RunningCommand {
     pub async fn wait(mut self) -> CliOutput {
         let child = self.0.as_mut().expect("child is present until waited for");
         let poll = || std::future::ready(child.try_wait().expect("child status is readable"));
-        until_some("the command exits", COMMAND_TIMEOUT, poll).await;
+        wait_until_some("the command exits", COMMAND_TIMEOUT, poll).await;
         self.0.take().expect("child is present").wait_with_output().expect("output is readable").into()
     }
 }

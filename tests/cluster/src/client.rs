@@ -28,7 +28,7 @@ pub struct ApiRequest {
     pub method: Method,
     pub path: String,
     pub buyer: Option<String>,
-    pub key: Option<String>,
+    pub idempotency_key: Option<String>,
     pub token: Option<&'static str>,
     pub body: Option<Value>,
 }
@@ -56,7 +56,7 @@ pub struct RetryResult {
     pub response: Option<ApiResponse>,
     /// Whether any send had an unknown outcome.
     pub is_ambiguous: bool,
-    pub sends: u32,
+    pub send_count: u32,
     pub started_at: Instant,
     pub finished_at: Instant,
     /// Time of the first 503 or 504 response.
@@ -75,7 +75,7 @@ pub struct ClusterClient {
 impl ApiRequest {
     /// Creates an anonymous request without a body.
     pub fn new(method: Method, path: impl Into<String>) -> ApiRequest {
-        ApiRequest { method, path: path.into(), buyer: None, key: None, token: None, body: None }
+        ApiRequest { method, path: path.into(), buyer: None, idempotency_key: None, token: None, body: None }
     }
 
     /// Creates an anonymous GET request.
@@ -88,13 +88,13 @@ impl ApiRequest {
         ApiRequest::new(Method::POST, path)
     }
 
-    pub fn admin(self) -> ApiRequest {
-        self.token(ADMIN_TOKEN)
+    pub fn with_admin_token(self) -> ApiRequest {
+        self.bearer_token(ADMIN_TOKEN)
     }
 
     /// Authenticates as the shop's backend.
-    pub fn service(self) -> ApiRequest {
-        self.token(SERVICE_TOKEN)
+    pub fn with_service_token(self) -> ApiRequest {
+        self.bearer_token(SERVICE_TOKEN)
     }
 
     /// Sets the `Buyer-Id` header.
@@ -104,12 +104,12 @@ impl ApiRequest {
     }
 
     /// Sets the `Idempotency-Key` header.
-    pub fn key(mut self, key: impl Into<String>) -> ApiRequest {
-        self.key = Some(key.into());
+    pub fn idempotency_key(mut self, key: impl Into<String>) -> ApiRequest {
+        self.idempotency_key = Some(key.into());
         self
     }
 
-    pub fn token(mut self, token: &'static str) -> ApiRequest {
+    pub fn bearer_token(mut self, token: &'static str) -> ApiRequest {
         self.token = Some(token);
         self
     }
@@ -122,7 +122,7 @@ impl ApiRequest {
 
 impl ApiResponse {
     /// Returns a string field of the body, or an empty string if it is missing.
-    pub fn text(&self, field: &str) -> &str {
+    pub fn str_field(&self, field: &str) -> &str {
         self.body[field].as_str().unwrap_or_default()
     }
 
@@ -193,7 +193,7 @@ impl ClusterClient {
         let mut result = RetryResult {
             response: None,
             is_ambiguous: false,
-            sends: 0,
+            send_count: 0,
             started_at,
             finished_at: started_at,
             first_unavailable_at: None,
@@ -201,7 +201,7 @@ impl ClusterClient {
         };
         let start_index = self.nodes.iter().position(|(id, _)| *id == first_node).unwrap_or(0);
         for (node, _) in self.nodes.iter().cycle().skip(start_index) {
-            result.sends += 1;
+            result.send_count += 1;
             match self.send(*node, request).await {
                 Ok(response) if response.is_definite() => {
                     result.response = Some(response);
@@ -233,7 +233,7 @@ impl ClusterClient {
         if let Some(buyer) = &request.buyer {
             builder = builder.header("Buyer-Id", buyer);
         }
-        if let Some(key) = &request.key {
+        if let Some(key) = &request.idempotency_key {
             builder = builder.header("Idempotency-Key", key);
         }
         if let Some(token) = request.token {

@@ -29,7 +29,7 @@ pub(crate) fn seed() -> u64 {
 }
 
 /// Returns the binary under test: `FLASHSALE_BIN` if set, otherwise the one built with the test.
-pub fn binary() -> PathBuf {
+pub fn flashsale_binary() -> PathBuf {
     match std::env::var_os("FLASHSALE_BIN") {
         Some(path) => std::path::absolute(path).expect("FLASHSALE_BIN is a path"),
         None => profile_dir().join("flashsale"),

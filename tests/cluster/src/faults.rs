@@ -8,10 +8,10 @@ use rustix::process::Signal;
 
 use crate::api::ShardState;
 use crate::cli::CliOutput;
-use crate::local::Cluster;
+use crate::local_cluster::Cluster;
 use crate::network::LinkState;
 use crate::settings::NODES;
-use crate::wait::until_some;
+use crate::wait::wait_until_some;
 
 /// Time allowed for an election on a loaded machine.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
@@ -23,7 +23,7 @@ pub struct NodeClock(PathBuf);
 
 impl NodeClock {
     /// Sets the offset. A positive value puts the clock ahead.
-    pub fn set(&self, offset_ms: i64) {
+    pub fn set_offset_ms(&self, offset_ms: i64) {
         let temp_path = self.0.with_extension("new");
         std::fs::write(&temp_path, offset_ms.to_string()).expect("file is written");
         std::fs::rename(&temp_path, &self.0).expect("offset file is replaced atomically");
@@ -35,12 +35,12 @@ impl Cluster {
     /// responses.
     pub fn set_link(&self, from: u64, to: u64, link_state: LinkState) {
         self.timeline.record(format!("{link_state:?} from {from} to {to}"));
-        self.network.as_ref().expect("cluster was started with proxies").set(from, to, link_state);
+        self.network.as_ref().expect("cluster was started with proxies").set_link_state(from, to, link_state);
     }
 
     /// Sets the state of all links to and from `node`.
     pub fn set_node_links(&self, node: u64, link_state: LinkState) {
-        for other in self.settings.founders().into_iter().filter(|&other| other != node) {
+        for other in self.settings.initial_nodes().into_iter().filter(|&other| other != node) {
             self.set_links_between(node, other, link_state);
         }
     }
@@ -53,7 +53,7 @@ impl Cluster {
 
     /// Sets the state of every link.
     pub fn set_all_links(&self, link_state: LinkState) {
-        let nodes = self.settings.founders();
+        let nodes = self.settings.initial_nodes();
         for (index, &one) in nodes.iter().enumerate() {
             nodes[index + 1..].iter().for_each(|&other| self.set_links_between(one, other, link_state));
         }
@@ -109,7 +109,7 @@ impl Cluster {
 
     /// Gives every node an adjustable clock with offset zero. Call this before starting any node.
     pub fn install_clocks(&mut self) {
-        NODES.into_iter().for_each(|node| self.install_clock(node).set(0));
+        NODES.into_iter().for_each(|node| self.install_clock(node).set_offset_ms(0));
     }
 
     /// Gives a node an adjustable clock from its next start. The caller must set the offset first.
@@ -121,7 +121,7 @@ impl Cluster {
 
     /// Returns the clock handle of a node.
     pub fn clock(&self, node: u64) -> NodeClock {
-        NodeClock(self.file(&format!("clock-of-{node}")))
+        NodeClock(self.file_path(&format!("clock-of-{node}")))
     }
 
     /// Returns `node`'s view of the shard of `product`.
@@ -137,7 +137,7 @@ impl Cluster {
     /// Waits until one of `nodes` leads `shard`, and returns it. Only `nodes` are queried, and the highest
     /// term wins.
     pub async fn leader_among(&self, shard: u16, nodes: &[u64]) -> u64 {
-        until_some("the shard has a running leader", ELECTION_TIMEOUT, || async move {
+        wait_until_some("the shard has a running leader", ELECTION_TIMEOUT, || async move {
             let mut views: Vec<ShardState> = Vec::new();
             for &node in nodes {
                 views.extend(self.api.shard(node, shard).await);
@@ -150,7 +150,7 @@ impl Cluster {
     }
 
     /// Returns the other two nodes of a three-node cluster.
-    pub fn others(&self, node: u64) -> [u64; 2] {
+    pub fn other_nodes(&self, node: u64) -> [u64; 2] {
         let others: Vec<u64> = NODES.into_iter().filter(|&other| other != node).collect();
         [others[0], others[1]]
     }

@@ -6,7 +6,7 @@ use simulator::{Account, AccountAudit, AuditedDispute, AuditedIntent, IntentStat
 
 /// A payment intent in the provider's ledger. Amounts are in minor units.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Intent {
+pub struct LedgerIntent {
     pub account: String,
     pub id: String,
     /// Sequence number across all accounts, starting at 1.
@@ -16,43 +16,43 @@ pub struct Intent {
     pub status: IntentStatus,
     pub created_at: SystemTime,
     /// Number of charges, including failed ones. `refunds` also includes failures.
-    pub charges: usize,
-    pub refunds: usize,
+    pub charge_count: usize,
+    pub refund_count: usize,
     /// The amount that was requested.
     pub amount: i64,
     pub captured: i64,
     /// Total of the refunds that succeeded and have not failed since.
     pub refunded: i64,
     /// Total of the pending refunds.
-    pub pending_refunds: i64,
+    pub pending_refund_amount: i64,
     /// Times at which pending or succeeded refunds are scheduled to change status.
-    pub refund_transitions: Vec<SystemTime>,
+    pub refund_transition_times: Vec<SystemTime>,
     /// Id and status of each dispute.
     pub disputes: Vec<(String, String)>,
 }
 
-impl Intent {
+impl LedgerIntent {
     /// Returns the intents of an account.
-    pub fn from_account(account: &AccountAudit) -> impl Iterator<Item = Intent> {
-        account.intents.iter().map(|intent| Intent::from_audit(&account.account, intent))
+    pub fn from_account(account: &AccountAudit) -> impl Iterator<Item = LedgerIntent> {
+        account.intents.iter().map(|intent| LedgerIntent::from_audit(&account.account, intent))
     }
 
-    fn from_audit(account: &str, intent: &AuditedIntent) -> Intent {
+    fn from_audit(account: &str, intent: &AuditedIntent) -> LedgerIntent {
         let pending = intent.refunds.iter().filter(|refund| refund.status == RefundStatus::Pending);
-        Intent {
+        LedgerIntent {
             account: account.to_owned(),
             id: intent.id.clone(),
             number: intent.order,
             reservation: intent.metadata.get("reservation").cloned().unwrap_or_default(),
             status: intent.status,
             created_at: SystemTime::UNIX_EPOCH + Duration::from_secs(intent.created.unsigned_abs()),
-            charges: intent.charges.len(),
-            refunds: intent.refunds.len(),
+            charge_count: intent.charges.len(),
+            refund_count: intent.refunds.len(),
             amount: intent.amount,
             captured: intent.captured,
             refunded: intent.refunded,
-            pending_refunds: pending.map(|refund| refund.amount).sum(),
-            refund_transitions: intent
+            pending_refund_amount: pending.map(|refund| refund.amount).sum(),
+            refund_transition_times: intent
                 .refunds
                 .iter()
                 .filter_map(|refund| Some(from_unix_ms(refund.changes_at?)))
@@ -93,21 +93,26 @@ fn from_unix_ms(ms: i64) -> SystemTime {
 
 /// Builds an intent for unit tests of the invariants.
 #[cfg(test)]
-pub(crate) fn test_intent(reservation: &str, status: IntentStatus, captured: i64, refunded: i64) -> Intent {
-    Intent {
+pub(crate) fn test_intent(
+    reservation: &str,
+    status: IntentStatus,
+    captured: i64,
+    refunded: i64,
+) -> LedgerIntent {
+    LedgerIntent {
         account: "acct".to_owned(),
         id: format!("pi-{reservation}"),
         number: 1,
         reservation: reservation.to_owned(),
         status,
         created_at: SystemTime::UNIX_EPOCH,
-        charges: 1,
-        refunds: usize::from(refunded > 0),
+        charge_count: 1,
+        refund_count: usize::from(refunded > 0),
         amount: 10,
         captured,
         refunded,
-        pending_refunds: 0,
-        refund_transitions: Vec::new(),
+        pending_refund_amount: 0,
+        refund_transition_times: Vec::new(),
         disputes: Vec::new(),
     }
 }

@@ -3,31 +3,31 @@
 use std::collections::BTreeMap;
 
 use crate::client::ApiRequest;
-use crate::local::{Cluster, READY_TIMEOUT};
-use crate::settings::Role;
-use crate::wait::until;
+use crate::local_cluster::{Cluster, READY_TIMEOUT};
+use crate::settings::NodeRole;
+use crate::wait::wait_until;
 
 impl Cluster {
     /// Starts `nodes`, which must be spare nodes, and waits until they respond.
     ///
     /// Their configuration file lists both `nodes` and the test client's current members.
     /// [`Cluster::start_node`] reuses that file for restarts. Their connections do not pass through proxies.
-    pub async fn start_joining(&mut self, nodes: &[u64], role: Role) {
-        let role_of = |node| self.joined.get(&node).map_or(self.settings.role(node), |(role, _)| *role);
-        let mut roles: BTreeMap<u64, Role> =
+    pub async fn start_joining(&mut self, nodes: &[u64], role: NodeRole) {
+        let role_of = |node| self.joined_nodes.get(&node).map_or(self.settings.role(node), |(role, _)| *role);
+        let mut roles: BTreeMap<u64, NodeRole> =
             self.api.client.members().into_iter().map(|node| (node, role_of(node))).collect();
         roles.extend(nodes.iter().map(|&node| (node, role)));
         let text = self.settings.to_toml_with_roles(self.ports, &Vec::from_iter(roles));
         for &node in nodes {
-            let path = self.file(&format!("cluster-with-{node}.toml"));
+            let path = self.file_path(&format!("cluster-with-{node}.toml"));
             std::fs::write(&path, &text).expect("file is written");
-            self.joined.insert(node, (role, path));
+            self.joined_nodes.insert(node, (role, path));
             self.start_node(node);
         }
         let request = ApiRequest::get("/healthz");
         for &node in nodes {
-            let responds = || async { self.api.read(node, &request).await.is_some() };
-            until(&format!("node {node} responds"), READY_TIMEOUT, responds).await;
+            let responds = || async { self.api.try_fetch_json(node, &request).await.is_some() };
+            wait_until(&format!("node {node} responds"), READY_TIMEOUT, responds).await;
         }
     }
 }

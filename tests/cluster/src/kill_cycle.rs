@@ -2,14 +2,14 @@
 
 use std::time::{Duration, Instant};
 
-use crate::local::Cluster;
+use crate::local_cluster::Cluster;
 use crate::probe::AvailabilityProbe;
 use crate::rng::TestRng;
 use crate::settings::NODES;
 use crate::wait::let_time_pass;
 
 /// Upper bound of the random delay before a kill.
-const DELAY_MS_MAX: u64 = 700;
+const KILL_DELAY_MS_MAX: u64 = 700;
 /// Upper bound of the random downtime.
 const DOWNTIME_MS_MAX: u64 = 1_500;
 
@@ -40,12 +40,12 @@ impl KillCycle {
         product: &str,
         target: KillTarget,
     ) -> KillCycle {
-        let_time_pass(Duration::from_millis(rng.below(DELAY_MS_MAX))).await;
+        let_time_pass(Duration::from_millis(rng.below(KILL_DELAY_MS_MAX))).await;
         let leader = cluster.leader_of(product).await;
         let victims = match (target, rng.below(10)) {
             (KillTarget::Leader, _) | (_, 0..4) => vec![leader],
             (_, 4..7) => vec![rng.pick(&NODES)],
-            (_, 7..9) => cluster.others(rng.pick(&NODES)).to_vec(),
+            (_, 7..9) => cluster.other_nodes(rng.pick(&NODES)).to_vec(),
             _ => NODES.to_vec(),
         };
         cluster.kill(&victims);

@@ -2,8 +2,8 @@
 //! invariant checks.
 
 mod api;
+mod attempt_record;
 mod beacon;
-mod changes;
 mod checkout;
 mod cli;
 mod client;
@@ -14,7 +14,8 @@ pub mod invariants;
 mod joining;
 mod kill_cycle;
 mod load;
-mod local;
+mod local_cluster;
+mod membership_changes;
 mod network;
 mod node;
 mod order;
@@ -22,7 +23,6 @@ mod probe;
 mod product;
 mod provider;
 mod provider_api;
-mod record;
 mod report;
 mod rng;
 mod sampler;
@@ -34,31 +34,31 @@ mod tls;
 mod wait;
 
 pub use api::{
-    Api, ReplicaState, ReserveAttempt, ShardState, abandon_payment, cancel, confirm, edit, pay, refund,
-    return_units,
+    Api, ReplicaState, ReserveAttempt, ShardState, abandon_payment_request, cancel_request, confirm_request,
+    edit_reservation_request, pay_request, refund_request, return_units_request,
 };
+pub use attempt_record::{AttemptOutcome, AttemptRecord, HoldState, count_ambiguous, count_granted};
 pub use beacon::TestBeacon;
-pub use checkout::{Card, CardSale, Checkout, Customer, PRODUCT};
+pub use checkout::{CardPaymentFixture, CheckoutClient, Customer, PRODUCT, TestCard};
 pub use cli::{CliOutput, RunningCommand};
 pub use client::{ApiRequest, ApiResponse, ClusterClient, RequestFailure, RetryResult, http_client_builder};
-pub use environment::{binary, env_number, is_full_size, short_or_full};
+pub use environment::{env_number, flashsale_binary, is_full_size, short_or_full};
 pub use faults::NodeClock;
-pub use intent::Intent;
+pub use intent::LedgerIntent;
 pub use kill_cycle::{KillCycle, KillTarget};
 pub use load::{BuyerLoad, LoadProfile, run_attempt};
-pub use local::Cluster;
+pub use local_cluster::Cluster;
 pub use network::LinkState;
-pub use order::{Order, list_orders, timestamp};
+pub use order::{Order, list_orders, timestamp_field};
 pub use probe::AvailabilityProbe;
 pub use product::{PRICE, Product, shard_of};
 pub use provider::ProviderSimulator;
-pub use provider_api::{ProviderApi, ProviderApiResponse, event, signature};
-pub use record::{AttemptOutcome, AttemptRecord, HoldState, count_ambiguous, count_granted};
+pub use provider_api::{ProviderApi, ProviderApiResponse, provider_event_body, stripe_signature};
 pub use report::{Timeline, assert_no_violations};
 pub use rng::TestRng;
 pub use sampler::StockSampler;
-pub use settings::{ADMIN_TOKEN, NODES, PROVIDER_WEBHOOK_PATH, Role, Settings};
+pub use settings::{ADMIN_TOKEN, ClusterSettings, NODES, NodeRole, PROVIDER_WEBHOOK_PATH};
 pub use slot::MachineShare;
 pub use small_disk::SmallDisk;
-pub use tls::{run_certs, tls_connector};
-pub use wait::{BackgroundTask, StopSignal, let_time_pass, until, until_empty, until_some};
+pub use tls::{run_certs_command, tls_connector};
+pub use wait::{BackgroundTask, StopSignal, let_time_pass, wait_until, wait_until_empty, wait_until_some};

@@ -8,14 +8,14 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 
 use crate::api::{self, Api, ReserveAttempt};
+use crate::attempt_record::{AttemptOutcome, AttemptRecord, HoldState, count_ambiguous, count_granted};
 use crate::client::{ApiRequest, ApiResponse};
-use crate::invariants::check_all;
-use crate::local::Cluster;
+use crate::invariants::check_all_invariants;
+use crate::local_cluster::Cluster;
 use crate::product::Product;
-use crate::record::{AttemptOutcome, AttemptRecord, HoldState, count_ambiguous, count_granted};
 use crate::rng::TestRng;
 use crate::sampler::StockSampler;
-use crate::wait::until;
+use crate::wait::wait_until;
 
 /// Concurrency and behavior of the simulated buyers.
 #[derive(Clone, Copy, Debug)]
@@ -30,7 +30,7 @@ pub struct LoadProfile {
     pub cancel_percent: u64,
     pub pay_percent: u64,
     /// Whether to create another product when the current one sells out.
-    pub restock: bool,
+    pub replaces_sold_out_product: bool,
 }
 
 impl Default for LoadProfile {
@@ -41,7 +41,7 @@ impl Default for LoadProfile {
             timeout: Duration::from_secs(6),
             cancel_percent: 15,
             pay_percent: 25,
-            restock: true,
+            replaces_sold_out_product: true,
         }
     }
 }
@@ -55,13 +55,13 @@ const REFUSALS_PER_PRODUCT: u64 = 40;
 /// A running load generator.
 #[derive(Debug)]
 pub struct BuyerLoad {
-    shared: Arc<Shared>,
+    shared: Arc<LoadState>,
     buyers: Vec<JoinHandle<()>>,
     sampler: Option<StockSampler>,
 }
 
 #[derive(Debug)]
-struct Shared {
+struct LoadState {
     api: Api,
     /// Creates products. Unlike `api`, it has the default request timeout.
     admin_api: Api,
@@ -69,13 +69,13 @@ struct Shared {
     profile: LoadProfile,
     /// The first product, and the template for those that replace it.
     first_product: Product,
-    on_sale: Mutex<String>,
+    current_product: Mutex<String>,
     /// Number of restocks so far. Locked while the next product is created.
-    restocks: tokio::sync::Mutex<u64>,
+    replacement_count: tokio::sync::Mutex<u64>,
     is_stopping: AtomicBool,
     skip_pauses: AtomicBool,
     next_buyer: AtomicU64,
-    granted: AtomicU64,
+    grant_count: AtomicU64,
     recent_refusals: AtomicU64,
     records: Mutex<Vec<AttemptRecord>>,
 }
@@ -83,18 +83,18 @@ struct Shared {
 impl BuyerLoad {
     pub async fn start(cluster: &Cluster, product: Product, profile: LoadProfile) -> BuyerLoad {
         cluster.api.put_product(&product).await;
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(LoadState {
             api: cluster.api.with_timeout(profile.timeout),
             admin_api: cluster.api.clone(),
             seed: cluster.seed,
             profile,
-            on_sale: Mutex::new(product.id.clone()),
+            current_product: Mutex::new(product.id.clone()),
             first_product: product,
-            restocks: tokio::sync::Mutex::default(),
+            replacement_count: tokio::sync::Mutex::default(),
             is_stopping: AtomicBool::new(false),
             skip_pauses: AtomicBool::new(false),
             next_buyer: AtomicU64::new(0),
-            granted: AtomicU64::new(0),
+            grant_count: AtomicU64::new(0),
             recent_refusals: AtomicU64::new(0),
             records: Mutex::default(),
         });
@@ -108,20 +108,20 @@ impl BuyerLoad {
         let load = BuyerLoad::start(cluster, product, profile).await;
         let shared = Arc::clone(&load.shared);
         BuyerLoad {
-            sampler: Some(StockSampler::start(&cluster.api, stock, move || shared.on_sale())),
+            sampler: Some(StockSampler::start(&cluster.api, stock, move || shared.current_product())),
             ..load
         }
     }
 
     /// Waits until `units` more have been granted.
     pub async fn wait_for_grants(&self, units: u64) {
-        self.wait_for_total_grants(self.shared.granted.load(Relaxed) + units).await;
+        self.wait_for_total_grants(self.shared.grant_count.load(Relaxed) + units).await;
     }
 
     /// Waits until `units` have been granted in total.
     pub async fn wait_for_total_grants(&self, units: u64) {
-        let is_reached = || std::future::ready(self.shared.granted.load(Relaxed) >= units);
-        until(&format!("{units} units are granted"), GRANT_TIMEOUT, is_reached).await;
+        let is_reached = || std::future::ready(self.shared.grant_count.load(Relaxed) >= units);
+        wait_until(&format!("{units} units are granted"), GRANT_TIMEOUT, is_reached).await;
     }
 
     /// Returns whether a fault has left a request with an unknown outcome.
@@ -134,8 +134,8 @@ impl BuyerLoad {
         self.shared.skip_pauses.store(true, Relaxed);
     }
 
-    pub fn product(&self) -> String {
-        self.shared.on_sale()
+    pub fn current_product(&self) -> String {
+        self.shared.current_product()
     }
 
     /// Stops starting buyers, waits for the active ones to finish, and returns the records of all reservation
@@ -153,23 +153,23 @@ impl BuyerLoad {
         records
     }
 
-    /// Stops the load and runs [`check_all`] on its records, which it returns.
+    /// Stops the load and runs [`check_all_invariants`] on its records, which it returns.
     pub async fn stop_and_check(self, cluster: &Cluster) -> Vec<AttemptRecord> {
         let records = self.stop().await;
-        check_all(cluster, &records).await;
+        check_all_invariants(cluster, &records).await;
         records
     }
 }
 
-impl Shared {
-    fn on_sale(&self) -> String {
-        self.on_sale.lock().expect("lock is not poisoned").clone()
+impl LoadState {
+    fn current_product(&self) -> String {
+        self.current_product.lock().expect("lock is not poisoned").clone()
     }
 
-    async fn run_buyers(self: Arc<Shared>) {
+    async fn run_buyers(self: Arc<LoadState>) {
         while !self.is_stopping.load(Relaxed) {
             let number = self.next_buyer.fetch_add(1, Relaxed);
-            let product = self.on_sale();
+            let product = self.current_product();
             // Buyer ids are limited to 64 characters.
             let buyer: String = format!("buyer-{number}-of-{product}").chars().take(64).collect();
             let attempt = ReserveAttempt::new(&product, buyer, format!("visit-{number}"));
@@ -184,13 +184,15 @@ impl Shared {
 
     async fn add_record(&self, record: AttemptRecord) {
         match &record.outcome {
-            AttemptOutcome::Granted { .. } => drop(self.granted.fetch_add(1, Relaxed)),
+            AttemptOutcome::Granted { .. } => drop(self.grant_count.fetch_add(1, Relaxed)),
             AttemptOutcome::Refused(code) => {
                 assert_eq!(code, "sold_out", "unexpected refusal: {record:?}");
                 let refused = self.recent_refusals.fetch_add(1, Relaxed) + 1;
-                if self.profile.restock && refused >= REFUSALS_PER_PRODUCT && record.product == self.on_sale()
+                if self.profile.replaces_sold_out_product
+                    && refused >= REFUSALS_PER_PRODUCT
+                    && record.product == self.current_product()
                 {
-                    self.restock(&record.product).await;
+                    self.replace_sold_out_product(&record.product).await;
                     self.recent_refusals.store(0, Relaxed);
                 }
             }
@@ -200,16 +202,18 @@ impl Shared {
     }
 
     /// Puts a new product on sale, unless another buyer has already replaced `sold_out_product`.
-    async fn restock(&self, sold_out_product: &str) {
-        let mut restocks = self.restocks.lock().await;
-        if self.on_sale() != sold_out_product {
+    async fn replace_sold_out_product(&self, sold_out_product: &str) {
+        let mut replacement_count = self.replacement_count.lock().await;
+        if self.current_product() != sold_out_product {
             return;
         }
-        *restocks += 1;
-        let next =
-            Product { id: format!("{}-{restocks}", self.first_product.id), ..self.first_product.clone() };
+        *replacement_count += 1;
+        let next = Product {
+            id: format!("{}-{replacement_count}", self.first_product.id),
+            ..self.first_product.clone()
+        };
         self.admin_api.put_product(&next).await;
-        *self.on_sale.lock().expect("lock is not poisoned") = next.id;
+        *self.current_product.lock().expect("lock is not poisoned") = next.id;
     }
 }
 
@@ -225,11 +229,12 @@ pub async fn run_attempt(
     let roll = rng.below(100);
     let Some(reservation) = record.reservation() else { return record };
     let hold_state = if roll < profile.cancel_percent {
-        let response = end_hold(api, &api::cancel(reservation, &record.buyer), "cancelled", rng).await;
+        let response =
+            end_hold(api, &api::cancel_request(reservation, &record.buyer), "cancelled", rng).await;
         response.map(|_| HoldState::Cancelled)
     } else if roll < profile.cancel_percent + profile.pay_percent {
-        let response = end_hold(api, &api::confirm(reservation, &record.buyer), "paid", rng).await;
-        response.map(|response| HoldState::Paid { order: response.text("order_id").to_owned() })
+        let response = end_hold(api, &api::confirm_request(reservation, &record.buyer), "paid", rng).await;
+        response.map(|response| HoldState::Paid { order: response.str_field("order_id").to_owned() })
     } else {
         Some(HoldState::Held)
     };
@@ -241,6 +246,6 @@ pub async fn run_attempt(
 async fn end_hold(api: &Api, request: &ApiRequest, status: &str, rng: &mut TestRng) -> Option<ApiResponse> {
     let result = api.send_with_retry(rng.pick(&api.client.members()), request).await;
     let response = result.response.as_ref()?;
-    assert_eq!((response.status, response.text("status")), (200, status), "{request:?}: {result:?}");
+    assert_eq!((response.status, response.str_field("status")), (200, status), "{request:?}: {result:?}");
     result.response
 }

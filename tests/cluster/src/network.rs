@@ -120,7 +120,7 @@ impl ProxyNetwork {
         (self.fault_counts.delayed.load(Relaxed), self.fault_counts.resets.load(Relaxed))
     }
 
-    pub(crate) fn set(&self, from: u64, to: u64, state: LinkState) {
+    pub(crate) fn set_link_state(&self, from: u64, to: u64, state: LinkState) {
         let link = self.links.iter().find(|link| (link.from, link.to) == (from, to)).expect("link exists");
         link.state.send_replace(state);
     }

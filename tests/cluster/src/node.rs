@@ -9,8 +9,8 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::cli::{CliOutput, exit_code};
-use crate::environment::binary;
-use crate::wait::{until, until_some};
+use crate::environment::flashsale_binary;
+use crate::wait::{wait_until, wait_until_some};
 
 /// Time allowed for a node to exit.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(20);
@@ -116,17 +116,17 @@ impl Node {
 
     /// Returns the user and system CPU time consumed.
     pub fn cpu_time(&self) -> Duration {
-        let (user, kernel) = (self.stat(14), self.stat(15));
+        let (user, kernel) = (self.proc_stat_field(14), self.proc_stat_field(15));
         Duration::from_millis((user + kernel) * MILLIS_PER_TICK)
     }
 
     /// Returns the number of minor page faults.
     pub fn page_faults(&self) -> u64 {
-        self.stat(10)
+        self.proc_stat_field(10)
     }
 
     /// Returns a field of `/proc/<pid>/stat`, numbered as in `proc_pid_stat(5)`.
-    fn stat(&self, field: usize) -> u64 {
+    fn proc_stat_field(&self, field: usize) -> u64 {
         let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.pid())).expect("process exists");
         // Field 2 is the command name in parentheses, which may contain spaces.
         let (_, fields) = stat.rsplit_once(')').expect("stat has a command name");
@@ -135,7 +135,7 @@ impl Node {
 
     pub async fn wait_for_exit(&mut self) -> ExitStatus {
         let (mut child, _stdin) = self.child.take().expect("node is running");
-        until_some("the node exits", EXIT_TIMEOUT, || {
+        wait_until_some("the node exits", EXIT_TIMEOUT, || {
             std::future::ready(child.try_wait().expect("child status is readable"))
         })
         .await
@@ -174,13 +174,13 @@ impl Node {
         std::fs::metadata(&self.log_path).map_or(0, |log| log.len())
     }
 
-    pub fn log_count(&self, needle: &str) -> usize {
+    pub fn count_in_log(&self, needle: &str) -> usize {
         std::fs::read_to_string(&self.log_path).unwrap_or_default().matches(needle).count()
     }
 
     pub async fn wait_for_log(&self, needle: &str) {
-        let is_logged = || std::future::ready(self.log_count(needle) > 0);
-        until(&format!("node {} logs: {needle}", self.id), LOG_TIMEOUT, is_logged).await;
+        let is_logged = || std::future::ready(self.count_in_log(needle) > 0);
+        wait_until(&format!("node {} logs: {needle}", self.id), LOG_TIMEOUT, is_logged).await;
     }
 }
 
@@ -196,10 +196,10 @@ impl Drop for Node {
 /// set.
 fn serve_command(launcher: &[String], config: &Path, id: u64, extra_log_filter: Option<&str>) -> Command {
     let mut command = match launcher {
-        [] => Command::new(binary()),
+        [] => Command::new(flashsale_binary()),
         [first, rest @ ..] => {
             let mut command = Command::new(first);
-            command.args(rest).arg(binary());
+            command.args(rest).arg(flashsale_binary());
             command
         }
     };

@@ -16,10 +16,10 @@ pub struct Order {
     pub payment_id: String,
     pub amount: i64,
     /// The captured amount. It is less than `amount` after a partial capture.
-    pub paid: i64,
-    pub refunded: i64,
+    pub captured_amount: i64,
+    pub refunded_amount: i64,
     pub quantity: u64,
-    pub returned: u64,
+    pub returned_quantity: u64,
     /// Id and status of the dispute.
     pub dispute: Option<(String, String)>,
     pub status: String,
@@ -38,20 +38,20 @@ impl Order {
             reservation: text("reservation_id"),
             payment_id: text("payment_id"),
             amount: amount("amount"),
-            paid: order["captured_amount"].as_i64().unwrap_or(amount("amount")),
-            refunded: amount("refunded_amount"),
+            captured_amount: order["captured_amount"].as_i64().unwrap_or(amount("amount")),
+            refunded_amount: amount("refunded_amount"),
             quantity: order["quantity"].as_u64().unwrap_or(0),
-            returned: order["returned_quantity"].as_u64().unwrap_or(0),
+            returned_quantity: order["returned_quantity"].as_u64().unwrap_or(0),
             dispute: dispute_text("id").zip(dispute_text("status")),
             status: text("status"),
             capture_status: text("capture"),
-            created_at: timestamp(order, "created_at").unwrap_or(SystemTime::UNIX_EPOCH),
+            created_at: timestamp_field(order, "created_at").unwrap_or(SystemTime::UNIX_EPOCH),
         }
     }
 }
 
 /// Parses an RFC 3339 field of a JSON object.
-pub fn timestamp(object: &Value, field: &str) -> Option<SystemTime> {
+pub fn timestamp_field(object: &Value, field: &str) -> Option<SystemTime> {
     humantime::parse_rfc3339(object[field].as_str()?).ok()
 }
 
@@ -60,7 +60,7 @@ pub async fn list_orders(api: &Api, node: u64, product: &str) -> Option<Vec<Orde
     let (mut orders, mut after) = (Vec::new(), String::new());
     loop {
         let path = format!("/v1/products/{product}/orders?limit=100{after}");
-        let page = api.read(node, &ApiRequest::get(path).admin()).await?;
+        let page = api.try_fetch_json(node, &ApiRequest::get(path).with_admin_token()).await?;
         orders.extend(page["data"].as_array()?.iter().map(Order::from_json));
         match page["next_cursor"].as_str() {
             Some(cursor) => after = format!("&after={cursor}"),

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use crate::api::{Api, ReserveAttempt};
 use crate::client::ApiResponse;
 use crate::invariants::recovery;
-use crate::local::Cluster;
-use crate::product::{Product, SHARDS};
+use crate::local_cluster::Cluster;
+use crate::product::{DEFAULT_SHARD_COUNT, Product};
 use crate::report::{Timeline, assert_no_violations};
 use crate::stall_detector::StallDetector;
 
@@ -29,7 +29,7 @@ impl AvailabilityProbe {
     /// Creates the probe's products.
     pub async fn start(cluster: &Cluster) -> AvailabilityProbe {
         let mut products = Vec::new();
-        for shard in 0..SHARDS {
+        for shard in 0..DEFAULT_SHARD_COUNT {
             let product = Product::on_shard(shard, "probe", 1_000_000);
             cluster.api.put_product(&product).await;
             products.push(product.id);

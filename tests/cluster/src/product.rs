@@ -4,11 +4,11 @@ use engine::ProductId;
 use serde_json::{Value, json};
 
 /// Number of shards in a test cluster, which is the default.
-pub(crate) const SHARDS: u16 = 3;
+pub(crate) const DEFAULT_SHARD_COUNT: u16 = 3;
 
 /// Returns the shard of a product.
 pub fn shard_of(product: &str) -> u16 {
-    ProductId::new(product).expect("a well-formed id").shard(SHARDS).0
+    ProductId::new(product).expect("a well-formed id").shard(DEFAULT_SHARD_COUNT).0
 }
 
 #[derive(Clone, Debug)]

@@ -10,11 +10,11 @@ use simulator::{
     Account, AuditedKey, FaultScript, IntentStatus, Options, RunningSimulator, Simulator, WebhookOptions,
 };
 
-use crate::intent::Intent;
-use crate::local::Cluster;
+use crate::intent::LedgerIntent;
+use crate::local_cluster::Cluster;
 use crate::report;
-use crate::settings::{ACCOUNTS, PROVIDER_WEBHOOK_PATH, secret_file};
-use crate::wait::until;
+use crate::settings::{PROVIDER_ACCOUNT_COUNT, PROVIDER_WEBHOOK_PATH, webhook_secret_file};
+use crate::wait::wait_until;
 
 /// Time allowed for authorizations and pending refunds to resolve. Retry backoff doubles up to one minute.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -35,34 +35,36 @@ impl ProviderSimulator {
             FaultScript::parse(&format!("seed = {}\n{faults}", cluster.seed)).expect("valid fault script");
         let options = Options {
             listen: cluster.ports.provider(),
-            accounts: (1..=ACCOUNTS).map(Account::numbered).collect(),
+            accounts: (1..=PROVIDER_ACCOUNT_COUNT).map(Account::numbered).collect(),
             faults,
             // Retry quickly, so that a restarted node soon receives the webhooks it missed.
             webhooks: WebhookOptions {
                 first_retry_delay: Duration::from_secs(1),
                 ..WebhookOptions::default()
             },
-            ..Options::new(cluster.file("bank"))
+            ..Options::new(cluster.file_path("bank"))
         };
         let simulator = Simulator::start(options).await.expect("simulator port is free");
         let (members, mut webhook_secrets) = (cluster.api.client.members(), BTreeMap::new());
         for (number, account) in (1..).zip(simulator.accounts()) {
             let node = members[usize::from(number - 1) % members.len()];
             let url = format!("http://{}{PROVIDER_WEBHOOK_PATH}", cluster.ports.http(node));
-            let secret = simulator.subscribe(account, url).expect("account belongs to the simulator");
-            std::fs::write(cluster.file(&secret_file(number)), &secret).expect("file is written");
+            let secret =
+                simulator.set_webhook_endpoint(account, url).expect("account belongs to the simulator");
+            std::fs::write(cluster.file_path(&webhook_secret_file(number)), &secret)
+                .expect("file is written");
             webhook_secrets.insert(account.id.clone(), secret);
         }
         ProviderSimulator { simulator, webhook_secrets }
     }
 
     /// Returns the intents of all accounts.
-    pub fn ledger(&self) -> Vec<Intent> {
-        self.simulator.audit().accounts.iter().flat_map(Intent::from_account).collect()
+    pub fn ledger(&self) -> Vec<LedgerIntent> {
+        self.simulator.audit().accounts.iter().flat_map(LedgerIntent::from_account).collect()
     }
 
     /// Returns the intent with this id.
-    pub fn intent(&self, id: &str) -> Intent {
+    pub fn intent(&self, id: &str) -> LedgerIntent {
         self.ledger().into_iter().find(|intent| intent.id == id).expect("the intent is in the ledger")
     }
 
@@ -82,8 +84,9 @@ impl ProviderSimulator {
 
     /// Waits until no authorization is uncaptured and no refund is pending.
     pub async fn wait_until_settled(&self) {
-        until("no uncaptured authorizations or pending refunds remain", SETTLE_TIMEOUT, || {
-            let is_pending = |intent: &Intent| intent.is_uncaptured() || intent.pending_refunds > 0;
+        wait_until("no uncaptured authorizations or pending refunds remain", SETTLE_TIMEOUT, || {
+            let is_pending =
+                |intent: &LedgerIntent| intent.is_uncaptured() || intent.pending_refund_amount > 0;
             ready(!self.ledger().iter().any(is_pending))
         })
         .await;

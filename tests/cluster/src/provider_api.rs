@@ -9,9 +9,9 @@ use serde_json::{Value, json};
 use sha2::Sha256;
 
 use crate::client::http_client_builder;
-use crate::intent::Intent;
-use crate::local::Cluster;
-use crate::wait::until_some;
+use crate::intent::LedgerIntent;
+use crate::local_cluster::Cluster;
+use crate::wait::wait_until_some;
 
 /// Time allowed for a call to pass the account's rate limits, which it shares with the nodes.
 const RATE_LIMIT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -65,7 +65,7 @@ impl ProviderApi {
     }
 
     /// Confirms an intent with another card and captures it, as a merchant could do manually.
-    pub async fn confirm_and_capture(&self, intent: &Intent, card: &str) {
+    pub async fn confirm_and_capture(&self, intent: &LedgerIntent, card: &str) {
         let key = intent.secret_key();
         let path = |verb: &str| format!("/v1/payment_intents/{}/{verb}", intent.id);
         let form = format!("payment_method={card}&return_url=https%3A%2F%2Fshop.example");
@@ -74,19 +74,19 @@ impl ProviderApi {
     }
 
     /// Refunds `amount`, or all that is left, as the dashboard does.
-    pub async fn refund(&self, intent: &Intent, amount: Option<u64>) -> ProviderApiResponse {
+    pub async fn refund(&self, intent: &LedgerIntent, amount: Option<u64>) -> ProviderApiResponse {
         let amount = amount.map(|amount| format!("&amount={amount}")).unwrap_or_default();
         self.post(&intent.secret_key(), "/v1/refunds", &format!("payment_intent={}{amount}", intent.id)).await
     }
 
     /// Opens a chargeback, as the buyer's bank does.
-    pub async fn open_dispute(&self, intent: &Intent) -> ProviderApiResponse {
+    pub async fn open_dispute(&self, intent: &LedgerIntent) -> ProviderApiResponse {
         let path = format!("/_simulator/payment_intents/{}/dispute", intent.id);
         self.post(&intent.secret_key(), &path, "reason=product_not_received").await
     }
 
     /// Submits evidence that wins or loses a dispute.
-    pub async fn decide_dispute(&self, intent: &Intent, dispute: &str, is_won: bool) {
+    pub async fn decide_dispute(&self, intent: &LedgerIntent, dispute: &str, is_won: bool) {
         let form =
             format!("evidence[uncategorized_text]={}_evidence", if is_won { "winning" } else { "losing" });
         self.post(&intent.secret_key(), &format!("/v1/disputes/{dispute}"), &form).await.assert_ok();
@@ -97,7 +97,7 @@ impl ProviderApi {
     }
 
     async fn send(&self, request: reqwest::RequestBuilder) -> ProviderApiResponse {
-        let response = until_some("the call is within the rate limits", RATE_LIMIT_TIMEOUT, || async {
+        let response = wait_until_some("the call is within the rate limits", RATE_LIMIT_TIMEOUT, || async {
             let request = request.try_clone().expect("the body is not a stream");
             Some(request.send().await.expect("simulator is reachable")).filter(|sent| sent.status() != 429)
         })
@@ -109,13 +109,13 @@ impl ProviderApi {
 }
 
 /// Builds the JSON body of a webhook event.
-pub fn event(id: &str, kind: &str, object: &Value) -> String {
+pub fn provider_event_body(id: &str, kind: &str, object: &Value) -> String {
     json!({ "id": id, "object": "event", "type": kind, "data": { "object": object } }).to_string()
 }
 
 /// Returns the `Stripe-Signature` header for an event signed with `secret`, with a timestamp `age` in the
 /// past.
-pub fn signature(secret: &str, event: &str, age: Duration) -> String {
+pub fn stripe_signature(secret: &str, event: &str, age: Duration) -> String {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).expect("clock is after the Unix epoch");
     let seconds = (now - age).as_secs();
     let mac = Hmac::<Sha256>::new_from_slice(secret.as_bytes()).expect("HMAC accepts keys of any length");

@@ -18,17 +18,17 @@ pub struct StockSampler {
 }
 
 impl StockSampler {
-    /// Starts sampling the product whose id `on_sale` returns. It must have `stock` units.
+    /// Starts sampling the product whose id `current_product` returns. It must have `stock` units.
     pub fn start(
         api: &Api,
         stock: u64,
-        on_sale: impl Fn() -> String + Send + Sync + 'static,
+        current_product: impl Fn() -> String + Send + Sync + 'static,
     ) -> StockSampler {
         let api = api.with_timeout(REQUEST_TIMEOUT);
         let task = BackgroundTask::spawn(|stop| async move {
             let mut samples = Vec::new();
             while !stop.is_set() {
-                let product = on_sale();
+                let product = current_product();
                 for node in api.client.members() {
                     let stock = api.stock(node, &product).await;
                     samples.extend(stock.map(|stock| StockSample::from_json(node, &product, &stock)));

@@ -7,27 +7,27 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use simulator::Account;
 
 use crate::beacon::TestBeacon;
-use crate::product::SHARDS;
-use crate::slot::{MachineShare, SLOTS};
+use crate::product::DEFAULT_SHARD_COUNT;
+use crate::slot::{MachineShare, SLOT_COUNT};
 
 /// Node ids of a cluster of the default size.
 pub const NODES: [u64; 3] = [1, 2, 3];
-pub(crate) const ACCOUNTS: u16 = 4;
+pub(crate) const PROVIDER_ACCOUNT_COUNT: u16 = 4;
 /// Certificate directory, relative to the configuration file.
 pub(crate) const TLS_DIRECTORY: &str = "tls";
 
-/// Number of zones that [`Settings::zones`] spreads the nodes over.
-const ZONES: u64 = 3;
+/// Number of zones that [`ClusterSettings::has_zones`] spreads the nodes over.
+const ZONE_COUNT: u64 = 3;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Role {
+pub enum NodeRole {
     Storage,
     Gateway,
 }
 
 /// The settings that tests can override.
 #[derive(Clone, Debug)]
-pub struct Settings {
+pub struct ClusterSettings {
     pub name: &'static str,
     /// Number of storage nodes, whose ids are 1 to `nodes`. Random kills require three nodes.
     pub nodes: u64,
@@ -36,7 +36,7 @@ pub struct Settings {
     /// `cluster.replicas`, if it is set.
     pub replicas: Option<u16>,
     /// Whether the nodes are in `zone-0`, `zone-1` and `zone-2` in turn.
-    pub zones: bool,
+    pub has_zones: bool,
     /// Number of shards. If it differs from the default, use [`super::Cluster::shard_of`] to find a product's
     /// shard.
     pub shards: u16,
@@ -46,15 +46,15 @@ pub struct Settings {
     pub extra_log_filter: Option<&'static str>,
     /// Extra lines for the `[limits]` section. Client rate limits are off, because test load comes from one
     /// address at full speed.
-    pub limits: &'static str,
+    pub limits_toml: &'static str,
     /// Whether the nodes are configured to use a [`super::ProviderSimulator`].
     pub has_provider: bool,
     /// Interval for rechecking succeeded refunds. Defaults to daily.
-    pub refund_recheck: Option<&'static str>,
+    pub refund_recheck_interval: Option<&'static str>,
     /// Time allowed for a payment. Defaults to two minutes.
     pub payment_window: Option<&'static str>,
     /// Interval for listing the provider's events. Defaults to five minutes.
-    pub event_poll: Option<&'static str>,
+    pub event_poll_interval: Option<&'static str>,
     /// URL of a webhook without an event filter.
     pub webhook_url: Option<String>,
     /// URL of a webhook that subscribes only to disputes and returns.
@@ -67,92 +67,92 @@ pub struct Settings {
     pub beacon: Option<TestBeacon>,
     /// Whether the released binary must also accept the configuration. That binary rejects a `[draw]`
     /// section. Without the section, the nodes use the public relays, so the test must not run a draw.
-    pub suits_released_binary: bool,
+    pub supports_released_binary: bool,
     /// Ids of nodes that may join later.
     pub spare_nodes: &'static [u64],
     /// Whether client and peer connections use TLS.
     pub has_tls: bool,
     /// How much of the machine the cluster reserves, which limits the tests that run at the same time.
-    pub share: MachineShare,
+    pub machine_share: MachineShare,
 }
 
 /// Log filter directive that reports Raft log purges.
 const PURGE_LOG_FILTER: &str = "openraft::engine::handler::log_handler=info";
 
-impl Default for Settings {
-    fn default() -> Settings {
+impl Default for ClusterSettings {
+    fn default() -> ClusterSettings {
         // Segments are written in full when created, so small ones speed up startup.
-        Settings {
+        ClusterSettings {
             name: "test",
             nodes: 3,
             gateways: 0,
             replicas: None,
-            zones: false,
-            shards: SHARDS,
+            has_zones: false,
+            shards: DEFAULT_SHARD_COUNT,
             segment_bytes: 4 << 20,
             snapshot_log_bytes: 64 << 20,
             extra_log_filter: None,
-            limits: "",
+            limits_toml: "",
             has_provider: false,
-            refund_recheck: None,
+            refund_recheck_interval: None,
             payment_window: None,
-            event_poll: None,
+            event_poll_interval: None,
             webhook_url: None,
             opt_in_webhook_url: None,
             proxy_url: None,
             beacon: None,
-            suits_released_binary: false,
+            supports_released_binary: false,
             spare_nodes: &[],
             has_tls: false,
-            share: MachineShare::Half,
+            machine_share: MachineShare::Half,
         }
     }
 }
 
-impl Settings {
+impl ClusterSettings {
     /// Returns settings with the smallest segment size and snapshot threshold, and with log purges logged.
-    pub fn small() -> Settings {
+    pub fn with_small_log() -> ClusterSettings {
         let extra_log_filter = Some(PURGE_LOG_FILTER);
-        Settings {
+        ClusterSettings {
             segment_bytes: 1 << 20,
             snapshot_log_bytes: 1 << 20,
             extra_log_filter,
-            ..Settings::default()
+            ..ClusterSettings::default()
         }
     }
 
     /// Returns settings for a cluster that needs the whole machine.
-    pub fn exclusive() -> Settings {
-        Settings { share: MachineShare::Whole, ..Settings::default() }
+    pub fn whole_machine() -> ClusterSettings {
+        ClusterSettings { machine_share: MachineShare::Whole, ..ClusterSettings::default() }
     }
 
     /// Returns settings for a test that mostly waits.
-    pub fn light() -> Settings {
-        Settings { share: MachineShare::Quarter, ..Settings::default() }
+    pub fn light_load() -> ClusterSettings {
+        ClusterSettings { machine_share: MachineShare::Quarter, ..ClusterSettings::default() }
     }
 
     /// Returns settings with a payment provider. Its rate limits keep the load light.
-    pub fn with_provider() -> Settings {
-        Settings { has_provider: true, ..Settings::light() }
+    pub fn with_provider() -> ClusterSettings {
+        ClusterSettings { has_provider: true, ..ClusterSettings::light_load() }
     }
 
     /// Returns the ids of the cluster's initial nodes, including gateways.
-    pub(crate) fn founders(&self) -> Vec<u64> {
+    pub(crate) fn initial_nodes(&self) -> Vec<u64> {
         Vec::from_iter(1..=self.nodes + self.gateways)
     }
 
     /// Returns the role of an initial node. The result does not apply to a node that joined later.
-    pub(crate) fn role(&self, node: u64) -> Role {
+    pub(crate) fn role(&self, node: u64) -> NodeRole {
         if (self.nodes + 1..=self.nodes + self.gateways).contains(&node) {
-            Role::Gateway
+            NodeRole::Gateway
         } else {
-            Role::Storage
+            NodeRole::Storage
         }
     }
 
     /// Renders `cluster.toml`.
     pub(crate) fn to_toml(&self, ports: Ports) -> String {
-        self.to_toml_with_nodes(ports, &self.founders())
+        self.to_toml_with_nodes(ports, &self.initial_nodes())
     }
 
     /// Renders `cluster.toml` with `nodes` as the members.
@@ -160,8 +160,8 @@ impl Settings {
         self.to_toml_with_roles(ports, &Vec::from_iter(nodes.iter().map(|&node| (node, self.role(node)))))
     }
 
-    pub(crate) fn to_toml_with_roles(&self, ports: Ports, nodes: &[(u64, Role)]) -> String {
-        let Settings { name, segment_bytes, snapshot_log_bytes, limits, has_provider, .. } = self;
+    pub(crate) fn to_toml_with_roles(&self, ports: Ports, nodes: &[(u64, NodeRole)]) -> String {
+        let ClusterSettings { name, segment_bytes, snapshot_log_bytes, limits_toml, has_provider, .. } = self;
         let payment = if *has_provider { payment_section(self, ports) } else { String::new() };
         let tls = format!("\n[tls]\ndirectory = \"{TLS_DIRECTORY}\"\n");
         let tls = if self.has_tls { &tls } else { "" };
@@ -176,7 +176,7 @@ impl Settings {
             .unwrap_or_default();
         let draw = match &self.beacon {
             Some(beacon) => beacon.config_section(),
-            None if self.suits_released_binary => String::new(),
+            None if self.supports_released_binary => String::new(),
             None => "\n[draw]\nbeacon_urls = []\n".to_owned(),
         };
         let insecure = self.proxy_url.is_some();
@@ -188,7 +188,7 @@ impl Settings {
              [storage]\ndata = \"nodes\"\nsegment_bytes = {segment_bytes}\nsnapshot_log_bytes = {snapshot_log_bytes}\n\n\
              [auth]\nbuyers = \"open\"\n\n\
              [auth.tokens]\nservice = [\"{SERVICE_TOKEN}\"]\nadmin = [\"{ADMIN_TOKEN}\"]\n\n\
-             [limits]\nunlimited = [\"127.0.0.0/8\"]\nper_buyer = \"off\"\nsuspicious = \"off\"\n{limits}{tls}{payment}{webhook}{proxy}{draw}{nodes}"
+             [limits]\nunlimited = [\"127.0.0.0/8\"]\nper_buyer = \"off\"\nsuspicious = \"off\"\n{limits_toml}{tls}{payment}{webhook}{proxy}{draw}{nodes}"
         )
     }
 }
@@ -200,18 +200,19 @@ pub(crate) const SERVICE_TOKEN: &str = "service-token-of-a-test";
 pub const PROVIDER_WEBHOOK_PATH: &str = "/v1/webhooks/stripe";
 
 /// Returns the `[payment]` configuration section that points the nodes at the simulator.
-fn payment_section(settings: &Settings, ports: Ports) -> String {
+fn payment_section(settings: &ClusterSettings, ports: Ports) -> String {
     let host = if settings.proxy_url.is_some() { "provider.invalid" } else { "127.0.0.1" };
     let mut text = format!("\n[payment]\nbase_url = \"http://{host}:{}\"\n", ports.provider().port());
     let durations = [
-        ("refund_recheck", settings.refund_recheck),
+        ("refund_recheck", settings.refund_recheck_interval),
         ("window", settings.payment_window),
-        ("event_poll", settings.event_poll),
+        ("event_poll", settings.event_poll_interval),
     ];
     text.extend(durations.into_iter().filter_map(|(key, value)| Some(format!("{key} = \"{}\"\n", value?))));
-    for number in 1..=ACCOUNTS {
+    for number in 1..=PROVIDER_ACCOUNT_COUNT {
         let account = Account::numbered(number);
-        let (secret, publishable, file) = (account.secret_key, account.publishable_key, secret_file(number));
+        let (secret, publishable, file) =
+            (account.secret_key, account.publishable_key, webhook_secret_file(number));
         write!(
             text,
             "\n[[payment.account]]\nname = \"account-{number}\"\nsecret_key = \"{secret}\"\n\
@@ -223,7 +224,7 @@ fn payment_section(settings: &Settings, ports: Ports) -> String {
     text
 }
 
-pub(crate) fn secret_file(account: u16) -> String {
+pub(crate) fn webhook_secret_file(account: u16) -> String {
     format!("webhook-{account}.secret")
 }
 
@@ -234,21 +235,24 @@ fn webhook_section(name: &str, url: &str) -> String {
     format!("\n[[webhook]]\nname = \"{name}\"\nurl = \"{url}\"\nsecrets = [\"{key}\"]\n")
 }
 
-fn node_section(settings: &Settings, ports: Ports, node: u64, role: Role) -> String {
+fn node_section(settings: &ClusterSettings, ports: Ports, node: u64, role: NodeRole) -> String {
     let (http, peer) = (ports.http(node), ports.peer(node));
-    let zone =
-        if settings.zones { format!("zone = \"zone-{}\"\n", (node - 1) % ZONES) } else { String::new() };
-    let role = if role == Role::Gateway { "role = \"gateway\"\n" } else { "" };
+    let zone = if settings.has_zones {
+        format!("zone = \"zone-{}\"\n", (node - 1) % ZONE_COUNT)
+    } else {
+        String::new()
+    };
+    let role = if role == NodeRole::Gateway { "role = \"gateway\"\n" } else { "" };
     format!(
         "\n[[node]]\nid = {node}\n{zone}{role}http = {{ listen = \"{http}\" }}\npeer = {{ listen = \"{peer}\" }}\n"
     )
 }
 
 /// Ports per cluster: two for each possible node and one for the payment provider.
-const PORTS: u64 = 2 * NODES_MAX + 1;
+const PORTS_PER_CLUSTER: u64 = 2 * NODES_MAX + 1;
 /// Size of the port range of each slot (a share of the machine that one test cluster locks). The first range
 /// starts at `PORT_MIN`.
-const PORTS_PER_SLOT: u64 = 20_000 / SLOTS as u64;
+const PORTS_PER_SLOT: u64 = 20_000 / SLOT_COUNT as u64;
 const PORT_MIN: u64 = 10_000;
 /// Highest node id.
 const NODES_MAX: u64 = 12;
@@ -264,10 +268,12 @@ impl Ports {
     /// node can bind its ports again.
     pub(crate) fn find_free(slot: u16) -> Ports {
         let base = PORT_MIN + PORTS_PER_SLOT * u64::from(slot);
-        let random_first_port = || base + RandomState::new().hash_one(0) % (PORTS_PER_SLOT - PORTS);
+        let random_first_port =
+            || base + RandomState::new().hash_one(0) % (PORTS_PER_SLOT - PORTS_PER_CLUSTER);
         let mut candidates = (0..1_000).map(|_| Ports(random_first_port().try_into().expect("below 30000")));
-        let all_free =
-            |ports: &Ports| (0..PORTS).all(|offset| TcpListener::bind(ports.address(offset)).is_ok());
+        let all_free = |ports: &Ports| {
+            (0..PORTS_PER_CLUSTER).all(|offset| TcpListener::bind(ports.address(offset)).is_ok())
+        };
         candidates.find(all_free).expect("there are free ports")
     }
 
@@ -280,7 +286,7 @@ impl Ports {
     }
 
     pub fn provider(self) -> SocketAddr {
-        self.address(PORTS - 1)
+        self.address(PORTS_PER_CLUSTER - 1)
     }
 
     fn address(self, offset: u64) -> SocketAddr {

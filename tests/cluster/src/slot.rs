@@ -9,7 +9,7 @@ use std::time::Duration;
 use crate::environment::scratch_dir;
 
 /// Number of slots (equal shares of CPU capacity) that the machine is divided into.
-pub(crate) const SLOTS: u16 = 4;
+pub(crate) const SLOT_COUNT: u16 = 4;
 /// Interval between polls for a free slot.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -38,9 +38,9 @@ impl ClusterSlot {
     /// Blocks until it holds enough slots for `share`.
     pub(crate) fn acquire(share: MachineShare) -> ClusterSlot {
         let needed = usize::from(match share {
-            MachineShare::Quarter => SLOTS / 4,
-            MachineShare::Half => SLOTS / 2,
-            MachineShare::Whole => SLOTS,
+            MachineShare::Quarter => SLOT_COUNT / 4,
+            MachineShare::Half => SLOT_COUNT / 2,
+            MachineShare::Whole => SLOT_COUNT,
         });
         // One caller collects slots at a time. Otherwise two could deadlock with some slots each, and small
         // shares could starve a large one.
@@ -48,7 +48,7 @@ impl ClusterSlot {
         queue.lock().expect("queue file can be locked");
         let mut locks = Vec::new();
         loop {
-            for index in 0..SLOTS {
+            for index in 0..SLOT_COUNT {
                 // A lock belongs to the open file, so a slot that this caller already holds counts as taken.
                 let file = open_lock_file(&index.to_string());
                 match file.try_lock() {

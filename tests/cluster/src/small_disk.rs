@@ -57,7 +57,7 @@ impl SmallDisk {
     }
 
     /// Removes the filler file.
-    pub fn free(&self) {
+    pub fn free_space(&self) {
         std::fs::remove_file(self.filler_path()).expect("file exists");
     }
 

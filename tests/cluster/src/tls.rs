@@ -15,11 +15,16 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio_rustls::TlsConnector;
 
-use crate::environment::binary;
+use crate::environment::flashsale_binary;
 
-pub fn run_certs(config: &Path, args: &[&str]) {
-    let output =
-        Command::new(binary()).arg("certs").arg("--config").arg(config).args(args).env_clear().output();
+pub fn run_certs_command(config: &Path, args: &[&str]) {
+    let output = Command::new(flashsale_binary())
+        .arg("certs")
+        .arg("--config")
+        .arg(config)
+        .args(args)
+        .env_clear()
+        .output();
     let output = output.expect("binary starts");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }

@@ -15,7 +15,7 @@ pub async fn let_time_pass(duration: Duration) {
 
 /// Polls until `poll` returns a value. Panics with `description` after `timeout`.
 #[track_caller]
-pub fn until_some<T, F: Future<Output = Option<T>>>(
+pub fn wait_until_some<T, F: Future<Output = Option<T>>>(
     description: &str,
     timeout: Duration,
     mut poll: impl FnMut() -> F,
@@ -39,7 +39,7 @@ pub fn until_some<T, F: Future<Output = Option<T>>>(
 
 /// Polls until `poll` returns an empty list. Panics with `description` and the remaining items after `timeout`.
 #[track_caller]
-pub fn until_empty<F: Future<Output = Vec<String>>>(
+pub fn wait_until_empty<F: Future<Output = Vec<String>>>(
     description: &str,
     timeout: Duration,
     mut poll: impl FnMut() -> F,
@@ -64,12 +64,12 @@ pub fn until_empty<F: Future<Output = Vec<String>>>(
 
 /// Polls until `poll` returns true. Panics with `description` after `timeout`.
 #[track_caller]
-pub fn until<F: Future<Output = bool>>(
+pub fn wait_until<F: Future<Output = bool>>(
     description: &str,
     timeout: Duration,
     mut poll: impl FnMut() -> F,
 ) -> impl Future<Output = ()> {
-    until_some(description, timeout, move || {
+    wait_until_some(description, timeout, move || {
         let condition = poll();
         async move { condition.await.then_some(()) }
     })

@@ -1,44 +1,49 @@
 //! Holds, payments and orders that the released binary created, and the commands that change them after a
 //! rolling upgrade.
 
-use cluster::{Api, ApiRequest, Card, Cluster, NODES, Product, ProviderApi, ProviderSimulator, Settings};
+use cluster::{
+    Api, ApiRequest, Cluster, ClusterSettings, NODES, Product, ProviderApi, ProviderSimulator, TestCard,
+};
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::{Build, await_current_rules, restart, select_build};
+use super::{Build, await_current_rules, restart_with_build, select_build};
 use crate::cli;
-use crate::exchange::{Exchange, get, send, text};
+use crate::recorded_call::{RecordedCall, json_str, record_get, send_as_admin};
 use crate::sale::await_field;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the released binary; run `.ci/extended upgrade`"]
 async fn payments_continue_and_new_commands_wait_for_the_last_node() {
-    let mut cluster = Cluster::prepare(Settings { suits_released_binary: true, ..Settings::with_provider() });
+    let mut cluster = Cluster::prepare(ClusterSettings {
+        supports_released_binary: true,
+        ..ClusterSettings::with_provider()
+    });
     let provider = ProviderSimulator::start(&cluster, "").await;
     NODES.into_iter().for_each(|node| select_build(&mut cluster, node, Build::Released));
     cluster.start_all().await;
     let (api, provider_api) = (&cluster.api.clone(), ProviderApi::new(&cluster));
     api.put_product(&Product { max_per_buyer: 2, ..Product::new("shoe", 10).with_provider_payment() }).await;
-    let order = await_captured_order(api, &purchase(api, "buys", Card::GOOD).await).await;
+    let order = await_captured_order(api, &purchase(api, "buys", TestCard::GOOD).await).await;
     verify_cli_reads(&cluster, &order).await;
     // The released build does not notice this refund of the remaining amount, made directly at the provider.
     let intent = &provider.ledger()[0];
     let refund = format!("payment_intent={}", intent.id);
     provider_api.post(&intent.secret_key(), "/v1/refunds", &refund).await.assert_ok();
-    let held = start(api, "holds", "reservations", json!({"quantity": 1})).await;
-    let passes = purchase(api, "passes", Card::AUTH_SUCCEEDS).await;
-    let abandons = purchase(api, "abandons", Card::AUTH_ABANDONED).await;
-    await_field(api, 1, &abandons, "/payment/status", "requires_action").await;
-    await_field(api, 1, &passes, "/payment/status", "requires_action").await;
-    let challenged = api.call(1, &ApiRequest::get(&passes).buyer("passes")).await.body;
+    let held = create_reservation(api, "holds", "reservations", json!({"quantity": 1})).await;
+    let passing_reservation = purchase(api, "passes", TestCard::AUTH_SUCCEEDS).await;
+    let abandoned_reservation = purchase(api, "abandons", TestCard::AUTH_ABANDONED).await;
+    await_field(api, 1, &abandoned_reservation, "/payment/status", "requires_action").await;
+    await_field(api, 1, &passing_reservation, "/payment/status", "requires_action").await;
+    let challenged = api.call(1, &ApiRequest::get(&passing_reservation).buyer("passes")).await.body;
 
-    restart(&mut cluster, 1, Build::Current).await;
-    restart(&mut cluster, 2, Build::Current).await;
-    let requests = requests_with_new_values(&held, &abandons, &order);
+    restart_with_build(&mut cluster, 1, Build::Current).await;
+    restart_with_build(&mut cluster, 2, Build::Current).await;
+    let requests = requests_with_new_values(&held, &abandoned_reservation, &order);
     let read_state = async || {
         let mut state = Vec::new();
-        for path in [&held, &abandons, &order, "/v1/products/shoe"] {
-            let mut object = get(api, 1, path).await.response;
+        for path in [&held, &abandoned_reservation, &order, "/v1/products/shoe"] {
+            let mut object = record_get(api, 1, path).await.response;
             // The ticket in this URL depends on the time of the request.
             object["stream_url"].take();
             state.push(object);
@@ -48,25 +53,26 @@ async fn payments_continue_and_new_commands_wait_for_the_last_node() {
     let before = read_state().await;
     for request in &requests {
         for (node, statuses) in [(1, &[503][..]), (3, &[400, 404, 405])] {
-            let response = api.client.send(node, &request.clone().admin()).await.expect("a response");
+            let response =
+                api.client.send(node, &request.clone().with_admin_token()).await.expect("a response");
             assert!(statuses.contains(&response.status), "node {node}: {request:?}: {response:?}");
         }
     }
     assert_eq!(read_state().await, before);
 
-    restart(&mut cluster, 3, Build::Current).await;
+    restart_with_build(&mut cluster, 3, Build::Current).await;
     await_current_rules(&cluster).await;
-    let challenge = text(&challenged["payment"]["next_action"]["redirect_to_url"]["url"]);
+    let challenge = json_str(&challenged["payment"]["next_action"]["redirect_to_url"]["url"]);
     provider_api.post("", challenge, "outcome=succeed").await;
-    await_captured_order(api, &passes).await;
+    await_captured_order(api, &passing_reservation).await;
     // The first poll of the provider's events finds the refund, before the `/sync` request below is sent.
     let refunded = await_field(api, 1, &order, "/status", "refunded").await;
     assert_eq!(refunded["returned_quantity"], 0);
     for request in requests {
-        let response = send(api, 3, request.clone()).await;
+        let response = send_as_admin(api, 3, request.clone()).await;
         assert!(response.is_success() && !response.is_replay, "{request:?}: {response:?}");
     }
-    await_field(api, 1, &abandons, "/status", "held").await;
+    await_field(api, 1, &abandoned_reservation, "/status", "held").await;
     await_captured_order(api, &held).await;
     cli::run(&cluster, "audit").await;
     cli::run(&cluster, "reconcile --config cluster.toml").await;
@@ -79,12 +85,13 @@ fn requests_with_new_values(held: &str, challenged: &str, order: &str) -> [ApiRe
         product[field] = value;
         ApiRequest::new(Method::PUT, format!("/v1/products/{field}")).body(product)
     };
-    let payment = json!({"payment_method": Card::GOOD.method, "receipt_email": "ann@shop.example"});
+    let payment =
+        json!({"payment_method": TestCard::GOOD.payment_method, "receipt_email": "ann@shop.example"});
     [
         ApiRequest::new(Method::PATCH, held).body(json!({"quantity": 2})),
-        ApiRequest::post(format!("{held}/payment")).buyer("holds").key("pay").body(payment),
+        ApiRequest::post(format!("{held}/payment")).buyer("holds").idempotency_key("pay").body(payment),
         ApiRequest::new(Method::DELETE, format!("{challenged}/payment")),
-        ApiRequest::post(format!("{order}/returns")).key("return").body(json!({"quantity": 1})),
+        ApiRequest::post(format!("{order}/returns")).idempotency_key("return").body(json!({"quantity": 1})),
         ApiRequest::post(format!("{order}/sync")),
         put_product("require_charges", json!(true)),
         put_product("hold_seconds", json!(14 * 86_400)),
@@ -109,20 +116,22 @@ async fn verify_cli_reads(cluster: &Cluster, order: &str) {
 }
 
 /// Starts a reservation or purchase and returns the reservation's path.
-async fn start(api: &Api, buyer: &str, route: &str, body: Value) -> String {
-    let request = ApiRequest::post(format!("/v1/products/shoe/{route}")).buyer(buyer).key("key").body(body);
-    format!("/v1/reservations/{}", text(&Exchange::record(api, 1, request).await.response["id"]))
+async fn create_reservation(api: &Api, buyer: &str, route: &str, body: Value) -> String {
+    let request =
+        ApiRequest::post(format!("/v1/products/shoe/{route}")).buyer(buyer).idempotency_key("key").body(body);
+    format!("/v1/reservations/{}", json_str(&RecordedCall::record(api, 1, request).await.response["id"]))
 }
 
-async fn purchase(api: &Api, buyer: &str, card: Card) -> String {
-    let body = json!({"quantity": 1, "payment_method": card.method, "return_url": "https://shop.example/"});
-    start(api, buyer, "purchases", body).await
+async fn purchase(api: &Api, buyer: &str, card: TestCard) -> String {
+    let body =
+        json!({"quantity": 1, "payment_method": card.payment_method, "return_url": "https://shop.example/"});
+    create_reservation(api, buyer, "purchases", body).await
 }
 
 /// Returns the order's path.
 async fn await_captured_order(api: &Api, reservation: &str) -> String {
     let paid = await_field(api, 1, reservation, "/status", "paid").await;
-    let order = format!("/v1/orders/{}", text(&paid["order_id"]));
+    let order = format!("/v1/orders/{}", json_str(&paid["order_id"]));
     await_field(api, 1, &order, "/capture", "captured").await;
     order
 }

@@ -3,17 +3,17 @@
 use std::future::ready;
 use std::time::{Duration, SystemTime};
 
-use cluster::{ApiRequest, NODES, Settings, until, until_empty};
+use cluster::{ApiRequest, ClusterSettings, NODES, wait_until, wait_until_empty};
 use serde_json::{Value, json};
 
-use super::past_sale::{PastSale, TIMEOUT, files_under};
+use super::backdated_sale::{BackdatedSale, TIMEOUT, files_under};
 
 /// The buyer to erase. The metadata of this buyer's orders also contains the id.
 const BUYER: &str = "erika-mustermann";
 
 #[tokio::test]
-async fn erased_buyer_leaves_reads_files_and_snapshots() {
-    let mut sale = PastSale::start(Settings::light()).await;
+async fn erased_buyer_is_removed_from_reads_files_and_snapshots() {
+    let mut sale = BackdatedSale::start(ClusterSettings::light_load()).await;
     let yesterday = humantime::format_rfc3339_seconds(SystemTime::now() - Duration::from_secs(24 * 3_600));
     sale.put_product("shoe.closed", json!({ "closes_at": yesterday.to_string() })).await;
     for product in ["shoe.archived", "hat", "running"] {
@@ -26,49 +26,53 @@ async fn erased_buyer_leaves_reads_files_and_snapshots() {
     }
     sale.buy("shoe.archived", "bob", "archived").await;
     sale.buy("running", "bob", "running").await;
-    sale.finish(&["shoe.archived", "hat"], 3).await;
+    sale.archive_and_advance_clocks(&["shoe.archived", "hat"], 3).await;
     let mut orders = sale.all_orders(1).await;
     for dir in ["archive", "snapshots"] {
-        until(&format!("{dir} has the buyer"), TIMEOUT, || {
+        wait_until(&format!("{dir} has the buyer"), TIMEOUT, || {
             ready(files_with_buyer(&sale, dir).len() >= NODES.len())
         })
         .await;
     }
-    assert!(events(&sale, 1).await.contains(BUYER));
+    assert!(event_feed_text(&sale, 1).await.contains(BUYER));
 
-    sale.cluster.cli(&NODES, "buyer erase bob").await.assert_fails(1, "running sale");
+    sale.cluster.run_cli(&NODES, "buyer erase bob").await.assert_fails(1, "running sale");
     for _repeat in 0..2 {
-        sale.cluster.cli(&NODES, &format!("buyer erase {BUYER}")).await.assert_success();
+        sale.cluster.run_cli(&NODES, &format!("buyer erase {BUYER}")).await.assert_success();
     }
     for order in orders.iter_mut().filter(|order| order["buyer_id"] == BUYER) {
         (order["buyer_id"], order["metadata"]) = (json!("[erased]"), json!({}));
     }
     for node in NODES {
         assert_eq!(sale.all_orders(node).await, orders, "only the id and metadata change");
-        assert_eq!(sale.list(node, &ApiRequest::get("/v1/orders").buyer(BUYER)).await, Vec::<Value>::new());
-        let events = events(&sale, node).await;
+        assert_eq!(
+            sale.list_all_pages(node, &ApiRequest::get("/v1/orders").buyer(BUYER)).await,
+            Vec::<Value>::new()
+        );
+        let events = event_feed_text(&sale, node).await;
         assert!(!events.contains(BUYER) && events.contains("bob@example.com"), "{events}");
     }
     for dir in ["archive", "snapshots"] {
-        until_empty(&format!("{dir} lacks the buyer"), TIMEOUT, || ready(files_with_buyer(&sale, dir))).await;
+        wait_until_empty(&format!("{dir} lacks the buyer"), TIMEOUT, || ready(files_with_buyer(&sale, dir)))
+            .await;
     }
     sale.assert_clean_audit().await;
 
     sale.cluster.kill(&NODES);
     sale.cluster.start_all().await;
     assert_eq!(sale.all_orders(2).await, orders);
-    assert!(!events(&sale, 2).await.contains(BUYER));
+    assert!(!event_feed_text(&sale, 2).await.contains(BUYER));
 }
 
 /// Returns the text of the whole event feed.
-async fn events(sale: &PastSale, node: u64) -> String {
-    let page = sale.read_from(node, &ApiRequest::get("/v1/events?limit=100").admin()).await;
+async fn event_feed_text(sale: &BackdatedSale, node: u64) -> String {
+    let page = sale.read_from(node, &ApiRequest::get("/v1/events?limit=100").with_admin_token()).await;
     assert_eq!(page["has_more"], false);
     page.to_string()
 }
 
 /// Returns the files that contain the buyer's id, under `dir` in the data directory of any node.
-fn files_with_buyer(sale: &PastSale, dir: &str) -> Vec<String> {
+fn files_with_buyer(sale: &BackdatedSale, dir: &str) -> Vec<String> {
     let has_buyer = |bytes: Vec<u8>| bytes.windows(BUYER.len()).any(|window| window == BUYER.as_bytes());
     let files = NODES.into_iter().flat_map(|node| files_under(&sale.cluster.data_dir(node).join(dir)));
     files

@@ -1,13 +1,15 @@
 //! Tests refunds and disputes of orders that are already archived.
 
-use cluster::{ApiRequest, Card, NODES, Order, ProviderApi, ProviderSimulator, Settings, until_some};
+use cluster::{
+    ApiRequest, ClusterSettings, NODES, Order, ProviderApi, ProviderSimulator, TestCard, wait_until_some,
+};
 use serde_json::{Value, json};
 
-use super::past_sale::{PastSale, TIMEOUT, id_of};
+use super::backdated_sale::{BackdatedSale, TIMEOUT, id_of};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn late_refunds_and_disputes_restore_their_orders() {
-    let mut sale = PastSale::prepare(Settings::with_provider());
+    let mut sale = BackdatedSale::prepare(ClusterSettings::with_provider());
     let provider = ProviderSimulator::start(&sale.cluster, "").await;
     sale.cluster.start_all().await;
     sale.put_product("shoe", json!({ "payment": "provider" })).await;
@@ -16,14 +18,18 @@ async fn late_refunds_and_disputes_restore_their_orders() {
             .await
             .try_into()
             .unwrap_or_else(|_| panic!("four orders"));
-    sale.finish(&["shoe"], 4).await;
-    sale.cluster.cli(&NODES, "reconcile --config cluster.toml").await.assert_success();
+    sale.archive_and_advance_clocks(&["shoe"], 4).await;
+    sale.cluster.run_cli(&NODES, "reconcile --config cluster.toml").await.assert_success();
 
     // The first attempt must succeed, so this request is not retried.
-    let request = cluster::refund(&refunded.id, "late", json!({ "amount": 300 }));
+    let request = cluster::refund_request(&refunded.id, "late", json!({ "amount": 300 }));
     let refund = sale.cluster.api.client.send(2, &request).await.expect("a response");
     assert!(refund.is_success(), "{refund:?}");
-    assert_eq!(id_of(&sale.ok(&request).await), refund.text("id"), "a retry returns the same refund");
+    assert_eq!(
+        id_of(&sale.send_expecting_success(&request).await),
+        refund.str_field("id"),
+        "a retry returns the same refund"
+    );
     let dashboard = ProviderApi::new(&sale.cluster);
     dashboard.refund(&provider.intent(&refunded_outside.payment_id), Some(400)).await.assert_ok();
     dashboard.open_dispute(&provider.intent(&disputed.payment_id)).await.assert_ok();
@@ -33,26 +39,30 @@ async fn late_refunds_and_disputes_restore_their_orders() {
         (refunded_outside, "/refunded_amount", json!(400)),
         (disputed, "/dispute/open", json!(true)),
     ] {
-        wait_for(&sale, &format!("/v1/orders/{}", order.id), field, expected).await;
+        wait_for_field(&sale, &format!("/v1/orders/{}", order.id), field, expected).await;
     }
     sale.wait_for_metric("flashsale_archive_orders", 1).await;
     assert_eq!(sale.all_orders(3).await.len(), 4);
     sale.assert_clean_audit().await;
-    sale.cluster.cli(&NODES, "reconcile --config cluster.toml").await.assert_success();
+    sale.cluster.run_cli(&NODES, "reconcile --config cluster.toml").await.assert_success();
 }
 
-async fn buy_with_card(sale: &PastSale, buyer: &str) -> Order {
-    let body = json!({ "quantity": 1, "payment_method": Card::GOOD.method });
-    let hold =
-        sale.ok(&ApiRequest::post("/v1/products/shoe/purchases").buyer(buyer).key("buy").body(body)).await;
-    let paid = wait_for(sale, &format!("/v1/reservations/{}", id_of(&hold)), "/status", json!("paid")).await;
+async fn buy_with_card(sale: &BackdatedSale, buyer: &str) -> Order {
+    let body = json!({ "quantity": 1, "payment_method": TestCard::GOOD.payment_method });
+    let hold = sale
+        .send_expecting_success(
+            &ApiRequest::post("/v1/products/shoe/purchases").buyer(buyer).idempotency_key("buy").body(body),
+        )
+        .await;
+    let paid =
+        wait_for_field(sale, &format!("/v1/reservations/{}", id_of(&hold)), "/status", json!("paid")).await;
     let path = format!("/v1/orders/{}", paid["order_id"].as_str().expect("a paid reservation has an order"));
-    Order::from_json(&wait_for(sale, &path, "/capture", json!("captured")).await)
+    Order::from_json(&wait_for_field(sale, &path, "/capture", json!("captured")).await)
 }
 
 /// Waits until `field` of the object at `path` is `expected`, and returns the object.
-async fn wait_for(sale: &PastSale, path: &str, field: &str, expected: Value) -> Value {
-    until_some(&format!("{field} of {path} is {expected}"), TIMEOUT, || async {
+async fn wait_for_field(sale: &BackdatedSale, path: &str, field: &str, expected: Value) -> Value {
+    wait_until_some(&format!("{field} of {path} is {expected}"), TIMEOUT, || async {
         Some(sale.get(path).await).filter(|object| object.pointer(field) == Some(&expected))
     })
     .await

@@ -1,7 +1,7 @@
 //! Tests the archive of finished sales, and the erasure of buyers.
 
+pub(crate) mod backdated_sale;
 mod erasure;
 mod late_changes;
-pub(crate) mod past_sale;
 mod reads;
 mod repair;

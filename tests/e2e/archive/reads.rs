@@ -1,15 +1,15 @@
 //! Tests that reads, lists, exports and purchase limits give the same results after orders are archived.
 
 use cluster::invariants::wait_until_caught_up;
-use cluster::{ApiRequest, NODES, Settings, list_orders};
+use cluster::{ApiRequest, ClusterSettings, NODES, list_orders};
 use futures_util::{StreamExt, stream};
 use serde_json::{Value, json};
 
-use super::past_sale::{PastSale, id_of};
+use super::backdated_sale::{BackdatedSale, id_of};
 
 #[tokio::test]
 async fn archived_orders_read_as_before() {
-    let mut sale = PastSale::start(Settings::light()).await;
+    let mut sale = BackdatedSale::start(ClusterSettings::light_load()).await;
     // Interleave the orders of three products that will be archived, each in its own file, and of a product
     // that stays on sale.
     let products = ["shoe.41", "shoe.42", "hat", "running"];
@@ -20,8 +20,12 @@ async fn archived_orders_read_as_before() {
     for (number, buyer) in ["ann", "bob", "ann", "cy", "ann"].into_iter().cycle().take(16).enumerate() {
         orders.push(sale.buy(products[number % 4], buyer, &number.to_string()).await);
     }
-    let older = sale.ok(&cluster::refund(&orders[0], "first", json!({ "amount": 100 }))).await;
-    let newer = sale.ok(&cluster::refund(&orders[0], "second", json!({ "amount": 200 }))).await;
+    let older = sale
+        .send_expecting_success(&cluster::refund_request(&orders[0], "first", json!({ "amount": 100 })))
+        .await;
+    let newer = sale
+        .send_expecting_success(&cluster::refund_request(&orders[0], "second", json!({ "amount": 200 })))
+        .await;
     let reads = [
         format!("/v1/orders/{}", orders[0]),
         format!("/v1/orders/{}/refunds", orders[0]),
@@ -31,51 +35,54 @@ async fn archived_orders_read_as_before() {
     ];
     let before = read_everything(&sale, 1, &reads).await;
     assert_eq!(before[0].as_array().map(Vec::len), Some(16));
-    let export = sale.cluster.cli(&NODES, "order export").await.stdout;
+    let export = sale.cluster.run_cli(&NODES, "order export").await.stdout;
     assert_eq!(export.lines().count(), 17, "{export}");
 
-    sale.finish(&products[..3], 12).await;
+    sale.archive_and_advance_clocks(&products[..3], 12).await;
     for node in NODES {
         assert_eq!(read_everything(&sale, node, &reads).await, before, "node {node}");
     }
-    assert_eq!(sale.cluster.cli(&NODES, "order export").await.stdout, export);
+    assert_eq!(sale.cluster.run_cli(&NODES, "order export").await.stdout, export);
     assert_eq!(sale.send(&ApiRequest::get(&reads[0]).buyer("ann")).await.status, 200);
     assert_eq!(sale.send(&ApiRequest::get(&reads[0]).buyer("bob")).await.status, 404);
     // Build an unknown id that differs from a real id only in bits that the archive index does not store.
     let (head, tail) = orders[0].split_at(24);
     let unknown = format!("{head}{}{}", if tail.starts_with('0') { '1' } else { '0' }, &tail[1..]);
-    assert_eq!(sale.send(&ApiRequest::get(format!("/v1/orders/{unknown}")).admin()).await.status, 404);
-    assert_eq!(sale.send(&cluster::refund(&unknown, "unknown", json!({}))).await.status, 404);
+    assert_eq!(
+        sale.send(&ApiRequest::get(format!("/v1/orders/{unknown}")).with_admin_token()).await.status,
+        404
+    );
+    assert_eq!(sale.send(&cluster::refund_request(&unknown, "unknown", json!({}))).await.status, 404);
     sale.assert_clean_audit().await;
 
     // Between two pages, returns move the cursor's order and the next order from the archive back into
     // memory.
     let ids: Vec<_> = before[0].as_array().expect("JSON array").iter().map(id_of).collect();
     for id in &ids[5..7] {
-        sale.ok(&cluster::return_units(id, id, 1)).await;
+        sale.send_expecting_success(&cluster::return_units_request(id, id, 1)).await;
     }
     let rest = sale.get(&format!("/v1/orders?limit=100&consistent=true&after={}", ids[5])).await;
     assert_eq!(Vec::from_iter(rest["data"].as_array().expect("JSON array").iter().map(id_of)), ids[6..]);
 }
 
-async fn read_everything(sale: &PastSale, node: u64, reads: &[String]) -> Vec<Value> {
+async fn read_everything(sale: &BackdatedSale, node: u64, reads: &[String]) -> Vec<Value> {
     let lists = [
-        ApiRequest::get("/v1/orders").admin(),
+        ApiRequest::get("/v1/orders").with_admin_token(),
         ApiRequest::get("/v1/orders").buyer("ann"),
         ApiRequest::get("/v1/orders?group=shoe").buyer("ann"),
-        ApiRequest::get("/v1/orders?group=shoe").admin(),
-        ApiRequest::get("/v1/orders?status=partially_refunded").admin(),
-        ApiRequest::get("/v1/orders?reference=cart-5").admin(),
-        ApiRequest::get("/v1/products/hat/orders").admin(),
+        ApiRequest::get("/v1/orders?group=shoe").with_admin_token(),
+        ApiRequest::get("/v1/orders?status=partially_refunded").with_admin_token(),
+        ApiRequest::get("/v1/orders?reference=cart-5").with_admin_token(),
+        ApiRequest::get("/v1/products/hat/orders").with_admin_token(),
     ];
     let mut results = Vec::new();
     for list in &lists {
-        let orders = sale.list(node, list).await;
+        let orders = sale.list_all_pages(node, list).await;
         assert!(!orders.is_empty(), "{list:?}");
         results.push(orders.into());
     }
     for path in reads {
-        results.push(sale.read_from(node, &ApiRequest::get(path).admin()).await);
+        results.push(sale.read_from(node, &ApiRequest::get(path).with_admin_token()).await);
     }
     results
 }
@@ -83,41 +90,41 @@ async fn read_everything(sale: &PastSale, node: u64, reads: &[String]) -> Vec<Va
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sale_with_several_files_lists_as_before() {
     const ORDERS: u64 = engine::limits::ARCHIVE_FILE_ORDERS_MAX as u64 + 50;
-    let mut sale = PastSale::start(Settings::default()).await;
+    let mut sale = BackdatedSale::start(ClusterSettings::default()).await;
     let free = json!({ "stock": ORDERS, "payment": "none", "price": { "amount": 0, "currency": "usd" } });
     sale.put_product("ticket", free).await;
     // Concurrent requests share batches, so many orders have the same creation time.
     let buy = async |number: u64| {
         let request = ApiRequest::post("/v1/products/ticket/purchases").buyer(format!("buyer-{number}"));
-        sale.ok(&request.key("buy").body(json!({ "quantity": 1 }))).await;
+        sale.send_expecting_success(&request.idempotency_key("buy").body(json!({ "quantity": 1 }))).await;
     };
     stream::iter(0..ORDERS).for_each_concurrent(50, buy).await;
     wait_until_caught_up(&sale.cluster).await;
     let before = list_ids(&sale).await;
     assert_eq!(before.len() as u64, ORDERS);
 
-    sale.finish(&["ticket"], ORDERS).await;
+    sale.archive_and_advance_clocks(&["ticket"], ORDERS).await;
     assert_eq!(sale.archive_files(1, "ticket").len(), 2);
     assert!(list_ids(&sale).await == before, "the list changed");
-    assert_eq!(sale.list(2, &ApiRequest::get("/v1/orders").buyer("buyer-7")).await.len(), 1);
+    assert_eq!(sale.list_all_pages(2, &ApiRequest::get("/v1/orders").buyer("buyer-7")).await.len(), 1);
 }
 
-async fn list_ids(sale: &PastSale) -> Vec<String> {
+async fn list_ids(sale: &BackdatedSale) -> Vec<String> {
     let orders = list_orders(&sale.cluster.api, 1, "ticket").await.expect("the node responds");
     orders.into_iter().map(|order| order.id).collect()
 }
 
 #[tokio::test]
 async fn archived_orders_count_against_the_group_limit() {
-    let mut sale = PastSale::start(Settings::light()).await;
+    let mut sale = BackdatedSale::start(ClusterSettings::light_load()).await;
     for product in ["tour.early", "tour.late"] {
         sale.put_product(product, json!({ "max_per_buyer": 1, "max_per_buyer_in_group": 1 })).await;
     }
     let order = sale.buy("tour.early", "ann", "early").await;
-    sale.finish(&["tour.early"], 1).await;
+    sale.archive_and_advance_clocks(&["tour.early"], 1).await;
 
-    assert_eq!(sale.reserve("tour.late", "ann", "refused").await.text("code"), "limit_reached");
-    sale.ok(&cluster::refund(&order, "refund", json!({ "restock": true }))).await;
+    assert_eq!(sale.reserve("tour.late", "ann", "refused").await.str_field("code"), "limit_reached");
+    sale.send_expecting_success(&cluster::refund_request(&order, "refund", json!({ "restock": true }))).await;
     assert_eq!(sale.reserve("tour.late", "ann", "granted").await.status, 201);
     sale.assert_clean_audit().await;
 }

@@ -2,33 +2,37 @@
 
 use std::path::Path;
 
-use cluster::{ApiRequest, NODES, Settings, until};
+use cluster::{ApiRequest, ClusterSettings, NODES, wait_until};
 use serde_json::{Value, json};
 
-use super::past_sale::{PastSale, TIMEOUT, id_of};
+use super::backdated_sale::{BackdatedSale, TIMEOUT, id_of};
 
 /// Returns a cluster with one archive file, and the orders in it.
-async fn archived_sale(settings: Settings) -> (PastSale, Vec<Value>) {
-    let mut sale = PastSale::start(settings).await;
+async fn start_archived_sale(settings: ClusterSettings) -> (BackdatedSale, Vec<Value>) {
+    let mut sale = BackdatedSale::start(settings).await;
     sale.put_product("shoe", json!({})).await;
     for key in ["a", "b", "c"] {
         sale.buy("shoe", "ann", key).await;
     }
     let orders = sale.all_orders(1).await;
-    sale.finish(&["shoe"], 3).await;
+    sale.archive_and_advance_clocks(&["shoe"], 3).await;
     (sale, orders)
 }
 
-async fn assert_serves(sale: &PastSale, node: u64, orders: &[Value]) {
+async fn assert_serves_orders(sale: &BackdatedSale, node: u64, orders: &[Value]) {
     for order in orders {
-        let request = ApiRequest::get(format!("/v1/orders/{}", id_of(order))).admin();
+        let request = ApiRequest::get(format!("/v1/orders/{}", id_of(order))).with_admin_token();
         assert_eq!(sale.read_from(node, &request).await, *order, "node {node}");
     }
-    assert_eq!(sale.list(node, &ApiRequest::get("/v1/orders").buyer("ann")).await, orders, "node {node}");
+    assert_eq!(
+        sale.list_all_pages(node, &ApiRequest::get("/v1/orders").buyer("ann")).await,
+        orders,
+        "node {node}"
+    );
 }
 
 /// Changes a byte of the file's last order, and returns the original content.
-fn damage(path: &Path) -> Vec<u8> {
+fn corrupt_last_byte(path: &Path) -> Vec<u8> {
     let original = std::fs::read(path).expect("the file is readable");
     let mut bytes = original.clone();
     *bytes.last_mut().expect("the file is not empty") ^= 1;
@@ -38,7 +42,7 @@ fn damage(path: &Path) -> Vec<u8> {
 
 #[tokio::test]
 async fn restart_rebuilds_a_deleted_or_damaged_index() {
-    let (mut sale, orders) = archived_sale(Settings::light()).await;
+    let (mut sale, orders) = start_archived_sale(ClusterSettings::light_load()).await;
     sale.cluster.kill(&NODES);
     let [deleted, damaged] = [1, 2].map(|node| sale.cluster.data_dir(node).join("archive/index.redb"));
     std::fs::remove_file(deleted).expect("the index exists");
@@ -48,31 +52,31 @@ async fn restart_rebuilds_a_deleted_or_damaged_index() {
     std::fs::write(&damaged, bytes).expect("the index is writable");
     sale.cluster.start_all().await;
     for node in NODES {
-        assert_serves(&sale, node, &orders).await;
+        assert_serves_orders(&sale, node, &orders).await;
     }
     let rebuilds =
-        NODES.map(|node| sale.cluster.node(node).log_count("rebuilding the damaged archive index"));
+        NODES.map(|node| sale.cluster.node(node).count_in_log("rebuilding the damaged archive index"));
     assert_eq!(rebuilds, [0, 1, 0]);
 }
 
 #[tokio::test]
 async fn damaged_or_deleted_file_is_fetched_again() {
-    let (sale, orders) = archived_sale(Settings::light()).await;
+    let (sale, orders) = start_archived_sale(ClusterSettings::light_load()).await;
     let [damaged, deleted] = [1, 2].map(|node| sale.archive_files(node, "shoe").remove(0));
-    let original = damage(&damaged);
+    let original = corrupt_last_byte(&damaged);
     std::fs::remove_file(&deleted).expect("the file exists");
     for (node, path) in [(1, damaged), (2, deleted)] {
-        assert_serves(&sale, node, &orders).await;
+        assert_serves_orders(&sale, node, &orders).await;
         assert_eq!(std::fs::read(path).expect("the file is back"), original);
     }
 }
 
 #[tokio::test]
 async fn order_without_a_good_copy_is_unavailable_until_one_is_put_back() {
-    let (sale, orders) = archived_sale(Settings::light()).await;
+    let (sale, orders) = start_archived_sale(ClusterSettings::light_load()).await;
     let paths = NODES.map(|node| sale.archive_files(node, "shoe").remove(0));
-    let [original, ..] = paths.each_ref().map(|path| damage(path));
-    let request = ApiRequest::get(format!("/v1/orders/{}", id_of(&orders[2]))).admin();
+    let [original, ..] = paths.each_ref().map(|path| corrupt_last_byte(path));
+    let request = ApiRequest::get(format!("/v1/orders/{}", id_of(&orders[2]))).with_admin_token();
     let reads = NODES.map(|node| sale.cluster.api.client.send(node, &request));
     for response in futures_util::future::join_all(reads).await.into_iter().flatten() {
         assert_eq!(response.status, 503, "{response:?}");
@@ -81,34 +85,35 @@ async fn order_without_a_good_copy_is_unavailable_until_one_is_put_back() {
 
     std::fs::write(&paths[2], original).expect("the file is writable");
     sale.wait_for_metric("flashsale_archive_missing_files", 0).await;
-    assert_serves(&sale, 1, &orders).await;
+    assert_serves_orders(&sale, 1, &orders).await;
 }
 
 #[tokio::test]
 async fn audit_reports_a_damaged_file() {
-    let (sale, _) = archived_sale(Settings::light()).await;
-    damage(&sale.archive_files(2, "shoe")[0]);
+    let (sale, _) = start_archived_sale(ClusterSettings::light_load()).await;
+    corrupt_last_byte(&sale.archive_files(2, "shoe")[0]);
     let audit = sale.get("/v1/audit").await;
     assert!(
         audit["ok"] == false && audit["violations"].to_string().contains("on node 2: 1 archive files"),
         "{audit}"
     );
-    until("the file is repaired", TIMEOUT, || async { sale.get("/v1/audit").await["ok"] == true }).await;
+    wait_until("the file is repaired", TIMEOUT, || async { sale.get("/v1/audit").await["ok"] == true }).await;
 }
 
 #[tokio::test]
 async fn replacement_node_copies_the_archive() {
-    let (mut sale, orders) = archived_sale(Settings { spare_nodes: &[4], ..Settings::light() }).await;
+    let (mut sale, orders) =
+        start_archived_sale(ClusterSettings { spare_nodes: &[4], ..ClusterSettings::light_load() }).await;
     sale.cluster.kill(&[2]);
-    let config = sale.cluster.config_replacing(2, 4);
-    sale.cluster.start_node_with(4, &config);
+    let config = sale.cluster.write_replacement_config(2, 4);
+    sale.cluster.start_node_with_config(4, &config);
     let health_check = ApiRequest::get("/healthz");
-    until("node 4 responds", TIMEOUT, || async {
+    wait_until("node 4 responds", TIMEOUT, || async {
         sale.cluster.api.client.send(4, &health_check).await.is_ok()
     })
     .await;
     let replace = format!("cluster replace --old 2 --new 4 --peer {}", sale.cluster.ports.peer(4));
-    sale.cluster.cli(&[1, 3], &replace).await.assert_success();
+    sale.cluster.run_cli(&[1, 3], &replace).await.assert_success();
     assert_eq!(sale.archive_files(4, "shoe").len(), 1, "a node has the files before it votes");
-    assert_serves(&sale, 4, &orders).await;
+    assert_serves_orders(&sale, 4, &orders).await;
 }

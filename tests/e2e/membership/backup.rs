@@ -4,9 +4,10 @@
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use cluster::invariants::{check_all, check_state};
+use cluster::invariants::{check_all_invariants, check_cluster_state};
 use cluster::{
-    ApiRequest, BuyerLoad, CliOutput, Cluster, LoadProfile, Product, RunningCommand, Settings, binary,
+    ApiRequest, BuyerLoad, CliOutput, Cluster, ClusterSettings, LoadProfile, Product, RunningCommand,
+    flashsale_binary,
 };
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -14,11 +15,11 @@ use serde_json::{Value, json};
 const STOCK: u64 = 80;
 
 async fn restore(cluster: &Cluster, config: &str) -> CliOutput {
-    cluster.cli(&[1], &format!("restore --from backup --config {config}")).await
+    cluster.run_cli(&[1], &format!("restore --from backup --config {config}")).await
 }
 
 /// Sends a request to the queue of `coat` for each of three buyers, and returns each place's status and position.
-async fn queue_places(cluster: &Cluster, node: u64, method: Method) -> Value {
+async fn request_queue_entries(cluster: &Cluster, node: u64, method: Method) -> Value {
     let mut places = Vec::new();
     for buyer in ["alice", "bob", "carol"] {
         let request = ApiRequest::new(method.clone(), "/v1/groups/coat/queue").buyer(buyer);
@@ -36,40 +37,42 @@ fn assert_private(dir: &Path) {
 
 /// Checks the errors of `flashsale backup`, after a backup was written to `backup`.
 async fn check_backup_errors(cluster: &Cluster) {
-    cluster.cli(&[1], "backup --out backup").await.assert_fails(2, "is not empty");
+    cluster.run_cli(&[1], "backup --out backup").await.assert_fails(2, "is not empty");
 
-    let interrupted = cluster.file("interrupted");
+    let interrupted = cluster.file_path("interrupted");
     std::fs::create_dir(&interrupted).expect("create directory");
     std::fs::write(interrupted.join("shard-00000.snapshot"), "half of it").expect("write file");
-    cluster.cli(&[1], "backup --out interrupted").await.assert_fails(2, "contains an interrupted backup");
+    cluster.run_cli(&[1], "backup --out interrupted").await.assert_fails(2, "contains an interrupted backup");
 
     // Node 4 is not running.
-    let run = cluster.cli(&[4], "backup --out unanswered").await;
-    assert!(run.status == 1 && !cluster.file("unanswered").exists(), "{run:?}");
+    let run = cluster.run_cli(&[4], "backup --out unanswered").await;
+    assert!(run.status == 1 && !cluster.file_path("unanswered").exists(), "{run:?}");
 
     let mut limited = cluster.command("/bin/sh", &[1]);
-    limited.args(["-c", r#"ulimit -f 0 && exec "$0" backup --out too-large"#]).arg(binary());
+    limited.args(["-c", r#"ulimit -f 0 && exec "$0" backup --out too-large"#]).arg(flashsale_binary());
     RunningCommand::spawn(&mut limited).wait().await.assert_fails(1, "File too large");
 }
 
 #[tokio::test]
 async fn backup_under_load_restores_all_acknowledged_writes() {
-    let mut cluster = Cluster::start(Settings { spare_nodes: &[4, 5, 6], ..Settings::small() }).await;
+    let mut cluster =
+        Cluster::start(ClusterSettings { spare_nodes: &[4, 5, 6], ..ClusterSettings::with_small_log() })
+            .await;
     // Leaves every shard with a snapshot that is too old for the real backup to reuse.
-    cluster.cli(&[2, 1, 3], "backup --out early").await.assert_success();
+    cluster.run_cli(&[2, 1, 3], "backup --out early").await.assert_success();
     let load = BuyerLoad::start(&cluster, Product::new("shoe", STOCK), LoadProfile::default()).await;
     load.wait_for_total_grants(STOCK + 20).await;
     let records = load.stop().await;
     cluster.api.put_product(&Product::new("coat", STOCK)).await;
     let queue = json!({ "mode": "queue", "max_active": 1, "admission_seconds": 3_600 });
-    let set_mode = ApiRequest::new(Method::PUT, "/v1/groups/coat/access").admin().body(queue);
+    let set_mode = ApiRequest::new(Method::PUT, "/v1/groups/coat/access").with_admin_token().body(queue);
     assert_eq!(cluster.api.call(1, &set_mode).await.status, 200);
-    queue_places(&cluster, 1, Method::POST).await;
+    request_queue_entries(&cluster, 1, Method::POST).await;
 
     let load = BuyerLoad::start(&cluster, Product::new("boot", 10_000), LoadProfile::default()).await;
     load.wait_for_grants(20).await;
-    let backup_dir = cluster.file("backup");
-    cluster.cli(&[2, 1, 3], "backup --out backup").await.assert_success();
+    let backup_dir = cluster.file_path("backup");
+    cluster.run_cli(&[2, 1, 3], "backup --out backup").await.assert_success();
     load.wait_for_grants(20).await;
     load.stop().await;
     assert_private(&backup_dir);
@@ -77,44 +80,44 @@ async fn backup_under_load_restores_all_acknowledged_writes() {
     check_backup_errors(&cluster).await;
 
     restore(&cluster, "cluster.toml").await.assert_one_line_error(2, &["choose another name"]);
-    cluster.other_cluster_config("with-provider", &[4, 5, 6], true);
+    cluster.write_other_cluster_config("with-provider", &[4, 5, 6], true);
     for account in 1..=9 {
         let secret = format!("whsec_of_a_test_{account}");
-        std::fs::write(cluster.file(&format!("webhook-{account}.secret")), secret).expect("write file");
+        std::fs::write(cluster.file_path(&format!("webhook-{account}.secret")), secret).expect("write file");
     }
     let premature = restore(&cluster, "with-provider.toml").await;
     premature.assert_one_line_error(1, &["node 1 of cluster \"test\" is still running"]);
     cluster.kill(&[1, 2, 3]);
-    let restored = cluster.other_cluster_config("restored", &[4, 5, 6], false);
+    let restored = cluster.write_other_cluster_config("restored", &[4, 5, 6], false);
     restore(&cluster, "restored.toml").await.assert_success();
     restore(&cluster, "restored.toml").await.assert_one_line_error(1, &["node-4 already exists"]);
 
     for (old, new) in [(1, 4), (2, 5), (3, 6)] {
         cluster.api.client.replace_member(old, new);
-        cluster.start_node_with(new, &restored);
+        cluster.start_node_with_config(new, &restored);
     }
     cluster.wait_until_ready().await;
-    check_all(&cluster, &records).await;
-    let places = queue_places(&cluster, 4, Method::GET).await;
+    check_all_invariants(&cluster, &records).await;
+    let places = request_queue_entries(&cluster, 4, Method::GET).await;
     assert_eq!(places, json!([["admitted", null], ["waiting", 1], ["waiting", 2]]));
     let load = BuyerLoad::start(&cluster, Product::new("hat", STOCK), LoadProfile::default()).await;
     load.wait_for_grants(40).await;
     // The restored cluster survives a restart of all nodes, because its own log continues from the backup.
     cluster.kill(&[4, 5, 6]);
     for node in [4, 5, 6] {
-        cluster.start_node_with(node, &restored);
+        cluster.start_node_with_config(node, &restored);
     }
     cluster.wait_until_ready().await;
     load.wait_for_grants(20).await;
     let later_records = load.stop().await;
-    check_state(&cluster, &later_records).await;
+    check_cluster_state(&cluster, &later_records).await;
 
     check_corrupt_backup(&cluster, &backup_dir).await;
 }
 
 /// Checks that restoring a corrupt or incomplete backup fails and creates nothing.
 async fn check_corrupt_backup(cluster: &Cluster, backup_dir: &Path) {
-    cluster.other_cluster_config("damaged", &[1, 2, 3], false);
+    cluster.write_other_cluster_config("damaged", &[1, 2, 3], false);
     let assert_refused =
         async |expected: &[&str]| restore(cluster, "damaged.toml").await.assert_one_line_error(1, expected);
     let file = backup_dir.join("shard-00001.snapshot");
@@ -135,7 +138,7 @@ async fn check_corrupt_backup(cluster: &Cluster, backup_dir: &Path) {
     std::fs::remove_file(&manifest).expect("remove file");
     assert_refused(&["manifest.json"]).await;
     assert!(
-        !cluster.file("damaged").join("node-1").exists(),
+        !cluster.file_path("damaged").join("node-1").exists(),
         "a failed restore must not create a data directory"
     );
 }

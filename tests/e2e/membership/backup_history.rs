@@ -8,27 +8,27 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use axum::extract::{DefaultBodyLimit, State};
 use axum::http::StatusCode;
 use axum::{Json, Router};
-use cluster::{ApiRequest, Cluster, NODES, Settings, shard_of, until};
+use cluster::{ApiRequest, Cluster, ClusterSettings, NODES, shard_of, wait_until};
 use serde_json::{Value, json};
 
-use crate::archive::past_sale::{PastSale, TIMEOUT, files_under, id_of};
+use crate::archive::backdated_sale::{BackdatedSale, TIMEOUT, files_under, id_of};
 
 const ERASED_BUYER: &str = "erika-mustermann";
 
 /// A webhook receiver. It holds the accepted deliveries, or `None` while it is down.
 #[derive(Clone, Default)]
-struct Receiver(Arc<Mutex<Option<Vec<Value>>>>);
+struct WebhookReceiver(Arc<Mutex<Option<Vec<Value>>>>);
 
-impl Receiver {
+impl WebhookReceiver {
     /// Starts a receiver that is down, and returns its URL.
-    async fn start() -> (Receiver, String) {
+    async fn start() -> (WebhookReceiver, String) {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let url = format!("http://{}/", listener.local_addr().expect("an address"));
-        let receive = async |State(receiver): State<Receiver>, Json(body): Json<Value>| {
+        let receive = async |State(receiver): State<WebhookReceiver>, Json(body): Json<Value>| {
             let accepted = receiver.deliveries().as_mut().map(|deliveries| deliveries.push(body));
             accepted.map_or(StatusCode::SERVICE_UNAVAILABLE, |()| StatusCode::NO_CONTENT)
         };
-        let receiver = Receiver::default();
+        let receiver = WebhookReceiver::default();
         let app = Router::new().fallback(receive).layer(DefaultBodyLimit::disable());
         drop(tokio::spawn(axum::serve(listener, app.with_state(receiver.clone())).into_future()));
         (receiver, url)
@@ -48,16 +48,18 @@ impl Receiver {
             let received: Vec<&Value> = received.collect();
             ready(events.iter().all(|event| received.contains(&event)))
         };
-        until("the webhook has every event", TIMEOUT, has_all).await;
+        wait_until("the webhook has every event", TIMEOUT, has_all).await;
         self.deliveries().iter().flatten().map(|body| body["missed"].as_u64().expect("a number")).sum()
     }
 }
 
 /// Returns the whole event feed, ordered by id.
-async fn feed(sale: &PastSale) -> Vec<Value> {
+async fn read_event_feed(sale: &BackdatedSale) -> Vec<Value> {
     let (mut events, mut after) = (Vec::new(), String::new());
     loop {
-        let page = sale.read_from(1, &ApiRequest::get(format!("/v1/events?limit=100{after}")).admin()).await;
+        let page = sale
+            .read_from(1, &ApiRequest::get(format!("/v1/events?limit=100{after}")).with_admin_token())
+            .await;
         events.extend_from_slice(page["data"].as_array().expect("a list"));
         if page["has_more"] == false {
             events.sort_by_key(|event| id_of(event).to_owned());
@@ -71,14 +73,14 @@ async fn feed(sale: &PastSale) -> Vec<Value> {
 async fn restore_and_start(cluster: &mut Cluster) {
     let nodes = cluster.running_nodes();
     cluster.kill(&nodes);
-    let config = cluster.other_cluster_config("restored", &nodes, false);
-    cluster.cli(&[], "restore --from backup --config restored.toml").await.assert_success();
-    nodes.into_iter().for_each(|node| cluster.start_node_with(node, &config));
+    let config = cluster.write_other_cluster_config("restored", &nodes, false);
+    cluster.run_cli(&[], "restore --from backup --config restored.toml").await.assert_success();
+    nodes.into_iter().for_each(|node| cluster.start_node_with_config(node, &config));
     cluster.wait_until_ready().await;
 }
 
 /// Returns the journal segments of the shard of `product` under `dir`, oldest first.
-fn segments(dir: &Path, product: &str) -> Vec<PathBuf> {
+fn journal_segments(dir: &Path, product: &str) -> Vec<PathBuf> {
     let mut files = files_under(&dir.join(format!("journal/{}", shard_of(product))));
     files.retain(|path| path.extension().is_some_and(|extension| extension != "floor"));
     files.sort();
@@ -87,26 +89,34 @@ fn segments(dir: &Path, product: &str) -> Vec<PathBuf> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restored_cluster_has_pending_events_and_archived_orders_but_no_erased_buyer() {
-    let (receiver, url) = Receiver::start().await;
-    let mut sale = PastSale::start(Settings { webhook_url: Some(url), ..Settings::light() }).await;
+    let (receiver, url) = WebhookReceiver::start().await;
+    let mut sale =
+        BackdatedSale::start(ClusterSettings { webhook_url: Some(url), ..ClusterSettings::light_load() })
+            .await;
     for product in ["shoe", "hat", "running"] {
         sale.put_product(product, json!({})).await;
     }
     let archived_order = sale.buy("shoe", "ann", "shoe").await;
     sale.buy("shoe", ERASED_BUYER, "erased").await;
     sale.buy("hat", "bob", "hat").await;
-    sale.finish(&["shoe", "hat"], 3).await;
+    sale.archive_and_advance_clocks(&["shoe", "hat"], 3).await;
     // Emit enough events that the backup must download them in several pages.
     let metadata: Value = (0..30).map(|key| (key.to_string(), "x".repeat(500))).collect();
     for number in 0..80 {
         let request = ApiRequest::post("/v1/products/running/reservations").buyer(format!("b-{number}"));
-        sale.ok(&request.key("hold").body(json!({ "quantity": 1, "metadata": metadata }))).await;
+        sale.send_expecting_success(
+            &request.idempotency_key("hold").body(json!({ "quantity": 1, "metadata": metadata })),
+        )
+        .await;
     }
     // The backup starts before the leader has rewritten the buyer's archive file.
-    sale.ok(&ApiRequest::post(format!("/v1/buyers/{ERASED_BUYER}/erase")).admin()).await;
-    let printed = sale.cluster.cli(&NODES, "backup --out backup --json").await.json();
+    sale.send_expecting_success(
+        &ApiRequest::post(format!("/v1/buyers/{ERASED_BUYER}/erase")).with_admin_token(),
+    )
+    .await;
+    let printed = sale.cluster.run_cli(&NODES, "backup --out backup --json").await.json();
     assert_eq!(printed["manifest"]["format"], 2);
-    for path in files_under(&sale.cluster.file("backup")) {
+    for path in files_under(&sale.cluster.file_path("backup")) {
         let bytes = std::fs::read(&path).expect("file is readable");
         let has_buyer = bytes.windows(ERASED_BUYER.len()).any(|window| window == ERASED_BUYER.as_bytes());
         let mode = std::fs::metadata(&path).expect("file exists").permissions().mode();
@@ -114,28 +124,29 @@ async fn restored_cluster_has_pending_events_and_archived_orders_but_no_erased_b
         let name = path.file_name().and_then(|name| name.to_str()).expect("a name");
         assert!(name == "manifest.json" || printed.to_string().contains(name), "{name} is not listed");
     }
-    let (orders, events) = (sale.all_orders(1).await, feed(&sale).await);
+    let (orders, events) = (sale.all_orders(1).await, read_event_feed(&sale).await);
     assert!(events.len() > 60, "{}", events.len());
     sale.buy("running", "after-the-backup", "lost").await;
     check_download_errors(&sale).await;
     check_damaged_backup(&sale.cluster).await;
 
     restore_and_start(&mut sale.cluster).await;
-    assert!(feed(&sale).await == events, "the feed differs");
+    assert!(read_event_feed(&sale).await == events, "the feed differs");
     assert_eq!(receiver.receive_all(&events).await, 0);
     for node in NODES {
         assert_eq!(sale.all_orders(node).await, orders);
     }
-    sale.ok(&cluster::refund(&archived_order, "late", json!({ "amount": 300 }))).await;
+    sale.send_expecting_success(&cluster::refund_request(&archived_order, "late", json!({ "amount": 300 })))
+        .await;
     assert_eq!(sale.get(&format!("/v1/orders/{archived_order}")).await["refunded_amount"], 300);
     // New events reuse the sequence numbers of the events that happened after the backup and were lost.
     sale.buy("running", "after-the-restore", "new").await;
-    let text = json!(feed(&sale).await).to_string();
+    let text = json!(read_event_feed(&sale).await).to_string();
     assert!(text.contains("after-the-restore") && !text.contains("after-the-backup"));
     sale.assert_clean_audit().await;
 }
 
-async fn check_download_errors(sale: &PastSale) {
+async fn check_download_errors(sale: &BackdatedSale) {
     let unlisted = format!("archive?file=99-99-{:032}.orders", 0);
     for (path, status) in [
         ("0/journal?after=0".to_owned(), 400),
@@ -146,7 +157,7 @@ async fn check_download_errors(sale: &PastSale) {
         (format!("0/{unlisted}&log_index=1"), 409),
         (format!("0/{unlisted}&log_index=999999"), 503),
     ] {
-        let request = ApiRequest::get(format!("/v1/cluster/shards/{path}")).admin();
+        let request = ApiRequest::get(format!("/v1/cluster/shards/{path}")).with_admin_token();
         let response = sale.cluster.api.client.send(1, &request).await.expect("a response");
         assert_eq!(response.status, status, "{path}: {response:?}");
     }
@@ -154,16 +165,16 @@ async fn check_download_errors(sale: &PastSale) {
 
 /// Checks that restoring a damaged or incomplete backup fails and creates nothing.
 async fn check_damaged_backup(cluster: &Cluster) {
-    cluster.other_cluster_config("damaged", &NODES, false);
+    cluster.write_other_cluster_config("damaged", &NODES, false);
     let assert_refused = async |expected: &[&str]| {
         cluster
-            .cli(&[], "restore --from backup --config damaged.toml")
+            .run_cli(&[], "restore --from backup --config damaged.toml")
             .await
             .assert_one_line_error(1, expected);
-        assert!(!cluster.file("damaged").exists());
+        assert!(!cluster.file_path("damaged").exists());
     };
-    let backup = cluster.file("backup");
-    for path in [&segments(&backup, "running")[0], &files_under(&backup.join("archive"))[0]] {
+    let backup = cluster.file_path("backup");
+    for path in [&journal_segments(&backup, "running")[0], &files_under(&backup.join("archive"))[0]] {
         let name = path.file_name().and_then(|name| name.to_str()).expect("a name");
         let original = std::fs::read(path).expect("file is readable");
         let mut bytes = original.clone();
@@ -197,28 +208,28 @@ async fn check_damaged_backup(cluster: &Cluster) {
 /// The journal segment with Bob's events is lost before a backup. After a restore, the webhook must get the
 /// other events, and be told that Bob's events were missed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn permanent_gap_stays_a_gap() {
-    let (receiver, url) = Receiver::start().await;
-    let settings = Settings { nodes: 1, webhook_url: Some(url), ..Settings::light() };
-    let mut sale = PastSale { cluster: Cluster::start(settings).await };
+async fn events_lost_before_backup_are_reported_missed_after_restore() {
+    let (receiver, url) = WebhookReceiver::start().await;
+    let settings = ClusterSettings { nodes: 1, webhook_url: Some(url), ..ClusterSettings::light_load() };
+    let mut sale = BackdatedSale { cluster: Cluster::start(settings).await };
     sale.put_product("shoe", json!({})).await;
     let mut event_counts = Vec::new();
     for buyer in ["ann", "bob", "cy"] {
         sale.buy("shoe", buyer, buyer).await;
-        event_counts.push(feed(&sale).await.len());
+        event_counts.push(read_event_feed(&sale).await.len());
         // The backup takes a snapshot, so log replay cannot recreate these events. The restart starts a new
         // journal segment.
-        sale.cluster.cli(&[1], &format!("backup --out backup-{buyer}")).await.assert_success();
+        sale.cluster.run_cli(&[1], &format!("backup --out backup-{buyer}")).await.assert_success();
         sale.cluster.kill(&[1]);
         sale.cluster.start_all().await;
     }
-    let mut events = feed(&sale).await;
+    let mut events = read_event_feed(&sale).await;
     events.retain(|event| event["data"]["buyer_id"] != "bob");
     sale.cluster.kill(&[1]);
-    std::fs::remove_file(&segments(&sale.cluster.data_dir(1), "shoe")[1]).expect("file is removed");
+    std::fs::remove_file(&journal_segments(&sale.cluster.data_dir(1), "shoe")[1]).expect("file is removed");
     sale.cluster.start_all().await;
 
-    let run = sale.cluster.cli(&[1], "backup --out backup").await;
+    let run = sale.cluster.run_cli(&[1], "backup --out backup").await;
     assert!(run.status == 0 && run.stderr.contains("no longer retained"), "{run:?}");
     restore_and_start(&mut sale.cluster).await;
     assert_eq!(receiver.receive_all(&events).await, (event_counts[1] - event_counts[0]) as u64);

@@ -7,8 +7,8 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use cluster::{
-    ApiRequest, AttemptRecord, Card, Checkout, Cluster, Customer, HoldState, Intent, Order, Product,
-    ProviderSimulator, Settings, list_orders, until, until_some,
+    ApiRequest, AttemptRecord, CheckoutClient, Cluster, ClusterSettings, Customer, HoldState, LedgerIntent,
+    Order, Product, ProviderSimulator, TestCard, list_orders, wait_until, wait_until_some,
 };
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
@@ -20,24 +20,24 @@ pub(crate) const NEW_NODES: [u64; 3] = [4, 5, 6];
 
 /// Payments are identified by their sequence numbers at the provider:
 ///
-/// - `COMPLETED`: finished before the backup.
-/// - `IN_FLIGHT`: in progress during the backup.
-/// - `PAID_AFTER_BACKUP`: started after the backup, for a hold that is in the backup.
-/// - `LOST_PAID`: reserved and paid after the backup.
-/// - `LOST_AUTHORIZED`: authorized after the backup, but the cluster is lost before it gets the response.
-pub(crate) const COMPLETED: RangeInclusive<u64> = 1..=4;
-pub(crate) const IN_FLIGHT: RangeInclusive<u64> = 5..=16;
-pub(crate) const PAID_AFTER_BACKUP: u64 = 17;
-pub(crate) const LOST_PAID: RangeInclusive<u64> = 18..=19;
-pub(crate) const LOST_AUTHORIZED: RangeInclusive<u64> = 20..=21;
-/// Number of [`IN_FLIGHT`] payments that the old cluster completes after the backup: every second one.
-const COMPLETED_AFTER_BACKUP: usize = 6;
+/// - `COMPLETED_PAYMENTS`: finished before the backup.
+/// - `IN_FLIGHT_PAYMENTS`: in progress during the backup.
+/// - `PAYMENT_AFTER_BACKUP`: started after the backup, for a hold that is in the backup.
+/// - `LOST_CAPTURED_PAYMENTS`: reserved and paid after the backup.
+/// - `LOST_AUTHORIZED_PAYMENTS`: authorized after the backup, but the cluster is lost before it gets the response.
+pub(crate) const COMPLETED_PAYMENTS: RangeInclusive<u64> = 1..=4;
+pub(crate) const IN_FLIGHT_PAYMENTS: RangeInclusive<u64> = 5..=16;
+pub(crate) const PAYMENT_AFTER_BACKUP: u64 = 17;
+pub(crate) const LOST_CAPTURED_PAYMENTS: RangeInclusive<u64> = 18..=19;
+pub(crate) const LOST_AUTHORIZED_PAYMENTS: RangeInclusive<u64> = 20..=21;
+/// Number of [`IN_FLIGHT_PAYMENTS`] payments that the old cluster completes after the backup: every second one.
+const COMPLETED_AFTER_BACKUP_COUNT: usize = 6;
 
 /// Delays of provider calls. `SHORT_DELAY` ends before the old cluster is lost, `LONG_DELAY` ends after, and
-/// `FOREVER` outlasts the test.
+/// `DELAY_BEYOND_TEST_END` outlasts the test.
 const SHORT_DELAY: Duration = Duration::from_secs(5);
 const LONG_DELAY: Duration = Duration::from_secs(12);
-const FOREVER: Duration = Duration::from_secs(120);
+const DELAY_BEYOND_TEST_END: Duration = Duration::from_secs(120);
 
 pub(crate) const PAYMENT_TIMEOUT: Duration = Duration::from_secs(60);
 const REFUND_AMOUNT: i64 = 300;
@@ -52,14 +52,16 @@ fn fault_script() -> String {
             "[[fault]]\nkind = \"{kind}\"\nstep = \"{step}\"\norder = {order}\ntimes = 1\nmilliseconds = {ms}\n"
         )
     };
-    let in_flight = IN_FLIGHT.zip(steps.into_iter().cycle());
+    let in_flight = IN_FLIGHT_PAYMENTS.zip(steps.into_iter().cycle());
     let in_flight = in_flight
         .map(|(order, step)| delay_fault(order, step, if order % 2 == 0 { SHORT_DELAY } else { LONG_DELAY }));
-    in_flight.chain(LOST_AUTHORIZED.map(|order| delay_fault(order, steps[1], FOREVER))).collect()
+    in_flight
+        .chain(LOST_AUTHORIZED_PAYMENTS.map(|order| delay_fault(order, steps[1], DELAY_BEYOND_TEST_END)))
+        .collect()
 }
 
 /// The state of the test after all nodes are lost.
-pub(crate) struct ClusterLoss {
+pub(crate) struct ClusterLossScenario {
     pub(crate) cluster: Cluster,
     pub(crate) provider: ProviderSimulator,
     /// The buyers that paid before the backup, followed by the buyer that paid its hold after the backup.
@@ -73,36 +75,37 @@ pub(crate) struct ClusterLoss {
     refunded_order: Order,
 }
 
-impl ClusterLoss {
+impl ClusterLossScenario {
     /// Runs the scenario up to the loss of all nodes.
-    pub(crate) async fn run() -> ClusterLoss {
-        let mut cluster = Cluster::prepare(Settings { spare_nodes: &NEW_NODES, ..Settings::with_provider() });
+    pub(crate) async fn run() -> ClusterLossScenario {
+        let mut cluster =
+            Cluster::prepare(ClusterSettings { spare_nodes: &NEW_NODES, ..ClusterSettings::with_provider() });
         let provider = ProviderSimulator::start(&cluster, &fault_script()).await;
         cluster.start_all().await;
         cluster.api.put_product(&Product::new(PRODUCT, STOCK).with_provider_payment()).await;
-        let checkout = Checkout::new(&cluster);
-        let mut records = pay_in_sequence(&checkout, COMPLETED).await;
+        let checkout = CheckoutClient::new(&cluster);
+        let mut records = pay_in_sequence(&checkout, COMPLETED_PAYMENTS).await;
         let payer = Customer::new(PRODUCT, 100, &[]);
         records.push(checkout.run(&payer, 100).await);
         let hold =
             records.last().and_then(AttemptRecord::reservation).expect("reservation is granted").to_owned();
-        wait_for_captures(&cluster, &provider, COMPLETED.count()).await;
-        let in_flight_buyers = spawn_payments(&checkout, IN_FLIGHT);
+        wait_for_captures(&cluster, &provider, COMPLETED_PAYMENTS.count()).await;
+        let in_flight_buyers = spawn_payments(&checkout, IN_FLIGHT_PAYMENTS);
         back_up(&cluster, &provider).await;
         let refunded_order = run_after_backup(&cluster, &provider, &checkout, &payer, &hold).await;
         kill_cluster(&mut cluster, &provider, &checkout).await;
-        ClusterLoss { cluster, provider, records, in_flight_buyers, hold, payer, refunded_order }
+        ClusterLossScenario { cluster, provider, records, in_flight_buyers, hold, payer, refunded_order }
     }
 
     /// Restores the backup onto new nodes whose clocks are `ahead_ms` ahead.
     pub(crate) async fn restore(&mut self, ahead_ms: i64) {
         let cluster = &mut self.cluster;
-        let config = cluster.other_cluster_config("restored", &NEW_NODES, true);
-        cluster.cli(&NEW_NODES, "restore --from backup --config restored.toml").await.assert_success();
+        let config = cluster.write_other_cluster_config("restored", &NEW_NODES, true);
+        cluster.run_cli(&NEW_NODES, "restore --from backup --config restored.toml").await.assert_success();
         for (old, new) in OLD_NODES.into_iter().zip(NEW_NODES) {
             cluster.api.client.replace_member(old, new);
-            cluster.install_clock(new).set(ahead_ms);
-            cluster.start_node_with(new, &config);
+            cluster.install_clock(new).set_offset_ms(ahead_ms);
+            cluster.start_node_with_config(new, &config);
         }
         cluster.wait_until_ready().await;
     }
@@ -115,13 +118,14 @@ impl ClusterLoss {
 
     /// Asserts that `flashsale reconcile` reports exactly the payments with these `numbers`, each with the
     /// right kind.
-    pub(crate) async fn assert_differences(&self, numbers: &[u64]) {
+    pub(crate) async fn assert_reconcile_reports(&self, numbers: &[u64]) {
         let ledger = self.provider.ledger();
         let intents = ledger.iter().filter(|intent| numbers.contains(&intent.number));
-        let kind = |intent: &Intent| if intent.is_uncaptured() { "held_charge" } else { "extra_charge" };
+        let kind =
+            |intent: &LedgerIntent| if intent.is_uncaptured() { "held_charge" } else { "extra_charge" };
         let expected: BTreeSet<_> =
             intents.map(|intent| (kind(intent).to_owned(), intent.id.clone())).collect();
-        let run = self.cluster.cli(&NEW_NODES, "reconcile --json --config restored.toml").await;
+        let run = self.cluster.run_cli(&NEW_NODES, "reconcile --json --config restored.toml").await;
         let report = run.json();
         let listed = report["differences"].as_array().into_iter().flatten();
         let text =
@@ -134,11 +138,11 @@ impl ClusterLoss {
 
     /// Waits until a restored node lists `count` captured orders, and returns them. The refund that is missing
     /// from the backup must have been found in the provider's events.
-    pub(crate) async fn orders(&self, node: u64, count: usize) -> Vec<Order> {
+    pub(crate) async fn wait_for_orders(&self, node: u64, count: usize) -> Vec<Order> {
         let api = &self.cluster.api;
         let has_refund =
-            |order: &Order| order.id == self.refunded_order.id && order.refunded == REFUND_AMOUNT;
-        until_some("the node lists all captures and the refund", PAYMENT_TIMEOUT, || async move {
+            |order: &Order| order.id == self.refunded_order.id && order.refunded_amount == REFUND_AMOUNT;
+        wait_until_some("the node lists all captures and the refund", PAYMENT_TIMEOUT, || async move {
             let orders = list_orders(api, node, PRODUCT).await?;
             let is_captured = orders.iter().all(|order| order.capture_status == "captured");
             (is_captured && orders.len() == count && orders.iter().any(has_refund)).then_some(orders)
@@ -147,23 +151,23 @@ impl ClusterLoss {
     }
 }
 
-/// Takes the backup while all [`IN_FLIGHT`] payments are in progress.
+/// Takes the backup while all [`IN_FLIGHT_PAYMENTS`] payments are in progress.
 async fn back_up(cluster: &Cluster, provider: &ProviderSimulator) {
-    let is_authorized = |intent: &Intent| intent.is_uncaptured();
-    until("all payments are in flight and 8 are authorized", PAYMENT_TIMEOUT, || {
+    let is_authorized = |intent: &LedgerIntent| intent.is_uncaptured();
+    wait_until("all payments are in flight and 8 are authorized", PAYMENT_TIMEOUT, || {
         let ledger = provider.ledger();
         ready(
-            IN_FLIGHT.end() == &(ledger.len() as u64)
+            IN_FLIGHT_PAYMENTS.end() == &(ledger.len() as u64)
                 && ledger.into_iter().filter(is_authorized).count() == 8,
         )
     })
     .await;
-    cluster.api.wait_for_payment_tasks(&OLD_NODES, IN_FLIGHT.count() as u64, PAYMENT_TIMEOUT).await;
-    cluster.cli(&OLD_NODES, "backup --out backup").await.assert_success();
+    cluster.api.wait_for_payment_tasks(&OLD_NODES, IN_FLIGHT_PAYMENTS.count() as u64, PAYMENT_TIMEOUT).await;
+    cluster.run_cli(&OLD_NODES, "backup --out backup").await.assert_success();
 }
 
 /// Completes the payments with these numbers, one at a time.
-async fn pay_in_sequence(checkout: &Checkout, numbers: RangeInclusive<u64>) -> Vec<AttemptRecord> {
+async fn pay_in_sequence(checkout: &CheckoutClient, numbers: RangeInclusive<u64>) -> Vec<AttemptRecord> {
     let mut records = Vec::new();
     for number in numbers {
         records.push(checkout.run(&customer(number), number).await);
@@ -175,19 +179,19 @@ async fn pay_in_sequence(checkout: &Checkout, numbers: RangeInclusive<u64>) -> V
 }
 
 /// Starts the payments with these numbers concurrently in a background task.
-fn spawn_payments(checkout: &Checkout, numbers: RangeInclusive<u64>) -> JoinHandle<Vec<AttemptRecord>> {
+fn spawn_payments(checkout: &CheckoutClient, numbers: RangeInclusive<u64>) -> JoinHandle<Vec<AttemptRecord>> {
     let (checkout, count) = (checkout.clone(), numbers.clone().count());
     tokio::spawn(async move { checkout.run_all(numbers.map(customer).collect(), count).await })
 }
 
 fn customer(number: u64) -> Customer {
-    Customer::new(PRODUCT, usize::try_from(number).expect("number fits in usize"), &[Card::GOOD])
-        .single_request()
+    Customer::new(PRODUCT, usize::try_from(number).expect("number fits in usize"), &[TestCard::GOOD])
+        .with_single_request()
 }
 
 /// Waits until `count` payments are captured, according to both the provider and the old cluster.
 async fn wait_for_captures(cluster: &Cluster, provider: &ProviderSimulator, count: usize) {
-    until("the payments are captured", PAYMENT_TIMEOUT, || async {
+    wait_until("the payments are captured", PAYMENT_TIMEOUT, || async {
         let captured_count = provider.ledger().iter().filter(|intent| intent.net_captured() > 0).count();
         let listed = list_orders(&cluster.api, OLD_NODES[0], PRODUCT).await.unwrap_or_default();
         captured_count == count
@@ -201,27 +205,33 @@ async fn wait_for_captures(cluster: &Cluster, provider: &ProviderSimulator, coun
 async fn run_after_backup(
     cluster: &Cluster,
     provider: &ProviderSimulator,
-    checkout: &Checkout,
+    checkout: &CheckoutClient,
     payer: &Customer,
     hold: &str,
 ) -> Order {
     let paid = pay(cluster, payer, hold).await;
     assert_eq!(paid["status"], "paid", "{paid}");
-    pay_in_sequence(checkout, LOST_PAID).await;
-    wait_for_captures(cluster, provider, COMPLETED.count() + 1 + LOST_PAID.count() + COMPLETED_AFTER_BACKUP)
-        .await;
+    pay_in_sequence(checkout, LOST_CAPTURED_PAYMENTS).await;
+    wait_for_captures(
+        cluster,
+        provider,
+        COMPLETED_PAYMENTS.count() + 1 + LOST_CAPTURED_PAYMENTS.count() + COMPLETED_AFTER_BACKUP_COUNT,
+    )
+    .await;
     let first_intent = provider
         .ledger()
         .into_iter()
-        .find(|intent| intent.number == *COMPLETED.start())
+        .find(|intent| intent.number == *COMPLETED_PAYMENTS.start())
         .expect("first intent exists");
     let orders = list_orders(&cluster.api, OLD_NODES[0], PRODUCT).await.expect("list orders");
     let order = orders
         .into_iter()
         .find(|order| order.payment_id == first_intent.id)
         .expect("first payment has an order");
-    let refund =
-        cluster.api.call(1, &cluster::refund(&order.id, "refund", json!({ "amount": REFUND_AMOUNT }))).await;
+    let refund = cluster
+        .api
+        .call(1, &cluster::refund_request(&order.id, "refund", json!({ "amount": REFUND_AMOUNT })))
+        .await;
     assert_eq!(refund.status, 202, "{refund:?}");
     let is_refunded = || {
         provider
@@ -229,37 +239,41 @@ async fn run_after_backup(
             .iter()
             .any(|intent| intent.id == first_intent.id && intent.refunded == REFUND_AMOUNT)
     };
-    until("the refund succeeds", PAYMENT_TIMEOUT, || ready(is_refunded())).await;
+    wait_until("the refund succeeds", PAYMENT_TIMEOUT, || ready(is_refunded())).await;
     order
 }
 
 /// Pays a hold and returns the reservation once the payment has finished.
 pub(crate) async fn pay(cluster: &Cluster, payer: &Customer, hold: &str) -> Value {
     let first_node = cluster.api.client.members()[0];
-    let started =
-        cluster.api.call(first_node, &cluster::pay(hold, &payer.buyer, "pays", Card::GOOD.method)).await;
+    let started = cluster
+        .api
+        .call(first_node, &cluster::pay_request(hold, &payer.buyer, "pays", TestCard::GOOD.payment_method))
+        .await;
     assert_eq!(started.status, 202, "{started:?}");
     let poll_request = ApiRequest::get(format!("/v1/reservations/{hold}")).buyer(&payer.buyer);
-    until_some("the payment finishes", PAYMENT_TIMEOUT, || async {
+    wait_until_some("the payment finishes", PAYMENT_TIMEOUT, || async {
         let reservation = cluster.api.send_with_retry(first_node, &poll_request).await.response?.body;
         (reservation["status"] != "paying").then_some(reservation)
     })
     .await
 }
 
-/// Kills all nodes just after the provider has authorized the [`LOST_AUTHORIZED`] payments.
-async fn kill_cluster(cluster: &mut Cluster, provider: &ProviderSimulator, checkout: &Checkout) {
-    let interrupted = spawn_payments(checkout, LOST_AUTHORIZED);
-    until("the last payments are authorized", PAYMENT_TIMEOUT, || {
-        let is_authorized =
-            |intent: &Intent| LOST_AUTHORIZED.contains(&intent.number) && intent.is_uncaptured();
+/// Kills all nodes just after the provider has authorized the [`LOST_AUTHORIZED_PAYMENTS`] payments.
+async fn kill_cluster(cluster: &mut Cluster, provider: &ProviderSimulator, checkout: &CheckoutClient) {
+    let interrupted = spawn_payments(checkout, LOST_AUTHORIZED_PAYMENTS);
+    wait_until("the last payments are authorized", PAYMENT_TIMEOUT, || {
+        let is_authorized = |intent: &LedgerIntent| {
+            LOST_AUTHORIZED_PAYMENTS.contains(&intent.number) && intent.is_uncaptured()
+        };
         ready(
             provider.ledger().iter().filter(|intent| is_authorized(intent)).count()
-                == LOST_AUTHORIZED.count(),
+                == LOST_AUTHORIZED_PAYMENTS.count(),
         )
     })
     .await;
-    let pending = (IN_FLIGHT.count() - COMPLETED_AFTER_BACKUP + LOST_AUTHORIZED.count()) as u64;
+    let pending =
+        (IN_FLIGHT_PAYMENTS.count() - COMPLETED_AFTER_BACKUP_COUNT + LOST_AUTHORIZED_PAYMENTS.count()) as u64;
     cluster.api.wait_for_payment_tasks(&OLD_NODES, pending, PAYMENT_TIMEOUT).await;
     cluster.kill(&OLD_NODES);
     interrupted.abort();

@@ -3,29 +3,33 @@
 
 use std::time::Duration;
 
-use cluster::{BuyerLoad, Cluster, LoadProfile, Product, Settings, until};
+use cluster::{BuyerLoad, Cluster, ClusterSettings, LoadProfile, Product, wait_until};
 
-use crate::membership::operator::{assert_voters, replace_args, roles, start_replacement, try_replace};
+use crate::membership::operator::{
+    assert_voters, replace_args, shard_roles, start_replacement_node, try_replace_node,
+};
 
 const STOCK: u64 = 300;
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 #[tokio::test]
 async fn concurrent_replacements_both_complete() {
-    let mut cluster = Cluster::start(Settings { spare_nodes: &[4, 5, 6], ..Settings::small() }).await;
+    let mut cluster =
+        Cluster::start(ClusterSettings { spare_nodes: &[4, 5, 6], ..ClusterSettings::with_small_log() })
+            .await;
     let profile = LoadProfile { pause: Duration::from_millis(80), ..LoadProfile::default() };
     let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", STOCK), profile).await;
     load.wait_for_grants(20).await;
     for (old, new) in [(2, 4), (3, 5), (3, 6)] {
-        start_replacement(&mut cluster, old, new).await;
+        start_replacement_node(&mut cluster, old, new).await;
     }
     let unrelated = cluster.spawn_cli(&[1], &replace_args(&cluster, 2, 4));
     let first = cluster.spawn_cli(&[1], &replace_args(&cluster, 3, 5));
-    until("the first replacement has started", TIMEOUT, async || {
-        roles(&cluster, 1, 5).await.iter().any(Option::is_some)
+    wait_until("the first replacement has started", TIMEOUT, async || {
+        shard_roles(&cluster, 1, 5).await.iter().any(Option::is_some)
     })
     .await;
-    let second = try_replace(&cluster, &[1], 3, 6).await;
+    let second = try_replace_node(&cluster, &[1], 3, 6).await;
     second.assert_one_line_error(1, &[]);
     let messages = ["node 5 is still replacing node 3", "node 3 was already replaced by node 5"];
     assert!(
@@ -38,7 +42,7 @@ async fn concurrent_replacements_both_complete() {
     }
     assert_voters(&cluster, 4, &[1, 4, 5]).await;
     assert_eq!(
-        roles(&cluster, 4, 6).await,
+        shard_roles(&cluster, 4, 6).await,
         [None, None, None],
         "the refused replacement must change nothing"
     );

@@ -4,9 +4,11 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use cluster::{BuyerLoad, Cluster, LoadProfile, NODES, Product, Settings, until};
+use cluster::{BuyerLoad, Cluster, ClusterSettings, LoadProfile, NODES, Product, wait_until};
 
-use crate::membership::operator::{replace, replace_args, roles, start_replacement, start_until_up};
+use crate::membership::operator::{
+    replace_args, replace_node, shard_roles, start_and_wait_for_http, start_replacement_node,
+};
 
 const STOCK: u64 = 300;
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -32,7 +34,9 @@ enum KillStage {
 
 #[tokio::test]
 async fn interrupted_replacement_resumes() {
-    let mut cluster = Cluster::start(Settings { spare_nodes: &[4, 5, 6], ..Settings::small() }).await;
+    let mut cluster =
+        Cluster::start(ClusterSettings { spare_nodes: &[4, 5, 6], ..ClusterSettings::with_small_log() })
+            .await;
     let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", STOCK), LoadProfile::default()).await;
     load.wait_for_grants(40).await;
     let mut configs = BTreeMap::from(NODES.map(|node| (node, cluster.config_path())));
@@ -43,12 +47,12 @@ async fn interrupted_replacement_resumes() {
         (4, 6, Victim::Both, KillStage::Learner),
     ];
     for (old, new, victim, stage) in replacements {
-        configs.insert(new, start_replacement(&mut cluster, old, new).await);
+        configs.insert(new, start_replacement_node(&mut cluster, old, new).await);
         interrupt(&mut cluster, &configs, (old, new), (victim, stage)).await;
         load.wait_for_grants(20).await;
         let remaining: Vec<u64> =
             cluster.api.client.members().into_iter().filter(|&node| node != old).collect();
-        replace(&cluster, &remaining, old, new).await;
+        replace_node(&cluster, &remaining, old, new).await;
         let status = cluster.node(old).wait_for_exit().await;
         assert_eq!(status.code(), Some(1), "node {old} should exit after its removal: {status}");
         load.wait_for_grants(20).await;
@@ -58,7 +62,7 @@ async fn interrupted_replacement_resumes() {
     let members = cluster.api.client.members();
     assert_eq!(members, [1, 5, 6]);
     cluster.kill(&members);
-    members.into_iter().for_each(|node| cluster.start_node_with(node, &configs[&node]));
+    members.into_iter().for_each(|node| cluster.start_node_with_config(node, &configs[&node]));
     cluster.wait_until_ready().await;
     load.wait_for_grants(20).await;
     load.stop_and_check(&cluster).await;
@@ -80,8 +84,8 @@ async fn interrupt(
             KillStage::Voter => role != "learner",
         })
     };
-    until("the new node reaches the stage", TIMEOUT, async || {
-        has_reached_stage(roles(cluster, observer, new).await)
+    wait_until("the new node reaches the stage", TIMEOUT, async || {
+        has_reached_stage(shard_roles(cluster, observer, new).await)
     })
     .await;
     cluster.timeline.record(format!("killing {victim:?} at stage {stage:?}"));
@@ -94,6 +98,6 @@ async fn interrupt(
     drop(running);
     // The old node is still running, so a quorum is available whichever nodes were killed.
     for victim in victims {
-        start_until_up(cluster, victim, &configs[&victim]).await;
+        start_and_wait_for_http(cluster, victim, &configs[&victim]).await;
     }
 }

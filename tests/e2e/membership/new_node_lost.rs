@@ -4,76 +4,80 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use cluster::{ApiRequest, BuyerLoad, Cluster, LoadProfile, Product, Settings, until};
+use cluster::{ApiRequest, BuyerLoad, Cluster, ClusterSettings, LoadProfile, Product, wait_until};
 
-use crate::membership::operator::{assert_voters, roles, start_replacement, try_replace};
+use crate::membership::operator::{assert_voters, shard_roles, start_replacement_node, try_replace_node};
 
 const STOCK: u64 = 300;
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The original node, its replacement that is lost, and the node that replaces both.
-const OLD: u64 = 3;
-const LOST: u64 = 4;
-const NEW: u64 = 5;
+const OLD_NODE: u64 = 3;
+const LOST_NODE: u64 = 4;
+const NEW_NODE: u64 = 5;
 
 /// The state of the old node after its replacement is lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum OldNode {
+enum OldNodeState {
     Running,
     Lost,
 }
 
 #[tokio::test]
 async fn lost_new_node_and_running_old_node_are_replaced() {
-    run_scenario(OldNode::Running).await;
+    run_scenario(OldNodeState::Running).await;
 }
 
 #[tokio::test]
 async fn lost_new_node_and_lost_old_node_are_replaced() {
-    run_scenario(OldNode::Lost).await;
+    run_scenario(OldNodeState::Lost).await;
 }
 
-async fn run_scenario(old_node: OldNode) {
-    let mut cluster = Cluster::start(Settings { spare_nodes: &[LOST, NEW], ..Settings::small() }).await;
+async fn run_scenario(old_node: OldNodeState) {
+    let mut cluster = Cluster::start(ClusterSettings {
+        spare_nodes: &[LOST_NODE, NEW_NODE],
+        ..ClusterSettings::with_small_log()
+    })
+    .await;
     let profile = LoadProfile { pause: Duration::from_millis(80), ..LoadProfile::default() };
     let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", STOCK), profile).await;
     load.wait_for_grants(20).await;
-    let lost_config = start_replacement(&mut cluster, OLD, LOST).await;
+    let lost_config = start_replacement_node(&mut cluster, OLD_NODE, LOST_NODE).await;
     replace_partially(&cluster).await;
-    destroy_node(&mut cluster, LOST);
-    if old_node == OldNode::Lost {
-        destroy_node(&mut cluster, OLD);
+    destroy_node(&mut cluster, LOST_NODE);
+    if old_node == OldNodeState::Lost {
+        destroy_node(&mut cluster, OLD_NODE);
     }
     load.wait_for_grants(20).await;
 
-    let new_config = start_replacement(&mut cluster, OLD, NEW).await;
-    let premature = try_replace(&cluster, &[1, 2], OLD, NEW).await;
+    let new_config = start_replacement_node(&mut cluster, OLD_NODE, NEW_NODE).await;
+    let premature = try_replace_node(&cluster, &[1, 2], OLD_NODE, NEW_NODE).await;
     premature.assert_one_line_error(1, &["node 4 is still replacing node 3", "`--old 4 --new 5`"]);
     // The old node is listed first. If it is running, it rejects the request and the CLI tries the next node.
-    for removed in [LOST, OLD] {
-        try_replace(&cluster, &[OLD, 1, 2], removed, NEW).await.assert_success();
+    for removed in [LOST_NODE, OLD_NODE] {
+        try_replace_node(&cluster, &[OLD_NODE, 1, 2], removed, NEW_NODE).await.assert_success();
     }
-    cluster.api.client.replace_member(OLD, NEW);
-    assert_voters(&cluster, 1, &[NEW]).await;
-    for removed in [OLD, LOST] {
-        assert_eq!(roles(&cluster, 1, removed).await, [None, None, None]);
+    cluster.api.client.replace_member(OLD_NODE, NEW_NODE);
+    assert_voters(&cluster, 1, &[NEW_NODE]).await;
+    for removed in [OLD_NODE, LOST_NODE] {
+        assert_eq!(shard_roles(&cluster, 1, removed).await, [None, None, None]);
     }
-    if old_node == OldNode::Running {
-        let status = cluster.node(OLD).wait_for_exit().await;
+    if old_node == OldNodeState::Running {
+        let status = cluster.node(OLD_NODE).wait_for_exit().await;
         assert_eq!(status.code(), Some(1), "the old node should exit after its removal: {status}");
     }
-    let again = try_replace(&cluster, &[1, 2], OLD, LOST).await;
+    let again = try_replace_node(&cluster, &[1, 2], OLD_NODE, LOST_NODE).await;
     again.assert_fails(1, "node 4 was already replaced, and its id cannot be reused");
 
     // With node 2 down, every quorum needs the new node.
     load.wait_for_grants(20).await;
     cluster.kill(&[2]);
     load.wait_for_grants(20).await;
-    cluster.start_node_with(2, &new_config);
+    cluster.start_node_with_config(2, &new_config);
     cluster.wait_until_ready().await;
     load.stop_and_check(&cluster).await;
-    if old_node == OldNode::Lost {
-        let removed = [(OLD, cluster.config_path()), (LOST, lost_config)];
+    if old_node == OldNodeState::Lost {
+        let removed = [(OLD_NODE, cluster.config_path()), (LOST_NODE, lost_config)];
         assert_cannot_rejoin(&mut cluster, &removed).await;
     }
 }
@@ -83,27 +87,28 @@ async fn run_scenario(old_node: OldNode) {
 /// Usually another shard is still incomplete, because the old node must first transfer leadership of one
 /// shard and another is under load. If all shards complete together, the test's assertions still hold.
 async fn replace_partially(cluster: &Cluster) {
-    until("every node leads a shard", TIMEOUT, async || {
-        cluster.api.leaders(1).await == [Some(1), Some(2), Some(OLD)]
+    wait_until("every node leads a shard", TIMEOUT, async || {
+        cluster.api.leaders(1).await == [Some(1), Some(2), Some(OLD_NODE)]
     })
     .await;
-    until("the replacement completes in one shard", TIMEOUT, async || {
+    wait_until("the replacement completes in one shard", TIMEOUT, async || {
         advance_replacement(cluster).await.iter().any(|stage| stage == "done")
     })
     .await;
-    let lost_roles = roles(cluster, 1, LOST).await;
+    let lost_roles = shard_roles(cluster, 1, LOST_NODE).await;
     assert!(lost_roles.contains(&Some("voter".to_owned())), "the new node should be a voter: {lost_roles:?}");
 }
 
 /// Sends one replacement request and returns the stage of each shard.
 async fn advance_replacement(cluster: &Cluster) -> Vec<String> {
-    let peer = cluster.ports.peer(LOST).to_string();
-    let request = ApiRequest::new(reqwest::Method::PUT, format!("/v1/cluster/nodes/{OLD}/replacement"));
-    let request = request.admin().body(serde_json::json!({ "new": LOST, "peer": peer }));
+    let peer = cluster.ports.peer(LOST_NODE).to_string();
+    let request = ApiRequest::new(reqwest::Method::PUT, format!("/v1/cluster/nodes/{OLD_NODE}/replacement"));
+    let request = request.with_admin_token().body(serde_json::json!({ "new": LOST_NODE, "peer": peer }));
     let Ok(response) = cluster.api.client.send(1, &request).await else { return Vec::new() };
-    cluster
-        .timeline
-        .record(format!("one request to replace node {OLD} with node {LOST} returned {}", response.body));
+    cluster.timeline.record(format!(
+        "one request to replace node {OLD_NODE} with node {LOST_NODE} returned {}",
+        response.body
+    ));
     let stages = response.body["shards"].as_array().cloned().unwrap_or_default();
     stages.iter().filter_map(|shard| Some(shard["stage"].as_str()?.to_owned())).collect()
 }
@@ -116,10 +121,10 @@ fn destroy_node(cluster: &mut Cluster, node: u64) {
 
 /// Asserts that replaced nodes exit when they are started, even with a new data directory.
 async fn assert_cannot_rejoin(cluster: &mut Cluster, removed: &[(u64, PathBuf)]) {
-    removed.iter().for_each(|(node, config)| cluster.start_node_with(*node, config));
+    removed.iter().for_each(|(node, config)| cluster.start_node_with_config(*node, config));
     for (node, _) in removed {
         let status = cluster.node(*node).wait_for_exit().await;
         assert_eq!(status.code(), Some(1), "{status}");
-        assert!(cluster.node(*node).log_count(&format!("node {node} was replaced by another node")) > 0);
+        assert!(cluster.node(*node).count_in_log(&format!("node {node} was replaced by another node")) > 0);
     }
 }

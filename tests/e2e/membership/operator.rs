@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use cluster::{ApiRequest, CliOutput, Cluster, until};
+use cluster::{ApiRequest, CliOutput, Cluster, wait_until};
 
 /// Time limit for a node to start listening.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(30);
@@ -14,13 +14,13 @@ pub(crate) fn replace_args(cluster: &Cluster, old: u64, new: u64) -> String {
 }
 
 /// Runs `cluster replace` and returns its output, whether or not it succeeds.
-pub(crate) async fn try_replace(cluster: &Cluster, nodes: &[u64], old: u64, new: u64) -> CliOutput {
-    cluster.cli(nodes, &replace_args(cluster, old, new)).await
+pub(crate) async fn try_replace_node(cluster: &Cluster, nodes: &[u64], old: u64, new: u64) -> CliOutput {
+    cluster.run_cli(nodes, &replace_args(cluster, old, new)).await
 }
 
 /// Replaces `old` with `new` and asserts success.
-pub(crate) async fn replace(cluster: &Cluster, nodes: &[u64], old: u64, new: u64) -> CliOutput {
-    let run = try_replace(cluster, nodes, old, new).await;
+pub(crate) async fn replace_node(cluster: &Cluster, nodes: &[u64], old: u64, new: u64) -> CliOutput {
+    let run = try_replace_node(cluster, nodes, old, new).await;
     run.assert_success();
     assert!(run.stdout.contains(&format!("node {new} has replaced node {old}")), "{}", run.stdout);
     cluster.api.client.replace_member(old, new);
@@ -28,30 +28,30 @@ pub(crate) async fn replace(cluster: &Cluster, nodes: &[u64], old: u64, new: u64
 }
 
 /// Starts `new` with a configuration in which it replaces `old`, and returns that configuration.
-pub(crate) async fn start_replacement(cluster: &mut Cluster, old: u64, new: u64) -> PathBuf {
-    let config = cluster.config_replacing(old, new);
-    start_until_up(cluster, new, &config).await;
+pub(crate) async fn start_replacement_node(cluster: &mut Cluster, old: u64, new: u64) -> PathBuf {
+    let config = cluster.write_replacement_config(old, new);
+    start_and_wait_for_http(cluster, new, &config).await;
     config
 }
 
 /// Starts a node and waits until it returns any HTTP response.
-pub(crate) async fn start_until_up(cluster: &mut Cluster, node: u64, config: &Path) {
-    cluster.start_node_with(node, config);
+pub(crate) async fn start_and_wait_for_http(cluster: &mut Cluster, node: u64, config: &Path) {
+    cluster.start_node_with_config(node, config);
     let health_check = ApiRequest::get("/healthz");
     let is_up = async || cluster.api.client.send(node, &health_check).await.is_ok();
-    until("the node responds", STARTUP_TIMEOUT, is_up).await;
+    wait_until("the node responds", STARTUP_TIMEOUT, is_up).await;
 }
 
 /// Asserts that `via` reports each of `nodes` as a voter in every shard.
 pub(crate) async fn assert_voters(cluster: &Cluster, via: u64, nodes: &[u64]) {
     for &node in nodes {
-        assert_eq!(roles(cluster, via, node).await, vec![Some("voter".to_owned()); 3], "node {node}");
+        assert_eq!(shard_roles(cluster, via, node).await, vec![Some("voter".to_owned()); 3], "node {node}");
     }
 }
 
 /// Returns the role of `node` in each shard as reported by `via`, with `None` where it is not a member.
-pub(crate) async fn roles(cluster: &Cluster, via: u64, node: u64) -> Vec<Option<String>> {
-    let request = ApiRequest::get("/v1/cluster").admin();
+pub(crate) async fn shard_roles(cluster: &Cluster, via: u64, node: u64) -> Vec<Option<String>> {
+    let request = ApiRequest::get("/v1/cluster").with_admin_token();
     let Ok(response) = cluster.api.client.send(via, &request).await else { return Vec::new() };
     let shards = response.body["shards"].as_array().cloned().unwrap_or_default();
     let role = |shard: &serde_json::Value| {

@@ -2,15 +2,15 @@
 
 use std::time::{Duration, Instant};
 
-use cluster::{AvailabilityProbe, BuyerLoad, Cluster, LoadProfile, Product, Settings, until};
+use cluster::{AvailabilityProbe, BuyerLoad, Cluster, ClusterSettings, LoadProfile, Product, wait_until};
 
-use crate::membership::operator::{replace, replace_args, roles, start_replacement};
+use crate::membership::operator::{replace_args, replace_node, shard_roles, start_replacement_node};
 
 const STOCK: u64 = 300;
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-fn settings() -> Settings {
-    Settings { spare_nodes: &[4], ..Settings::small() }
+fn settings() -> ClusterSettings {
+    ClusterSettings { spare_nodes: &[4], ..ClusterSettings::with_small_log() }
 }
 
 #[tokio::test]
@@ -22,11 +22,11 @@ async fn lost_node_is_replaced_and_new_node_votes() {
     cluster.kill(&[2]);
     std::fs::remove_dir_all(cluster.data_dir(2)).expect("remove data directory");
     load.wait_for_grants(40).await;
-    start_replacement(&mut cluster, 2, 4).await;
+    start_replacement_node(&mut cluster, 2, 4).await;
     assert!(!cluster.api.is_ready(4).await, "node 4 must not be ready before it is a member");
-    let run = replace(&cluster, &[1, 3], 2, 4).await;
+    let run = replace_node(&cluster, &[1, 3], 2, 4).await;
     assert!(run.stderr.contains("3 of 3 shards done"), "{}", run.stderr);
-    let again = cluster.cli(&[4, 1], &format!("{} --json", replace_args(&cluster, 2, 4))).await;
+    let again = cluster.run_cli(&[4, 1], &format!("{} --json", replace_args(&cluster, 2, 4))).await;
     again.assert_success();
     assert_eq!(again.json()["done"], true);
     assert!(
@@ -34,10 +34,10 @@ async fn lost_node_is_replaced_and_new_node_votes() {
         "a repeated command should report completion: {again:?}"
     );
     load.wait_for_grants(40).await;
-    until("the new node is ready", TIMEOUT, || cluster.api.is_ready(4)).await;
+    wait_until("the new node is ready", TIMEOUT, || cluster.api.is_ready(4)).await;
 
     // With another node down, every quorum needs the new node.
-    let leader = cluster.leader_of(&load.product()).await;
+    let leader = cluster.leader_of(&load.current_product()).await;
     let victim = if leader == 4 { 1 } else { leader };
     cluster.kill(&[victim]);
     probe.assert_recovers(Instant::now()).await;
@@ -46,7 +46,7 @@ async fn lost_node_is_replaced_and_new_node_votes() {
     cluster.start_and_wait(&[victim]).await;
 
     cluster.start_expecting_exit(2).await.assert_last_line(1, &["node 2 was replaced by another node"]);
-    let status = cluster.cli(&[1, 3], "cluster status").await.stdout;
+    let status = cluster.run_cli(&[1, 3], "cluster status").await.stdout;
     assert!(status.contains("1, 3, 4"), "{status}");
     assert!(
         status.contains(&cluster.ports.http(4).to_string()),
@@ -60,18 +60,21 @@ async fn running_node_is_replaced_and_exits() {
     let mut cluster = Cluster::start(settings()).await;
     let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", STOCK), LoadProfile::default()).await;
     // Each node should lead one of the three shards, so node 2 will have to transfer leadership.
-    until("node 2 leads a shard", TIMEOUT, async || cluster.api.leaders(1).await.contains(&Some(2))).await;
+    wait_until("node 2 leads a shard", TIMEOUT, async || cluster.api.leaders(1).await.contains(&Some(2)))
+        .await;
     load.wait_for_grants(40).await;
-    start_replacement(&mut cluster, 2, 4).await;
-    replace(&cluster, &[1, 2, 3], 2, 4).await;
-    assert_eq!(roles(&cluster, 3, 2).await, [None, None, None]);
+    start_replacement_node(&mut cluster, 2, 4).await;
+    replace_node(&cluster, &[1, 2, 3], 2, 4).await;
+    assert_eq!(shard_roles(&cluster, 3, 2).await, [None, None, None]);
     let status = cluster.node(2).wait_for_exit().await;
     assert_eq!(status.code(), Some(1), "a replaced node should exit with status 1: {status}");
-    assert_eq!(cluster.node(2).log_count("node 2 was replaced by another node"), 1);
+    assert_eq!(cluster.node(2).count_in_log("node 2 was replaced by another node"), 1);
     let exit = cluster.start_expecting_exit(2).await;
     assert_eq!(exit.status, 1, "a replaced node must not start again: {}", exit.stderr);
     load.wait_for_grants(40).await;
-    until("the new node leads a shard", TIMEOUT, async || cluster.api.leaders(1).await.contains(&Some(4)))
-        .await;
+    wait_until("the new node leads a shard", TIMEOUT, async || {
+        cluster.api.leaders(1).await.contains(&Some(4))
+    })
+    .await;
     load.stop_and_check(&cluster).await;
 }

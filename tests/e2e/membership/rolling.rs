@@ -4,8 +4,8 @@
 use std::time::{Duration, Instant};
 
 use cluster::{
-    Api, AvailabilityProbe, BackgroundTask, BuyerLoad, Cluster, LoadProfile, NODES, Product, ReserveAttempt,
-    RetryResult, Settings, StopSignal, short_or_full,
+    Api, AvailabilityProbe, BackgroundTask, BuyerLoad, Cluster, ClusterSettings, LoadProfile, NODES, Product,
+    ReserveAttempt, RetryResult, StopSignal, short_or_full,
 };
 
 const STOCK: u64 = 400;
@@ -33,7 +33,7 @@ async fn run_client(api: Api, product: String, number: u64, stop: StopSignal) ->
 
 #[tokio::test]
 async fn retries_succeed_quickly_during_rolling_restart() {
-    let mut cluster = Cluster::start(Settings::exclusive()).await;
+    let mut cluster = Cluster::start(ClusterSettings::whole_machine()).await;
     let mut probe = AvailabilityProbe::start(&cluster).await;
     let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", STOCK), LoadProfile::default()).await;
     let mut clients = Vec::new();

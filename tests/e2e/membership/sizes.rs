@@ -1,10 +1,10 @@
 //! Operating clusters of 1, 3, 5 and 7 nodes.
 
-use cluster::invariants::check_state;
-use cluster::{AttemptRecord, BuyerLoad, Cluster, LinkState, LoadProfile, Product, Settings};
+use cluster::invariants::check_cluster_state;
+use cluster::{AttemptRecord, BuyerLoad, Cluster, ClusterSettings, LinkState, LoadProfile, Product};
 use serde_json::Value;
 
-use crate::membership::operator::{replace, start_replacement, try_replace};
+use crate::membership::operator::{replace_node, start_replacement_node, try_replace_node};
 
 const STATUS_CHECK: &str = "cluster status --check";
 
@@ -14,94 +14,101 @@ async fn sell(cluster: &Cluster, product: &str) -> Vec<AttemptRecord> {
     load.stop().await
 }
 
-fn configure(cluster: &Cluster, nodes: &[u64]) {
-    std::fs::write(cluster.config_path(), Settings::default().to_toml_with_nodes(cluster.ports, nodes))
-        .expect("write file");
+fn write_config_with_nodes(cluster: &Cluster, nodes: &[u64]) {
+    std::fs::write(
+        cluster.config_path(),
+        ClusterSettings::default().to_toml_with_nodes(cluster.ports, nodes),
+    )
+    .expect("write file");
 }
 
 #[tokio::test]
 async fn single_node_leads_and_warns_about_failover() {
-    let mut cluster = Cluster::start(Settings { nodes: 1, ..Settings::light() }).await;
-    assert_eq!(cluster.node(1).log_count("no failover"), 1);
-    let run = cluster.cli(&[1], STATUS_CHECK).await;
+    let mut cluster = Cluster::start(ClusterSettings { nodes: 1, ..ClusterSettings::light_load() }).await;
+    assert_eq!(cluster.node(1).count_in_log("no failover"), 1);
+    let run = cluster.run_cli(&[1], STATUS_CHECK).await;
     assert!(run.status == 0 && run.stdout.contains("no failover"), "{run:?}");
     // The alert for a shard without a leader reads this metric.
-    assert_eq!(cluster.api.metric(1, "flashsale_raft_is_leader", "shard=\"0\"").await, Some(1));
-    try_replace(&cluster, &[1], 1, 2).await.assert_fails(1, "flashsale backup");
+    assert_eq!(cluster.api.metric_sum(1, "flashsale_raft_is_leader", "shard=\"0\"").await, Some(1));
+    try_replace_node(&cluster, &[1], 1, 2).await.assert_fails(1, "flashsale backup");
     assert!(cluster.stop(1).await.success());
-    assert_eq!(cluster.cli(&[1], STATUS_CHECK).await.status, 1);
+    assert_eq!(cluster.run_cli(&[1], STATUS_CHECK).await.status, 1);
 }
 
 #[tokio::test]
-async fn check_fails_as_soon_as_the_quorum_is_lost() {
-    let mut cluster = Cluster::start_with_proxies(Settings::light()).await;
+async fn status_check_fails_as_soon_as_quorum_is_lost() {
+    let mut cluster = Cluster::start_with_proxies(ClusterSettings::light_load()).await;
     cluster.set_node_links(1, LinkState::Disconnected);
-    let run = cluster.cli(&[1, 2, 3], STATUS_CHECK).await;
+    let run = cluster.run_cli(&[1, 2, 3], STATUS_CHECK).await;
     assert_eq!(run.status, 0, "the quorum decides, not the isolated node: {run:?}");
     cluster.pause(2);
-    cluster.cli(&[3], STATUS_CHECK).await.assert_fails(1, "no quorum for shard 0, shard 1");
+    cluster.run_cli(&[3], STATUS_CHECK).await.assert_fails(1, "no quorum for shard 0, shard 1");
     cluster.kill(&[2]);
-    let run = cluster.cli(&[1, 2, 3], &format!("{STATUS_CHECK} --json")).await;
+    let run = cluster.run_cli(&[1, 2, 3], &format!("{STATUS_CHECK} --json")).await;
     let status = run.json();
     assert_eq!((run.status, status["shards"][0].get("leader")), (1, Some(&Value::Null)));
-    cluster.cli(&[3], "cluster status").await.assert_success();
+    cluster.run_cli(&[3], "cluster status").await.assert_success();
 }
 
 #[tokio::test]
-async fn a_changed_node_list_moves_nothing() {
-    let mut cluster = Cluster::start(Settings { spare_nodes: &[4], ..Settings::default() }).await;
+async fn editing_configured_nodes_does_not_change_membership() {
+    let mut cluster =
+        Cluster::start(ClusterSettings { spare_nodes: &[4], ..ClusterSettings::default() }).await;
     let records = sell(&cluster, "shoe").await;
     for nodes in [&[1][..], &[1, 2, 3, 4, 5]] {
         cluster.kill(&[1]);
-        configure(&cluster, nodes);
+        write_config_with_nodes(&cluster, nodes);
         cluster.start_and_wait(&[1]).await;
-        assert_eq!(cluster.voters().await, vec![vec![1, 2, 3]; 3]);
+        assert_eq!(cluster.voters_by_shard().await, vec![vec![1, 2, 3]; 3]);
     }
     cluster.start_node(4);
     cluster.node(4).wait_for_log("the cluster already exists").await;
     assert!(!cluster.api.is_ready(4).await);
     cluster.kill(&[1, 4]);
 
-    configure(&cluster, &[5]);
-    let run = cluster.cli(&[], "config check --config cluster.toml").await;
+    write_config_with_nodes(&cluster, &[5]);
+    let run = cluster.run_cli(&[], "config check --config cluster.toml").await;
     assert!(run.stdout.contains("node-1 holds another node's data"), "{run:?}");
 
-    configure(&cluster, &[1, 2, 3]);
+    write_config_with_nodes(&cluster, &[1, 2, 3]);
     cluster.start_and_wait(&[1]).await;
-    check_state(&cluster, &records).await;
+    check_cluster_state(&cluster, &records).await;
 }
 
 #[tokio::test]
-async fn a_backup_restores_into_any_size() {
-    let mut cluster = Cluster::start(Settings { spare_nodes: &[4, 5, 6, 7], ..Settings::small() }).await;
+async fn backup_restores_into_any_cluster_size() {
+    let mut cluster =
+        Cluster::start(ClusterSettings { spare_nodes: &[4, 5, 6, 7], ..ClusterSettings::with_small_log() })
+            .await;
     let mut records = sell(&cluster, "three").await;
     for (name, size) in [("one", 1), ("seven", 7), ("six", 6), ("five", 5)] {
-        cluster.cli(&[1], &format!("backup --out backup-{name}")).await.assert_success();
+        cluster.run_cli(&[1], &format!("backup --out backup-{name}")).await.assert_success();
         cluster.kill(&cluster.running_nodes());
-        let config = cluster.other_cluster_config(name, &Vec::from_iter(1..=size), false);
+        let config = cluster.write_other_cluster_config(name, &Vec::from_iter(1..=size), false);
         cluster
-            .cli(&[], &format!("restore --from backup-{name} --config {name}.toml"))
+            .run_cli(&[], &format!("restore --from backup-{name} --config {name}.toml"))
             .await
             .assert_success();
         cluster.api.client.set_members(1..=size);
-        (1..=size).for_each(|node| cluster.start_node_with(node, &config));
+        (1..=size).for_each(|node| cluster.start_node_with_config(node, &config));
         cluster.wait_until_ready().await;
         records.extend(sell(&cluster, name).await);
     }
-    check_state(&cluster, &records).await;
+    check_cluster_state(&cluster, &records).await;
 }
 
 #[tokio::test]
 async fn two_lost_nodes_of_five_are_replaced() {
     let mut cluster =
-        Cluster::start(Settings { nodes: 5, spare_nodes: &[6, 7], ..Settings::default() }).await;
+        Cluster::start(ClusterSettings { nodes: 5, spare_nodes: &[6, 7], ..ClusterSettings::default() })
+            .await;
     let records = sell(&cluster, "shoe").await;
     cluster.kill(&[1, 2]);
     for (old, new) in [(1, 6), (2, 7)] {
-        start_replacement(&mut cluster, old, new).await;
-        replace(&cluster, &[3, 4, 5], old, new).await;
+        start_replacement_node(&mut cluster, old, new).await;
+        replace_node(&cluster, &[3, 4, 5], old, new).await;
     }
-    check_state(&cluster, &records).await;
+    check_cluster_state(&cluster, &records).await;
     cluster.kill(&[3, 4]);
     sell(&cluster, "boot").await;
 }

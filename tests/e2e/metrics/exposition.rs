@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// A metric family, merged across nodes.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Metric {
+pub(crate) struct MetricFamily {
     pub(crate) kind: String,
     /// The values seen for each label.
     pub(crate) labels: BTreeMap<String, BTreeSet<String>>,
@@ -19,7 +19,7 @@ pub(crate) struct Sample {
 
 /// Parses and merges the output of several nodes, keyed by the name used in queries. Only the `_count` series
 /// of a histogram is kept.
-pub(crate) fn parse(texts: &[String]) -> BTreeMap<String, Metric> {
+pub(crate) fn parse(texts: &[String]) -> BTreeMap<String, MetricFamily> {
     let mut metrics = BTreeMap::new();
     for text in texts {
         assert!(text.ends_with("# EOF\n"), "the exposition is truncated");
@@ -33,7 +33,7 @@ pub(crate) fn parse(texts: &[String]) -> BTreeMap<String, Metric> {
                     _ => "",
                 };
                 current = (format!("{family}{suffix}"), kind.to_owned());
-                metrics.entry(current.0.clone()).or_insert_with(Metric::default).kind = kind.to_owned();
+                metrics.entry(current.0.clone()).or_insert_with(MetricFamily::default).kind = kind.to_owned();
             } else if !line.starts_with('#') {
                 let (name, kind) = &current;
                 let series_name = if kind == "histogram" { format!("{name}_count") } else { name.clone() };
@@ -48,7 +48,7 @@ pub(crate) fn parse(texts: &[String]) -> BTreeMap<String, Metric> {
     metrics
 }
 
-fn parse_sample(metric: &mut Metric, name: &str, line: &str) {
+fn parse_sample(metric: &mut MetricFamily, name: &str, line: &str) {
     let Some(rest) = line.strip_prefix(name) else { return };
     let (labels, value) = rest.rsplit_once(' ').expect("sample has a value");
     let labels: BTreeMap<String, String> =
@@ -70,7 +70,7 @@ fn parse_label(text: &str) -> (String, String) {
     (name.to_owned(), value.to_owned())
 }
 
-impl Metric {
+impl MetricFamily {
     /// Returns the sum over all series that have these labels.
     pub(crate) fn sum(&self, labels: &[(&str, &str)]) -> f64 {
         let has_labels = |sample: &&Sample| {

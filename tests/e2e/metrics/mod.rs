@@ -6,13 +6,13 @@ mod reference;
 use std::time::Duration;
 
 use cluster::{
-    ApiRequest, Card, Checkout, Cluster, Customer, PRICE, Product, ProviderSimulator, Settings, list_orders,
-    until, until_some,
+    ApiRequest, CheckoutClient, Cluster, ClusterSettings, Customer, PRICE, Product, ProviderSimulator,
+    TestCard, list_orders, wait_until, wait_until_some,
 };
 use serde_json::json;
 use tokio::net::TcpSocket;
 
-use crate::metrics::exposition::Metric;
+use crate::metrics::exposition::MetricFamily;
 
 const PRODUCT: &str = "shoe";
 const STOCK: u64 = 20;
@@ -21,12 +21,12 @@ const PAYING_BUYERS: usize = 6;
 const HOLDING_BUYERS: usize = 3;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-type Metrics = std::collections::BTreeMap<String, Metric>;
+type Metrics = std::collections::BTreeMap<String, MetricFamily>;
 
-async fn metrics(cluster: &Cluster) -> Metrics {
+async fn scrape_metrics(cluster: &Cluster) -> Metrics {
     let mut texts = Vec::new();
     for node in cluster.running_nodes() {
-        let request = ApiRequest::get("/metrics").admin();
+        let request = ApiRequest::get("/metrics").with_admin_token();
         texts.push(cluster.api.client.send_for_text(node, &request).await.expect("node responds"));
     }
     exposition::parse(&texts)
@@ -36,44 +36,45 @@ async fn metrics(cluster: &Cluster) -> Metrics {
 /// refunds one order.
 async fn sell(cluster: &Cluster) {
     cluster.api.put_product(&Product::new(PRODUCT, STOCK).with_provider_payment()).await;
-    let cards: &[Card] = &[Card::INSUFFICIENT_FUNDS, Card::GOOD];
+    let cards: &[TestCard] = &[TestCard::INSUFFICIENT_FUNDS, TestCard::GOOD];
     let customers =
         (0..PAYING_BUYERS).map(|number| Customer::new(PRODUCT, number, &cards[usize::from(number > 0)..]));
-    let records = Checkout::new(cluster).run_all(customers.collect(), 2).await;
+    let records = CheckoutClient::new(cluster).run_all(customers.collect(), 2).await;
     assert_eq!(records.len(), PAYING_BUYERS);
     for number in 0..HOLDING_BUYERS {
         let buyer = Customer::new(PRODUCT, PAYING_BUYERS + number, &[]);
         let held = cluster.api.call(1, &buyer.reservation_request()).await;
         assert_eq!(held.status, 201, "{held:?}");
     }
-    let captured = until_some("an order is captured", TIMEOUT, async || {
+    let captured = wait_until_some("an order is captured", TIMEOUT, async || {
         list_orders(&cluster.api, 1, PRODUCT)
             .await?
             .into_iter()
             .find(|order| order.capture_status == "captured")
     })
     .await;
-    let refund = cluster::refund(&captured.id, "refund", json!({ "amount": 1, "restock": false }));
+    let refund = cluster::refund_request(&captured.id, "refund", json!({ "amount": 1, "restock": false }));
     let refunded = cluster.api.call(2, &refund).await;
     assert_eq!(refunded.status, 202, "{refunded:?}");
 }
 
 /// Creates a paused queue with one waiting buyer, and a draw (lottery) that accepts entries.
-async fn restrict_access(cluster: &Cluster) {
+async fn create_queue_and_draw(cluster: &Cluster) {
     let queue = json!({ "mode": "queue", "max_active": 1, "max_waiting": 4, "paused": true });
     for (group, access) in
         [("hat", queue), ("bag", json!({ "mode": "draw", "closes_at": "2100-01-01T00:00:00Z" }))]
     {
         cluster.api.put_product(&Product::new(group, STOCK)).await;
-        let request =
-            ApiRequest::new(http::Method::PUT, format!("/v1/groups/{group}/access")).admin().body(access);
+        let request = ApiRequest::new(http::Method::PUT, format!("/v1/groups/{group}/access"))
+            .with_admin_token()
+            .body(access);
         let response = cluster.api.call(1, &request).await;
         assert!(response.is_success(), "{response:?}");
     }
     let joined = cluster.api.call(1, &ApiRequest::post("/v1/groups/hat/queue").buyer("ann")).await;
     assert!(joined.is_success(), "{joined:?}");
-    until("the queue and the draw are reported", TIMEOUT, async || {
-        let metrics = metrics(cluster).await;
+    wait_until("the queue and the draw are reported", TIMEOUT, async || {
+        let metrics = scrape_metrics(cluster).await;
         metrics["flashsale_queue_fill_ratio"].sum(&[("group", "hat")]) == 0.25
             && metrics["flashsale_draw_phase"].sum(&[("group", "bag"), ("phase", "open")]) == 1.0
     })
@@ -85,26 +86,26 @@ async fn metrics_are_documented_and_correct() {
     // The socket never listens, so webhook deliveries fail.
     let closed = TcpSocket::new_v4().expect("a socket");
     closed.bind(([127, 0, 0, 1], 0).into()).expect("a free port");
-    let mut cluster = Cluster::prepare(Settings {
+    let mut cluster = Cluster::prepare(ClusterSettings {
         has_tls: true,
         webhook_url: Some(format!("http://{}/", closed.local_addr().expect("an address"))),
-        ..Settings::with_provider()
+        ..ClusterSettings::with_provider()
     });
     let _provider = ProviderSimulator::start(&cluster, "").await;
     cluster.start_all().await;
     sell(&cluster).await;
-    restrict_access(&cluster).await;
-    let refunds = async || metrics(&cluster).await["flashsale_refunds_minor_units"].sum(&[]);
-    until("the refund is counted", TIMEOUT, async || refunds().await == 1.0).await;
+    create_queue_and_draw(&cluster).await;
+    let refunds = async || scrape_metrics(&cluster).await["flashsale_refunds_minor_units"].sum(&[]);
+    wait_until("the refund is counted", TIMEOUT, async || refunds().await == 1.0).await;
 
-    let metrics = metrics(&cluster).await;
+    let metrics = scrape_metrics(&cluster).await;
     assert_matches_reference(&metrics);
     assert_values(&metrics);
 }
 
 /// Asserts that every exported metric is documented and every documented metric is exported.
 fn assert_matches_reference(metrics: &Metrics) {
-    let rows = reference::rows();
+    let rows = reference::documented_metrics();
     assert_eq!(Vec::from_iter(metrics.keys()), Vec::from_iter(rows.keys()));
     for (name, row) in rows {
         let metric = &metrics[&name];

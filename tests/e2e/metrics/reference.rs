@@ -2,28 +2,28 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-const REFERENCE: &str = include_str!("../../../docs/metrics.md");
+const METRICS_DOC: &str = include_str!("../../../docs/metrics.md");
 const TABLE_HEADER: &str = "| Name | Type | Labels | Unit | Description | Use |";
 
 /// The documentation of one metric.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Row {
+pub(crate) struct DocumentedMetric {
     pub(crate) kind: String,
     /// The labels, each with its allowed values if the table enumerates them.
     pub(crate) labels: BTreeMap<String, Option<BTreeSet<String>>>,
 }
 
 /// Returns all rows by metric name.
-pub(crate) fn rows() -> BTreeMap<String, Row> {
+pub(crate) fn documented_metrics() -> BTreeMap<String, DocumentedMetric> {
     let mut rows = BTreeMap::new();
-    for table in REFERENCE.split(TABLE_HEADER).skip(1) {
+    for table in METRICS_DOC.split(TABLE_HEADER).skip(1) {
         for line in table.lines().skip(2).take_while(|line| line.starts_with('|')) {
             let cells: Vec<&str> = line.trim_matches('|').split(" | ").map(str::trim).collect();
             let [name, kind, labels, _unit, description, _advice] = cells[..] else {
                 panic!("expected six cells: {line}")
             };
             assert!(!description.is_empty(), "{line}");
-            let row = Row { kind: kind.to_owned(), labels: parse_labels(labels) };
+            let row = DocumentedMetric { kind: kind.to_owned(), labels: parse_labels(labels) };
             assert_eq!(
                 rows.insert(code_span(name).expect("metric name is a code span").to_owned(), row),
                 None,

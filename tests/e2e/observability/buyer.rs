@@ -2,28 +2,28 @@
 
 use std::time::Duration;
 
-use cluster::{Cluster, http_client_builder, until_some};
+use cluster::{Cluster, http_client_builder, wait_until_some};
 use reqwest::{Method, StatusCode};
 use serde_json::{Value, json};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A buyer that sends all requests to one node.
-pub(crate) struct Buyer {
+pub(crate) struct BuyerClient {
     http: reqwest::Client,
     url: String,
     name: &'static str,
     headers: Vec<(&'static str, String)>,
 }
 
-impl Buyer {
-    pub(crate) fn new(cluster: &Cluster, node: u64, name: &'static str) -> Buyer {
+impl BuyerClient {
+    pub(crate) fn new(cluster: &Cluster, node: u64, name: &'static str) -> BuyerClient {
         let http = http_client_builder().timeout(TIMEOUT).build().expect("build HTTP client");
-        Buyer { http, url: format!("http://{}", cluster.ports.http(node)), name, headers: Vec::new() }
+        BuyerClient { http, url: format!("http://{}", cluster.ports.http(node)), name, headers: Vec::new() }
     }
 
     /// Adds a header to every later request.
-    pub(crate) fn with_header(mut self, header: &'static str, value: &str) -> Buyer {
+    pub(crate) fn with_header(mut self, header: &'static str, value: &str) -> BuyerClient {
         self.headers.push((header, value.to_owned()));
         self
     }
@@ -39,7 +39,7 @@ impl Buyer {
         if let Some(body) = body {
             request = request.header("Idempotency-Key", path).json(&body);
         }
-        let response = until_some(path, TIMEOUT, || async {
+        let response = wait_until_some(path, TIMEOUT, || async {
             let request = request.try_clone().expect("request body is cloneable");
             let response = request.send().await.expect("node responds");
             (response.status() != StatusCode::SERVICE_UNAVAILABLE).then_some(response)
@@ -64,7 +64,7 @@ impl Buyer {
 
     /// Waits until a reservation satisfies `condition`, and returns it.
     pub(crate) async fn wait_for(&self, path: &str, condition: impl Fn(&Value) -> bool) -> Value {
-        until_some(path, TIMEOUT, || async {
+        wait_until_some(path, TIMEOUT, || async {
             let (reservation, _) = self.send(Method::GET, path, None).await;
             condition(&reservation).then_some(reservation)
         })

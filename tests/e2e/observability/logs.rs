@@ -1,10 +1,10 @@
 //! Tests that request log lines carry the request id, and that no secret is logged at any level.
 
-use cluster::{ADMIN_TOKEN, Card, Cluster, NODES, Product, ProviderSimulator, Settings};
+use cluster::{ADMIN_TOKEN, Cluster, ClusterSettings, NODES, Product, ProviderSimulator, TestCard};
 use reqwest::Method;
 use simulator::Account;
 
-use crate::observability::buyer::Buyer;
+use crate::observability::buyer::BuyerClient;
 
 /// The most verbose log filter for every crate that handles a payment.
 const LOG_FILTER: &str = "flashsale=trace,gateway=trace,payment=trace,node::payments=trace,node=debug,raft=debug,hyper=trace,\
@@ -12,19 +12,22 @@ const LOG_FILTER: &str = "flashsale=trace,gateway=trace,payment=trace,node::paym
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn logs_have_request_ids_and_no_secrets() {
-    let mut cluster =
-        Cluster::prepare(Settings { extra_log_filter: Some(LOG_FILTER), ..Settings::with_provider() });
+    let mut cluster = Cluster::prepare(ClusterSettings {
+        extra_log_filter: Some(LOG_FILTER),
+        ..ClusterSettings::with_provider()
+    });
     let provider = ProviderSimulator::start(&cluster, "").await;
     cluster.start_all().await;
     cluster.api.put_product(&Product::new("shoe", 10).with_provider_payment()).await;
 
     let operator =
-        Buyer::new(&cluster, 1, "alice").with_header("Authorization", &format!("Bearer {ADMIN_TOKEN}"));
-    let paid_path = operator.with_header("X-Request-Id", "cart-77").buy("shoe", Card::GOOD.method).await;
-    let alice = Buyer::new(&cluster, 2, "alice");
+        BuyerClient::new(&cluster, 1, "alice").with_header("Authorization", &format!("Bearer {ADMIN_TOKEN}"));
+    let paid_path =
+        operator.with_header("X-Request-Id", "cart-77").buy("shoe", TestCard::GOOD.payment_method).await;
+    let alice = BuyerClient::new(&cluster, 2, "alice");
     alice.wait_for(&paid_path, |reservation| reservation["status"] == "paid").await;
-    let bob = Buyer::new(&cluster, 3, "bob");
-    let path = bob.buy("shoe", Card::AUTH_ABANDONED.method).await;
+    let bob = BuyerClient::new(&cluster, 3, "bob");
+    let path = bob.buy("shoe", TestCard::AUTH_ABANDONED.payment_method).await;
     let challenged =
         bob.wait_for(&path, |reservation| reservation["payment"]["next_action"].is_object()).await;
     let (_, request_id) = bob.send(Method::GET, "/v1/payment-config", None).await;
@@ -49,7 +52,7 @@ async fn logs_have_request_ids_and_no_secrets() {
         let account = Account::numbered(number);
         secrets.extend([provider.webhook_secret(&account.id).to_owned(), account.secret_key]);
     }
-    secrets.extend([Card::GOOD, Card::AUTH_ABANDONED].map(|card| card.method.to_owned()));
+    secrets.extend([TestCard::GOOD, TestCard::AUTH_ABANDONED].map(|card| card.payment_method.to_owned()));
     for secret in secrets {
         let line = all_logs.lines().find(|line| line.contains(&secret));
         assert_eq!(line, None, "{secret} is in a log");

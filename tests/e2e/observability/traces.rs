@@ -7,12 +7,14 @@ use std::time::Duration;
 use axum::Router;
 use axum::routing::post;
 use bytes::Bytes;
-use cluster::{ADMIN_TOKEN, Card, Cluster, NODES, Product, ProviderSimulator, Settings, until};
+use cluster::{
+    ADMIN_TOKEN, Cluster, ClusterSettings, NODES, Product, ProviderSimulator, TestCard, wait_until,
+};
 use engine::ReservationId;
 use reqwest::Method;
 use tokio::net::TcpListener;
 
-use crate::observability::buyer::Buyer;
+use crate::observability::buyer::BuyerClient;
 
 /// The received batches. Each batch comes from one node.
 #[derive(Clone, Default)]
@@ -43,12 +45,12 @@ impl FakeCollector {
 }
 
 const TIMEOUT: Duration = Duration::from_secs(30);
-const TRACE: u128 = 0x4bf9_2f35_77b3_4da6_a3ce_929d_0e0e_4736;
+const TRACE_ID: u128 = 0x4bf9_2f35_77b3_4da6_a3ce_929d_0e0e_4736;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn traces_cover_leader_and_provider_calls() {
     let (collector, url) = FakeCollector::start().await;
-    let mut cluster = Cluster::prepare(Settings::with_provider());
+    let mut cluster = Cluster::prepare(ClusterSettings::with_provider());
     let _provider = ProviderSimulator::start(&cluster, "").await;
     cluster.set_env("FLASHSALE__TRACES__COLLECTOR", &url);
     cluster.set_env("FLASHSALE__TRACES__ONE_IN", "1");
@@ -60,38 +62,38 @@ async fn traces_cover_leader_and_provider_calls() {
 
     // Only a caller with a token can turn sampling off. For other callers the node's own rate applies, which
     // here samples every request.
-    let [opted_out, anonymous] = [TRACE + 1, TRACE + 2];
+    let [opted_out, anonymous] = [TRACE_ID + 1, TRACE_ID + 2];
     for (trace, token) in [(opted_out, Some(ADMIN_TOKEN)), (anonymous, None)] {
         let parent = format!("00-{trace:032x}-00f067aa0ba902b7-00");
-        let mut buyer = Buyer::new(&cluster, follower, "bob").with_header("traceparent", &parent);
+        let mut buyer = BuyerClient::new(&cluster, follower, "bob").with_header("traceparent", &parent);
         if let Some(token) = token {
             buyer = buyer.with_header("Authorization", &format!("Bearer {token}"));
         }
         buyer.send(Method::GET, "/v1/products/shoe/stock", None).await;
     }
-    until("the anonymous request is traced", TIMEOUT, || {
+    wait_until("the anonymous request is traced", TIMEOUT, || {
         ready(collector.has_batch_with(&[&anonymous.to_be_bytes()]))
     })
     .await;
 
-    let parent = format!("00-{TRACE:032x}-00f067aa0ba902b7-01");
-    let alice = Buyer::new(&cluster, follower, "alice").with_header("traceparent", &parent);
-    let path = alice.buy("shoe", Card::GOOD.method).await;
+    let parent = format!("00-{TRACE_ID:032x}-00f067aa0ba902b7-01");
+    let alice = BuyerClient::new(&cluster, follower, "alice").with_header("traceparent", &parent);
+    let path = alice.buy("shoe", TestCard::GOOD.payment_method).await;
     alice.wait_for(&path, |view| view["status"] == "paid").await;
     let reservation: ReservationId = path.rsplit('/').next().expect("valid id").parse().expect("valid id");
 
     let (follower_id, leader_id) = (follower.to_string(), leader.to_string());
     let route: &[u8] = b"POST /v1/products/{id}/reservations";
     let spans: [(&str, &[u8], &[u8], &str); 4] = [
-        ("the request span is exported", &TRACE.to_be_bytes(), route, &follower_id),
-        ("the leader span is exported", &TRACE.to_be_bytes(), b"lead", &leader_id),
+        ("the request span is exported", &TRACE_ID.to_be_bytes(), route, &follower_id),
+        ("the leader span is exported", &TRACE_ID.to_be_bytes(), b"lead", &leader_id),
         ("the authorization span is exported", &reservation.0, b"confirm_intent", &leader_id),
         ("the capture span is exported", &reservation.0, b"capture_intent", &leader_id),
     ];
     for (description, trace, name, node) in spans {
         // The protobuf encoding of a string attribute with this one-byte value.
         let node = [b"service.instance.id\x12\x03\x0a\x01", node.as_bytes()].concat();
-        until(description, TIMEOUT, || ready(collector.has_batch_with(&[trace, name, &node]))).await;
+        wait_until(description, TIMEOUT, || ready(collector.has_batch_with(&[trace, name, &node]))).await;
     }
     assert!(
         !collector.has_batch_with(&[&opted_out.to_be_bytes()]),

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use cluster::invariants::check_payments;
 use cluster::{
-    AttemptRecord, Card, CardSale, Cluster, Customer, HoldState, PRODUCT, ProviderSimulator,
-    assert_no_violations, until,
+    AttemptRecord, CardPaymentFixture, Cluster, Customer, HoldState, PRODUCT, ProviderSimulator, TestCard,
+    assert_no_violations, wait_until,
 };
 use simulator::IntentStatus;
 
@@ -16,24 +16,25 @@ const BUYERS_PER_SCENARIO: usize = 4;
 const CANCEL_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The cards that a buyer tries, and the final status of the reservation.
-const SCENARIOS: [(&[Card], &str); 8] = [
-    (&[Card::GOOD], "paid"),
-    (&[Card::INSUFFICIENT_FUNDS, Card::GOOD], "paid"),
-    (&[Card::AUTH_SUCCEEDS], "paid"),
-    (&[Card::AUTH_FAILS, Card::AUTH_SUCCEEDS], "paid"),
-    (&[Card::DECLINED_AFTER_AUTH, Card::INSUFFICIENT_FUNDS, Card::GOOD], "paid"),
-    (&[Card::INSUFFICIENT_FUNDS, Card::INSUFFICIENT_FUNDS, Card::INSUFFICIENT_FUNDS], "held"),
-    (&[Card::AUTH_FAILS], "held"),
-    (&[Card::AUTH_ABANDONED], "paying"),
+const SCENARIOS: [(&[TestCard], &str); 8] = [
+    (&[TestCard::GOOD], "paid"),
+    (&[TestCard::INSUFFICIENT_FUNDS, TestCard::GOOD], "paid"),
+    (&[TestCard::AUTH_SUCCEEDS], "paid"),
+    (&[TestCard::AUTH_FAILS, TestCard::AUTH_SUCCEEDS], "paid"),
+    (&[TestCard::DECLINED_AFTER_AUTH, TestCard::INSUFFICIENT_FUNDS, TestCard::GOOD], "paid"),
+    (&[TestCard::INSUFFICIENT_FUNDS, TestCard::INSUFFICIENT_FUNDS, TestCard::INSUFFICIENT_FUNDS], "held"),
+    (&[TestCard::AUTH_FAILS], "held"),
+    (&[TestCard::AUTH_ABANDONED], "paying"),
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_granted_reservation_is_paid() {
     let (stock, buyers) = (80, 100);
-    let CardSale { cluster, provider, checkout, sampler } = CardSale::start(stock, "").await;
+    let CardPaymentFixture { cluster, provider, checkout, sampler } =
+        CardPaymentFixture::start(stock, "").await;
     let customer = |number| match number % 2 {
-        0 => Customer::new(PRODUCT, number, &[Card::GOOD]).single_request(),
-        _ => Customer::new(PRODUCT, number, &[Card::GOOD]),
+        0 => Customer::new(PRODUCT, number, &[TestCard::GOOD]).with_single_request(),
+        _ => Customer::new(PRODUCT, number, &[TestCard::GOOD]),
     };
     let records = checkout.run_all((0..buyers).map(customer).collect(), 32).await;
     sampler.stop_and_check().await;
@@ -49,7 +50,8 @@ async fn every_granted_reservation_is_paid() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn card_outcome_determines_reservation_status() {
-    let CardSale { cluster, provider, checkout, sampler } = CardSale::start(STOCK, "").await;
+    let CardPaymentFixture { cluster, provider, checkout, sampler } =
+        CardPaymentFixture::start(STOCK, "").await;
     let customers = (0..BUYERS_PER_SCENARIO * SCENARIOS.len()).map(customer).collect();
     let records = checkout.run_all(customers, 16).await;
     let mismatches =
@@ -59,15 +61,15 @@ async fn card_outcome_determines_reservation_status() {
     sampler.stop_and_check().await;
     check_payments(&cluster, &provider, PRODUCT, &records).await;
     check_intents(&provider, &records).await;
-    check_no_fourth_card(&cluster, &records).await;
+    check_further_payment_refused(&cluster, &records).await;
 }
 
 fn customer(number: usize) -> Customer {
     let customer = Customer::new(PRODUCT, number, SCENARIOS[number % SCENARIOS.len()].0);
-    if number < SCENARIOS.len() { customer } else { customer.single_request() }
+    if number < SCENARIOS.len() { customer } else { customer.with_single_request() }
 }
 
-fn scenario_of(record: &AttemptRecord) -> &'static (&'static [Card], &'static str) {
+fn scenario_of(record: &AttemptRecord) -> &'static (&'static [TestCard], &'static str) {
     let number = record.buyer.rsplit('-').next().and_then(|number| number.parse::<usize>().ok());
     &SCENARIOS[number.expect("buyer id ends with a number") % SCENARIOS.len()]
 }
@@ -90,7 +92,7 @@ async fn check_intents(provider: &ProviderSimulator, records: &[AttemptRecord]) 
         expected.push(last_status);
         let reservation = record.reservation().expect("reservation is granted");
         let description = format!("the intents of {reservation} are {expected:?}");
-        until(&description, CANCEL_TIMEOUT, || {
+        wait_until(&description, CANCEL_TIMEOUT, || {
             let intents = provider.ledger().into_iter().filter(|intent| intent.reservation == reservation);
             ready(intents.map(|intent| intent.status).collect::<Vec<_>>() == expected)
         })
@@ -100,7 +102,7 @@ async fn check_intents(provider: &ProviderSimulator, records: &[AttemptRecord]) 
 
 /// Checks that another card is refused after three payment attempts, and on a reservation that is paying or
 /// paid.
-async fn check_no_fourth_card(cluster: &Cluster, records: &[AttemptRecord]) {
+async fn check_further_payment_refused(cluster: &Cluster, records: &[AttemptRecord]) {
     let mut refused = 0;
     for record in records {
         let (cards, final_status) = scenario_of(record);
@@ -108,9 +110,14 @@ async fn check_no_fourth_card(cluster: &Cluster, records: &[AttemptRecord]) {
             continue;
         }
         let reservation = record.reservation().expect("reservation is granted");
-        let request = cluster::pay(reservation, &record.buyer, "one-more", Card::GOOD.method);
+        let request =
+            cluster::pay_request(reservation, &record.buyer, "one-more", TestCard::GOOD.payment_method);
         let response = cluster.api.call(1, &request).await;
-        assert_eq!((response.status, response.text("code")), (409, "conflict"), "{record:?}: {response:?}");
+        assert_eq!(
+            (response.status, response.str_field("code")),
+            (409, "conflict"),
+            "{record:?}: {response:?}"
+        );
         refused += 1;
     }
     let still_held = records.iter().filter(|record| record.hold_state == HoldState::Held).count();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cluster::{ApiRequest, ApiResponse, Cluster, PRODUCT, ReserveAttempt, until_some};
+use cluster::{ApiRequest, ApiResponse, Cluster, PRODUCT, ReserveAttempt, wait_until_some};
 use serde_json::{Value, json};
 
 /// Time limit for a payment without injected faults.
@@ -22,13 +22,13 @@ impl ShopClient<'_> {
     /// Reserves one unit and returns the reservation's id.
     pub(crate) async fn reserve(&self, buyer: &str, product: &str) -> String {
         let held = self.send(&ReserveAttempt::new(product, buyer, format!("hold-{product}")).request()).await;
-        assert_eq!((held.status, held.text("status")), (201, "held"), "{held:?}");
-        held.text("id").to_owned()
+        assert_eq!((held.status, held.str_field("status")), (201, "held"), "{held:?}");
+        held.str_field("id").to_owned()
     }
 
     /// Starts a card payment for a reservation.
     pub(crate) async fn pay(&self, buyer: &str, reservation: &str, key: &str, card: &str) -> ApiResponse {
-        self.send(&cluster::pay(reservation, buyer, key, card)).await
+        self.send(&cluster::pay_request(reservation, buyer, key, card)).await
     }
 
     /// Returns a reservation as its buyer sees it.
@@ -44,7 +44,7 @@ impl ShopClient<'_> {
         reservation: &str,
         condition: impl Fn(&Value) -> bool,
     ) -> Value {
-        until_some(
+        wait_until_some(
             &format!("reservation {reservation} of {buyer} reaches the expected state"),
             TIMEOUT,
             || async {
@@ -56,8 +56,8 @@ impl ShopClient<'_> {
     }
 
     /// Returns the reservation, the product and the audit's payment summary, which a refusal must not change.
-    pub(crate) async fn state(&self, buyer: &str, reservation: &str) -> Value {
-        let read = |path: String| ApiRequest::get(path).admin();
+    pub(crate) async fn observable_state(&self, buyer: &str, reservation: &str) -> Value {
+        let read = |path: String| ApiRequest::get(path).with_admin_token();
         let product = self.send(&read(format!("/v1/products/{PRODUCT}"))).await.body;
         let audit = self.cluster.api.audit(1).await.expect("node responds");
         let mut state = [self.get_reservation(buyer, reservation).await, product, audit["payments"].clone()];
@@ -72,5 +72,5 @@ impl ShopClient<'_> {
 /// Asserts that a response has this status and problem code.
 #[track_caller]
 pub(crate) fn assert_refused(response: &ApiResponse, status: u16, code: &str) {
-    assert_eq!((response.status, response.text("code")), (status, code), "{response:?}");
+    assert_eq!((response.status, response.str_field("code")), (status, code), "{response:?}");
 }

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use cluster::invariants::{charged_once, clean_audit, order_charges};
 use cluster::{
-    Card, CardSale, Cluster, Customer, HoldState, Intent, NODES, PRICE, PRODUCT, ProviderApi,
-    ProviderSimulator, Settings, assert_no_violations, until, until_some,
+    CardPaymentFixture, Cluster, ClusterSettings, Customer, HoldState, LedgerIntent, NODES, PRICE, PRODUCT,
+    ProviderApi, ProviderSimulator, TestCard, assert_no_violations, wait_until, wait_until_some,
 };
 
 const STOCK: u64 = 5;
@@ -27,23 +27,24 @@ const FAULT_SCRIPT: &str = r#"
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn manual_capture_is_refunded() {
-    let CardSale { cluster, provider, checkout, sampler } = CardSale::start(STOCK, FAULT_SCRIPT).await;
-    let customer = Customer::new(PRODUCT, 0, &[Card::INSUFFICIENT_FUNDS]).single_request();
+    let CardPaymentFixture { cluster, provider, checkout, sampler } =
+        CardPaymentFixture::start(STOCK, FAULT_SCRIPT).await;
+    let customer = Customer::new(PRODUCT, 0, &[TestCard::INSUFFICIENT_FUNDS]).with_single_request();
     let records = checkout.run_all(vec![customer], 1).await;
     assert_eq!(records[0].hold_state, HoldState::Held, "the hold should survive the declined card");
     let captured = capture_manually(&cluster, &provider).await;
-    let refunded = until_some("the capture is refunded", TIMEOUT, || async {
+    let refunded = wait_until_some("the capture is refunded", TIMEOUT, || async {
         provider.ledger().into_iter().find(|intent| intent.refunded == captured.captured)
     })
     .await;
     assert_eq!(
-        (refunded.captured, refunded.refunds),
+        (refunded.captured, refunded.refund_count),
         (i64::try_from(PRICE).expect("value is in range"), 1),
         "expected exactly one refund: {refunded:?}"
     );
     for node in NODES {
-        until("no `compensating` alarm is open", TIMEOUT, || async {
-            cluster.api.metric(node, "flashsale_payment_alarms", "kind=\"compensating\"").await == Some(0)
+        wait_until("no `compensating` alarm is open", TIMEOUT, || async {
+            cluster.api.metric_sum(node, "flashsale_payment_alarms", "kind=\"compensating\"").await == Some(0)
         })
         .await;
     }
@@ -63,17 +64,18 @@ async fn manual_capture_is_refunded() {
 /// Each refund succeeds, then fails two seconds later because the bank returns it. The cluster must detect
 /// that without a webhook event and refund again, one refund at a time and never more than was captured.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn returned_compensation_is_retried() {
-    let settings = Settings { refund_recheck: Some("1s"), ..Settings::with_provider() };
+async fn compensating_refund_is_retried_after_bank_returns_it() {
+    let settings =
+        ClusterSettings { refund_recheck_interval: Some("1s"), ..ClusterSettings::with_provider() };
     let script = |_| format!("{FAULT_SCRIPT}[[fault]]\nkind = \"refund_fails\"\nseconds = 2\n");
-    let CardSale { cluster, provider, checkout, sampler } =
-        CardSale::start_with(settings, STOCK, script).await;
-    let customer = Customer::new(PRODUCT, 0, &[Card::INSUFFICIENT_FUNDS]).single_request();
+    let CardPaymentFixture { cluster, provider, checkout, sampler } =
+        CardPaymentFixture::start_with(settings, STOCK, script).await;
+    let customer = Customer::new(PRODUCT, 0, &[TestCard::INSUFFICIENT_FUNDS]).with_single_request();
     let records = checkout.run_all(vec![customer], 1).await;
     assert_eq!(records[0].hold_state, HoldState::Held, "the hold should survive the declined card");
     capture_manually(&cluster, &provider).await;
-    until("a third refund follows two returned ones", TIMEOUT, || {
-        std::future::ready(provider.ledger().iter().any(|intent| intent.refunds >= 3))
+    wait_until("a third refund follows two returned ones", TIMEOUT, || {
+        std::future::ready(provider.ledger().iter().any(|intent| intent.refund_count >= 3))
     })
     .await;
     assert_no_violations(&provider.violations());
@@ -81,8 +83,8 @@ async fn returned_compensation_is_retried() {
 }
 
 /// Manually captures the only intent and returns its new state.
-async fn capture_manually(cluster: &Cluster, provider: &ProviderSimulator) -> Intent {
+async fn capture_manually(cluster: &Cluster, provider: &ProviderSimulator) -> LedgerIntent {
     let intent = provider.ledger().pop().expect("the payment attempt created an intent");
-    ProviderApi::new(cluster).confirm_and_capture(&intent, Card::GOOD.method).await;
+    ProviderApi::new(cluster).confirm_and_capture(&intent, TestCard::GOOD.payment_method).await;
     provider.ledger().pop().expect("intent exists")
 }

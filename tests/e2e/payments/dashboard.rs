@@ -2,12 +2,12 @@
 
 use std::future::ready;
 
-use cluster::{ApiRequest, Card, Intent, until, until_empty, until_some};
+use cluster::{ApiRequest, LedgerIntent, TestCard, wait_until, wait_until_empty, wait_until_some};
 use serde_json::{Value, json};
 
 use crate::payments::client::TIMEOUT;
 use crate::payments::shop::{
-    Discovery, Purchase, Shop, assert_contains, assert_problem, assert_response, contains,
+    ChangeDetection, PaidOrder, TestShop, assert_contains, assert_problem, assert_response, json_contains,
 };
 
 /// Delays the cluster's capture of the first two payments, so that the dashboard acts first.
@@ -25,14 +25,14 @@ const SLOW_AUTHORIZATION: &str =
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn webhooks_report_dashboard_changes() {
-    let shop = Shop::start(Discovery::Webhooks, SLOW_CAPTURES).await;
+    let shop = TestShop::start(ChangeDetection::Webhooks, SLOW_CAPTURES).await;
     run_scenarios(&shop).await;
     shop.check_consistency().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn polling_finds_dashboard_changes() {
-    let shop = Shop::start(Discovery::Polling, SLOW_CAPTURES).await;
+    let shop = TestShop::start(ChangeDetection::Polling, SLOW_CAPTURES).await;
     run_scenarios(&shop).await;
     shop.check_consistency().await;
 }
@@ -41,61 +41,65 @@ async fn polling_finds_dashboard_changes() {
 /// report this refund, because they arrive before the order exists.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn polling_finds_changes_that_precede_order() {
-    let shop = Shop::start(Discovery::Polling, SLOW_AUTHORIZATION).await;
-    let hold = shop.hold("early", json!({}), 2).await;
-    hold.pay_with(Card::GOOD).await;
-    let is_authorized = |intent: &Intent| intent.reservation == hold.id && intent.is_uncaptured();
+    let shop = TestShop::start(ChangeDetection::Polling, SLOW_AUTHORIZATION).await;
+    let hold = shop.create_product_and_hold("early", json!({}), 2).await;
+    hold.pay_with(TestCard::GOOD).await;
+    let is_authorized = |intent: &LedgerIntent| intent.reservation == hold.id && intent.is_uncaptured();
     let find = || ready(shop.provider.ledger().into_iter().find(is_authorized));
-    let intent = until_some("the payment is authorized", TIMEOUT, find).await;
+    let intent = wait_until_some("the payment is authorized", TIMEOUT, find).await;
     capture_in_dashboard(&shop, &intent, 1_800).await;
-    shop.dashboard.refund(&intent, Some(300)).await.assert_ok();
+    shop.provider_api.refund(&intent, Some(300)).await.assert_ok();
     let expected =
         json!({ "status": "partially_refunded", "captured_amount": 1_800, "refunded_amount": 300 });
-    shop.wait_for(&hold.ordered().await.path, expected).await;
+    shop.wait_for(&hold.wait_for_order().await.path, expected).await;
     shop.check_consistency().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unknown_dashboard_refund_is_not_paid_twice() {
-    let shop = Shop::start(Discovery::Nothing, "").await;
-    tokio::join!(rest_is_reduced(&shop), excessive_amount_fails(&shop), sync_repairs_order(&shop));
+    let shop = TestShop::start(ChangeDetection::Disabled, "").await;
+    tokio::join!(
+        full_refund_is_reduced_by_unknown_dashboard_refund(&shop),
+        refund_above_remainder_fails(&shop),
+        sync_repairs_order(&shop)
+    );
     shop.check_consistency().await;
 }
 
-async fn run_scenarios(shop: &Shop) {
+async fn run_scenarios(shop: &TestShop) {
     // These start one at a time, because the faults select payments by their sequence.
     let partly_captured = order_with_delayed_capture(shop, "partly-captured", 1).await;
     capture_in_dashboard(shop, &partly_captured.intent, 1_500).await;
     let cancelled = order_with_delayed_capture(shop, "cancelled", 2).await;
     let path = format!("/v1/payment_intents/{}/cancel", cancelled.intent.id);
-    shop.dashboard.post(&cancelled.intent.secret_key(), &path, "").await.assert_ok();
+    shop.provider_api.post(&cancelled.intent.secret_key(), &path, "").await.assert_ok();
     tokio::join!(
         Box::pin(partial_capture_limits_refunds(shop, &partly_captured)),
         Box::pin(cancellation_restocks(shop, &cancelled)),
         Box::pin(full_refund_is_recorded(shop)),
-        Box::pin(rest_follows_partial_refund(shop)),
+        Box::pin(remainder_is_refunded_after_dashboard_refund(shop)),
         Box::pin(failed_refund_is_reversed(shop)),
     );
     assert_eq!(shop.alarms().await, ["capture_failed"]);
 }
 
 /// Orders two units, and waits until the provider is delaying the `nth` capture.
-async fn order_with_delayed_capture(shop: &Shop, product: &str, nth: u64) -> Purchase {
-    let hold = shop.hold(product, json!({}), 2).await;
-    hold.pay_with(Card::GOOD).await;
-    until("the capture is delayed", TIMEOUT, || ready(shop.provider.fault_counts()[0] == nth)).await;
-    hold.ordered().await
+async fn order_with_delayed_capture(shop: &TestShop, product: &str, nth: u64) -> PaidOrder {
+    let hold = shop.create_product_and_hold(product, json!({}), 2).await;
+    hold.pay_with(TestCard::GOOD).await;
+    wait_until("the capture is delayed", TIMEOUT, || ready(shop.provider.fault_counts()[0] == nth)).await;
+    hold.wait_for_order().await
 }
 
-async fn capture_in_dashboard(shop: &Shop, intent: &Intent, amount: u64) {
+async fn capture_in_dashboard(shop: &TestShop, intent: &LedgerIntent, amount: u64) {
     let path = format!("/v1/payment_intents/{}/capture", intent.id);
-    shop.dashboard
+    shop.provider_api
         .post(&intent.secret_key(), &path, &format!("amount_to_capture={amount}"))
         .await
         .assert_ok();
 }
 
-async fn partial_capture_limits_refunds(shop: &Shop, order: &Purchase) {
+async fn partial_capture_limits_refunds(shop: &TestShop, order: &PaidOrder) {
     shop.wait_for(&order.path, json!({ "status": "confirmed", "amount": 2_000, "captured_amount": 1_500 }))
         .await;
     assert_problem(&shop.refund(order, json!({ "amount": 1_501 })).await, 400, "1500");
@@ -104,15 +108,15 @@ async fn partial_capture_limits_refunds(shop: &Shop, order: &Purchase) {
     shop.assert_units("partly-captured", 0, 0).await;
 }
 
-async fn cancellation_restocks(shop: &Shop, order: &Purchase) {
+async fn cancellation_restocks(shop: &TestShop, order: &PaidOrder) {
     let expected = json!({ "status": "cancelled", "capture": "failed", "captured_amount": null, "returned_quantity": 2 });
     shop.wait_for(&order.path, expected).await;
     shop.assert_units("cancelled", 0, 0).await;
 }
 
-async fn full_refund_is_recorded(shop: &Shop) {
+async fn full_refund_is_recorded(shop: &TestShop) {
     let order = shop.buy("refunded", 2).await;
-    shop.dashboard.refund(&order.intent, None).await.assert_ok();
+    shop.provider_api.refund(&order.intent, None).await.assert_ok();
     let expected = json!({ "status": "refunded", "refunded_amount": 2_000, "returned_quantity": 0 });
     shop.wait_for(&order.path, expected).await;
     let refund =
@@ -123,75 +127,82 @@ async fn full_refund_is_recorded(shop: &Shop) {
     let events = shop.events("").await;
     for (kind, data) in [("refund", refund), ("order", json!({ "id": order.id, "status": "refunded" }))] {
         let expected = json!({ "type": kind, "data": data });
-        assert_eq!(events.iter().filter(|event| contains(event, &expected)).count(), 1, "{expected}");
+        assert_eq!(events.iter().filter(|event| json_contains(event, &expected)).count(), 1, "{expected}");
     }
 }
 
-async fn rest_follows_partial_refund(shop: &Shop) {
+async fn remainder_is_refunded_after_dashboard_refund(shop: &TestShop) {
     let order = shop.buy("rest", 2).await;
-    shop.dashboard.refund(&order.intent, Some(500)).await.assert_ok();
+    shop.provider_api.refund(&order.intent, Some(500)).await.assert_ok();
     shop.wait_for(&order.path, json!({ "status": "partially_refunded", "refunded_amount": 500 })).await;
     let rest = shop.refund(&order, json!({ "restock": true })).await;
     assert_response(&rest, 202, json!({ "amount": 1_500, "source": "api" }));
     shop.wait_for(&order.path, json!({ "status": "refunded", "refunded_amount": 2_000 })).await;
-    wait_for_refunds(shop, &order, [succeeded(500, "provider"), succeeded(1_500, "api")]).await;
+    wait_for_refunds(shop, &order, [succeeded_refund(500, "provider"), succeeded_refund(1_500, "api")]).await;
     shop.assert_units("rest", 0, 0).await;
 }
 
 /// The bank returns the refund five seconds after it succeeded.
-async fn failed_refund_is_reversed(shop: &Shop) {
-    let hold = shop.hold("reversed", json!({}), 1).await;
-    hold.pay_with(Card::REFUND_FAILS).await;
-    let order = hold.captured().await;
-    shop.dashboard.refund(&order.intent, None).await.assert_ok();
+async fn failed_refund_is_reversed(shop: &TestShop) {
+    let hold = shop.create_product_and_hold("reversed", json!({}), 1).await;
+    hold.pay_with(TestCard::REFUND_FAILS).await;
+    let order = hold.wait_for_capture().await;
+    shop.provider_api.refund(&order.intent, None).await.assert_ok();
     wait_for_refunds(shop, &order, [json!({ "status": "failed", "source": "provider" })]).await;
     assert_contains(&shop.get(&order.path).await, json!({ "status": "confirmed", "refunded_amount": 0 }));
 }
 
-async fn rest_is_reduced(shop: &Shop) {
+async fn full_refund_is_reduced_by_unknown_dashboard_refund(shop: &TestShop) {
     let order = shop.buy("reduced", 2).await;
-    shop.dashboard.refund(&order.intent, Some(500)).await.assert_ok();
+    shop.provider_api.refund(&order.intent, Some(500)).await.assert_ok();
     let rest = shop.refund(&order, json!({ "restock": true })).await;
     assert_response(&rest, 202, json!({ "amount": 2_000, "status": "pending" }));
     let expected = json!({ "status": "refunded", "refunded_amount": 2_000, "returned_quantity": 2 });
     shop.wait_for(&order.path, expected).await;
-    assert_contains(&shop.get(&format!("/v1/refunds/{}", rest.text("id"))).await, succeeded(1_500, "api"));
-    wait_for_refunds(shop, &order, [succeeded(500, "provider"), succeeded(1_500, "api")]).await;
+    assert_contains(
+        &shop.get(&format!("/v1/refunds/{}", rest.str_field("id"))).await,
+        succeeded_refund(1_500, "api"),
+    );
+    wait_for_refunds(shop, &order, [succeeded_refund(500, "provider"), succeeded_refund(1_500, "api")]).await;
     shop.assert_units("reduced", 0, 0).await;
-    assert_eq!(shop.provider.intent(&order.intent.id).refunds, 2);
+    assert_eq!(shop.provider.intent(&order.intent.id).refund_count, 2);
 }
 
-async fn excessive_amount_fails(shop: &Shop) {
+async fn refund_above_remainder_fails(shop: &TestShop) {
     let order = shop.buy("excessive", 2).await;
-    shop.dashboard.refund(&order.intent, Some(500)).await.assert_ok();
+    shop.provider_api.refund(&order.intent, Some(500)).await.assert_ok();
     assert_response(&shop.refund(&order, json!({ "amount": 1_800 })).await, 202, json!({}));
     let failed = json!({ "amount": 1_800, "status": "failed", "source": "api" });
-    wait_for_refunds(shop, &order, [succeeded(500, "provider"), failed]).await;
+    wait_for_refunds(shop, &order, [succeeded_refund(500, "provider"), failed]).await;
     assert_contains(&shop.get(&order.path).await, json!({ "refunded_amount": 500 }));
 }
 
-async fn sync_repairs_order(shop: &Shop) {
+async fn sync_repairs_order(shop: &TestShop) {
     let order = shop.buy("synced", 2).await;
-    shop.dashboard.refund(&order.intent, Some(700)).await.assert_ok();
-    let dispute = shop.dashboard.open_dispute(&order.intent).await.assert_ok();
+    shop.provider_api.refund(&order.intent, Some(700)).await.assert_ok();
+    let dispute = shop.provider_api.open_dispute(&order.intent).await.assert_ok();
     let sync = ApiRequest::post(format!("{}/sync", order.path));
-    assert_eq!(shop.send(&sync.clone().service()).await.status, 403);
-    assert_response(&shop.send(&sync.admin()).await, 202, json!({ "refunded_amount": 0, "dispute": null }));
+    assert_eq!(shop.send(&sync.clone().with_service_token()).await.status, 403);
+    assert_response(
+        &shop.send(&sync.with_admin_token()).await,
+        202,
+        json!({ "refunded_amount": 0, "dispute": null }),
+    );
     let expected = json!({ "refunded_amount": 700, "dispute": { "id": dispute.str_at("/id") } });
     shop.wait_for(&order.path, expected).await;
 }
 
-fn succeeded(amount: u64, source: &str) -> Value {
+fn succeeded_refund(amount: u64, source: &str) -> Value {
     json!({ "amount": amount, "status": "succeeded", "source": source })
 }
 
 /// Waits until the order has exactly these refunds, which are sorted by amount.
-async fn wait_for_refunds<const N: usize>(shop: &Shop, order: &Purchase, expected: [Value; N]) {
+async fn wait_for_refunds<const N: usize>(shop: &TestShop, order: &PaidOrder, expected: [Value; N]) {
     let expected = json!(expected.as_slice());
-    until_empty(&format!("the refunds are {expected}"), TIMEOUT, || async {
+    wait_until_empty(&format!("the refunds are {expected}"), TIMEOUT, || async {
         let mut refunds = shop.get(&format!("{}/refunds", order.path)).await["data"].take();
         refunds.as_array_mut().expect("JSON array").sort_by_key(|refund| refund["amount"].as_u64());
-        Vec::from_iter((!contains(&refunds, &expected)).then(|| refunds.to_string()))
+        Vec::from_iter((!json_contains(&refunds, &expected)).then(|| refunds.to_string()))
     })
     .await;
 }

@@ -4,28 +4,30 @@ use std::future::ready;
 use std::sync::{Arc, Mutex};
 
 use axum::{Json, Router};
-use cluster::{NODES, Settings, timestamp, until};
+use cluster::{ClusterSettings, NODES, timestamp_field, wait_until};
 use serde_json::{Value, json};
 
 use crate::payments::client::TIMEOUT;
-use crate::payments::shop::{Discovery, Purchase, Shop, assert_contains, assert_response, contains, serve};
+use crate::payments::shop::{
+    ChangeDetection, PaidOrder, TestShop, assert_contains, assert_response, json_contains, serve_on_free_port,
+};
 
 /// A webhook endpoint that collects the events that it receives.
-struct Endpoint {
+struct WebhookReceiver {
     url: String,
     events: Arc<Mutex<Vec<Value>>>,
 }
 
-impl Endpoint {
-    async fn start() -> Endpoint {
+impl WebhookReceiver {
+    async fn start() -> WebhookReceiver {
         let events = Arc::<Mutex<Vec<Value>>>::default();
         let received = Arc::clone(&events);
         let receive = async move |Json(delivery): Json<Value>| {
             let batch = delivery["data"].as_array().expect("JSON array");
             received.lock().expect("lock is not poisoned").extend_from_slice(batch);
         };
-        let port = serve(Router::new().fallback(receive)).await;
-        Endpoint { url: format!("http://127.0.0.1:{port}/"), events }
+        let port = serve_on_free_port(Router::new().fallback(receive)).await;
+        WebhookReceiver { url: format!("http://127.0.0.1:{port}/"), events }
     }
 
     /// Waits until all of `expected` have arrived, and asserts that no other event has.
@@ -34,37 +36,39 @@ impl Endpoint {
         let missing = |events: &[Value], others: &[Value]| {
             events.iter().find(|event| others.iter().all(|other| other["id"] != event["id"])).cloned()
         };
-        until("the endpoint has every event", TIMEOUT, || ready(missing(expected, &received()).is_none()))
-            .await;
+        wait_until("the endpoint has every event", TIMEOUT, || {
+            ready(missing(expected, &received()).is_none())
+        })
+        .await;
         assert_eq!(missing(&received(), expected), None, "the endpoint received another event");
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn webhooks_report_disputes() {
-    win_and_lose_disputes(Discovery::Webhooks).await;
+    win_and_lose_disputes(ChangeDetection::Webhooks).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn polling_finds_disputes() {
-    win_and_lose_disputes(Discovery::Polling).await;
+    win_and_lose_disputes(ChangeDetection::Polling).await;
 }
 
-async fn win_and_lose_disputes(discovery: Discovery) {
-    let (unfiltered, opted_in) = (Endpoint::start().await, Endpoint::start().await);
-    let settings = Settings {
+async fn win_and_lose_disputes(detection: ChangeDetection) {
+    let (unfiltered, opted_in) = (WebhookReceiver::start().await, WebhookReceiver::start().await);
+    let settings = ClusterSettings {
         webhook_url: Some(unfiltered.url.clone()),
         opt_in_webhook_url: Some(opted_in.url.clone()),
-        ..Settings::with_provider()
+        ..ClusterSettings::with_provider()
     };
-    let shop = Shop::start_with(settings, discovery, "").await;
+    let shop = TestShop::start_with(settings, detection, "").await;
     let (won, lost) = tokio::join!(shop.buy("won", 2), shop.buy("lost", 2));
     let events_before = shop.events("").await;
 
     let (won_id, lost_id) = tokio::join!(open_dispute(&shop, &won), open_dispute(&shop, &lost));
     assert_open_disputes(&shop, 2).await;
     for (order, id, status, open_count) in [(&won, &won_id, "won", 1), (&lost, &lost_id, "lost", 0)] {
-        shop.dashboard.decide_dispute(&order.intent, id, status == "won").await;
+        shop.provider_api.decide_dispute(&order.intent, id, status == "won").await;
         let dispute = json!({ "id": id, "status": status, "open": false });
         shop.wait_for(
             &order.path,
@@ -89,22 +93,27 @@ async fn win_and_lose_disputes(discovery: Discovery) {
         json!({ "type": "dispute", "data": { "id": lost_id, "status": "lost", "open": false } }),
         json!({ "type": "return", "data": returned.body }),
     ] {
-        assert_eq!(opt_in_events.iter().filter(|event| contains(event, &expected)).count(), 1, "{expected}");
+        assert_eq!(
+            opt_in_events.iter().filter(|event| json_contains(event, &expected)).count(),
+            1,
+            "{expected}"
+        );
     }
     opted_in.assert_receives(&opt_in_events).await;
 
     // Emit an ordinary event for each order. Once the unfiltered webhook has received those events, its
     // cursor has passed the earlier dispute and return events.
     let (accepted, refused) = tokio::join!(shop.refund(&won, json!({})), shop.refund(&lost, json!({})));
-    shop.wait_for(&format!("/v1/refunds/{}", accepted.text("id")), json!({ "status": "succeeded" })).await;
-    shop.wait_for(&format!("/v1/refunds/{}", refused.text("id")), json!({ "status": "failed" })).await;
+    shop.wait_for(&format!("/v1/refunds/{}", accepted.str_field("id")), json!({ "status": "succeeded" }))
+        .await;
+    shop.wait_for(&format!("/v1/refunds/{}", refused.str_field("id")), json!({ "status": "failed" })).await;
     unfiltered.assert_receives(&shop.events("").await).await;
     shop.check_consistency().await;
 }
 
 /// Opens a dispute, waits until the order shows it, and returns its id.
-async fn open_dispute(shop: &Shop, order: &Purchase) -> String {
-    let id = shop.dashboard.open_dispute(&order.intent).await.assert_ok().str_at("/id").to_owned();
+async fn open_dispute(shop: &TestShop, order: &PaidOrder) -> String {
+    let id = shop.provider_api.open_dispute(&order.intent).await.assert_ok().str_at("/id").to_owned();
     let view = shop.wait_for(&order.path, json!({ "status": "confirmed", "dispute": { "id": id } })).await;
     let expected = json!({
         "order_id": order.id, "status": "needs_response", "open": true, "reason": "product_not_received",
@@ -112,17 +121,17 @@ async fn open_dispute(shop: &Shop, order: &Purchase) -> String {
     });
     assert_contains(&view["dispute"], expected);
     let [created_at, due_by] =
-        ["created_at", "evidence_due_by"].map(|field| timestamp(&view["dispute"], field));
+        ["created_at", "evidence_due_by"].map(|field| timestamp_field(&view["dispute"], field));
     assert!(created_at.is_some() && created_at < due_by, "{view}");
     id
 }
 
 /// Asserts the number of open disputes in the audit and in every node's metrics.
-async fn assert_open_disputes(shop: &Shop, count: usize) {
+async fn assert_open_disputes(shop: &TestShop, count: usize) {
     assert_eq!(shop.alarms().await, vec!["disputed"; count]);
     for node in NODES {
-        until(&format!("node {node} reports {count} open disputes"), TIMEOUT, || async {
-            shop.cluster.api.metric(node, "flashsale_disputes_open", "").await == Some(count as u64)
+        wait_until(&format!("node {node} reports {count} open disputes"), TIMEOUT, || async {
+            shop.cluster.api.metric_sum(node, "flashsale_disputes_open", "").await == Some(count as u64)
         })
         .await;
     }

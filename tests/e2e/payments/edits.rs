@@ -2,19 +2,21 @@
 
 use std::time::{Duration, SystemTime};
 
-use cluster::{ApiResponse, Card, timestamp};
+use cluster::{ApiResponse, TestCard, timestamp_field};
 use serde_json::{Value, json};
 
-use crate::payments::shop::{BUYER, Discovery, Hold, Shop, assert_contains, assert_problem, assert_response};
+use crate::payments::shop::{
+    BUYER, ChangeDetection, Hold, TestShop, assert_contains, assert_problem, assert_response,
+};
 
 const FOURTEEN_DAYS: Duration = Duration::from_secs(14 * 86_400);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn edited_hold_is_charged_its_total() {
-    let shop = Shop::start(Discovery::Webhooks, "").await;
+    let shop = TestShop::start(ChangeDetection::Webhooks, "").await;
     tokio::join!(
         Box::pin(total_is_charged_and_refunded(&shop)),
-        Box::pin(each_try_keeps_its_amount(&shop)),
+        Box::pin(each_payment_attempt_keeps_its_amount(&shop)),
         Box::pin(buyer_edits_until_charges_are_set(&shop)),
         Box::pin(refused_edit_keeps_hold(&shop)),
         Box::pin(product_requires_charges(&shop)),
@@ -24,22 +26,22 @@ async fn edited_hold_is_charged_its_total() {
     shop.check_consistency().await;
 }
 
-async fn edit_as_shop(shop: &Shop, hold: &Hold<'_>, body: Value) -> ApiResponse {
-    shop.send(&cluster::edit(&hold.id, body).service()).await
+async fn edit_as_shop(shop: &TestShop, hold: &Hold<'_>, body: Value) -> ApiResponse {
+    shop.send(&cluster::edit_reservation_request(&hold.id, body).with_service_token()).await
 }
 
-async fn edit_as_buyer(shop: &Shop, hold: &Hold<'_>, body: Value) -> ApiResponse {
-    shop.send(&cluster::edit(&hold.id, body).buyer(BUYER)).await
+async fn edit_as_buyer(shop: &TestShop, hold: &Hold<'_>, body: Value) -> ApiResponse {
+    shop.send(&cluster::edit_reservation_request(&hold.id, body).buyer(BUYER)).await
 }
 
 /// Returns the body of an edit that sets one charge.
-fn charge(kind: &str, amount: i64) -> Value {
+fn charge_edit_body(kind: &str, amount: i64) -> Value {
     json!({ "charges": [{ "type": kind, "amount": amount }] })
 }
 
-async fn total_is_charged_and_refunded(shop: &Shop) {
-    let hold = shop.hold("total", json!({}), 1).await;
-    let expires_at = hold.view().await["expires_at"].take();
+async fn total_is_charged_and_refunded(shop: &TestShop) {
+    let hold = shop.create_product_and_hold("total", json!({}), 1).await;
+    let expires_at = hold.read_as_buyer().await["expires_at"].take();
     let new_price = json!({ "price": { "amount": 9_000, "currency": "usd" } });
     assert_response(&shop.put_product("total", new_price).await, 200, json!({}));
     let charges = json!([
@@ -52,11 +54,12 @@ async fn total_is_charged_and_refunded(shop: &Shop) {
     assert_contains(&edited.body, edit.clone());
     shop.assert_units("total", 3, 0).await;
 
-    let pay =
-        |amount: u64| hold.pay(json!({ "payment_method": Card::GOOD.method, "expected_amount": amount }));
+    let pay = |amount: u64| {
+        hold.pay(json!({ "payment_method": TestCard::GOOD.payment_method, "expected_amount": amount }))
+    };
     assert_response(&pay(1_000).await, 412, json!({ "code": "precondition_failed", "amount": 3_500 }));
     assert_response(&pay(3_500).await, 202, json!({ "payment": { "try": 1, "amount": 3_500 } }));
-    let order = hold.captured().await;
+    let order = hold.wait_for_capture().await;
     assert_eq!(order.intent.captured, 3_500);
     assert_contains(
         &shop.wait_for(&order.path, edit).await,
@@ -71,38 +74,43 @@ async fn total_is_charged_and_refunded(shop: &Shop) {
     shop.assert_units("total", 0, 0).await;
 }
 
-async fn each_try_keeps_its_amount(shop: &Shop) {
-    let hold = shop.hold("retried", json!({}), 2).await;
-    hold.pay_with(Card::AUTH_FAILS).await;
-    let challenge = hold.challenge_url().await;
+async fn each_payment_attempt_keeps_its_amount(shop: &TestShop) {
+    let hold = shop.create_product_and_hold("retried", json!({}), 2).await;
+    hold.pay_with(TestCard::AUTH_FAILS).await;
+    let challenge = hold.wait_for_challenge_url().await;
     let refused = edit_as_shop(shop, &hold, json!({ "quantity": 1 })).await;
     assert_response(&refused, 409, json!({ "current_status": "paying" }));
-    shop.dashboard.post("", &challenge, "outcome=fail").await;
+    shop.provider_api.post("", &challenge, "outcome=fail").await;
     hold.wait_for(json!({ "status": "held" })).await;
     let edited = edit_as_shop(shop, &hold, json!({ "quantity": 1 })).await;
     assert_response(&edited, 200, json!({ "amount": 1_000, "payment": { "amount": 2_000 } }));
-    hold.pay_with(Card::GOOD).await;
-    hold.captured().await;
+    hold.pay_with(TestCard::GOOD).await;
+    hold.wait_for_capture().await;
     let intents = shop.provider.ledger().into_iter().filter(|intent| intent.reservation == hold.id);
     let amounts: Vec<_> = intents.map(|intent| (intent.amount, intent.captured)).collect();
     assert_eq!(amounts, [(2_000, 0), (1_000, 1_000)]);
     shop.assert_units("retried", 0, 1).await;
 }
 
-async fn buyer_edits_until_charges_are_set(shop: &Shop) {
+async fn buyer_edits_until_charges_are_set(shop: &TestShop) {
     let (forbidden, two_units) = (json!({ "code": "forbidden" }), json!({ "quantity": 2 }));
-    let fixed = shop.hold("fixed", json!({}), 1).await;
+    let fixed = shop.create_product_and_hold("fixed", json!({}), 1).await;
     assert_response(&edit_as_buyer(shop, &fixed, two_units.clone()).await, 403, forbidden.clone());
 
-    let hold = shop.hold("editable", json!({ "buyer_can_edit": true }), 1).await;
-    let by_other = shop.send(&cluster::edit(&hold.id, two_units.clone()).buyer("bob")).await;
+    let hold = shop.create_product_and_hold("editable", json!({ "buyer_can_edit": true }), 1).await;
+    let by_other =
+        shop.send(&cluster::edit_reservation_request(&hold.id, two_units.clone()).buyer("bob")).await;
     assert_response(&by_other, 404, json!({ "code": "not_found" }));
     let edit = json!({ "quantity": 3, "metadata": { "size": "42" } });
     assert_response(&edit_as_buyer(shop, &hold, edit.clone()).await, 200, edit);
-    for shop_only in [charge("discount", -100), json!({ "expires_at": in_seconds(60) })] {
+    for shop_only in
+        [charge_edit_body("discount", -100), json!({ "expires_at": timestamp_after_seconds(60) })]
+    {
         assert_response(&edit_as_buyer(shop, &hold, shop_only).await, 403, forbidden.clone());
     }
-    let on_behalf = cluster::edit(&hold.id, charge("shipping", 495)).service().buyer(BUYER);
+    let on_behalf = cluster::edit_reservation_request(&hold.id, charge_edit_body("shipping", 495))
+        .with_service_token()
+        .buyer(BUYER);
     assert_response(&shop.send(&on_behalf).await, 200, json!({ "amount": 3_495 }));
     assert_problem(&edit_as_buyer(shop, &hold, two_units.clone()).await, 409, "charges");
     let unset = edit_as_shop(shop, &hold, json!({ "charges": null })).await;
@@ -111,9 +119,9 @@ async fn buyer_edits_until_charges_are_set(shop: &Shop) {
     shop.assert_units("editable", 2, 0).await;
 }
 
-async fn refused_edit_keeps_hold(shop: &Shop) {
-    let hold = shop.hold("refused", json!({}), 1).await;
-    let before = hold.view().await;
+async fn refused_edit_keeps_hold(shop: &TestShop) {
+    let hold = shop.create_product_and_hold("refused", json!({}), 1).await;
+    let before = hold.read_as_buyer().await;
     let increase =
         |quantity: u32| edit_as_shop(shop, &hold, json!({ "quantity": quantity, "metadata": { "a": "b" } }));
     assert_response(&increase(4).await, 403, json!({ "code": "limit_reached" }));
@@ -121,69 +129,76 @@ async fn refused_edit_keeps_hold(shop: &Shop) {
     assert_response(&increase(3).await, 409, json!({ "code": "sold_out" }));
     for (body, cause) in [
         (json!({ "quantity": 0 }), "quantity"),
-        (charge("discount", -1_001), "total"),
+        (charge_edit_body("discount", -1_001), "total"),
         // The provider's minimum is 50 cents.
-        (charge("discount", -951), "total"),
-        (charge("discount", 100), "charges"),
-        (charge("shipping", -100), "charges"),
-        (charge("tip", 100), "shipping"),
+        (charge_edit_body("discount", -951), "total"),
+        (charge_edit_body("discount", 100), "charges"),
+        (charge_edit_body("shipping", -100), "charges"),
+        (charge_edit_body("tip", 100), "shipping"),
         (json!({ "expires_at": "2020-01-01T00:00:00Z" }), "expires_at"),
     ] {
         assert_problem(&edit_as_shop(shop, &hold, body).await, 400, cause);
     }
-    assert_eq!(hold.view().await, before);
+    assert_eq!(hold.read_as_buyer().await, before);
     shop.assert_units("refused", 4, 0).await;
 }
 
-async fn product_requires_charges(shop: &Shop) {
-    let hold = shop.hold("shipped", json!({ "require_charges": true }), 1).await;
-    assert_problem(&hold.pay(json!({ "payment_method": Card::GOOD.method })).await, 409, "charges");
+async fn product_requires_charges(shop: &TestShop) {
+    let hold = shop.create_product_and_hold("shipped", json!({ "require_charges": true }), 1).await;
+    assert_problem(
+        &hold.pay(json!({ "payment_method": TestCard::GOOD.payment_method })).await,
+        409,
+        "charges",
+    );
     assert_response(
         &edit_as_shop(shop, &hold, json!({ "charges": [] })).await,
         200,
         json!({ "charges": [] }),
     );
-    hold.pay_with(Card::GOOD).await;
-    assert_eq!(hold.captured().await.intent.captured, 1_000);
+    hold.pay_with(TestCard::GOOD).await;
+    assert_eq!(hold.wait_for_capture().await.intent.captured, 1_000);
 }
 
-async fn shop_moves_deadline(shop: &Shop) {
-    let extended = shop.hold("extended", json!({ "hold_seconds": 3 }), 1).await;
+async fn shop_moves_deadline(shop: &TestShop) {
+    let extended = shop.create_product_and_hold("extended", json!({ "hold_seconds": 3 }), 1).await;
     assert_response(
-        &edit_as_shop(shop, &extended, json!({ "expires_at": in_seconds(600) })).await,
+        &edit_as_shop(shop, &extended, json!({ "expires_at": timestamp_after_seconds(600) })).await,
         200,
         json!({}),
     );
-    let shortened = shop.hold("shortened", json!({}), 2).await;
+    let shortened = shop.create_product_and_hold("shortened", json!({}), 2).await;
     assert_response(
-        &edit_as_shop(shop, &shortened, json!({ "expires_at": in_seconds(4) })).await,
+        &edit_as_shop(shop, &shortened, json!({ "expires_at": timestamp_after_seconds(4) })).await,
         200,
         json!({}),
     );
     shortened.wait_for(json!({ "status": "expired" })).await;
     shop.assert_units("shortened", 0, 0).await;
-    assert_contains(&extended.view().await, json!({ "status": "held" }));
+    assert_contains(&extended.read_as_buyer().await, json!({ "status": "held" }));
 }
 
-async fn bank_transfer_confirms_total(shop: &Shop) {
+async fn bank_transfer_confirms_total(shop: &TestShop) {
     let seconds = FOURTEEN_DAYS.as_secs();
     for (payment, seconds) in [("provider", seconds), ("external", seconds + 1)] {
         let refused =
             shop.put_product("transfer", json!({ "payment": payment, "hold_seconds": seconds })).await;
         assert_problem(&refused, 400, "hold_seconds");
     }
-    let hold = shop.hold("transfer", json!({ "payment": "external", "hold_seconds": seconds }), 1).await;
-    let edited = edit_as_shop(shop, &hold, charge("shipping", 495)).await;
-    let [created_at, expires_at] = ["created_at", "expires_at"].map(|field| timestamp(&edited.body, field));
+    let hold = shop
+        .create_product_and_hold("transfer", json!({ "payment": "external", "hold_seconds": seconds }), 1)
+        .await;
+    let edited = edit_as_shop(shop, &hold, charge_edit_body("shipping", 495)).await;
+    let [created_at, expires_at] =
+        ["created_at", "expires_at"].map(|field| timestamp_field(&edited.body, field));
     assert_eq!(Some(created_at.expect("a timestamp") + FOURTEEN_DAYS), expires_at);
     let confirm = |amount: u64| {
         let body = json!({ "payment_reference": "transfer-1", "amount": amount, "currency": "usd" });
-        cluster::confirm(&hold.id, BUYER).key(shop.key()).body(body)
+        cluster::confirm_request(&hold.id, BUYER).idempotency_key(shop.next_idempotency_key()).body(body)
     };
     assert_problem(&shop.send(&confirm(1_000)).await, 400, "1495");
     let confirmed = shop.send(&confirm(1_495)).await;
     assert_response(&confirmed, 200, json!({ "status": "paid" }));
-    let order = confirmed.text("order_id");
+    let order = confirmed.str_field("order_id");
     assert_contains(
         &shop.get(&format!("/v1/orders/{order}")).await,
         json!({ "amount": 1_495, "captured_amount": null }),
@@ -192,6 +207,6 @@ async fn bank_transfer_confirms_total(shop: &Shop) {
     shop.assert_units("transfer", 0, 0).await;
 }
 
-fn in_seconds(seconds: u64) -> String {
+fn timestamp_after_seconds(seconds: u64) -> String {
     humantime::format_rfc3339_millis(SystemTime::now() + Duration::from_secs(seconds)).to_string()
 }

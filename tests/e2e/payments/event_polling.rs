@@ -7,30 +7,30 @@ use std::time::{Duration, SystemTime};
 use axum::Router;
 use axum::body::Bytes;
 use axum::http::{HeaderMap, Method, Uri};
-use cluster::{NODES, Settings, until};
+use cluster::{ClusterSettings, NODES, wait_until};
 use futures_util::future::join_all;
 use serde_json::json;
 
 use crate::payments::client::TIMEOUT;
-use crate::payments::shop::{Discovery, Purchase, Shop, assert_response, serve};
+use crate::payments::shop::{ChangeDetection, PaidOrder, TestShop, assert_response, serve_on_free_port};
 
 /// Number of list-events calls in one poll: one for each provider account.
 const CALLS_PER_POLL: usize = 4;
 
 /// A call from a node to the provider.
 #[derive(Clone, Debug)]
-struct Call {
+struct ProviderCall {
     authorization: String,
     url: reqwest::Url,
 }
 
-impl Call {
+impl ProviderCall {
     fn parameter(&self, name: &str) -> Option<String> {
         self.url.query_pairs().find(|(key, _)| key == name).map(|(_, value)| value.into_owned())
     }
 
     /// Returns how far back the call lists events, or `None` if it does not list events.
-    fn listed_period(&self) -> Option<Duration> {
+    fn event_lookback(&self) -> Option<Duration> {
         let since = self.parameter("created[gte]").filter(|_| self.url.path() == "/v1/events")?;
         (SystemTime::UNIX_EPOCH + Duration::from_secs(since.parse().ok()?)).elapsed().ok()
     }
@@ -38,37 +38,42 @@ impl Call {
 
 /// The calls that went through an outbound proxy in front of the simulator.
 #[derive(Clone, Default)]
-struct CallLog(Arc<Mutex<Vec<Call>>>);
+struct CallLog(Arc<Mutex<Vec<ProviderCall>>>);
 
 impl CallLog {
     /// Starts the proxy, and a shop without webhooks that uses it.
-    async fn start_shop() -> (CallLog, Shop) {
+    async fn start_shop() -> (CallLog, TestShop) {
         let log = CallLog::default();
         let (calls, client) = (log.clone(), cluster::http_client_builder().build().expect("a client"));
         let forward = async move |method: Method, uri: Uri, headers: HeaderMap, body: Bytes| {
             let mut url = reqwest::Url::parse(&uri.to_string()).expect("an absolute URL");
             url.set_host(Some("127.0.0.1")).expect("a valid host");
             let authorization = headers["authorization"].to_str().expect("ASCII").to_owned();
-            calls.0.lock().expect("lock is not poisoned").push(Call { authorization, url: url.clone() });
+            calls
+                .0
+                .lock()
+                .expect("lock is not poisoned")
+                .push(ProviderCall { authorization, url: url.clone() });
             let request = client.request(method, url).headers(headers).body(body);
             axum::http::Response::from(request.send().await.expect("a response"))
         };
-        let proxy_url = Some(format!("http://127.0.0.1:{}", serve(Router::new().fallback(forward)).await));
-        let settings = Settings { proxy_url, ..Settings::with_provider() };
-        (log, Shop::start_with(settings, Discovery::Polling, "").await)
+        let proxy_url =
+            Some(format!("http://127.0.0.1:{}", serve_on_free_port(Router::new().fallback(forward)).await));
+        let settings = ClusterSettings { proxy_url, ..ClusterSettings::with_provider() };
+        (log, TestShop::start_with(settings, ChangeDetection::Polling, "").await)
     }
 
     /// Returns the calls since the previous `take`.
-    fn take(&self) -> Vec<Call> {
+    fn take(&self) -> Vec<ProviderCall> {
         std::mem::take(&mut self.0.lock().expect("lock is not poisoned"))
     }
 
     /// Waits for `count` further polls, and returns all calls that were made meanwhile.
-    async fn during_polls(&self, count: usize) -> Vec<Call> {
+    async fn collect_calls_during_polls(&self, count: usize) -> Vec<ProviderCall> {
         self.take();
-        until("the events are polled", TIMEOUT, || {
+        wait_until("the events are polled", TIMEOUT, || {
             let calls = self.0.lock().expect("lock is not poisoned");
-            ready(calls.iter().filter_map(Call::listed_period).count() >= count * CALLS_PER_POLL)
+            ready(calls.iter().filter_map(ProviderCall::event_lookback).count() >= count * CALLS_PER_POLL)
         })
         .await;
         self.take()
@@ -83,16 +88,16 @@ async fn idle_polls_make_no_calls_for_orders() {
         if number % 2 == 0 {
             refund_in_dashboard(&shop, &order, 100).await;
         } else if number % 3 == 0 {
-            shop.dashboard.open_dispute(&order.intent).await.assert_ok();
+            shop.provider_api.open_dispute(&order.intent).await.assert_ok();
             shop.wait_for(&order.path, json!({ "dispute": { "open": true } })).await;
         }
     }))
     .await;
-    log.during_polls(2).await;
+    log.collect_calls_during_polls(2).await;
     shop.cluster.api.wait_for_payment_tasks(&NODES, 0, TIMEOUT).await;
 
-    for call in log.during_polls(12).await {
-        let is_first_page = call.listed_period().is_some() && call.parameter("starting_after").is_none();
+    for call in log.collect_calls_during_polls(12).await {
+        let is_first_page = call.event_lookback().is_some() && call.parameter("starting_after").is_none();
         assert!(is_first_page, "an idle cluster called {}", call.url);
     }
     shop.check_consistency().await;
@@ -101,36 +106,37 @@ async fn idle_polls_make_no_calls_for_orders() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn new_leader_continues_from_cursor() {
     let (log, mut shop) = CallLog::start_shop().await;
-    let first_period = log.take().iter().find_map(Call::listed_period);
+    let first_period = log.take().iter().find_map(ProviderCall::event_lookback);
     assert!(first_period > Some(Duration::from_secs(29 * 86_400)), "{first_period:?}");
     let order = shop.buy("shoe", 1).await;
     refund_in_dashboard(&shop, &order, 100).await;
     // The cursor is committed at the end of the poll that found the refund.
-    log.during_polls(2).await;
+    log.collect_calls_during_polls(2).await;
 
     let leader = shop.cluster.leader_among(0, &NODES).await;
     shop.cluster.kill(&[leader]);
     refund_in_dashboard(&shop, &order, 100).await;
     // With every node killed, the cursor survives only in the Raft log.
-    shop.cluster.kill(&shop.cluster.others(leader));
-    shop.dashboard.refund(&order.intent, Some(100)).await.assert_ok();
+    shop.cluster.kill(&shop.cluster.other_nodes(leader));
+    shop.provider_api.refund(&order.intent, Some(100)).await.assert_ok();
     shop.cluster.start_all().await;
     shop.wait_for(&order.path, json!({ "refunded_amount": 300 })).await;
 
     let calls = log.take();
     let of_account = calls.iter().filter(|call| call.authorization.ends_with(&order.intent.secret_key()));
-    let longest_period = of_account.filter_map(Call::listed_period).max().expect("events were listed");
+    let longest_period =
+        of_account.filter_map(ProviderCall::event_lookback).max().expect("events were listed");
     assert!(longest_period < Duration::from_secs(3_600), "a new leader listed {longest_period:?} of events");
     shop.check_consistency().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn order_is_updated_after_its_reservation_is_purged() {
-    let settings = Settings { nodes: 1, ..Settings::with_provider() };
-    let mut shop = Shop::start_with(settings, Discovery::Polling, "").await;
+    let settings = ClusterSettings { nodes: 1, ..ClusterSettings::with_provider() };
+    let mut shop = TestShop::start_with(settings, ChangeDetection::Polling, "").await;
     let order = shop.buy("shoe", 2).await;
     shop.cluster.kill(&[1]);
-    shop.cluster.install_clock(1).set(3 * 86_400_000);
+    shop.cluster.install_clock(1).set_offset_ms(3 * 86_400_000);
     shop.cluster.start_all().await;
     // An idle shard purges old records with its next write.
     assert_response(&shop.put_product("shoe", json!({ "name": "Shoe" })).await, 200, json!({}));
@@ -140,9 +146,9 @@ async fn order_is_updated_after_its_reservation_is_purged() {
     // The provider's clock is now three days behind the node's. Only the first poll after a start looks back
     // far enough to find the provider's new events.
     shop.cluster.kill(&[1]);
-    shop.dashboard.refund(&order.intent, Some(500)).await.assert_ok();
-    let dispute = shop.dashboard.open_dispute(&order.intent).await.assert_ok();
-    shop.dashboard.decide_dispute(&order.intent, dispute.str_at("/id"), true).await;
+    shop.provider_api.refund(&order.intent, Some(500)).await.assert_ok();
+    let dispute = shop.provider_api.open_dispute(&order.intent).await.assert_ok();
+    shop.provider_api.decide_dispute(&order.intent, dispute.str_at("/id"), true).await;
     shop.cluster.start_all().await;
     shop.wait_for(&order.path, json!({ "refunded_amount": 500, "dispute": { "status": "won" } })).await;
 
@@ -154,8 +160,8 @@ async fn order_is_updated_after_its_reservation_is_purged() {
 }
 
 /// Refunds `amount` and waits until the order shows it.
-async fn refund_in_dashboard(shop: &Shop, order: &Purchase, amount: u64) {
-    shop.dashboard.refund(&order.intent, Some(amount)).await.assert_ok();
+async fn refund_in_dashboard(shop: &TestShop, order: &PaidOrder, amount: u64) {
+    shop.provider_api.refund(&order.intent, Some(amount)).await.assert_ok();
     let refunded = shop.provider.intent(&order.intent.id).refunded;
     shop.wait_for(&order.path, json!({ "refunded_amount": refunded })).await;
 }

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use cluster::invariants::{charged_once, clean_audit, order_charges};
 use cluster::{
-    Card, CardSale, Cluster, Customer, HoldState, Intent, NODES, PRODUCT, assert_no_violations, list_orders,
-    until,
+    CardPaymentFixture, Cluster, Customer, HoldState, LedgerIntent, NODES, PRODUCT, TestCard,
+    assert_no_violations, list_orders, wait_until,
 };
 use serde_json::json;
 
@@ -31,8 +31,9 @@ const FAULT_SCRIPT: &str = r#"
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn expired_authorization_cancels_order() {
-    let CardSale { cluster, provider, checkout, sampler } = CardSale::start(STOCK, FAULT_SCRIPT).await;
-    let customer = |number| Customer::new(PRODUCT, number, &[Card::GOOD]).single_request();
+    let CardPaymentFixture { cluster, provider, checkout, sampler } =
+        CardPaymentFixture::start(STOCK, FAULT_SCRIPT).await;
+    let customer = |number| Customer::new(PRODUCT, number, &[TestCard::GOOD]).with_single_request();
     let records = checkout.run_all((0..BUYERS).map(customer).collect(), BUYERS).await;
     let unpaid = records.iter().filter(|record| !matches!(record.hold_state, HoldState::Paid { .. }));
     let unpaid = unpaid.map(|record| format!("an authorized payment should count as paid: {record:?}"));
@@ -56,8 +57,8 @@ async fn expired_authorization_cancels_order() {
 }
 
 /// Waits until a node has `captured` confirmed orders, and has cancelled and restocked the rest.
-async fn wait_for_orders(cluster: &Cluster, node: u64, ledger: &[Intent], captured: usize) {
-    until("the node's orders and stock match the ledger", TIMEOUT, || async move {
+async fn wait_for_orders(cluster: &Cluster, node: u64, ledger: &[LedgerIntent], captured: usize) {
+    wait_until("the node's orders and stock match the ledger", TIMEOUT, || async move {
         let orders = list_orders(&cluster.api, node, PRODUCT).await.unwrap_or_default();
         let stock = cluster.api.stock(node, PRODUCT).await.unwrap_or_default();
         let count = |status: &str| orders.iter().filter(|order| order.status == status).count();

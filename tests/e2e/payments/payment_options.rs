@@ -1,18 +1,19 @@
 //! Tests that the optional fields of a payment request reach the provider.
 
-use cluster::{ApiRequest, Card};
+use cluster::{ApiRequest, TestCard};
 use serde_json::{Value, json};
 use simulator::Account;
 
 use crate::payments::shop::{
-    BUYER, Discovery, Purchase, Shop, assert_contains, assert_problem, assert_response,
+    BUYER, ChangeDetection, PaidOrder, TestShop, assert_contains, assert_problem, assert_response,
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn payment_options_reach_provider() {
-    let shop = Shop::start(Discovery::Webhooks, "").await;
+    let shop = TestShop::start(ChangeDetection::Webhooks, "").await;
     let config = shop.send(&ApiRequest::get("/v1/payment-config").buyer(BUYER)).await;
-    let number = config.text("account").trim_start_matches("account-").parse().expect("a numbered account");
+    let number =
+        config.str_field("account").trim_start_matches("account-").parse().expect("a numbered account");
     let account = Account::numbered(number);
     tokio::join!(
         Box::pin(confirmation_token_pays(&shop, &account)),
@@ -25,23 +26,25 @@ async fn payment_options_reach_provider() {
     shop.check_consistency().await;
 }
 
-async fn intent_of(shop: &Shop, order: &Purchase) -> Value {
+async fn intent_of(shop: &TestShop, order: &PaidOrder) -> Value {
     let path = format!("/v1/payment_intents/{}", order.intent.id);
-    shop.dashboard.get(&order.intent.secret_key(), &path).await.assert_ok().body
+    shop.provider_api.get(&order.intent.secret_key(), &path).await.assert_ok().body
 }
 
-async fn create_token(shop: &Shop, account: &Account, card: Card) -> String {
-    let form = format!("payment_method={}", card.method);
-    let token = shop.dashboard.post(&account.secret_key, "/v1/test_helpers/confirmation_tokens", &form).await;
+async fn create_token(shop: &TestShop, account: &Account, card: TestCard) -> String {
+    let form = format!("payment_method={}", card.payment_method);
+    let token =
+        shop.provider_api.post(&account.secret_key, "/v1/test_helpers/confirmation_tokens", &form).await;
     token.assert_ok().str_at("/id").to_owned()
 }
 
-async fn confirmation_token_pays(shop: &Shop, account: &Account) {
-    let hold = shop.hold("token", json!({}), 1).await;
-    let declined = create_token(shop, account, Card::INSUFFICIENT_FUNDS).await;
-    for ambiguous in
-        [json!({}), json!({ "confirmation_token": declined, "payment_method": Card::GOOD.method })]
-    {
+async fn confirmation_token_pays(shop: &TestShop, account: &Account) {
+    let hold = shop.create_product_and_hold("token", json!({}), 1).await;
+    let declined = create_token(shop, account, TestCard::INSUFFICIENT_FUNDS).await;
+    for ambiguous in [
+        json!({}),
+        json!({ "confirmation_token": declined, "payment_method": TestCard::GOOD.payment_method }),
+    ] {
         assert_problem(&hold.pay(ambiguous).await, 400, "payment_method");
     }
     // The provider refuses a token that was already used, even by a declined payment.
@@ -53,35 +56,40 @@ async fn confirmation_token_pays(shop: &Shop, account: &Account) {
             json!({ "code": "payment_declined", "decline_code": decline_code })
         );
     }
-    let token = create_token(shop, account, Card::GOOD).await;
+    let token = create_token(shop, account, TestCard::GOOD).await;
     assert_response(&hold.pay(json!({ "confirmation_token": token })).await, 202, json!({}));
-    assert_eq!(hold.captured().await.intent.captured, 1_000);
+    assert_eq!(hold.wait_for_capture().await.intent.captured, 1_000);
 }
 
-async fn confirmation_token_passes_challenge(shop: &Shop, account: &Account) {
-    let hold = shop.hold("token-challenge", json!({}), 1).await;
-    let token = create_token(shop, account, Card::AUTH_SUCCEEDS).await;
+async fn confirmation_token_passes_challenge(shop: &TestShop, account: &Account) {
+    let hold = shop.create_product_and_hold("token-challenge", json!({}), 1).await;
+    let token = create_token(shop, account, TestCard::AUTH_SUCCEEDS).await;
     let body = json!({ "confirmation_token": token, "return_url": "https://shop.example/back" });
     assert_response(&hold.pay(body).await, 202, json!({}));
-    shop.dashboard.post("", &hold.challenge_url().await, "outcome=succeed").await;
-    assert_eq!(hold.captured().await.intent.captured, 1_000);
+    shop.provider_api.post("", &hold.wait_for_challenge_url().await, "outcome=succeed").await;
+    assert_eq!(hold.wait_for_capture().await.intent.captured, 1_000);
 }
 
 /// Pays with a saved card whose customer belongs to provider account `number`. The buyer is assigned to a
 /// different account.
-async fn saved_card_pays_on_its_account(shop: &Shop, number: u16) {
+async fn saved_card_pays_on_its_account(shop: &TestShop, number: u16) {
     let key = Account::numbered(number).secret_key;
-    let customer = shop.dashboard.post(&key, "/v1/customers", "").await.assert_ok().str_at("/id").to_owned();
-    let attach = format!("/v1/payment_methods/{}/attach", Card::GOOD.method);
-    let card = shop.dashboard.post(&key, &attach, &format!("customer={customer}")).await.assert_ok();
-    let hold = shop.hold("saved", json!({}), 1).await;
+    let customer =
+        shop.provider_api.post(&key, "/v1/customers", "").await.assert_ok().str_at("/id").to_owned();
+    let attach = format!("/v1/payment_methods/{}/attach", TestCard::GOOD.payment_method);
+    let card = shop.provider_api.post(&key, &attach, &format!("customer={customer}")).await.assert_ok();
+    let hold = shop.create_product_and_hold("saved", json!({}), 1).await;
     let mut body = json!({ "payment_method": card.str_at("/id"), "customer": customer });
     assert_problem(&hold.pay(body.clone()).await, 403, "customer");
     body["account"] = json!("no-such-account");
-    assert_problem(&shop.send(&hold.payment_request(body.clone()).service()).await, 400, "account");
+    assert_problem(
+        &shop.send(&hold.payment_request(body.clone()).with_service_token()).await,
+        400,
+        "account",
+    );
     body["account"] = json!(format!("account-{number}"));
-    assert_response(&shop.send(&hold.payment_request(body).service()).await, 202, json!({}));
-    let order = hold.captured().await;
+    assert_response(&shop.send(&hold.payment_request(body).with_service_token()).await, 202, json!({}));
+    let order = hold.wait_for_capture().await;
     assert_eq!(order.intent.account_number(), number);
     assert_contains(
         &intent_of(shop, &order).await,
@@ -91,18 +99,21 @@ async fn saved_card_pays_on_its_account(shop: &Shop, number: u16) {
     shop.wait_for(&order.path, json!({ "status": "refunded" })).await;
 }
 
-async fn purchase_sends_receipt_email_and_reference(shop: &Shop) {
+async fn purchase_sends_receipt_email_and_reference(shop: &TestShop) {
     assert_response(&shop.put_product("receipt", json!({})).await, 201, json!({}));
     let (email, reference) = ("alice+shop@example.com", "cart #7 & größe=42");
     let purchase = |expected_amount: u64| {
         let body = json!({
-            "quantity": 2, "payment_method": Card::GOOD.method, "receipt_email": email, "reference": reference,
+            "quantity": 2, "payment_method": TestCard::GOOD.payment_method, "receipt_email": email, "reference": reference,
             "expected_amount": expected_amount,
         });
-        ApiRequest::post("/v1/products/receipt/purchases").buyer(BUYER).key(shop.key()).body(body)
+        ApiRequest::post("/v1/products/receipt/purchases")
+            .buyer(BUYER)
+            .idempotency_key(shop.next_idempotency_key())
+            .body(body)
     };
     assert_response(&shop.send(&purchase(1_000)).await, 412, json!({ "amount": 2_000 }));
-    let order = shop.hold_from(&shop.send(&purchase(2_000)).await).captured().await;
+    let order = shop.hold_from_response(&shop.send(&purchase(2_000)).await).wait_for_capture().await;
     assert_contains(
         &intent_of(shop, &order).await,
         json!({ "receipt_email": email, "metadata": { "reference": reference } }),
@@ -110,25 +121,28 @@ async fn purchase_sends_receipt_email_and_reference(shop: &Shop) {
     shop.assert_units("receipt", 0, 2).await;
 }
 
-async fn challenge_returns_to_app(shop: &Shop) {
-    let hold = shop.hold("app", json!({}), 1).await;
-    let pay =
-        |url: &str| hold.pay(json!({ "payment_method": Card::AUTH_SUCCEEDS.method, "return_url": url }));
+async fn challenge_returns_to_app(shop: &TestShop) {
+    let hold = shop.create_product_and_hold("app", json!({}), 1).await;
+    let pay = |url: &str| {
+        hold.pay(json!({ "payment_method": TestCard::AUTH_SUCCEEDS.payment_method, "return_url": url }))
+    };
     assert_problem(&pay("javascript:void(0)").await, 400, "return_url");
     let return_url = "com.example.shop://stripe-redirect";
     assert_response(&pay(return_url).await, 202, json!({}));
-    let challenge = hold.challenge_url().await;
+    let challenge = hold.wait_for_challenge_url().await;
     let intent = shop.provider.ledger().into_iter().find(|intent| intent.reservation == hold.id);
     let intent = intent.expect("the payment has an intent");
     let waiting =
-        shop.dashboard.get(&intent.secret_key(), &format!("/v1/payment_intents/{}", intent.id)).await;
+        shop.provider_api.get(&intent.secret_key(), &format!("/v1/payment_intents/{}", intent.id)).await;
     assert_eq!(waiting.str_at("/next_action/redirect_to_url/return_url"), return_url);
-    shop.dashboard.post("", &challenge, "outcome=succeed").await;
-    hold.captured().await;
+    shop.provider_api.post("", &challenge, "outcome=succeed").await;
+    hold.wait_for_capture().await;
 }
 
-async fn nine_digit_amount_is_charged(shop: &Shop) {
-    let hold = shop.hold("pesos", json!({ "price": { "amount": 120_000_000, "currency": "cop" } }), 1).await;
-    hold.pay_with(Card::GOOD).await;
-    assert_eq!(hold.captured().await.intent.captured, 120_000_000);
+async fn nine_digit_amount_is_charged(shop: &TestShop) {
+    let hold = shop
+        .create_product_and_hold("pesos", json!({ "price": { "amount": 120_000_000, "currency": "cop" } }), 1)
+        .await;
+    hold.pay_with(TestCard::GOOD).await;
+    assert_eq!(hold.wait_for_capture().await.intent.captured, 120_000_000);
 }

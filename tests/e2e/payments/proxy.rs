@@ -6,10 +6,10 @@ use std::time::Duration;
 use axum::Router;
 use axum::body::Bytes;
 use axum::http::{HeaderMap, Method, Uri};
-use cluster::{Card, CardSale, Customer, HoldState, PRODUCT, Settings, until};
+use cluster::{CardPaymentFixture, ClusterSettings, Customer, HoldState, PRODUCT, TestCard, wait_until};
 use tokio::sync::watch;
 
-use crate::payments::shop::serve;
+use crate::payments::shop::serve_on_free_port;
 
 /// Completes one purchase with webhooks to `shop_host`. Returns the hosts that the proxy was asked for.
 async fn proxied_hosts(shop_host: &str) -> Vec<String> {
@@ -23,19 +23,21 @@ async fn proxied_hosts(shop_host: &str) -> Vec<String> {
         let request = client.request(method, uri.to_string().replacen(host, "127.0.0.1", 1));
         axum::http::Response::from(request.headers(headers).body(body).send().await.expect("a response"))
     };
-    let proxy_port = serve(Router::new().fallback(forward)).await;
+    let proxy_port = serve_on_free_port(Router::new().fallback(forward)).await;
     let (delivered, has_delivered) = watch::channel(false);
     let shop_port =
-        serve(Router::new().fallback(async move || delivered.send_modify(|flag| *flag = true))).await;
-    let settings = Settings {
+        serve_on_free_port(Router::new().fallback(async move || delivered.send_modify(|flag| *flag = true)))
+            .await;
+    let settings = ClusterSettings {
         proxy_url: Some(format!("http://shop:password@127.0.0.1:{proxy_port}")),
         webhook_url: Some(format!("http://{shop_host}:{shop_port}/events")),
-        ..Settings::with_provider()
+        ..ClusterSettings::with_provider()
     };
-    let sale = CardSale::start_with(settings, 1, |_| String::new()).await;
-    let record = sale.checkout.run(&Customer::new(PRODUCT, 0, &[Card::GOOD]), 0).await;
+    let sale = CardPaymentFixture::start_with(settings, 1, |_| String::new()).await;
+    let record = sale.checkout.run(&Customer::new(PRODUCT, 0, &[TestCard::GOOD]), 0).await;
     assert!(matches!(record.hold_state, HoldState::Paid { .. }));
-    until("the shop receives a webhook", Duration::from_secs(30), async || *has_delivered.borrow()).await;
+    wait_until("the shop receives a webhook", Duration::from_secs(30), async || *has_delivered.borrow())
+        .await;
     let mut hosts = hosts.lock().expect("lock is not poisoned").clone();
     hosts.sort();
     hosts.dedup();

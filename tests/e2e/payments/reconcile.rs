@@ -3,15 +3,15 @@
 use std::time::{Duration, SystemTime};
 
 use cluster::{
-    ApiRequest, Card, CardSale, CliOutput, Cluster, Customer, Intent, NODES, Order, PRODUCT, ProviderApi,
-    list_orders, until, until_some,
+    ApiRequest, CardPaymentFixture, CliOutput, Cluster, Customer, LedgerIntent, NODES, Order, PRODUCT,
+    ProviderApi, TestCard, list_orders, wait_until, wait_until_some,
 };
 use serde_json::{Value, json};
 
 use crate::payments::client::{ShopClient, TIMEOUT};
 
 async fn reconcile(cluster: &Cluster, flags: &str) -> CliOutput {
-    cluster.cli(&NODES, &format!("reconcile --config cluster.toml {flags}")).await
+    cluster.run_cli(&NODES, &format!("reconcile --config cluster.toml {flags}")).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -19,21 +19,25 @@ async fn reports_changes_made_directly_at_provider() {
     // Without these events, the cluster does not learn of a dashboard refund until its next poll.
     let faults = ["refund.*", "charge.*"]
         .map(|event| format!("[[fault]]\nkind = \"webhook_drop\"\nevent = \"{event}\"\n"));
-    let CardSale { cluster, provider, checkout, .. } = CardSale::start(20, &faults.concat()).await;
+    let CardPaymentFixture { cluster, provider, checkout, .. } =
+        CardPaymentFixture::start(20, &faults.concat()).await;
     let client = ShopClient { cluster: &cluster };
     let cards = [
-        Card::GOOD,
-        Card::GOOD,
-        Card::GOOD,
-        Card::INSUFFICIENT_FUNDS,
-        Card::AUTH_FAILS,
-        Card::AUTH_ABANDONED,
-        Card::AUTH_SUCCEEDS,
+        TestCard::GOOD,
+        TestCard::GOOD,
+        TestCard::GOOD,
+        TestCard::INSUFFICIENT_FUNDS,
+        TestCard::AUTH_FAILS,
+        TestCard::AUTH_ABANDONED,
+        TestCard::AUTH_SUCCEEDS,
     ];
-    let customer = |(number, card)| Customer::new(PRODUCT, number, &[card]).single_request();
+    let customer = |(number, card)| Customer::new(PRODUCT, number, &[card]).with_single_request();
     checkout.run_all(cards.into_iter().enumerate().map(customer).collect(), 4).await;
     let cancelled = client.reserve("carol", PRODUCT).await;
-    assert_eq!(client.send(&cluster::cancel(&cancelled, "carol")).await.text("status"), "cancelled");
+    assert_eq!(
+        client.send(&cluster::cancel_request(&cancelled, "carol")).await.str_field("status"),
+        "cancelled"
+    );
     provider.wait_until_settled().await;
     let [fully_refunded, partly_refunded, ..] = &wait_for_captures(&cluster, 4).await[..] else {
         panic!("expected four orders")
@@ -75,7 +79,7 @@ async fn reports_changes_made_directly_at_provider() {
         "{text_output:?}"
     );
 
-    let sync = ApiRequest::post(format!("/v1/orders/{}/sync", partly_refunded.id)).admin();
+    let sync = ApiRequest::post(format!("/v1/orders/{}/sync", partly_refunded.id)).with_admin_token();
     assert_eq!(client.send(&sync).await.status, 202);
     wait_for_refunds(&cluster, [(&fully_refunded.id, 1_000), (&partly_refunded.id, 500)]).await;
     reconcile(&cluster, "").await.assert_fails(1, "reconciliation found 2 differences");
@@ -95,12 +99,12 @@ async fn inflight_payment_is_not_a_difference() {
         kind = "webhook_drop"
         event = "*"
     "#;
-    let CardSale { mut cluster, provider, .. } = CardSale::start(2, faults).await;
+    let CardPaymentFixture { mut cluster, provider, .. } = CardPaymentFixture::start(2, faults).await;
     let client = ShopClient { cluster: &cluster };
     let held = client.reserve("alice", PRODUCT).await;
-    assert_eq!(client.pay("alice", &held, "card", Card::GOOD.method).await.status, 202);
-    until("the payment is authorized", TIMEOUT, || {
-        std::future::ready(provider.ledger().iter().any(Intent::is_uncaptured))
+    assert_eq!(client.pay("alice", &held, "card", TestCard::GOOD.payment_method).await.status, 202);
+    wait_until("the payment is authorized", TIMEOUT, || {
+        std::future::ready(provider.ledger().iter().any(LedgerIntent::is_uncaptured))
     })
     .await;
     let in_flight = reconcile(&cluster, "").await;
@@ -129,14 +133,14 @@ async fn inflight_payment_is_not_a_difference() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pending_refund_is_not_a_difference() {
     let faults = "[[fault]]\nkind = \"refund_pends\"\nseconds = 86400\n";
-    let CardSale { cluster, provider, checkout, .. } = CardSale::start(2, faults).await;
+    let CardPaymentFixture { cluster, provider, checkout, .. } = CardPaymentFixture::start(2, faults).await;
     let client = ShopClient { cluster: &cluster };
-    checkout.run_all(vec![Customer::new(PRODUCT, 0, &[Card::GOOD]).single_request()], 1).await;
+    checkout.run_all(vec![Customer::new(PRODUCT, 0, &[TestCard::GOOD]).with_single_request()], 1).await;
     provider.wait_until_settled().await;
     let [order] = &wait_for_captures(&cluster, 1).await[..] else { panic!("expected one order") };
     refund(&client, order, json!({ "amount": 300 })).await;
-    until("the refund is pending", TIMEOUT, || {
-        std::future::ready(provider.ledger().iter().any(|intent| intent.pending_refunds == 300))
+    wait_until("the refund is pending", TIMEOUT, || {
+        std::future::ready(provider.ledger().iter().any(|intent| intent.pending_refund_amount == 300))
     })
     .await;
     let in_flight = reconcile(&cluster, "").await;
@@ -146,18 +150,19 @@ async fn pending_refund_is_not_a_difference() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn setup_errors_have_distinct_exit_statuses() {
-    let CardSale { cluster, provider: _provider, .. } = CardSale::start(1, "").await;
+    let CardPaymentFixture { cluster, provider: _provider, .. } = CardPaymentFixture::start(1, "").await;
     let text = std::fs::read_to_string(cluster.config_path()).expect("read config file");
     let other_key = text.replace("sk_test_flashsale_0002", "sk_test_of_another_shop");
-    std::fs::write(cluster.file("other-key.toml"), other_key).expect("write file");
-    let refused = cluster.cli(&NODES, "reconcile --config other-key.toml --json").await;
+    std::fs::write(cluster.file_path("other-key.toml"), other_key).expect("write file");
+    let refused = cluster.run_cli(&NODES, "reconcile --config other-key.toml --json").await;
     assert_eq!((refused.status, refused.stdout.as_str()), (1, ""), "{refused:?}");
     assert!(refused.stderr.contains("account-2 cannot be read") && !refused.stderr.contains("another_shop"));
     let (before, _) = text.split_once("[payment]").expect("config has a payment section");
     let (_, nodes) = text.split_once("\n[[node]]").expect("config has a node section");
-    std::fs::write(cluster.file("no-provider.toml"), format!("{before}[[node]]{nodes}")).expect("write file");
+    std::fs::write(cluster.file_path("no-provider.toml"), format!("{before}[[node]]{nodes}"))
+        .expect("write file");
     cluster
-        .cli(&NODES, "reconcile --config no-provider.toml")
+        .run_cli(&NODES, "reconcile --config no-provider.toml")
         .await
         .assert_fails(2, "has no [payment] section");
 }
@@ -168,7 +173,7 @@ async fn tamper_at_provider(
     cluster: &Cluster,
     order: &Order,
     cancelled: &str,
-    ledger: &[Intent],
+    ledger: &[LedgerIntent],
 ) -> [Value; 3] {
     let provider_api = ProviderApi::new(cluster);
     let intent = ledger.iter().find(|intent| intent.id == order.payment_id).expect("order has an intent");
@@ -200,7 +205,7 @@ async fn tamper_at_provider(
 
 /// Waits until node 1 lists `count` orders, all captured, and returns them.
 async fn wait_for_captures(cluster: &Cluster, count: usize) -> Vec<Order> {
-    until_some("all orders are captured", TIMEOUT, || async {
+    wait_until_some("all orders are captured", TIMEOUT, || async {
         let orders = list_orders(&cluster.api, 1, PRODUCT).await?;
         let is_done = orders.len() == count && orders.iter().all(|order| order.capture_status == "captured");
         is_done.then_some(orders)
@@ -209,18 +214,18 @@ async fn wait_for_captures(cluster: &Cluster, count: usize) -> Vec<Order> {
 }
 
 async fn refund(client: &ShopClient<'_>, order: &Order, body: Value) {
-    let response = client.send(&cluster::refund(&order.id, &order.id, body)).await;
+    let response = client.send(&cluster::refund_request(&order.id, &order.id, body)).await;
     assert_eq!(response.status, 202, "{response:?}");
 }
 
 /// Waits until every node lists these orders with the given refunded amounts.
 async fn wait_for_refunds(cluster: &Cluster, refunded: [(&String, i64); 2]) {
     for node in NODES {
-        until("the node lists the refunds", TIMEOUT, || async {
+        wait_until("the node lists the refunds", TIMEOUT, || async {
             let orders = list_orders(&cluster.api, node, PRODUCT).await.unwrap_or_default();
-            refunded
-                .iter()
-                .all(|(id, amount)| orders.iter().any(|order| order.id == **id && order.refunded == *amount))
+            refunded.iter().all(|(id, amount)| {
+                orders.iter().any(|order| order.id == **id && order.refunded_amount == *amount)
+            })
         })
         .await;
     }

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use cluster::invariants::{charged_once, clean_audit, order_charges};
 use cluster::{
-    ApiRequest, ApiResponse, AttemptRecord, Card, CardSale, Cluster, Customer, HoldState, Intent, NODES,
-    PRICE, PRODUCT, Settings, assert_no_violations, list_orders, until,
+    ApiRequest, ApiResponse, AttemptRecord, CardPaymentFixture, Cluster, ClusterSettings, Customer,
+    HoldState, LedgerIntent, NODES, PRICE, PRODUCT, TestCard, assert_no_violations, list_orders, wait_until,
 };
 use serde_json::{Value, json};
 
@@ -27,36 +27,38 @@ const REFUND_FAULTS: &str = r#"
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn refund_status_follows_provider() {
-    let CardSale { cluster, provider, checkout, sampler } = CardSale::start(STOCK, REFUND_FAULTS).await;
-    let customer = |number| Customer::new(PRODUCT, number, &[Card::GOOD]).single_request();
+    let CardPaymentFixture { cluster, provider, checkout, sampler } =
+        CardPaymentFixture::start(STOCK, REFUND_FAULTS).await;
+    let customer = |number| Customer::new(PRODUCT, number, &[TestCard::GOOD]).with_single_request();
     let mut records = checkout.run_all((0..5).map(customer).collect(), 1).await;
     records.sort_by(|a, b| a.buyer.cmp(&b.buyer));
-    let [full, parts, fails, slow, unrefunded] = [0, 1, 2, 3, 4].map(|number| order_of(&records[number]));
+    let [fully_refunded_order, split_refund_order, failed_refund_order, pending_refund_order, unrefunded] =
+        [0, 1, 2, 3, 4].map(|number| order_of(&records[number]));
     provider.wait_until_settled().await;
 
     let refunds = RefundClient { cluster: &cluster };
     let (full_refund, failing, pending) = tokio::join!(
-        refunds.create("full", &full, json!({ "restock": true })),
-        refunds.create("fails", &fails, json!({ "restock": true })),
-        refunds.create("pends", &slow, json!({ "restock": true })),
+        refunds.create("full", &fully_refunded_order, json!({ "restock": true })),
+        refunds.create("fails", &failed_refund_order, json!({ "restock": true })),
+        refunds.create("pends", &pending_refund_order, json!({ "restock": true })),
     );
-    refunds.refund_in_parts(&parts).await;
+    refunds.refund_in_parts(&split_refund_order).await;
     refunds.wait_for_refund(&full_refund, "succeeded").await;
     refunds.wait_for_refund(&pending, "succeeded").await;
     refunds.wait_for_refund(&failing, "failed").await;
 
     provider.wait_until_settled().await;
     let expected = [
-        (&full, "refunded", PRICE),
-        (&parts, "refunded", PRICE),
-        (&fails, "confirmed", 0),
-        (&slow, "refunded", PRICE),
+        (&fully_refunded_order, "refunded", PRICE),
+        (&split_refund_order, "refunded", PRICE),
+        (&failed_refund_order, "confirmed", 0),
+        (&pending_refund_order, "refunded", PRICE),
         (&unrefunded, "confirmed", 0),
     ];
     for (order, status, refunded) in expected {
         refunds.wait_for_order(order, status, refunded).await;
     }
-    check_consistency(&cluster, &provider.ledger(), &fails).await;
+    check_consistency(&cluster, &provider.ledger(), &failed_refund_order).await;
     sampler.stop_and_check().await;
     assert_no_violations(&provider.violations());
 }
@@ -68,10 +70,11 @@ async fn returned_refund_is_detected_without_webhook() {
     let faults =
         events.map(|event| format!("[[fault]]\nkind = \"webhook_drop\"\nevent = \"{event}\"\n")).concat();
     let faults = faults + "[[fault]]\nkind = \"refund_fails\"\nseconds = 2\n";
-    let settings = Settings { refund_recheck: Some("1s"), ..Settings::with_provider() };
-    let CardSale { cluster, provider, checkout, sampler } =
-        CardSale::start_with(settings, STOCK, |_| faults).await;
-    let customer = Customer::new(PRODUCT, 0, &[Card::GOOD]).single_request();
+    let settings =
+        ClusterSettings { refund_recheck_interval: Some("1s"), ..ClusterSettings::with_provider() };
+    let CardPaymentFixture { cluster, provider, checkout, sampler } =
+        CardPaymentFixture::start_with(settings, STOCK, |_| faults).await;
+    let customer = Customer::new(PRODUCT, 0, &[TestCard::GOOD]).with_single_request();
     let order = order_of(&checkout.run_all(vec![customer], 1).await[0]);
     provider.wait_until_settled().await;
     let refunds = RefundClient { cluster: &cluster };
@@ -93,10 +96,10 @@ fn order_of(record: &AttemptRecord) -> String {
 
 /// Checks that the ledger, orders and stock agree on every node. Three units were restocked, and two of them
 /// refunded. The bank returned the third refund, which must be an open alarm.
-async fn check_consistency(cluster: &Cluster, ledger: &[Intent], returned_order_id: &str) {
+async fn check_consistency(cluster: &Cluster, ledger: &[LedgerIntent], returned_order_id: &str) {
     let mut violations = charged_once::violations(ledger);
     for node in NODES {
-        until("a node's lists and stock are up to date", TIMEOUT, || async move {
+        wait_until("a node's lists and stock are up to date", TIMEOUT, || async move {
             let orders = list_orders(&cluster.api, node, PRODUCT).await.unwrap_or_default();
             let stock = cluster.api.stock(node, PRODUCT).await.unwrap_or_default();
             orders.len() == 5
@@ -129,20 +132,20 @@ struct RefundClient<'c> {
 
 impl RefundClient<'_> {
     async fn post(&self, key: &str, order: &str, body: Value) -> ApiResponse {
-        self.cluster.api.call(1, &cluster::refund(order, key, body)).await
+        self.cluster.api.call(1, &cluster::refund_request(order, key, body)).await
     }
 
     /// Creates a refund, checks that the same idempotency key replays it, and returns its id.
     async fn create(&self, key: &str, order: &str, body: Value) -> String {
         let first = self.post(key, order, body.clone()).await;
-        assert_eq!((first.status, first.text("status")), (202, "pending"), "{first:?}");
+        assert_eq!((first.status, first.str_field("status")), (202, "pending"), "{first:?}");
         let replay = self.post(key, order, body).await;
         assert_eq!(
-            (replay.text("id"), replay.is_replay),
-            (first.text("id"), true),
+            (replay.str_field("id"), replay.is_replay),
+            (first.str_field("id"), true),
             "the same key should replay the refund: {replay:?}"
         );
-        first.text("id").to_owned()
+        first.str_field("id").to_owned()
     }
 
     /// Refunds an order in two parts and checks that it cannot be over-refunded.
@@ -165,20 +168,24 @@ impl RefundClient<'_> {
     }
 
     async fn wait_for_refund(&self, refund: &str, status: &str) {
-        self.wait_for(&format!("/v1/refunds/{refund}"), |response| response.text("status") == status, status)
-            .await;
+        self.wait_for(
+            &format!("/v1/refunds/{refund}"),
+            |response| response.str_field("status") == status,
+            status,
+        )
+        .await;
     }
 
     async fn wait_for_order(&self, order: &str, status: &str, refunded: u64) {
         let condition = |response: &ApiResponse| {
-            response.text("status") == status && response.body["refunded_amount"] == json!(refunded)
+            response.str_field("status") == status && response.body["refunded_amount"] == json!(refunded)
         };
         self.wait_for(&format!("/v1/orders/{order}"), condition, status).await;
     }
 
     async fn wait_for(&self, path: &str, condition: impl Fn(&ApiResponse) -> bool, description: &str) {
-        let request = ApiRequest::get(path).admin();
-        until(&format!("{path} is {description}"), TIMEOUT, || async {
+        let request = ApiRequest::get(path).with_admin_token();
+        wait_until(&format!("{path} is {description}"), TIMEOUT, || async {
             condition(&self.cluster.api.call(1, &request).await)
         })
         .await;

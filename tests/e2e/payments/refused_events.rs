@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use cluster::{
-    ApiRequest, Card, CardSale, Cluster, PRODUCT, PROVIDER_WEBHOOK_PATH, ProviderSimulator, event,
-    http_client_builder, signature,
+    ApiRequest, CardPaymentFixture, Cluster, PRODUCT, PROVIDER_WEBHOOK_PATH, ProviderSimulator, TestCard,
+    http_client_builder, provider_event_body, stripe_signature,
 };
 use serde_json::{Value, json};
 
@@ -16,10 +16,10 @@ const UNKNOWN_RESERVATION: &str = "0193a0c0-7000-7a3b-8000-3f0c5a1d2e4f";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unknown_and_invalid_events_change_nothing() {
-    let CardSale { cluster, provider, .. } = CardSale::start(2, "").await;
+    let CardPaymentFixture { cluster, provider, .. } = CardPaymentFixture::start(2, "").await;
     let client = ShopClient { cluster: &cluster };
     let held = client.reserve("alice", PRODUCT).await;
-    let before = client.state("alice", &held).await;
+    let before = client.observable_state("alice", &held).await;
     let intent =
         |metadata: Value| json!({ "object": "payment_intent", "id": "pi_unknown", "metadata": metadata });
     for (number, object) in [
@@ -32,26 +32,38 @@ async fn unknown_and_invalid_events_change_nothing() {
     .into_iter()
     .enumerate()
     {
-        let event = event(&format!("evt_{number}"), "payment_intent.succeeded", &object);
-        let response =
-            send(&cluster, &signature(secret(&provider), &event, Duration::ZERO), event.clone()).await;
+        let event = provider_event_body(&format!("evt_{number}"), "payment_intent.succeeded", &object);
+        let response = post_event(
+            &cluster,
+            &stripe_signature(webhook_secret(&provider), &event, Duration::ZERO),
+            event.clone(),
+        )
+        .await;
         assert_eq!(response, (200, String::new()), "{event}");
         assert_eq!(event_count(&cluster, "unknown").await, number as u64 + 1, "{event}");
     }
-    let forged = event("evt_forged", "payment_intent.succeeded", &intent(json!({ "reservation": held })));
+    let forged = provider_event_body(
+        "evt_forged",
+        "payment_intent.succeeded",
+        &intent(json!({ "reservation": held })),
+    );
     let (status, problem) =
-        send(&cluster, &signature("whsec_guessed", &forged, Duration::ZERO), forged).await;
+        post_event(&cluster, &stripe_signature("whsec_guessed", &forged, Duration::ZERO), forged).await;
     assert!(status == 400 && problem.contains("\"invalid_request\""), "{status} {problem}");
     let oversized = " ".repeat(300_000);
-    let (status, problem) =
-        send(&cluster, &signature(secret(&provider), &oversized, Duration::ZERO), oversized).await;
+    let (status, problem) = post_event(
+        &cluster,
+        &stripe_signature(webhook_secret(&provider), &oversized, Duration::ZERO),
+        oversized,
+    )
+    .await;
     assert!(status == 413 && problem.contains("\"invalid_request\""), "{status} {problem}");
     assert_eq!((event_count(&cluster, "refused").await, event_count(&cluster, "taken").await), (2, 0));
 
-    assert_eq!(client.state("alice", &held).await, before);
-    assert_eq!(client.send(&ApiRequest::get("/v1/orders").admin()).await.body["data"], json!([]));
+    assert_eq!(client.observable_state("alice", &held).await, before);
+    assert_eq!(client.send(&ApiRequest::get("/v1/orders").with_admin_token()).await.body["data"], json!([]));
     assert_eq!(
-        client.pay("alice", &held, "card", Card::GOOD.method).await.status,
+        client.pay("alice", &held, "card", TestCard::GOOD.payment_method).await.status,
         202,
         "the hold should still be payable"
     );
@@ -60,11 +72,11 @@ async fn unknown_and_invalid_events_change_nothing() {
 }
 
 /// Returns the webhook signing secret of the first account, whose events go to node 1.
-fn secret(provider: &ProviderSimulator) -> &str {
+fn webhook_secret(provider: &ProviderSimulator) -> &str {
     provider.webhook_secret(&simulator::Account::numbered(1).id)
 }
 
-async fn send(cluster: &Cluster, signature: &str, event: String) -> (u16, String) {
+async fn post_event(cluster: &Cluster, signature: &str, event: String) -> (u16, String) {
     let http = http_client_builder().build().expect("build HTTP client");
     let request = http.post(format!("http://{}{PROVIDER_WEBHOOK_PATH}", cluster.ports.http(1)));
     let response =
@@ -74,5 +86,5 @@ async fn send(cluster: &Cluster, signature: &str, event: String) -> (u16, String
 
 async fn event_count(cluster: &Cluster, outcome: &str) -> u64 {
     let label = format!("outcome=\"{outcome}\"");
-    cluster.api.metric(1, "flashsale_webhooks_total", &label).await.expect("node responds")
+    cluster.api.metric_sum(1, "flashsale_webhooks_total", &label).await.expect("node responds")
 }

@@ -1,14 +1,16 @@
 //! Tests payments that the cluster or the provider refuses. Each returns its error code and has no other
 //! effect.
 
-use cluster::{ApiRequest, Card, CardSale, NODES, PRODUCT, Product, ProviderSimulator, until};
+use cluster::{
+    ApiRequest, CardPaymentFixture, NODES, PRODUCT, Product, ProviderSimulator, TestCard, wait_until,
+};
 use serde_json::{Value, json};
 
 use crate::payments::client::{ShopClient, TIMEOUT, assert_refused};
 
 /// The provider refuses the first payment as too small after currency conversion, the second for an unsupported
 /// currency, and the confirmation of the third.
-const REFUSALS: &str = r#"
+const REFUSAL_FAULTS: &str = r#"
     [[fault]]
     kind = "refuse"
     step = "create"
@@ -29,23 +31,27 @@ const REFUSALS: &str = r#"
 "#;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn request_failure_is_logged_and_does_not_use_a_try() {
-    let CardSale { cluster, provider, .. } = CardSale::start(2, REFUSALS).await;
+async fn request_failure_is_logged_and_does_not_count_toward_attempt_limit() {
+    let CardPaymentFixture { cluster, provider, .. } = CardPaymentFixture::start(2, REFUSAL_FAULTS).await;
     let client = ShopClient { cluster: &cluster };
     let held = client.reserve("alice", PRODUCT).await;
     let declined = |code: &str| json!({ "code": "payment_declined", "decline_code": code });
     let tries = [
-        (Card::GOOD.method, request_failed()),
-        (Card::GOOD.method, request_failed()),
-        (Card::GOOD.method, request_failed()),
+        (TestCard::GOOD.payment_method, request_failed_error()),
+        (TestCard::GOOD.payment_method, request_failed_error()),
+        (TestCard::GOOD.payment_method, request_failed_error()),
         ("pm_of_nobody", declined("resource_missing")),
-        (Card::INSUFFICIENT_FUNDS.method, declined("insufficient_funds")),
-        (Card::INSUFFICIENT_FUNDS.method, declined("insufficient_funds")),
+        (TestCard::INSUFFICIENT_FUNDS.payment_method, declined("insufficient_funds")),
+        (TestCard::INSUFFICIENT_FUNDS.payment_method, declined("insufficient_funds")),
     ];
     for (number, (card, error)) in (1..).zip(tries) {
-        assert_eq!(failed_try(&client, &held, number, card).await, error, "try {number}");
+        assert_eq!(pay_expecting_failure(&client, &held, number, card).await, error, "try {number}");
     }
-    assert_refused(&client.pay("alice", &held, "one-more", Card::GOOD.method).await, 409, "conflict");
+    assert_refused(
+        &client.pay("alice", &held, "one-more", TestCard::GOOD.payment_method).await,
+        409,
+        "conflict",
+    );
     assert_eq!(provider.fault_counts(), [1, 1, 1]);
     assert!(provider.ledger().iter().all(|intent| intent.captured == 0 && !intent.is_uncaptured()));
     let stock = client.send(&ApiRequest::get(format!("/v1/products/{PRODUCT}"))).await.body;
@@ -53,7 +59,7 @@ async fn request_failure_is_logged_and_does_not_use_a_try() {
 
     let mut failures = 0;
     for node in NODES {
-        let count = cluster.api.metric(node, "flashsale_payment_request_failures_total", "").await;
+        let count = cluster.api.metric_sum(node, "flashsale_payment_request_failures_total", "").await;
         failures += count.expect("node responds");
     }
     assert_eq!(failures, 3);
@@ -69,24 +75,31 @@ async fn request_failure_is_logged_and_does_not_use_a_try() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn request_failures_end_after_ten_tries() {
     let faults = "[[fault]]\nkind = \"refuse\"\nstep = \"create\"\n";
-    let CardSale { cluster, provider, .. } = CardSale::start(2, faults).await;
+    let CardPaymentFixture { cluster, provider, .. } = CardPaymentFixture::start(2, faults).await;
     let client = ShopClient { cluster: &cluster };
     let held = client.reserve("alice", PRODUCT).await;
     for number in 1..=10 {
-        assert_eq!(failed_try(&client, &held, number, Card::GOOD.method).await, request_failed());
+        assert_eq!(
+            pay_expecting_failure(&client, &held, number, TestCard::GOOD.payment_method).await,
+            request_failed_error()
+        );
     }
-    assert_refused(&client.pay("alice", &held, "one-more", Card::GOOD.method).await, 409, "conflict");
+    assert_refused(
+        &client.pay("alice", &held, "one-more", TestCard::GOOD.payment_method).await,
+        409,
+        "conflict",
+    );
     assert_eq!(provider.fault_counts(), [10]);
 }
 
-fn request_failed() -> Value {
+fn request_failed_error() -> Value {
     json!({ "code": "payment_request_failed", "decline_code": null })
 }
 
 /// Starts try `number` of Alice's payment, checks that it fails and keeps the hold, and returns its error.
-async fn failed_try(client: &ShopClient<'_>, held: &str, number: u8, card: &str) -> Value {
+async fn pay_expecting_failure(client: &ShopClient<'_>, held: &str, number: u8, card: &str) -> Value {
     let started = client.pay("alice", held, &format!("card-{number}"), card).await;
-    assert_eq!((started.status, started.text("status")), (202, "paying"), "{started:?}");
+    assert_eq!((started.status, started.str_field("status")), (202, "paying"), "{started:?}");
     let view = client.wait_for("alice", held, |view| view["status"] != "paying").await;
     let payment = &view["payment"];
     assert_eq!(
@@ -99,7 +112,7 @@ async fn failed_try(client: &ShopClient<'_>, held: &str, number: u8, card: &str)
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn finished_or_other_buyers_reservation_cannot_be_paid() {
-    let CardSale { cluster, provider, .. } = CardSale::start(4, "").await;
+    let CardPaymentFixture { cluster, provider, .. } = CardPaymentFixture::start(4, "").await;
     let client = ShopClient { cluster: &cluster };
     cluster.api.put_product(&Product::new("brief", 1).with_provider_payment().with_hold_seconds(1)).await;
     let brief = client.reserve("bob", "brief").await;
@@ -108,9 +121,12 @@ async fn finished_or_other_buyers_reservation_cannot_be_paid() {
         client.reserve("bob", PRODUCT).await,
         client.reserve("carol", PRODUCT).await,
     ];
-    assert_eq!(client.pay("bob", &paid, "card", Card::GOOD.method).await.status, 202);
+    assert_eq!(client.pay("bob", &paid, "card", TestCard::GOOD.payment_method).await.status, 202);
     client.wait_for("bob", &paid, |view| view["status"] == "paid").await;
-    assert_eq!(client.send(&cluster::cancel(&cancelled, "carol")).await.text("status"), "cancelled");
+    assert_eq!(
+        client.send(&cluster::cancel_request(&cancelled, "carol")).await.str_field("status"),
+        "cancelled"
+    );
     client.wait_for("bob", &brief, |view| view["status"] == "expired").await;
     provider.wait_until_settled().await;
     wait_for_capture(&client, "bob", &paid).await;
@@ -122,35 +138,45 @@ async fn finished_or_other_buyers_reservation_cannot_be_paid() {
         ("carol", &cancelled, "carol", 409, "conflict", json!("cancelled")),
         ("bob", &brief, "bob", 410, "reservation_expired", Value::Null),
     ] {
-        let before = client.state(holder, reservation).await;
+        let before = client.observable_state(holder, reservation).await;
         for node in NODES {
-            let request = cluster::pay(reservation, payer, &format!("late-{node}"), Card::GOOD.method);
+            let request = cluster::pay_request(
+                reservation,
+                payer,
+                &format!("late-{node}"),
+                TestCard::GOOD.payment_method,
+            );
             let response = cluster.api.call(node, &request).await;
             assert_refused(&response, status, code);
             assert_eq!(response.body["current_status"], current_status, "{response:?}");
         }
-        assert_eq!(client.state(holder, reservation).await, before, "{payer} pays {reservation} of {holder}");
+        assert_eq!(
+            client.observable_state(holder, reservation).await,
+            before,
+            "{payer} pays {reservation} of {holder}"
+        );
     }
-    assert_eq!(charges(&provider), [1], "expected one intent with one charge");
+    assert_eq!(charge_counts(&provider), [1], "expected one intent with one charge");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_one_of_two_concurrent_payments_starts() {
     let faults = "[[fault]]\nkind = \"delay_before\"\nstep = \"confirm\"\nmilliseconds = 1000\n";
-    let CardSale { cluster, provider, .. } = CardSale::start(2, faults).await;
+    let CardPaymentFixture { cluster, provider, .. } = CardPaymentFixture::start(2, faults).await;
     let client = ShopClient { cluster: &cluster };
     let held = client.reserve("alice", PRODUCT).await;
-    let [first, second] = ["left", "right"].map(|key| cluster::pay(&held, "alice", key, Card::GOOD.method));
+    let [first, second] =
+        ["left", "right"].map(|key| cluster::pay_request(&held, "alice", key, TestCard::GOOD.payment_method));
     let (first, second) = tokio::join!(cluster.api.call(1, &first), cluster.api.call(2, &second));
     let mut responses = [first, second];
     responses.sort_by_key(|response| response.status);
-    assert_eq!((responses[0].status, responses[0].text("status")), (202, "paying"), "{responses:?}");
+    assert_eq!((responses[0].status, responses[0].str_field("status")), (202, "paying"), "{responses:?}");
     assert_refused(&responses[1], 409, "conflict");
-    assert_eq!(responses[1].text("current_status"), "paying");
+    assert_eq!(responses[1].str_field("current_status"), "paying");
     let paid = client.wait_for("alice", &held, |view| view["status"] == "paid").await;
     assert_eq!(paid["payment"]["try"], 1);
     provider.wait_until_settled().await;
-    assert_eq!(charges(&provider), [1]);
+    assert_eq!(charge_counts(&provider), [1]);
 }
 
 /// Waits until a reservation's order is captured. Until then, its state still changes in the background.
@@ -160,13 +186,13 @@ async fn wait_for_capture(client: &ShopClient<'_>, buyer: &str, reservation: &st
         .expect("reservation has an order")
         .to_owned();
     let request = ApiRequest::get(format!("/v1/orders/{order}")).buyer(buyer);
-    until("the order is captured", TIMEOUT, || async {
-        client.send(&request).await.text("capture") == "captured"
+    wait_until("the order is captured", TIMEOUT, || async {
+        client.send(&request).await.str_field("capture") == "captured"
     })
     .await;
 }
 
 /// Returns the number of charge attempts for each intent.
-fn charges(provider: &ProviderSimulator) -> Vec<usize> {
-    provider.ledger().iter().map(|intent| intent.charges).collect()
+fn charge_counts(provider: &ProviderSimulator) -> Vec<usize> {
+    provider.ledger().iter().map(|intent| intent.charge_count).collect()
 }

@@ -1,6 +1,6 @@
 //! Tests that a product is refused if its price is outside the range that the provider can charge.
 
-use cluster::{ApiRequest, ApiResponse, Card, CardSale, Cluster, ProviderApi};
+use cluster::{ApiRequest, ApiResponse, CardPaymentFixture, Cluster, ProviderApi, TestCard};
 use engine::AmountLimits;
 use reqwest::Method;
 use serde_json::json;
@@ -13,14 +13,14 @@ const CURRENCIES: [&str; 10] = ["usd", "gbp", "huf", "thb", "czk", "jpy", "krw",
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn price_limits_match_provider() {
-    let CardSale { cluster, provider, .. } = CardSale::start(1, "").await;
+    let CardPaymentFixture { cluster, provider, .. } = CardPaymentFixture::start(1, "").await;
     let client = ShopClient { cluster: &cluster };
     let provider_api = ProviderApi::new(&cluster);
     for (number, currency) in CURRENCIES.into_iter().enumerate() {
         let AmountLimits { min, max, step } =
             payment::amount_limits(currency.parse().expect("valid currency code"))
                 .expect("currency is supported");
-        let highest = (max / step * step).min(engine::limits::AMOUNT_MAX);
+        let highest = (max / step * step).min(engine::limits::UNIT_PRICE_MAX);
         // Rotate through the accounts to stay below their rate limits.
         let key =
             simulator::Account::numbered(u16::try_from(number % 4 + 1).expect("account number fits in u16"))
@@ -30,18 +30,18 @@ async fn price_limits_match_provider() {
             let charged = provider_api.post(&key, "/v1/payment_intents", &form).await;
             let is_valid = (min..=max).contains(&amount);
             assert_eq!(charged.status == 200, is_valid, "{amount} {currency}: {charged:?}");
-            if amount <= engine::limits::AMOUNT_MAX {
-                let put = put(&client, currency, amount, currency).await;
+            if amount <= engine::limits::UNIT_PRICE_MAX {
+                let put = put_priced_product(&client, currency, amount, currency).await;
                 assert_eq!(put.is_success(), is_valid, "{amount} {currency}: {put:?}");
             }
         }
     }
-    let unknown = put(&client, "unknown", 5_000, "xxx").await;
+    let unknown = put_priced_product(&client, "unknown", 5_000, "xxx").await;
     assert_refused(&unknown, 400, "invalid_request");
-    assert!(unknown.text("detail").contains("`price.currency`"), "{unknown:?}");
-    let free = put(&client, "free", 0, "usd").await;
+    assert!(unknown.str_field("detail").contains("`price.currency`"), "{unknown:?}");
+    let free = put_priced_product(&client, "free", 0, "usd").await;
     assert_refused(&free, 400, "invalid_request");
-    assert!(free.text("detail").contains("`price.amount` must be an integer from 50"), "{free:?}");
+    assert!(free.str_field("detail").contains("`price.amount` must be an integer from 50"), "{free:?}");
     for product in ["unknown", "free"] {
         let request = ApiRequest::get(format!("/v1/products/{product}"));
         assert_refused(&client.send(&request).await, 404, "not_found");
@@ -56,17 +56,23 @@ async fn price_limits_match_provider() {
 
 /// Checks that a product at the minimum price can be paid.
 async fn check_minimum_price(cluster: &Cluster, client: &ShopClient<'_>) {
-    let product = put(client, "cheapest", 50, "usd").await;
+    let product = put_priced_product(client, "cheapest", 50, "usd").await;
     assert_eq!(product.status, 201, "{product:?}");
     let held = client.reserve("alice", "cheapest").await;
-    assert_eq!(client.pay("alice", &held, "card", Card::GOOD.method).await.status, 202);
+    assert_eq!(client.pay("alice", &held, "card", TestCard::GOOD.payment_method).await.status, 202);
     client.wait_for("alice", &held, |reservation| reservation["status"] == "paid").await;
     assert!(cluster.api.audit(1).await.expect("node responds")["ok"].as_bool().unwrap_or(false));
 }
 
-async fn put(client: &ShopClient<'_>, product: &str, amount: u64, currency: &str) -> ApiResponse {
+async fn put_priced_product(
+    client: &ShopClient<'_>,
+    product: &str,
+    amount: u64,
+    currency: &str,
+) -> ApiResponse {
     let price = json!({ "amount": amount, "currency": currency });
     let body = json!({ "name": product, "price": price, "stock": 1, "payment": "provider" });
-    let request = ApiRequest::new(Method::PUT, format!("/v1/products/{product}")).admin().body(body);
+    let request =
+        ApiRequest::new(Method::PUT, format!("/v1/products/{product}")).with_admin_token().body(body);
     client.send(&request).await
 }

@@ -1,19 +1,21 @@
 //! Tests returns, which restock units without moving money.
 
-use cluster::Card;
+use cluster::TestCard;
 use serde_json::json;
 
-use crate::payments::shop::{BUYER, Discovery, Shop, assert_contains, assert_problem, assert_response};
+use crate::payments::shop::{
+    BUYER, ChangeDetection, TestShop, assert_contains, assert_problem, assert_response,
+};
 
 const SLOW_FIRST_CAPTURE: &str =
     "[[fault]]\nkind = \"delay_before\"\nstep = \"capture\"\norder = 1\ntimes = 1\nmilliseconds = 3000\n";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn returned_units_are_restocked_once() {
-    let shop = Shop::start(Discovery::Webhooks, SLOW_FIRST_CAPTURE).await;
-    let hold = shop.hold("uncaptured", json!({}), 1).await;
-    hold.pay_with(Card::GOOD).await;
-    let uncaptured = hold.ordered().await;
+    let shop = TestShop::start(ChangeDetection::Webhooks, SLOW_FIRST_CAPTURE).await;
+    let hold = shop.create_product_and_hold("uncaptured", json!({}), 1).await;
+    hold.pay_with(TestCard::GOOD).await;
+    let uncaptured = hold.wait_for_order().await;
     assert_problem(&shop.return_units(&uncaptured.id, 1).await, 409, "capture");
 
     tokio::join!(
@@ -21,17 +23,17 @@ async fn returned_units_are_restocked_once() {
         Box::pin(refund_restocks_remainder(&shop)),
         Box::pin(return_during_pending_refund(&shop)),
     );
-    hold.captured().await;
+    hold.wait_for_capture().await;
     assert_response(&shop.return_units(&uncaptured.id, 1).await, 201, json!({ "returned_quantity": 1 }));
     assert!(shop.alarms().await.is_empty(), "returned units without a refund are not an alarm");
     shop.check_consistency().await;
 }
 
-async fn return_frees_stock_and_limit(shop: &Shop) {
+async fn return_frees_stock_and_limit(shop: &TestShop) {
     let order = shop.buy("limited", 3).await;
     assert_response(&shop.reserve("limited", BUYER, 1).await, 403, json!({ "code": "limit_reached" }));
-    let request = cluster::return_units(&order.id, "first-return", 1);
-    assert_eq!(shop.send(&request.clone().service()).await.status, 403);
+    let request = cluster::return_units_request(&order.id, "first-return", 1);
+    assert_eq!(shop.send(&request.clone().with_service_token()).await.status, 403);
     let returned = shop.send(&request).await;
     let expected =
         json!({ "order_id": order.id, "product_id": "limited", "quantity": 1, "returned_quantity": 1 });
@@ -52,7 +54,7 @@ async fn return_frees_stock_and_limit(shop: &Shop) {
     assert_contains(&shop.get(&order.path).await, expected);
 }
 
-async fn refund_restocks_remainder(shop: &Shop) {
+async fn refund_restocks_remainder(shop: &TestShop) {
     let order = shop.buy("remainder", 3).await;
     assert_response(&shop.refund(&order, json!({ "amount": 1_000 })).await, 202, json!({}));
     assert_response(&shop.return_units(&order.id, 1).await, 201, json!({}));
@@ -63,10 +65,10 @@ async fn refund_restocks_remainder(shop: &Shop) {
 }
 
 /// The refund is pending for five seconds, and restocks only what the buyer still has when it succeeds.
-async fn return_during_pending_refund(shop: &Shop) {
-    let hold = shop.hold("pending", json!({}), 3).await;
-    hold.pay_with(Card::REFUND_PENDS).await;
-    let order = hold.captured().await;
+async fn return_during_pending_refund(shop: &TestShop) {
+    let hold = shop.create_product_and_hold("pending", json!({}), 3).await;
+    hold.pay_with(TestCard::REFUND_PENDS).await;
+    let order = hold.wait_for_capture().await;
     assert_response(&shop.refund(&order, json!({ "restock": true })).await, 202, json!({}));
     assert_response(&shop.return_units(&order.id, 2).await, 201, json!({ "returned_quantity": 2 }));
     shop.wait_for(&order.path, json!({ "status": "refunded", "returned_quantity": 3 })).await;

@@ -4,7 +4,8 @@
 use std::time::Duration;
 
 use cluster::{
-    ApiRequest, ApiResponse, CardSale, Cluster, NODES, PRODUCT, ProviderApi, Settings, until_some,
+    ApiRequest, ApiResponse, CardPaymentFixture, Cluster, ClusterSettings, NODES, PRODUCT, ProviderApi,
+    wait_until_some,
 };
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -17,13 +18,14 @@ const LOG_FILTER: &str = "flashsale=trace,gateway=trace,payment=trace,engine=tra
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stripe_js_completes_authentication_in_page() {
-    let settings = Settings { extra_log_filter: Some(LOG_FILTER), ..Settings::with_provider() };
-    let CardSale { cluster, provider, .. } = CardSale::start_with(settings, 2, |_| String::new()).await;
+    let settings = ClusterSettings { extra_log_filter: Some(LOG_FILTER), ..ClusterSettings::with_provider() };
+    let CardPaymentFixture { cluster, provider, .. } =
+        CardPaymentFixture::start_with(settings, 2, |_| String::new()).await;
     let browser = ProviderApi::new(&cluster);
     let body = json!({ "quantity": 1, "payment_method": CARD, "return_url": null });
     let bought = send(&cluster, Method::POST, &format!("/v1/products/{PRODUCT}/purchases"), Some(body)).await;
     assert_eq!(bought.status, 202, "{bought:?}");
-    let path = format!("/v1/reservations/{}", bought.text("id"));
+    let path = format!("/v1/reservations/{}", bought.str_field("id"));
     let waiting =
         wait_for(&cluster, &path, |reservation| reservation["payment"]["status"] == "requires_action").await;
     let action = &waiting["payment"]["next_action"];
@@ -36,9 +38,12 @@ async fn stripe_js_completes_authentication_in_page() {
     assert_eq!((&paid["payment"]["try"], &paid["payment"]["next_action"]), (&json!(1), &Value::Null));
     provider.wait_until_settled().await;
     assert_eq!(provider.ledger().iter().map(|intent| intent.captured).collect::<Vec<_>>(), [1_000]);
-    assert!(cluster.nodes.iter().all(|node| node.log_count(&secret) == 0), "a node logged the client secret");
     assert!(
-        cluster.nodes.iter().any(|node| node.log_count("payment") > 0),
+        cluster.nodes.iter().all(|node| node.count_in_log(&secret) == 0),
+        "a node logged the client secret"
+    );
+    assert!(
+        cluster.nodes.iter().any(|node| node.count_in_log("payment") > 0),
         "payment logging should be enabled"
     );
 }
@@ -46,7 +51,7 @@ async fn stripe_js_completes_authentication_in_page() {
 /// Imitates `stripe.handleNextAction({ clientSecret })`, using only data available to the shop's page.
 async fn handle_next_action(cluster: &Cluster, browser: &ProviderApi, secret: &str) {
     let config = send(cluster, Method::GET, "/v1/payment-config", None).await;
-    let key = config.text("publishable_key");
+    let key = config.str_field("publishable_key");
     let (intent, _) = secret.split_once("_secret_").expect("client secret starts with the intent id");
     let path = format!("/v1/payment_intents/{intent}?client_secret={secret}");
     let retrieved = browser.get(key, &path).await.assert_ok();
@@ -61,9 +66,9 @@ async fn handle_next_action(cluster: &Cluster, browser: &ProviderApi, secret: &s
 async fn check_secret_hidden(cluster: &Cluster, path: &str, secret: &str) {
     for node in NODES {
         for path in [path, "/v1/reservations", &format!("/v1/products/{PRODUCT}/reservations")] {
-            let request = ApiRequest::get(path).admin();
+            let request = ApiRequest::get(path).with_admin_token();
             let description = format!("node {node} shows the pending action at {path}");
-            let text = until_some(&description, TIMEOUT, || async {
+            let text = wait_until_some(&description, TIMEOUT, || async {
                 let text = cluster.api.client.send_for_text(node, &request).await?;
                 text.contains("use_stripe_sdk").then_some(text)
             })
@@ -74,12 +79,13 @@ async fn check_secret_hidden(cluster: &Cluster, path: &str, secret: &str) {
 }
 
 async fn send(cluster: &Cluster, method: Method, path: &str, body: Option<Value>) -> ApiResponse {
-    let request = ApiRequest { body, ..ApiRequest::new(method, path).buyer(BUYER).key("only-one") };
+    let request =
+        ApiRequest { body, ..ApiRequest::new(method, path).buyer(BUYER).idempotency_key("only-one") };
     cluster.api.call(1, &request).await
 }
 
 async fn wait_for(cluster: &Cluster, path: &str, condition: impl Fn(&Value) -> bool) -> Value {
-    until_some(path, TIMEOUT, || async {
+    wait_until_some(path, TIMEOUT, || async {
         let reservation = send(cluster, Method::GET, path, None).await.body;
         condition(&reservation).then_some(reservation)
     })

@@ -2,12 +2,12 @@
 
 use std::time::{Duration, SystemTime};
 
-use cluster::{Card, Settings, let_time_pass, timestamp};
+use cluster::{ClusterSettings, TestCard, let_time_pass, timestamp_field};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 use simulator::IntentStatus;
 
-use crate::payments::shop::{BUYER, Discovery, Hold, Shop, assert_contains, assert_response};
+use crate::payments::shop::{BUYER, ChangeDetection, Hold, TestShop, assert_contains, assert_response};
 
 /// The time that a buyer has to authorize a payment. By its end, the regular polls of a payment intent are at
 /// least four seconds apart, so they can miss a challenge that is passed just before the deadline.
@@ -17,10 +17,13 @@ const LATE_BUYERS: usize = 12;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn challenge_ends_by_buyer_or_deadline() {
-    let settings = Settings { payment_window: Some(PAYMENT_WINDOW), ..Settings::with_provider() };
-    let shop = Shop::start_with(settings, Discovery::Nothing, "").await;
+    let settings =
+        ClusterSettings { payment_window: Some(PAYMENT_WINDOW), ..ClusterSettings::with_provider() };
+    let shop = TestShop::start_with(settings, ChangeDetection::Disabled, "").await;
     tokio::join!(
-        join_all((0..LATE_BUYERS).map(|number| passes_just_before_deadline(&shop, number))),
+        join_all(
+            (0..LATE_BUYERS).map(|number| challenge_passed_just_before_deadline_is_captured(&shop, number))
+        ),
         Box::pin(unanswered_challenge_times_out(&shop)),
         Box::pin(abandons_and_pays_with_another_card(&shop)),
         Box::pin(abandoning_counts_towards_attempt_limit(&shop)),
@@ -28,64 +31,67 @@ async fn challenge_ends_by_buyer_or_deadline() {
     shop.check_consistency().await;
 }
 
-fn pay_by(reservation: &Value) -> SystemTime {
-    timestamp(&reservation["payment"], "pay_by").expect("a started payment has a deadline")
+fn payment_deadline(reservation: &Value) -> SystemTime {
+    timestamp_field(&reservation["payment"], "pay_by").expect("a started payment has a deadline")
 }
 
-async fn passes_just_before_deadline(shop: &Shop, number: usize) {
-    let hold = shop.hold(&format!("late-{number}"), json!({}), 1).await;
-    hold.pay_with(Card::AUTH_SUCCEEDS).await;
-    let challenge = hold.challenge_url().await;
-    let respond_at = pay_by(&hold.view().await) - TIME_BEFORE_DEADLINE;
+async fn challenge_passed_just_before_deadline_is_captured(shop: &TestShop, number: usize) {
+    let hold = shop.create_product_and_hold(&format!("late-{number}"), json!({}), 1).await;
+    hold.pay_with(TestCard::AUTH_SUCCEEDS).await;
+    let challenge = hold.wait_for_challenge_url().await;
+    let respond_at = payment_deadline(&hold.read_as_buyer().await) - TIME_BEFORE_DEADLINE;
     let_time_pass(respond_at.duration_since(SystemTime::now()).unwrap_or_default()).await;
-    shop.dashboard.post("", &challenge, "outcome=succeed").await;
-    assert_eq!(hold.captured().await.intent.captured, 1_000);
+    shop.provider_api.post("", &challenge, "outcome=succeed").await;
+    assert_eq!(hold.wait_for_capture().await.intent.captured, 1_000);
 }
 
-async fn unanswered_challenge_times_out(shop: &Shop) {
-    let hold = shop.hold("unanswered", json!({}), 1).await;
-    hold.pay_with(Card::AUTH_ABANDONED).await;
+async fn unanswered_challenge_times_out(shop: &TestShop) {
+    let hold = shop.create_product_and_hold("unanswered", json!({}), 1).await;
+    hold.pay_with(TestCard::AUTH_ABANDONED).await;
     let expected = json!({ "status": "held", "payment": { "error": { "code": "payment_timed_out" } } });
-    let delay = pay_by(&hold.wait_for(expected).await).elapsed().expect("the deadline has passed");
+    let delay = payment_deadline(&hold.wait_for(expected).await).elapsed().expect("the deadline has passed");
     assert!(delay < Duration::from_secs(15), "the final check should end the 30 s grace early: {delay:?}");
     assert_eq!(intent_statuses(shop, &hold), [IntentStatus::Canceled]);
 }
 
-async fn abandons_and_pays_with_another_card(shop: &Shop) {
-    let hold = shop.hold("abandoned", json!({}), 1).await;
-    let abandon = cluster::abandon_payment(&hold.id, BUYER);
+async fn abandons_and_pays_with_another_card(shop: &TestShop) {
+    let hold = shop.create_product_and_hold("abandoned", json!({}), 1).await;
+    let abandon = cluster::abandon_payment_request(&hold.id, BUYER);
     assert_response(&shop.send(&abandon).await, 409, json!({ "code": "conflict" }));
-    hold.pay_with(Card::AUTH_SUCCEEDS).await;
-    let challenge = hold.challenge_url().await;
-    assert_eq!(shop.send(&cluster::abandon_payment(&hold.id, "bob")).await.status, 404);
+    hold.pay_with(TestCard::AUTH_SUCCEEDS).await;
+    let challenge = hold.wait_for_challenge_url().await;
+    assert_eq!(shop.send(&cluster::abandon_payment_request(&hold.id, "bob")).await.status, 404);
     assert_response(&shop.send(&abandon).await, 202, json!({ "payment": { "status": "cancelling" } }));
     // The bank's page is still open. Passing the challenge now must not create an order.
-    shop.dashboard.post("", &challenge, "outcome=succeed").await;
+    shop.provider_api.post("", &challenge, "outcome=succeed").await;
     let held = hold.wait_for(json!({ "status": "held" })).await;
     assert_contains(
         &held["payment"],
         json!({ "error": { "code": "payment_cancelled" }, "next_action": null }),
     );
     assert_response(&shop.send(&abandon).await, 202, json!({ "status": "held" }));
-    hold.pay_with(Card::GOOD).await;
-    hold.captured().await;
+    hold.pay_with(TestCard::GOOD).await;
+    hold.wait_for_capture().await;
     assert_eq!(intent_statuses(shop, &hold), [IntentStatus::Canceled, IntentStatus::Succeeded]);
     assert_response(&shop.send(&abandon).await, 409, json!({ "current_status": "paid" }));
 }
 
-async fn abandoning_counts_towards_attempt_limit(shop: &Shop) {
-    let hold = shop.hold("exhausted", json!({}), 1).await;
+async fn abandoning_counts_towards_attempt_limit(shop: &TestShop) {
+    let hold = shop.create_product_and_hold("exhausted", json!({}), 1).await;
     for number in 1..=3 {
-        hold.pay_with(Card::AUTH_ABANDONED).await;
-        hold.challenge_url().await;
-        assert_eq!(shop.send(&cluster::abandon_payment(&hold.id, BUYER).service()).await.status, 202);
+        hold.pay_with(TestCard::AUTH_ABANDONED).await;
+        hold.wait_for_challenge_url().await;
+        assert_eq!(
+            shop.send(&cluster::abandon_payment_request(&hold.id, BUYER).with_service_token()).await.status,
+            202
+        );
         hold.wait_for(json!({ "status": "held", "payment": { "try": number } })).await;
     }
-    let fourth = hold.pay(json!({ "payment_method": Card::GOOD.method })).await;
+    let fourth = hold.pay(json!({ "payment_method": TestCard::GOOD.payment_method })).await;
     assert_response(&fourth, 409, json!({ "code": "conflict" }));
 }
 
-fn intent_statuses(shop: &Shop, hold: &Hold<'_>) -> Vec<IntentStatus> {
+fn intent_statuses(shop: &TestShop, hold: &Hold<'_>) -> Vec<IntentStatus> {
     let intents = shop.provider.ledger().into_iter().filter(|intent| intent.reservation == hold.id);
     intents.map(|intent| intent.status).collect()
 }

@@ -2,7 +2,10 @@
 
 use std::time::{Duration, SystemTime};
 
-use cluster::{ApiRequest, Cluster, PRICE, Product, ReserveAttempt, Settings, confirm, until, until_some};
+use cluster::{
+    ApiRequest, Cluster, ClusterSettings, PRICE, Product, ReserveAttempt, confirm_request, wait_until,
+    wait_until_some,
+};
 use http::Method;
 use serde_json::{Value, json};
 
@@ -11,21 +14,21 @@ use crate::streams::EventStream;
 const TIMEOUT: Duration = Duration::from_secs(30);
 const GATEWAY: u64 = 4;
 
-async fn read_when(cluster: &Cluster, path: &str, condition: impl Fn(&Value) -> bool) -> Value {
-    let request = ApiRequest::get(path).admin();
-    let read = async || cluster.api.read(GATEWAY, &request).await.filter(&condition);
-    until_some("the gateway returns the expected values", TIMEOUT, read).await
+async fn poll_gateway_until(cluster: &Cluster, path: &str, condition: impl Fn(&Value) -> bool) -> Value {
+    let request = ApiRequest::get(path).with_admin_token();
+    let read = async || cluster.api.try_fetch_json(GATEWAY, &request).await.filter(&condition);
+    wait_until_some("the gateway returns the expected values", TIMEOUT, read).await
 }
 
 fn set_mode_request(group: &str, body: Value) -> ApiRequest {
-    ApiRequest::new(Method::PUT, format!("/v1/groups/{group}/access")).admin().body(body)
+    ApiRequest::new(Method::PUT, format!("/v1/groups/{group}/access")).with_admin_token().body(body)
 }
 
 /// Creates a draw that closes at once. The test has no source for the public random value (beacon) that picks
 /// the winners, so the draw stays in the `committed` phase, with its entries fixed and no result.
 async fn start_draw(cluster: &Cluster) {
     cluster.api.put_product(&Product::new("cap", 1)).await;
-    until("the draw is created before it closes", TIMEOUT, async || {
+    wait_until("the draw is created before it closes", TIMEOUT, async || {
         let closes_at = humantime::format_rfc3339_seconds(SystemTime::now() + Duration::from_secs(2));
         let request = set_mode_request("cap", json!({ "mode": "draw", "closes_at": closes_at.to_string() }));
         cluster.api.call(1, &request).await.is_success()
@@ -41,24 +44,26 @@ async fn check_queue_and_draw(cluster: &Cluster) {
     for (waiting, buyer) in [(1, "ann"), (2, "bob")] {
         assert!(api.call(1, &ApiRequest::post("/v1/groups/hat/queue").buyer(buyer)).await.is_success());
         for path in ["/v1/stats", "/v1/stats?group=hat"] {
-            read_when(cluster, path, |stats| stats["sale"]["queue"]["waiting"] == waiting).await;
+            poll_gateway_until(cluster, path, |stats| stats["sale"]["queue"]["waiting"] == waiting).await;
         }
     }
-    let place = api.read(GATEWAY, &ApiRequest::get("/v1/groups/hat/queue").buyer("bob")).await;
+    let place = api.try_fetch_json(GATEWAY, &ApiRequest::get("/v1/groups/hat/queue").buyer("bob")).await;
     assert_eq!(place.expect("the gateway finds the buyer")["status"], "waiting");
 
     let path = "/v1/groups/cap/draw/proof";
-    let proof = read_when(cluster, path, |_| true).await;
+    let proof = poll_gateway_until(cluster, path, |_| true).await;
     assert_eq!(api.call(1, &ApiRequest::get(path)).await.body, proof);
 }
 
 #[tokio::test]
 async fn gateway_serves_cached_reads() {
-    let mut cluster = Cluster::start(Settings { gateways: 1, ..Settings::light() }).await;
+    let mut cluster = Cluster::start(ClusterSettings { gateways: 1, ..ClusterSettings::light_load() }).await;
     let (api, address) = (cluster.api.clone(), cluster.ports.http(GATEWAY));
     start_draw(&cluster).await;
     api.put_product(&Product::new("shoe", 10)).await;
-    let listed = api.read(GATEWAY, &ApiRequest::get("/v1/products?consistent=true").admin()).await;
+    let listed = api
+        .try_fetch_json(GATEWAY, &ApiRequest::get("/v1/products?consistent=true").with_admin_token())
+        .await;
     let listed = listed.expect("the gateway lists the products");
     assert_eq!([&listed["data"][0]["id"], &listed["data"][1]["id"]], ["cap", "shoe"]);
     check_queue_and_draw(&cluster).await;
@@ -72,9 +77,9 @@ async fn gateway_serves_cached_reads() {
         let held = api.call(other, &ReserveAttempt::new("shoe", &buyer, "key").request()).await;
         stock.wait_for("held", 1).await;
         // The stream URL contains a ticket that another node signed, and the gateway must accept it.
-        let mut reservation = EventStream::open(address, held.text("stream_url"), "").await;
+        let mut reservation = EventStream::open(address, held.str_field("stream_url"), "").await;
         reservation.wait_for("status", "held").await;
-        assert!(api.call(other, &confirm(held.text("id"), &buyer)).await.is_success());
+        assert!(api.call(other, &confirm_request(held.str_field("id"), &buyer)).await.is_success());
         reservation.wait_for("status", "paid").await;
         stock.wait_for("sold", node).await;
         cluster.start_and_wait(&[node]).await;
@@ -83,9 +88,14 @@ async fn gateway_serves_cached_reads() {
     // A gateway is ready only once it has every product.
     cluster.kill(&[GATEWAY]);
     cluster.start_node(GATEWAY);
-    until("the gateway is ready", TIMEOUT, async || api.is_ready(GATEWAY).await).await;
-    let stats = api.read(GATEWAY, &ApiRequest::get("/v1/stats").admin()).await.expect("statistics");
+    wait_until("the gateway is ready", TIMEOUT, async || api.is_ready(GATEWAY).await).await;
+    let stats = api
+        .try_fetch_json(GATEWAY, &ApiRequest::get("/v1/stats").with_admin_token())
+        .await
+        .expect("statistics");
     assert_eq!(stats["sale"]["products"], 3);
-    read_when(&cluster, "/v1/stats?group=shoe", |stats| stats["sale"]["revenue"][0]["amount"] == 3 * PRICE)
-        .await;
+    poll_gateway_until(&cluster, "/v1/stats?group=shoe", |stats| {
+        stats["sale"]["revenue"][0]["amount"] == 3 * PRICE
+    })
+    .await;
 }

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cluster::{
-    Api, ApiRequest, ApiResponse, Cluster, NODES, Product, ReserveAttempt, Settings, cancel, confirm, refund,
-    return_units, until,
+    Api, ApiRequest, ApiResponse, Cluster, ClusterSettings, NODES, Product, ReserveAttempt, cancel_request,
+    confirm_request, refund_request, return_units_request, wait_until,
 };
 use futures_util::future::{join, join_all};
 use serde_json::{Value, json};
@@ -17,9 +17,9 @@ use crate::streams::EventStream;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-async fn create(cluster: &Cluster, stock: u64, max_per_buyer: u32) {
+async fn create_product_with_lanes(cluster: &Cluster, stock: u64, max_per_buyer: u32) {
     let fields = json!({ "lanes": 3, "max_per_buyer": max_per_buyer });
-    let response = cluster.api.put_product_with(&Product::new("shoe", stock), fields).await;
+    let response = cluster.api.put_product_with_fields(&Product::new("shoe", stock), fields).await;
     assert!(response.is_success(), "{response:?}");
 }
 
@@ -28,19 +28,20 @@ async fn reserve(api: &Api, node: u64, (buyer, key): (&str, &str), quantity: u32
 }
 
 async fn admin_post(api: &Api, action: &str, key: &str, body: Value) -> ApiResponse {
-    let request = ApiRequest::post(format!("/v1/products/shoe/{action}")).admin().key(key);
+    let request =
+        ApiRequest::post(format!("/v1/products/shoe/{action}")).with_admin_token().idempotency_key(key);
     api.call(2, &request.body(body)).await
 }
 
-fn counts(stock: &Value) -> [Option<u64>; 3] {
+fn stock_counts(stock: &Value) -> [Option<u64>; 3] {
     ["total", "available", "held"].map(|name| stock[name].as_u64())
 }
 
 #[tokio::test]
 async fn lanes_sell_exactly_the_stock_when_the_coordinator_is_killed() {
     const STOCK: usize = 200;
-    let mut cluster = Cluster::start(Settings::default()).await;
-    create(&cluster, STOCK as u64, 1).await;
+    let mut cluster = Cluster::start(ClusterSettings::default()).await;
+    create_product_with_lanes(&cluster, STOCK as u64, 1).await;
     let (api, leader, selling) = (cluster.api.clone(), cluster.leader_of("shoe").await, Notify::new());
     // Each buyer tries once through every node, with different keys.
     let buy = async |(node, client): (u64, u64)| {
@@ -64,17 +65,18 @@ async fn lanes_sell_exactly_the_stock_when_the_coordinator_is_killed() {
     let (granted, refused): (Vec<_>, Vec<_>) =
         results.iter().flatten().partition(|(_, response)| response.is_success());
     for (_, response) in refused {
-        assert!(matches!(response.text("code"), "sold_out" | "limit_reached"), "{response:?}");
+        assert!(matches!(response.str_field("code"), "sold_out" | "limit_reached"), "{response:?}");
     }
     let buyers: BTreeSet<_> = granted.iter().map(|(buyer, _)| buyer).collect();
     assert_eq!((granted.len(), buyers.len()), (STOCK, STOCK));
-    let shard =
-        |response: &ApiResponse| response.text("id").parse::<engine::ReservationId>().expect("an id").shard();
+    let shard = |response: &ApiResponse| {
+        response.str_field("id").parse::<engine::ReservationId>().expect("an id").shard()
+    };
     assert_eq!(granted.iter().map(|(_, response)| shard(response)).collect::<BTreeSet<_>>().len(), 3);
 
-    for node in cluster.others(leader) {
-        until("the cache shows the whole stock as held", TIMEOUT, || async {
-            api.stock(node, "shoe").await.is_some_and(|stock| counts(&stock) == [200, 0, 200].map(Some))
+    for node in cluster.other_nodes(leader) {
+        wait_until("the cache shows the whole stock as held", TIMEOUT, || async {
+            api.stock(node, "shoe").await.is_some_and(|stock| stock_counts(&stock) == [200, 0, 200].map(Some))
         })
         .await;
     }
@@ -83,30 +85,30 @@ async fn lanes_sell_exactly_the_stock_when_the_coordinator_is_killed() {
 /// The home lanes of `alice`, `dora` and `bob` are 0, 1 and 2.
 #[tokio::test]
 async fn any_buyer_can_take_all_units_and_edits_reach_every_lane() {
-    let cluster = Cluster::start(Settings::default()).await;
+    let cluster = Cluster::start(ClusterSettings::default()).await;
     let api = &cluster.api;
-    create(&cluster, 9, 20).await;
+    create_product_with_lanes(&cluster, 9, 20).await;
     for (node, buyer) in NODES.into_iter().zip(["bob", "dora", "alice"]) {
         let too_many = reserve(api, node, (buyer, "too-many"), 10).await;
-        assert_eq!((too_many.text("code"), &too_many.body["available"]), ("sold_out", &json!(9)));
+        assert_eq!((too_many.str_field("code"), &too_many.body["available"]), ("sold_out", &json!(9)));
         let hold = reserve(api, node, (buyer, "all"), 9).await;
         assert_eq!(hold.status, 201, "{hold:?}");
-        assert_eq!(reserve(api, node, ("erin", buyer), 1).await.text("code"), "sold_out");
-        assert!(api.call(node, &cancel(hold.text("id"), buyer)).await.is_success());
+        assert_eq!(reserve(api, node, ("erin", buyer), 1).await.str_field("code"), "sold_out");
+        assert!(api.call(node, &cancel_request(hold.str_field("id"), buyer)).await.is_success());
     }
     for (name, label) in [
         ("flashsale_lane_transfers_total", "completed"),
         ("flashsale_lane_transferred_units_total", ""),
         ("flashsale_lane_sold_out_checks_total", "sold_out"),
     ] {
-        let counts = join_all(NODES.map(|node| api.metric(node, name, label))).await;
+        let counts = join_all(NODES.map(|node| api.metric_sum(node, name, label))).await;
         assert!(counts.iter().flatten().sum::<u64>() > 0, "{name}");
     }
 
     assert_eq!(reserve(api, 1, ("dora", "two"), 2).await.status, 201);
     let reduced =
         admin_post(api, "stock-adjustments", "lost", json!({ "delta": -7, "reason": "lost" })).await;
-    assert_eq!(counts(&reduced.body["stock"]), [2, 0, 2].map(Some), "{reduced:?}");
+    assert_eq!(stock_counts(&reduced.body["stock"]), [2, 0, 2].map(Some), "{reduced:?}");
     let restock =
         admin_post(api, "stock-adjustments", "found", json!({ "total": 3, "reason": "found" })).await;
     assert_eq!(restock.body["delta"], 1, "{restock:?}");
@@ -118,14 +120,14 @@ async fn any_buyer_can_take_all_units_and_edits_reach_every_lane() {
     let mut stream = EventStream::open(cluster.ports.http(1), "/v1/products/shoe/stock/stream", "").await;
     stream.wait_for("held", 3).await;
     for (buyer, next, is_refund) in [("bob", "alice", true), ("alice", "bob", false)] {
-        let paid = api.call(2, &confirm(hold.text("id"), buyer)).await;
+        let paid = api.call(2, &confirm_request(hold.str_field("id"), buyer)).await;
         assert!(paid.is_success(), "{paid:?}");
         stream.wait_for("sold", 1).await;
-        let order = paid.text("order_id");
+        let order = paid.str_field("order_id");
         let request = if is_refund {
-            refund(order, "refund", json!({ "restock": true }))
+            refund_request(order, "refund", json!({ "restock": true }))
         } else {
-            return_units(order, "return", 1)
+            return_units_request(order, "return", 1)
         };
         let freed = api.call(2, &request).await;
         assert!(freed.is_success(), "{freed:?}");
@@ -135,15 +137,18 @@ async fn any_buyer_can_take_all_units_and_edits_reach_every_lane() {
     }
 
     let paused = admin_post(api, "pause", "pause", json!({})).await;
-    assert_eq!(counts(&paused.body["current_stock"]), [3, 0, 3].map(Some), "{paused:?}");
+    assert_eq!(stock_counts(&paused.body["current_stock"]), [3, 0, 3].map(Some), "{paused:?}");
     for buyer in ["alice", "dora", "bob"] {
-        assert_eq!(reserve(api, 1, (buyer, "paused"), 1).await.text("code"), "sale_paused");
+        assert_eq!(reserve(api, 1, (buyer, "paused"), 1).await.str_field("code"), "sale_paused");
     }
-    until("the feed has the creation and the pause, once each", TIMEOUT, || async {
-        let page = api.read(3, &ApiRequest::get("/v1/events?limit=100").admin()).await.unwrap_or_default();
+    wait_until("the feed has the creation and the pause, once each", TIMEOUT, || async {
+        let page = api
+            .try_fetch_json(3, &ApiRequest::get("/v1/events?limit=100").with_admin_token())
+            .await
+            .unwrap_or_default();
         let events = page["data"].as_array().into_iter().flatten().filter(|event| event["type"] == "product");
         events
-            .map(|event| counts(&event["data"]["current_stock"]))
+            .map(|event| stock_counts(&event["data"]["current_stock"]))
             .eq([[9, 9, 0].map(Some), [3, 0, 3].map(Some)])
     })
     .await;

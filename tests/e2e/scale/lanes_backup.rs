@@ -4,7 +4,9 @@
 use std::cell::Cell;
 
 use cluster::invariants::clean_audit;
-use cluster::{Api, ApiRequest, Cluster, Product, ReserveAttempt, Settings, assert_no_violations, cancel};
+use cluster::{
+    Api, ApiRequest, Cluster, ClusterSettings, Product, ReserveAttempt, assert_no_violations, cancel_request,
+};
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
@@ -16,7 +18,7 @@ const BUYERS: [&str; 3] = ["alice", "dora", "bob"];
 
 /// Checks that the audit passes and shows `shoe` once, with its whole stock.
 async fn check_audit(api: &Api, node: u64) {
-    let audit = api.call(node, &ApiRequest::get("/v1/audit").admin()).await.body;
+    let audit = api.call(node, &ApiRequest::get("/v1/audit").with_admin_token()).await.body;
     assert_no_violations(&clean_audit::violations(node, &audit));
     let rows = audit["products"].as_array().expect("JSON array");
     assert_eq!(Vec::from_iter(rows.iter().map(|row| &row["total"])), [&json!(STOCK)], "{audit}");
@@ -25,10 +27,10 @@ async fn check_audit(api: &Api, node: u64) {
 /// Writes an inconsistent backup named `mixed`. It takes lane 0's shard from the backup `early`, and the
 /// other shards from the backup `late`.
 fn mix_backups(cluster: &Cluster) {
-    let mixed = cluster.file("mixed");
+    let mixed = cluster.file_path("mixed");
     std::fs::create_dir(&mixed).expect("create directory");
     let copy = |shard: u16| {
-        let source = cluster.file(if shard == cluster.shard_of("shoe") { "early" } else { "late" });
+        let source = cluster.file_path(if shard == cluster.shard_of("shoe") { "early" } else { "late" });
         let text = std::fs::read(source.join("manifest.json")).expect("read manifest");
         let manifest: Value = serde_json::from_slice(&text).expect("JSON");
         let entry = &manifest["manifest"]["shards"][usize::from(shard)];
@@ -50,12 +52,16 @@ fn mix_backups(cluster: &Cluster) {
 
 #[tokio::test]
 async fn backup_during_transfers_restores_every_unit_once() {
-    const RESTORED: [u64; 4] = [4, 5, 6, 7];
-    let mut cluster =
-        Cluster::start(Settings { replicas: Some(3), spare_nodes: &RESTORED, ..Settings::default() }).await;
+    const RESTORED_NODES: [u64; 4] = [4, 5, 6, 7];
+    let mut cluster = Cluster::start(ClusterSettings {
+        replicas: Some(3),
+        spare_nodes: &RESTORED_NODES,
+        ..ClusterSettings::default()
+    })
+    .await;
     let api = cluster.api.clone();
     let fields = json!({ "lanes": 3, "max_per_buyer": 100 });
-    assert!(api.put_product_with(&Product::new("shoe", STOCK.into()), fields).await.is_success());
+    assert!(api.put_product_with_fields(&Product::new("shoe", STOCK.into()), fields).await.is_success());
 
     let (holds, is_done) = (watch::Sender::new(0), Cell::new(false));
     let move_units = async {
@@ -63,7 +69,7 @@ async fn backup_during_transfers_restores_every_unit_once() {
             let attempt = ReserveAttempt::new("shoe", buyer, format!("key-{number}"));
             let hold = api.call(1, &attempt.request_with_quantity(QUANTITY)).await;
             assert_eq!(hold.status, 201, "{hold:?}");
-            assert!(api.call(1, &cancel(hold.text("id"), buyer)).await.is_success());
+            assert!(api.call(1, &cancel_request(hold.str_field("id"), buyer)).await.is_success());
             holds.send_replace(number);
         }
     };
@@ -72,7 +78,7 @@ async fn backup_during_transfers_restores_every_unit_once() {
             // Wait for two more holds per buyer, so that lane 0 has sent units since the previous backup.
             let target = *holds.borrow() + 2 * BUYERS.len();
             drop(holds.subscribe().wait_for(|&count| count >= target).await);
-            cluster.cli(&[2], &format!("backup --out {out}")).await.assert_success();
+            cluster.run_cli(&[2], &format!("backup --out {out}")).await.assert_success();
             check_audit(&api, 3).await;
         }
         is_done.set(true);
@@ -80,26 +86,28 @@ async fn backup_during_transfers_restores_every_unit_once() {
     tokio::join!(move_units, back_up);
     cluster.kill(&[1, 2, 3]);
 
-    let config = cluster.other_cluster_config("restored", &RESTORED, false);
+    let config = cluster.write_other_cluster_config("restored", &RESTORED_NODES, false);
     mix_backups(&cluster);
-    let refused = cluster.cli(&[1], "restore --from mixed --config restored.toml").await;
+    let refused = cluster.run_cli(&[1], "restore --from mixed --config restored.toml").await;
     refused.assert_one_line_error(1, &["the snapshots of product shoe are inconsistent"]);
-    cluster.cli(&[1], "restore --from late --config restored.toml").await.assert_success();
-    api.client.set_members(RESTORED);
-    RESTORED.into_iter().for_each(|node| cluster.start_node_with(node, &config));
+    cluster.run_cli(&[1], "restore --from late --config restored.toml").await.assert_success();
+    api.client.set_members(RESTORED_NODES);
+    RESTORED_NODES.into_iter().for_each(|node| cluster.start_node_with_config(node, &config));
     cluster.wait_until_ready().await;
-    assert!(cluster.voters().await.iter().all(|voters| voters.len() == 3));
+    assert!(cluster.voters_by_shard().await.iter().all(|voters| voters.len() == 3));
     check_audit(&api, 4).await;
 
-    let held = api.call(5, &ApiRequest::get("/v1/reservations?status=held&consistent=true").admin()).await;
+    let held = api
+        .call(5, &ApiRequest::get("/v1/reservations?status=held&consistent=true").with_admin_token())
+        .await;
     for hold in held.body["data"].as_array().expect("JSON array") {
         let [id, buyer] = ["id", "buyer_id"].map(|field| hold[field].as_str().expect("text"));
-        assert!(api.call(6, &cancel(id, buyer)).await.is_success());
+        assert!(api.call(6, &cancel_request(id, buyer)).await.is_success());
     }
     let all = api.call(7, &ReserveAttempt::new("shoe", "bob", "all").request_with_quantity(STOCK)).await;
     assert_eq!(all.status, 201, "no unit is lost: {all:?}");
     for buyer in BUYERS {
         let extra = api.call(4, &ReserveAttempt::new("shoe", buyer, "extra").request()).await;
-        assert_eq!(extra.text("code"), "sold_out", "no unit is duplicated: {extra:?}");
+        assert_eq!(extra.str_field("code"), "sold_out", "no unit is duplicated: {extra:?}");
     }
 }

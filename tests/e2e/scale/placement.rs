@@ -4,32 +4,42 @@ use std::collections::BTreeSet;
 use std::future::ready;
 use std::time::Duration;
 
-use cluster::invariants::check_all;
-use cluster::{ApiRequest, BuyerLoad, Cluster, LoadProfile, Product, ReserveAttempt, Role, Settings, until};
+use cluster::invariants::check_all_invariants;
+use cluster::{
+    ApiRequest, BuyerLoad, Cluster, ClusterSettings, LoadProfile, NodeRole, Product, ReserveAttempt,
+    wait_until,
+};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Waits until `node` itself grants a reservation. A node may reject a request that predates an election.
 async fn reserve_at(cluster: &Cluster, node: u64, product: &str, buyer: &str) {
     let request = ReserveAttempt::new(product, buyer, buyer).request();
-    let is_granted = || async { cluster.api.read(node, &request).await.is_some() };
-    until(&format!("node {node} grants a reservation"), TIMEOUT, is_granted).await;
+    let is_granted = || async { cluster.api.try_fetch_json(node, &request).await.is_some() };
+    wait_until(&format!("node {node} grants a reservation"), TIMEOUT, is_granted).await;
 }
 
 #[tokio::test]
 async fn shards_spread_over_zones_and_survive_the_loss_of_one() {
-    let settings = Settings { nodes: 6, gateways: 1, shards: 4, zones: true, ..Settings::exclusive() };
+    let settings = ClusterSettings {
+        nodes: 6,
+        gateways: 1,
+        shards: 4,
+        has_zones: true,
+        ..ClusterSettings::whole_machine()
+    };
     let mut cluster = Cluster::start(settings).await;
     let zone = |node: u64| (node - 1) % 3;
-    let voters = cluster.voters().await;
+    let voters = cluster.voters_by_shard().await;
     for shard in &voters {
         let zones: BTreeSet<u64> = shard.iter().copied().map(zone).collect();
         assert_eq!((shard.len(), zones.len()), (3, 3), "{voters:?}");
     }
     for (node, held) in (1..=7).zip([2, 2, 2, 2, 2, 2, 0]) {
         assert_eq!(voters.iter().filter(|shard| shard.contains(&node)).count(), held, "{voters:?}");
-        until(&format!("node {node} reports {held} of the 4 shards as its own"), TIMEOUT, || async {
-            let text = cluster.api.client.send_for_text(node, &ApiRequest::get("/metrics").admin()).await;
+        wait_until(&format!("node {node} reports {held} of the 4 shards as its own"), TIMEOUT, || async {
+            let text =
+                cluster.api.client.send_for_text(node, &ApiRequest::get("/metrics").with_admin_token()).await;
             let count = |name| text.as_ref().map(|text| text.matches(name).count());
             (count("flashsale_raft_applied_index{"), count("flashsale_raft_voters{")) == (Some(held), Some(4))
         })
@@ -47,28 +57,28 @@ async fn shards_spread_over_zones_and_survive_the_loss_of_one() {
     }
     cluster.start_and_wait(&lost).await;
     let records = load.stop().await;
-    check_all(&cluster, &records).await;
+    check_all_invariants(&cluster, &records).await;
 }
 
 #[tokio::test]
-async fn gateway_is_ready_only_as_a_member_and_outlives_its_configuration() {
-    let settings = Settings { gateways: 1, spare_nodes: &[5], ..Settings::default() };
+async fn gateway_uses_stored_peers_and_is_ready_only_as_a_member() {
+    let settings = ClusterSettings { gateways: 1, spare_nodes: &[5], ..ClusterSettings::default() };
     let mut cluster = Cluster::start(settings.clone()).await;
     cluster.api.put_product(&Product::new("shoe", 10)).await;
 
     let stored = cluster.data_dir(4).join("directory");
-    until("the gateway has stored its peers", TIMEOUT, || ready(stored.exists())).await;
+    wait_until("the gateway has stored its peers", TIMEOUT, || ready(stored.exists())).await;
     cluster.kill(&[4]);
     // The only storage node that this configuration lists, node 9, does not run. The gateway must use the
     // peers that it has stored.
-    let outdated = cluster.file("outdated.toml");
+    let outdated = cluster.file_path("outdated.toml");
     std::fs::write(&outdated, settings.to_toml_with_nodes(cluster.ports, &[4, 9])).expect("write file");
-    cluster.start_node_with(4, &outdated);
+    cluster.start_node_with_config(4, &outdated);
     cluster.wait_until_ready().await;
     reserve_at(&cluster, 4, "shoe", "alice").await;
 
-    cluster.start_joining(&[5], Role::Gateway).await;
-    until("the new gateway knows why it is not ready", TIMEOUT, || async {
+    cluster.start_joining(&[5], NodeRole::Gateway).await;
+    wait_until("the new gateway knows why it is not ready", TIMEOUT, || async {
         let response = cluster.api.client.send(5, &ApiRequest::get("/readyz")).await;
         response.is_ok_and(|response| response.body.to_string().contains("not a member"))
     })

@@ -4,16 +4,18 @@ use std::future::IntoFuture;
 
 use axum::Router;
 use axum::http::StatusCode;
-use cluster::{ApiRequest, NODES, Settings, assert_no_violations, invariants, refund, until};
+use cluster::{
+    ApiRequest, ClusterSettings, NODES, assert_no_violations, invariants, refund_request, wait_until,
+};
 use serde_json::{Value, json};
 
-use crate::archive::past_sale::{PastSale, TIMEOUT, id_of};
+use crate::archive::backdated_sale::{BackdatedSale, TIMEOUT, id_of};
 
 const GATEWAY: u64 = 4;
 const BUYERS: [&str; 3] = ["alice", "dora", "bob"];
 
 /// Starts a webhook receiver that accepts nothing, and returns its URL.
-async fn failing_webhook() -> String {
+async fn start_failing_webhook() -> String {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let url = format!("http://{}/", listener.local_addr().expect("an address"));
     let app = Router::new().fallback(|| async { StatusCode::SERVICE_UNAVAILABLE });
@@ -22,23 +24,27 @@ async fn failing_webhook() -> String {
 }
 
 /// Archives `shoe`, restarts the storage nodes two days later, and starts the gateway.
-async fn archive_shoes(sale: &mut PastSale, archived_orders: u64) {
-    sale.ok(&ApiRequest::post("/v1/products/shoe/archive").admin().key("archive")).await;
+async fn archive_shoes(sale: &mut BackdatedSale, archived_orders: u64) {
+    sale.send_expecting_success(
+        &ApiRequest::post("/v1/products/shoe/archive").with_admin_token().idempotency_key("archive"),
+    )
+    .await;
     sale.cluster.kill(&NODES);
-    NODES.into_iter().for_each(|node| sale.cluster.clock(node).set(0));
+    NODES.into_iter().for_each(|node| sale.cluster.clock(node).set_offset_ms(0));
     sale.cluster.start_all().await;
-    until("the orders are archived", TIMEOUT, || async {
+    wait_until("the orders are archived", TIMEOUT, || async {
         let mut sum = 0;
         for node in NODES {
-            sum += sale.cluster.api.metric(node, "flashsale_archive_orders", "").await.unwrap_or(0);
+            sum += sale.cluster.api.metric_sum(node, "flashsale_archive_orders", "").await.unwrap_or(0);
         }
         sum == archived_orders
     })
     .await;
 }
 
-async fn ids(sale: &PastSale, node: u64, request: ApiRequest) -> Vec<String> {
-    let mut ids: Vec<_> = sale.list(node, &request).await.iter().map(|item| id_of(item).to_owned()).collect();
+async fn list_sorted_ids(sale: &BackdatedSale, node: u64, request: ApiRequest) -> Vec<String> {
+    let mut ids: Vec<_> =
+        sale.list_all_pages(node, &request).await.iter().map(|item| id_of(item).to_owned()).collect();
     ids.sort();
     ids
 }
@@ -53,9 +59,13 @@ fn sorted<'a>(ids: impl IntoIterator<Item = &'a String>) -> Vec<String> {
 /// buyers reserve from three different lanes.
 #[tokio::test]
 async fn any_node_reads_every_shard() {
-    let webhook_url = Some(failing_webhook().await);
-    let mut sale =
-        PastSale::prepare(Settings { replicas: Some(1), gateways: 1, webhook_url, ..Settings::default() });
+    let webhook_url = Some(start_failing_webhook().await);
+    let mut sale = BackdatedSale::prepare(ClusterSettings {
+        replicas: Some(1),
+        gateways: 1,
+        webhook_url,
+        ..ClusterSettings::default()
+    });
     sale.cluster.start_and_wait(&NODES).await;
     sale.put_product("shoe", json!({ "lanes": 3 })).await;
     sale.put_product("hat", json!({})).await;
@@ -66,10 +76,10 @@ async fn any_node_reads_every_shard() {
             hats.push(sale.buy("hat", buyer, &format!("hat-{number}")).await);
         }
     }
-    let get = |path: &str| ApiRequest::get(path).admin();
-    let holds = ids(&sale, 1, get("/v1/products/shoe/reservations")).await;
+    let get = |path: &str| ApiRequest::get(path).with_admin_token();
+    let holds = list_sorted_ids(&sale, 1, get("/v1/products/shoe/reservations")).await;
     assert_eq!(holds.len(), 6);
-    assert_eq!(ids(&sale, 2, get("/v1/reservations?group=shoe")).await, holds);
+    assert_eq!(list_sorted_ids(&sale, 2, get("/v1/reservations?group=shoe")).await, holds);
 
     archive_shoes(&mut sale, 6).await;
     let orders = sale.all_orders(1).await;
@@ -78,9 +88,12 @@ async fn any_node_reads_every_shard() {
     assert!(shoes.iter().all(|id| events.iter().any(|event| event["data"]["id"] == **id)), "{events:?}");
     for node in [2, GATEWAY] {
         assert_eq!(sale.all_orders(node).await, orders);
-        assert_eq!(ids(&sale, node, get("/v1/orders")).await, sorted(shoes.iter().chain(&hats)));
-        assert_eq!(ids(&sale, node, get("/v1/products/shoe/orders")).await, sorted(&shoes));
-        assert_eq!(ids(&sale, node, get("/v1/orders").buyer("dora")).await, sorted([&shoes[1], &shoes[4]]));
+        assert_eq!(list_sorted_ids(&sale, node, get("/v1/orders")).await, sorted(shoes.iter().chain(&hats)));
+        assert_eq!(list_sorted_ids(&sale, node, get("/v1/products/shoe/orders")).await, sorted(&shoes));
+        assert_eq!(
+            list_sorted_ids(&sale, node, get("/v1/orders").buyer("dora")).await,
+            sorted([&shoes[1], &shoes[4]])
+        );
         for id in &shoes {
             assert!(orders.contains(&sale.read_from(node, &get(&format!("/v1/orders/{id}"))).await));
         }
@@ -89,8 +102,10 @@ async fn any_node_reads_every_shard() {
     }
 
     let api = &sale.cluster.api;
-    assert!(api.call(GATEWAY, &refund(&shoes[1], "late", json!({ "amount": 100 }))).await.is_success());
-    sale.cluster.cli(&[GATEWAY], "buyer erase alice").await.assert_success();
+    assert!(
+        api.call(GATEWAY, &refund_request(&shoes[1], "late", json!({ "amount": 100 }))).await.is_success()
+    );
+    sale.cluster.run_cli(&[GATEWAY], "buyer erase alice").await.assert_success();
     for path in ["/v1/orders?limit=100", "/v1/events?limit=100"] {
         let page = sale.read_from(GATEWAY, &get(path)).await.to_string();
         assert!(!page.contains("alice") && page.contains("dora"), "{page}");
@@ -108,7 +123,7 @@ async fn any_node_reads_every_shard() {
         Vec::from_iter(shards.iter().map(|shard| shard["cursor"].as_u64().expect("a number")))
     };
     let before = cursors().await;
-    let skip = ApiRequest::post("/v1/sinks/shop/replay").admin().body(json!({ "from": "now" }));
+    let skip = ApiRequest::post("/v1/sinks/shop/replay").with_admin_token().body(json!({ "from": "now" }));
     assert_eq!(api.call(GATEWAY, &skip).await.status, 202);
     let after = cursors().await;
     assert!(
@@ -118,7 +133,7 @@ async fn any_node_reads_every_shard() {
 
     // `shoe` has a lane on every shard, so the backup downloads all shards as one consistent set of
     // snapshots. Also test the endpoint that returns the snapshot of a single shard.
-    sale.cluster.cli(&[GATEWAY], "backup --out backup").await.assert_success();
+    sale.cluster.run_cli(&[GATEWAY], "backup --out backup").await.assert_success();
     let snapshot = api.client.send_for_text(GATEWAY, &get("/v1/cluster/shards/0/snapshot")).await;
     assert!(snapshot.is_some_and(|snapshot| !snapshot.is_empty()));
 }

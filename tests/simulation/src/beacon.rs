@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use draw::{LocalBeacon, Signature};
 use engine::LogTime;
-use engine::access::BeaconRound;
+use engine::waiting_lists::BeaconRound;
 use futures_util::future::BoxFuture;
-use node::access::{Beacon, Relay};
+use node::waiting_lists::{Beacon, BeaconRelay};
 use tokio::time::sleep;
 
 use crate::clock::EPOCH_MS;
@@ -24,10 +24,10 @@ pub(crate) struct SimBeacon {
     /// The delay between a round's due time and the relay having its signature. `None` means that the relay
     /// never has it, so an operator must submit the signature.
     pub(crate) relay_delay_ms: Option<u64>,
-    state: Mutex<State>,
+    state: Mutex<RelayState>,
 }
 
-struct State {
+struct RelayState {
     rng: SimRng,
     wall_ms: u64,
     /// The number of responses that may still be stalled or forged. It is limited so that every draw can
@@ -40,12 +40,12 @@ struct State {
 impl SimBeacon {
     pub(crate) fn random(rng: SimRng) -> Arc<SimBeacon> {
         let relay_delay_ms = *rng.choose(&[Some(0), Some(rng.in_range(500..=4_000)), None]);
-        let state = State { faults_left: rng.below(4), rng, wall_ms: EPOCH_MS, forged_count: 0 };
+        let state = RelayState { faults_left: rng.below(4), rng, wall_ms: EPOCH_MS, forged_count: 0 };
         let signer = LocalBeacon::new([1; 32], EPOCH_MS / 1_000, 1);
         Arc::new(SimBeacon { signer, relay_delay_ms, state: Mutex::new(state) })
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, RelayState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -56,7 +56,7 @@ impl SimBeacon {
     pub(crate) fn round_at_or_after(&self, time: LogTime) -> BeaconRound {
         let chain = self.signer.chain();
         let round = chain.round_at_or_after(time.0);
-        BeaconRound { chain: chain.hash, round, due_at: LogTime(chain.due_at_ms(round)) }
+        BeaconRound { chain_hash: chain.hash, round, due_at: LogTime(chain.due_at_ms(round)) }
     }
 
     /// Advances time to `wall_ms`.
@@ -79,7 +79,7 @@ impl SimBeacon {
             return (Ok(self.signer.sign(round)), latency_ms);
         }
         state.faults_left -= 1;
-        if state.rng.percent(20) {
+        if state.rng.percent_chance(20) {
             return (Err("no response".to_owned()), STALL_MS);
         }
         state.forged_count += 1;
@@ -87,7 +87,7 @@ impl SimBeacon {
     }
 }
 
-impl Relay for SimBeacon {
+impl BeaconRelay for SimBeacon {
     fn fetch(&self, round: u64) -> BoxFuture<'_, Result<Signature, String>> {
         Box::pin(async move {
             let (response, delay_ms) = self.respond(round);

@@ -12,10 +12,10 @@ use indicatif::{ProgressBar, ProgressStyle};
 use serde::Serialize;
 
 use crate::check::missing_counters;
-use crate::world::{Focus, RunReport};
+use crate::simulation::{RunFocus, RunReport};
 
 /// Number of seeds between progress lines when there is no terminal for a progress bar.
-const PROGRESS_EVERY: u64 = 500;
+const SEEDS_PER_PROGRESS_LINE: u64 = 500;
 const DEFAULT_NODES: u64 = 3;
 
 /// Arguments of the `run` subcommand.
@@ -45,7 +45,7 @@ pub(crate) struct RunOptions {
     pub(crate) nodes: u64,
     /// Give every seed this kind of run
     #[arg(long)]
-    pub(crate) focus: Option<Focus>,
+    pub(crate) focus: Option<RunFocus>,
     /// Inject a bug that the checks should detect
     #[arg(long, value_parser = parse_bug)]
     pub(crate) bug: Option<Bug>,
@@ -109,7 +109,7 @@ pub(crate) fn run(args: &CampaignArgs) -> ExitCode {
                 let command = format!("cargo run --release -p simulation -- {replay} --story");
                 bar.suspend(|| eprintln!("seed {seed}: {violation}\n    reproduce: {command}"));
             }
-            if bar.is_hidden() && summary.seeds.is_multiple_of(PROGRESS_EVERY) {
+            if bar.is_hidden() && summary.seeds.is_multiple_of(SEEDS_PER_PROGRESS_LINE) {
                 eprintln!("{} of {} seeds", summary.seeds, args.seeds);
             }
             if args.until_found && !summary.violations.is_empty() {

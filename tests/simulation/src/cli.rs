@@ -6,7 +6,7 @@ use clap::{Args, Parser, Subcommand};
 use engine::injected_bugs;
 
 use crate::campaign::{self, CampaignArgs, RunOptions};
-use crate::world::{self, RunReport};
+use crate::simulation::{self, RunReport};
 use crate::{entropy, watchdog};
 
 /// Simulates a flashsale cluster under virtual time, with faults derived from a seed. Runs the real engine,
@@ -73,7 +73,7 @@ fn replay(args: &ReplayArgs) -> ExitCode {
 /// maps made by argument parsing and log setup from changing the run.
 fn simulate(seed: u64, &RunOptions { nodes, focus, .. }: &RunOptions, is_verbose: bool) -> RunReport {
     entropy::init(seed);
-    let run = move || world::run(seed, nodes, focus, is_verbose);
+    let run = move || simulation::run(seed, nodes, focus, is_verbose);
     let thread = std::thread::Builder::new().name("world".to_owned()).stack_size(STACK_BYTES).spawn(run);
     let report = thread.expect("failed to spawn the simulation thread").join();
     report.expect("the simulation thread panicked outside a task")

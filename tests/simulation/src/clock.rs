@@ -9,27 +9,27 @@ pub(crate) const EPOCH_MS: u64 = 1_767_225_600_000;
 /// The virtual clock. Clones share the same time.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SimClock {
-    now: Rc<Cell<u64>>,
-    /// The time added by [`SimClock::skip`]. It advances the wall-clock time but not the virtual time.
+    now_ms: Rc<Cell<u64>>,
+    /// The time added by [`SimClock::skip_wall_time`]. It advances the wall-clock time but not the virtual time.
     skipped_ms: Rc<Cell<u64>>,
 }
 
 impl SimClock {
-    pub(crate) fn now(&self) -> u64 {
-        self.now.get()
+    pub(crate) fn now_ms(&self) -> u64 {
+        self.now_ms.get()
     }
 
-    pub(crate) fn advance(&self) {
-        self.now.set(self.now.get() + 1);
+    pub(crate) fn advance_one_ms(&self) {
+        self.now_ms.set(self.now_ms.get() + 1);
     }
 
     /// Returns the true wall-clock time, in Unix milliseconds.
     pub(crate) fn wall_ms(&self) -> u64 {
-        EPOCH_MS + self.skipped_ms.get() + self.now()
+        EPOCH_MS + self.skipped_ms.get() + self.now_ms()
     }
 
     /// Moves the wall-clock time forward. No node may be running.
-    pub(crate) fn skip(&self, millis: u64) {
+    pub(crate) fn skip_wall_time(&self, millis: u64) {
         self.skipped_ms.set(self.skipped_ms.get() + millis);
     }
 }

@@ -8,11 +8,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::rng;
 
-static STATE: AtomicU64 = AtomicU64::new(0x5eed);
+static RNG_STATE: AtomicU64 = AtomicU64::new(0x5eed);
 
 /// Seeds the process's entropy. Must be called before the run uses any randomness.
 pub(crate) fn init(seed: u64) {
-    STATE.store(seed ^ 0x0123_4567_89ab_cdef, Ordering::Relaxed);
+    RNG_STATE.store(seed ^ 0x0123_4567_89ab_cdef, Ordering::Relaxed);
 }
 
 /// Deterministic replacement for `getrandom(2)`.
@@ -26,7 +26,8 @@ pub(crate) fn init(seed: u64) {
 #[unsafe(no_mangle)]
 unsafe extern "C" fn getrandom(buffer: *mut u8, length: usize, _flags: u32) -> isize {
     for offset in 0..length {
-        let byte = rng::mix(STATE.fetch_add(rng::INCREMENT, Ordering::Relaxed)).to_le_bytes()[0];
+        let byte = rng::splitmix_output(RNG_STATE.fetch_add(rng::SPLITMIX_INCREMENT, Ordering::Relaxed))
+            .to_le_bytes()[0];
         // SAFETY: the caller guarantees `length` writable bytes at `buffer`, and `offset` is less than
         // `length`.
         unsafe { buffer.add(offset).write(byte) };

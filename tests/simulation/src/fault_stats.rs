@@ -18,13 +18,13 @@ struct FaultCounts {
 }
 
 impl FaultStats {
-    fn map(&self) -> MutexGuard<'_, BTreeMap<&'static str, FaultCounts>> {
+    fn lock_counts(&self) -> MutexGuard<'_, BTreeMap<&'static str, FaultCounts>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Counts an injected fault and returns a handle for reporting its effect.
     pub(crate) fn register(&self, name: &'static str) -> FaultHandle {
-        self.map().entry(name).or_default().injected += 1;
+        self.lock_counts().entry(name).or_default().injected += 1;
         FaultHandle(Arc::new(InjectedFault {
             name,
             stats: self.clone(),
@@ -34,17 +34,17 @@ impl FaultStats {
 
     /// Returns whether any fault was injected, with or without effect.
     pub(crate) fn has_injected(&self) -> bool {
-        self.map().values().any(|counts| counts.injected > 0)
+        self.lock_counts().values().any(|counts| counts.injected > 0)
     }
 
     /// Returns whether any fault took effect.
     pub(crate) fn has_effective(&self) -> bool {
-        self.map().values().any(|counts| counts.effective > 0)
+        self.lock_counts().values().any(|counts| counts.effective > 0)
     }
 
     /// Returns the report's counters, two for each fault name.
     pub(crate) fn counts(&self) -> Vec<(String, u64)> {
-        let map = self.map();
+        let map = self.lock_counts();
         let counters = map.iter().flat_map(|(name, counts)| {
             [
                 (format!("faults injected: {name}"), counts.injected),
@@ -70,7 +70,7 @@ impl FaultHandle {
     /// Records that the fault took effect. Only the first call counts.
     pub(crate) fn mark_effective(&self) {
         if !self.0.is_effective.swap(true, Ordering::Relaxed) {
-            self.0.stats.map().entry(self.0.name).or_default().effective += 1;
+            self.0.stats.lock_counts().entry(self.0.name).or_default().effective += 1;
         }
     }
 }

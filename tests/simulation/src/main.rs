@@ -7,6 +7,7 @@ mod check;
 mod cli;
 mod clients;
 mod clock;
+mod cluster_layout;
 mod delay_queue;
 mod entropy;
 mod fault_stats;
@@ -15,11 +16,10 @@ mod network;
 mod provider;
 mod receiver;
 mod rng;
-mod roster;
+mod simulation;
 mod stepped_runtime;
 mod timeline;
 mod watchdog;
-mod world;
 
 use std::process::ExitCode;
 

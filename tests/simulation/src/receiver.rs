@@ -8,17 +8,18 @@ use engine::{ConsumerName, Event, EventPayload, ShardId};
 use futures_util::future::join;
 use node::Node;
 use node::delivery::{
-    self, Consumer, ConsumerKind, DeliveryError, DeliveryPolicy, Destination, EventBatch, Position,
+    self, Consumer, ConsumerKind, ConsumerPosition, DeliveryError, DeliveryPolicy, EventBatch,
+    EventDestination,
 };
-use node::journal::READERS_CONSUMER;
+use node::journal::EVENT_FEED_CONSUMER;
 use tokio::time::sleep;
 
-use crate::machine::Liveness;
+use crate::machine::ProcessLiveness;
 use crate::rng::SimRng;
 
 /// The nodes' retry and acknowledgement timing. The maximum backoff is short, so that delivery catches up
 /// quickly at the end of a run.
-const POLICY: DeliveryPolicy = DeliveryPolicy {
+const DELIVERY_POLICY: DeliveryPolicy = DeliveryPolicy {
     backoff_min: Duration::from_millis(100),
     backoff_max: Duration::from_secs(1),
     acknowledge_interval: Duration::from_secs(1),
@@ -32,7 +33,7 @@ pub(crate) struct ReceiverPlan {
     /// event, like the PostgreSQL sink. Otherwise it is a webhook that wants only some event types.
     has_own_cursors: bool,
     /// Whether the nodes also store events for clients that poll the event feed.
-    has_readers: bool,
+    has_feed_readers: bool,
     batch_events_max: usize,
     failure_percent: u64,
 }
@@ -40,8 +41,8 @@ pub(crate) struct ReceiverPlan {
 impl ReceiverPlan {
     pub(crate) fn random(rng: &SimRng) -> ReceiverPlan {
         ReceiverPlan {
-            has_own_cursors: rng.percent(40),
-            has_readers: rng.percent(50),
+            has_own_cursors: rng.percent_chance(40),
+            has_feed_readers: rng.percent_chance(50),
             batch_events_max: *rng.choose(&[20, 100, 1_000]),
             failure_percent: *rng.choose(&[1, 5, 25]),
         }
@@ -100,26 +101,31 @@ impl DeliveryOutcome {
 #[derive(Clone)]
 pub(crate) struct SimReceiver {
     plan: ReceiverPlan,
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<ReceiverState>>,
 }
 
-struct State {
+struct ReceiverState {
     rng: SimRng,
     has_faults: bool,
     /// Remaining duration of the current outage.
     outage_ms: u64,
-    cursors: BTreeMap<ShardId, Position>,
+    cursors: BTreeMap<ShardId, ConsumerPosition>,
     deliveries: Vec<Delivery>,
 }
 
 impl SimReceiver {
     pub(crate) fn new(plan: ReceiverPlan, rng: SimRng) -> SimReceiver {
-        let state =
-            State { rng, has_faults: false, outage_ms: 0, cursors: BTreeMap::new(), deliveries: Vec::new() };
+        let state = ReceiverState {
+            rng,
+            has_faults: false,
+            outage_ms: 0,
+            cursors: BTreeMap::new(),
+            deliveries: Vec::new(),
+        };
         SimReceiver { plan, state: Arc::new(Mutex::new(state)) }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, ReceiverState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -137,13 +143,14 @@ impl SimReceiver {
     }
 
     /// Runs a node's subscription and delivery loops until the future is dropped.
-    pub(crate) async fn run_delivery(self, node: Arc<Node>, liveness: Arc<Liveness>) {
+    pub(crate) async fn run_delivery(self, node: Arc<Node>, liveness: Arc<ProcessLiveness>) {
         let consumer = self.plan.consumer();
-        let readers = self.plan.has_readers.then(|| READERS_CONSUMER.parse().expect("valid consumer name"));
+        let readers =
+            self.plan.has_feed_readers.then(|| EVENT_FEED_CONSUMER.parse().expect("valid consumer name"));
         let configured = readers.into_iter().chain([consumer.cursor_name()]).collect();
         let destination = SimDestination { receiver: self, node: node.config().node, liveness };
         let subscriptions = delivery::sync_subscriptions(&node, &configured);
-        join(subscriptions, delivery::deliver(&node, &consumer, &destination, POLICY)).await;
+        join(subscriptions, delivery::deliver(&node, &consumer, &destination, DELIVERY_POLICY)).await;
     }
 
     /// Records `batch`, and returns the outcome and the delay until the node learns it.
@@ -152,9 +159,10 @@ impl SimReceiver {
         let mut state = self.state();
         let outcome = if state.outage_ms > 0 {
             Down
-        } else if self.plan.has_own_cursors && state.cursors.get(&batch.shard) != Some(&batch.after) {
+        } else if self.plan.has_own_cursors && state.cursors.get(&batch.shard) != Some(&batch.start_position)
+        {
             CursorMoved
-        } else if state.has_faults && state.rng.percent(self.plan.failure_percent) {
+        } else if state.has_faults && state.rng.percent_chance(self.plan.failure_percent) {
             *state.rng.choose(&[Refused, Refused, Refused, ResponseLost, ResponseLost, Stalled, Down])
         } else {
             Accepted
@@ -163,7 +171,9 @@ impl SimReceiver {
             state.outage_ms = state.rng.in_range(1_000..=20_000);
         }
         if let Some(last) = batch.events.last().filter(|_| outcome.is_stored()) {
-            state.cursors.insert(batch.shard, Position { cursor: last.sequence, ..batch.after });
+            state
+                .cursors
+                .insert(batch.shard, ConsumerPosition { cursor: last.sequence, ..batch.start_position });
         }
         state.deliveries.push(Delivery { node, batch: batch.clone(), outcome });
         let delay_ms = if matches!(outcome, Stalled | ResponseLost) { 100..=3_000 } else { 1..=60 };
@@ -175,14 +185,14 @@ impl SimReceiver {
 struct SimDestination {
     receiver: SimReceiver,
     node: u64,
-    liveness: Arc<Liveness>,
+    liveness: Arc<ProcessLiveness>,
 }
 
-fn unreachable() -> DeliveryError {
+fn unreachable_error() -> DeliveryError {
     DeliveryError::Unreachable("no response".to_owned())
 }
 
-impl Destination for SimDestination {
+impl EventDestination for SimDestination {
     fn batch_events_max(&self) -> usize {
         self.receiver.plan.batch_events_max
     }
@@ -191,13 +201,13 @@ impl Destination for SimDestination {
         self.receiver.plan.wants(event)
     }
 
-    async fn resume(&self, shard: ShardId, position: Position) -> Result<u64, DeliveryError> {
+    async fn resume(&self, shard: ShardId, position: ConsumerPosition) -> Result<u64, DeliveryError> {
         if !self.receiver.plan.has_own_cursors {
             return Ok(position.cursor);
         }
         let mut state = self.receiver.state();
-        if state.outage_ms > 0 || !self.liveness.try_send() {
-            return Err(unreachable());
+        if state.outage_ms > 0 || !self.liveness.try_count_send() {
+            return Err(unreachable_error());
         }
         let stored = state.cursors.entry(shard).or_insert(position);
         if stored.replay_count < position.replay_count {
@@ -209,8 +219,8 @@ impl Destination for SimDestination {
     }
 
     async fn deliver(&self, batch: &EventBatch) -> Result<(), DeliveryError> {
-        if !self.liveness.try_send() {
-            return Err(unreachable());
+        if !self.liveness.try_count_send() {
+            return Err(unreachable_error());
         }
         let (outcome, delay) = self.receiver.receive(self.node, batch);
         sleep(delay).await;
@@ -219,7 +229,7 @@ impl Destination for SimDestination {
             DeliveryOutcome::Refused => Err(DeliveryError::Refused("internal error".to_owned())),
             DeliveryOutcome::CursorMoved => Err(DeliveryError::CursorMoved),
             DeliveryOutcome::ResponseLost | DeliveryOutcome::Stalled | DeliveryOutcome::Down => {
-                Err(unreachable())
+                Err(unreachable_error())
             }
         }
     }

@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::ops::RangeInclusive;
 
 /// Step between two splitmix64 states.
-pub(crate) const INCREMENT: u64 = 0x9e37_79b9_7f4a_7c15;
+pub(crate) const SPLITMIX_INCREMENT: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// A splitmix64 generator.
 #[derive(Debug)]
@@ -25,9 +25,9 @@ impl SimRng {
     }
 
     pub(crate) fn next_u64(&self) -> u64 {
-        let state = self.0.get().wrapping_add(INCREMENT);
+        let state = self.0.get().wrapping_add(SPLITMIX_INCREMENT);
         self.0.set(state);
-        mix(state)
+        splitmix_output(state)
     }
 
     /// Returns a number less than `bound`, which must be at least 1.
@@ -41,7 +41,7 @@ impl SimRng {
     }
 
     /// Returns `true` with a probability of `percent`%.
-    pub(crate) fn percent(&self, percent: u64) -> bool {
+    pub(crate) fn percent_chance(&self, percent: u64) -> bool {
         self.below(100) < percent
     }
 
@@ -60,7 +60,7 @@ impl SimRng {
 }
 
 /// Returns the splitmix64 output for `state`.
-pub(crate) fn mix(state: u64) -> u64 {
+pub(crate) fn splitmix_output(state: u64) -> u64 {
     let mixed = (state ^ (state >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
     mixed ^ (mixed >> 31)

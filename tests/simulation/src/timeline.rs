@@ -33,7 +33,7 @@ impl RunTimeline {
 
     /// Appends a timestamped line and adds it to the hash.
     pub(crate) fn log(&self, line: Arguments<'_>) {
-        let text = format!("{:>7} {line}", self.clock.now());
+        let text = format!("{:>7} {line}", self.clock.now_ms());
         self.hash_bytes(text.as_bytes());
         if self.is_verbose {
             eprintln!("{text}");
@@ -55,7 +55,7 @@ impl RunTimeline {
 
     /// Adds the current time and `numbers` to the hash.
     pub(crate) fn hash_numbers(&self, numbers: &[u64]) {
-        self.hash_bytes(&self.clock.now().to_le_bytes());
+        self.hash_bytes(&self.clock.now_ms().to_le_bytes());
         numbers.iter().for_each(|number| self.hash_bytes(&number.to_le_bytes()));
     }
 

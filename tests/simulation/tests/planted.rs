@@ -7,7 +7,7 @@ use std::process::Command;
 use serde::Deserialize;
 
 #[derive(Debug, Deserialize)]
-struct Summary {
+struct CampaignSummary {
     seeds: u64,
     violations: BTreeMap<String, String>,
 }
@@ -28,8 +28,9 @@ fn find_violations(nodes: u64, bug: &str, seeds: u64) -> Vec<String> {
         .args(["run", "--bug", bug, "--until-found", "--json", "--seeds", &seeds.to_string()])
         .args(["--nodes", &nodes.to_string(), "--from", first_seed, "--focus", focus])
         .output();
-    let summary: Summary = serde_json::from_slice(&output.expect("failed to run the simulation").stdout)
-        .expect("invalid summary");
+    let summary: CampaignSummary =
+        serde_json::from_slice(&output.expect("failed to run the simulation").stdout)
+            .expect("invalid summary");
     assert!(!summary.violations.is_empty(), "{bug} was not detected in {} seeds", summary.seeds);
     summary.violations.into_values().collect()
 }

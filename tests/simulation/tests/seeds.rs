@@ -10,7 +10,7 @@ use serde::Deserialize;
 
 /// The JSON output of `run`.
 #[derive(Debug, Deserialize)]
-struct Summary {
+struct CampaignSummary {
     seeds: u64,
     counts: BTreeMap<String, u64>,
     violations: BTreeMap<String, String>,
@@ -20,7 +20,7 @@ struct Summary {
 
 /// The JSON output of `replay`.
 #[derive(Debug, Deserialize)]
-struct Report {
+struct RunReport {
     trace: u64,
     counts: BTreeMap<String, u64>,
     violations: Vec<String>,
@@ -36,19 +36,19 @@ fn run_simulation(arguments: &[&str]) -> Vec<u8> {
     output.expect("failed to run the simulation").stdout
 }
 
-fn campaign(arguments: &[&str]) -> Summary {
+fn run_campaign(arguments: &[&str]) -> CampaignSummary {
     let stdout = run_simulation(&[&["run"], arguments].concat());
     serde_json::from_slice(&stdout).expect("invalid summary")
 }
 
-fn replay(arguments: &[&str]) -> Report {
+fn replay(arguments: &[&str]) -> RunReport {
     serde_json::from_slice(&run_simulation(&[&["replay"], arguments].concat())).expect("invalid report")
 }
 
 #[test]
 fn three_nodes_pass_and_cover_every_fault() {
     let seeds = seed_count(50, 200);
-    let summary = campaign(&["--seeds", &seeds.to_string()]);
+    let summary = run_campaign(&["--seeds", &seeds.to_string()]);
     assert!(summary.violations.is_empty(), "{:#?}", summary.violations);
     assert_eq!(summary.seeds, seeds);
     assert!(summary.missing.is_empty(), "too rare: {:?} in {:#?}", summary.missing, summary.counts);
@@ -128,7 +128,7 @@ fn three_nodes_pass_and_cover_every_fault() {
 #[test]
 fn one_five_and_seven_nodes_pass() {
     for (nodes, seeds) in [(1, seed_count(4, 20)), (5, seed_count(3, 12)), (7, seed_count(2, 6))] {
-        let summary = campaign(&["--nodes", &nodes.to_string(), "--seeds", &seeds.to_string()]);
+        let summary = run_campaign(&["--nodes", &nodes.to_string(), "--seeds", &seeds.to_string()]);
         assert!(summary.violations.is_empty(), "{nodes} nodes: {:#?}", summary.violations);
         assert!(summary.counts["node starts"] > nodes * seeds, "no node restarted: {:#?}", summary.counts);
     }

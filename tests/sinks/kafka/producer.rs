@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use cluster::TestRng;
 use futures_util::future::join_all;
-use sinks::kafka::{Mechanism, Message, Options, Producer, Sasl, SendError, Tls};
+use sinks::kafka::{Message, Options, Producer, SaslCredentials, SaslMechanism, SendError, Tls};
 
 use super::broker::{PARTITIONS, PASSWORD, SHARED, USER, free_address, run};
 use super::consumer::Consumer;
@@ -103,7 +103,7 @@ async fn tls_and_sasl_work_and_their_failures_name_the_setting() {
     let tls = |ca: &str| Tls { ca: Some(SHARED.file(ca)), ..Tls::default() };
     let login = |mechanism, password: &str, ca: &str| Options {
         tls: Some(tls(ca)),
-        sasl: Some(Sasl { mechanism, username: USER.to_owned(), password: password.to_owned() }),
+        sasl: Some(SaslCredentials { mechanism, username: USER.to_owned(), password: password.to_owned() }),
         ..options(&SHARED.sasl_ssl)
     };
     let mutual = |tls| Options { tls: Some(tls), ..options(&SHARED.mutual_tls) };
@@ -115,7 +115,7 @@ async fn tls_and_sasl_work_and_their_failures_name_the_setting() {
         ..tls("ca.crt")
     };
     assert_eq!(send(mutual(identity)).await, Ok(()));
-    for mechanism in [Mechanism::Plain, Mechanism::ScramSha256, Mechanism::ScramSha512] {
+    for mechanism in [SaslMechanism::Plain, SaslMechanism::ScramSha256, SaslMechanism::ScramSha512] {
         assert_eq!(send(login(mechanism, PASSWORD, "ca.crt")).await, Ok(()), "{mechanism:?}");
     }
 
@@ -123,11 +123,14 @@ async fn tls_and_sasl_work_and_their_failures_name_the_setting() {
     // The same address, spelled as a host name that the broker's certificate does not list.
     let by_name = vec![SHARED.sasl_ssl.replace("127.0.0.1", "127.1")];
     let cases: [(Options, &[&str]); 7] = [
-        (login(Mechanism::Plain, &wrong, "ca.crt"), &["refused the login", "`sasl_password`"]),
-        (login(Mechanism::ScramSha512, &wrong, "ca.crt"), &["refused the login", "`sasl_password`"]),
-        (login(Mechanism::Plain, PASSWORD, "absent.crt"), &["cannot read", "absent.crt", "`ca`"]),
-        (login(Mechanism::Plain, PASSWORD, "server.properties"), &["ssl.ca.location", "PEM"]),
-        (Options { brokers: by_name, ..login(Mechanism::Plain, PASSWORD, "ca.crt") }, &["names its address"]),
+        (login(SaslMechanism::Plain, &wrong, "ca.crt"), &["refused the login", "`sasl_password`"]),
+        (login(SaslMechanism::ScramSha512, &wrong, "ca.crt"), &["refused the login", "`sasl_password`"]),
+        (login(SaslMechanism::Plain, PASSWORD, "absent.crt"), &["cannot read", "absent.crt", "`ca`"]),
+        (login(SaslMechanism::Plain, PASSWORD, "server.properties"), &["ssl.ca.location", "PEM"]),
+        (
+            Options { brokers: by_name, ..login(SaslMechanism::Plain, PASSWORD, "ca.crt") },
+            &["names its address"],
+        ),
         (mutual(tls("ca.crt")), &["`certificate`"]),
         (options(&SHARED.sasl_ssl), &["`tls`"]),
     ];
@@ -135,7 +138,7 @@ async fn tls_and_sasl_work_and_their_failures_name_the_setting() {
         cases.map(|(options, expected)| async move { assert_fails(send(options).await, expected) });
     let repaired = async {
         fs::copy(SHARED.file("other-ca.crt"), SHARED.file("replaced.crt")).expect("a copy");
-        let producer = producer(login(Mechanism::Plain, PASSWORD, "replaced.crt"));
+        let producer = producer(login(SaslMechanism::Plain, PASSWORD, "replaced.crt"));
         assert_fails(send_one(&producer, topic).await, &["certificate verify failed", "`ca`"]);
         fs::copy(SHARED.file("ca.crt"), SHARED.file("replaced.crt")).expect("a copy");
         assert_eq!(send_one(&producer, topic).await, Ok(()));

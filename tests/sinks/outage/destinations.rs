@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use axum::Router;
 use axum::body::Bytes;
 use axum::routing::post;
-use cluster::until;
+use cluster::wait_until;
 use engine::{EventId, OrderId};
 use serde_json::Value;
 use tokio::net::TcpSocket;
@@ -16,29 +16,29 @@ use tokio::net::TcpSocket;
 use super::{SHARDS, step_timeout};
 #[cfg(feature = "kafka")]
 use crate::kafka::{broker, consumer::Consumer};
-use crate::postgres::server::Server;
+use crate::postgres::server::PostgresServer;
 
 /// An order that reached a consumer, with the sequence number of its event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Arrival {
+pub(super) struct DeliveredOrder {
     pub(super) order: OrderId,
     pub(super) sequence: u64,
 }
 
-impl Arrival {
-    fn of_event(event: &Value) -> Arrival {
+impl DeliveredOrder {
+    fn from_event(event: &Value) -> DeliveredOrder {
         let id: EventId = event["id"].as_str().and_then(|id| id.parse().ok()).expect("an event id");
         let order = event["data"]["id"].as_str().and_then(|id| id.parse().ok()).expect("an order id");
         // The id's `random` part is the sequence number plus two top bits that are the same in every id.
         // Clear those bits.
-        Arrival { order, sequence: id.random() << 2 >> 2 }
+        DeliveredOrder { order, sequence: id.random_bits() << 2 >> 2 }
     }
 }
 
 pub(super) struct Destinations {
     webhook_socket: Option<TcpSocket>,
-    webhook_arrivals: Arc<Mutex<Vec<Arrival>>>,
-    postgres: Server,
+    webhook_orders: Arc<Mutex<Vec<DeliveredOrder>>>,
+    postgres: PostgresServer,
     postgres_socket: Option<TcpSocket>,
     #[cfg(feature = "kafka")]
     kafka: Arc<Mutex<broker::Broker>>,
@@ -61,8 +61,8 @@ impl Destinations {
         let kafka = tokio::task::spawn_blocking(|| broker::Broker::prepare("auto.create.topics.enable=true"));
         Destinations {
             webhook_socket: Some(reserve_port(0)),
-            webhook_arrivals: Arc::default(),
-            postgres: Server::start().await,
+            webhook_orders: Arc::default(),
+            postgres: PostgresServer::start().await,
             postgres_socket: None,
             #[cfg(feature = "kafka")]
             kafka: Arc::new(Mutex::new(kafka.await.expect("the broker is prepared"))),
@@ -89,12 +89,13 @@ impl Destinations {
 
     /// Stops PostgreSQL once it has the products and a cursor for every shard. Without cursors, the sink
     /// would later copy the current state instead of delivering the stored events.
-    pub(super) async fn stop_after_products(&mut self, products: usize) {
-        const IS_READY: &str = "SELECT (SELECT count(*) FROM flashsale.products) = $1
+    pub(super) async fn stop_postgres_once_synced(&mut self, products: usize) {
+        const IS_SYNCED_SQL: &str = "SELECT (SELECT count(*) FROM flashsale.products) = $1
             AND (SELECT count(sequence) FROM flashsale.cursors) = $2";
-        let (admin, products) = (self.postgres.admin().await, i64::try_from(products).expect("few products"));
-        until("PostgreSQL has the products", step_timeout(), async || {
-            admin.query_one(IS_READY, &[&products, &i64::from(SHARDS)]).await.is_ok_and(|row| row.get(0))
+        let (admin, products) =
+            (self.postgres.connect_as_admin().await, i64::try_from(products).expect("few products"));
+        wait_until("PostgreSQL has the products", step_timeout(), async || {
+            admin.query_one(IS_SYNCED_SQL, &[&products, &i64::from(SHARDS)]).await.is_ok_and(|row| row.get(0))
         })
         .await;
         self.postgres.stop();
@@ -111,10 +112,10 @@ impl Destinations {
     pub(super) async fn start_postgres_and_webhook(&mut self) {
         self.postgres_socket = None;
         self.postgres.restart(&[]).await;
-        let arrivals = Arc::clone(&self.webhook_arrivals);
+        let arrivals = Arc::clone(&self.webhook_orders);
         let receive = async move |body: Bytes| {
             let body: Value = serde_json::from_slice(&body).expect("the body is JSON");
-            let events = body["data"].as_array().expect("a list").iter().map(Arrival::of_event);
+            let events = body["data"].as_array().expect("a list").iter().map(DeliveredOrder::from_event);
             arrivals.lock().expect("lock is not poisoned").extend(events);
         };
         let socket = self.webhook_socket.take().expect("the receiver starts once");
@@ -125,8 +126,11 @@ impl Destinations {
     /// Returns what each consumer has received, in the order of arrival. A topic has no end, so Kafka is read
     /// until `order_count` distinct orders have arrived.
     #[cfg_attr(not(feature = "kafka"), allow(unused_variables))]
-    pub(super) async fn arrivals(&self, order_count: usize) -> [(&'static str, Vec<Arrival>); Self::COUNT] {
-        let webhook = std::mem::take(&mut *self.webhook_arrivals.lock().expect("lock is not poisoned"));
+    pub(super) async fn delivered_orders(
+        &self,
+        order_count: usize,
+    ) -> [(&'static str, Vec<DeliveredOrder>); Self::COUNT] {
+        let webhook = std::mem::take(&mut *self.webhook_orders.lock().expect("lock is not poisoned"));
         [
             ("webhook", webhook),
             ("postgres", self.read_postgres().await),
@@ -135,11 +139,11 @@ impl Destinations {
         ]
     }
 
-    async fn read_postgres(&self) -> Vec<Arrival> {
+    async fn read_postgres(&self) -> Vec<DeliveredOrder> {
         // `xmin` is the id of the transaction that wrote the row.
         let sql = "SELECT id::text, sequence FROM flashsale.orders ORDER BY xmin::text::bigint, sequence";
-        let rows = self.postgres.admin().await.query(sql, &[]).await.expect("the orders are read");
-        let arrival = |row: tokio_postgres::Row| Arrival {
+        let rows = self.postgres.connect_as_admin().await.query(sql, &[]).await.expect("the orders are read");
+        let arrival = |row: tokio_postgres::Row| DeliveredOrder {
             order: row.get::<_, &str>(0).parse().expect("an order id"),
             sequence: row.get::<_, i64>(1).cast_unsigned(),
         };
@@ -147,14 +151,14 @@ impl Destinations {
     }
 
     #[cfg(feature = "kafka")]
-    async fn read_kafka(&self, order_count: usize) -> Vec<Arrival> {
+    async fn read_kafka(&self, order_count: usize) -> Vec<DeliveredOrder> {
         let mut consumer = Consumer::start(&self.kafka.lock().expect("lock is not poisoned"), "orders");
         let (mut arrivals, mut orders) = (Vec::new(), std::collections::HashSet::new());
         while orders.len() < order_count {
             let record = consumer.next().await;
             let event: Value = serde_json::from_slice(record.value.as_bytes()).expect("the value is JSON");
             assert_eq!(event["data"]["product_id"], record.key);
-            let arrival = Arrival::of_event(&event);
+            let arrival = DeliveredOrder::from_event(&event);
             orders.insert(arrival.order);
             arrivals.push(arrival);
         }

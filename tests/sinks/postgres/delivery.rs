@@ -2,12 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use cluster::{ApiRequest, Cluster, NODES, Product, ReserveAttempt, Settings, confirm, until, until_empty};
+use cluster::{
+    ApiRequest, Cluster, ClusterSettings, NODES, Product, ReserveAttempt, confirm_request, wait_until,
+    wait_until_empty,
+};
 use serde_json::{Value, json};
 use tokio_postgres::Client;
 
 use super::WAIT_TIMEOUT;
-use super::server::{PASSWORD, Server, query};
+use super::server::{PASSWORD, PostgresServer, query_as_text};
 
 /// Sells one unit of each product to each buyer whose number is in `buyers`.
 async fn sell(cluster: &Cluster, products: &[Product], buyers: std::ops::Range<u32>) {
@@ -18,7 +21,7 @@ async fn sell(cluster: &Cluster, products: &[Product], buyers: std::ops::Range<u
             let request = request.body(json!({ "quantity": 1, "metadata": { "name": buyer } }));
             let hold = cluster.api.call(node, &request).await;
             assert!(hold.is_success(), "{hold:?}");
-            let paid = cluster.api.call(node, &confirm(hold.text("id"), &buyer)).await;
+            let paid = cluster.api.call(node, &confirm_request(hold.str_field("id"), &buyer)).await;
             assert!(paid.is_success(), "{paid:?}");
         }
     }
@@ -30,8 +33,8 @@ async fn wait_for_orders(cluster: &Cluster, db: &Client, count: usize) {
         status capture refunded_amount sku metadata charges returned_quantity captured_amount";
     let fields =
         |order: &Value| Value::from_iter(FIELDS.split(' ').map(|name| order[name].clone())).to_string();
-    until_empty("PostgreSQL has the orders of the API", WAIT_TIMEOUT, async || {
-        let request = ApiRequest::get("/v1/orders?limit=100").admin();
+    wait_until_empty("PostgreSQL has the orders of the API", WAIT_TIMEOUT, async || {
+        let request = ApiRequest::get("/v1/orders?limit=100").with_admin_token();
         let listed = cluster.api.call(cluster.running_nodes()[0], &request).await.body;
         let listed: BTreeSet<_> = listed["data"].as_array().expect("a list").iter().map(fields).collect();
         let rows =
@@ -47,8 +50,8 @@ async fn wait_for_orders(cluster: &Cluster, db: &Client, count: usize) {
 /// Waits until the view `stock` has these values of `total`, `available` and `sold` for `product`.
 async fn wait_for_stock(db: &Client, product: &str, expected: &str) {
     let sql = format!("SELECT total, available, sold FROM flashsale.stock WHERE product_id = '{product}'");
-    until_empty(&format!("the stock is {expected}"), WAIT_TIMEOUT, async || {
-        let stock = query(db, &sql).await;
+    wait_until_empty(&format!("the stock is {expected}"), WAIT_TIMEOUT, async || {
+        let stock = query_as_text(db, &sql).await;
         if stock == expected { Vec::new() } else { vec![stock] }
     })
     .await;
@@ -57,11 +60,12 @@ async fn wait_for_stock(db: &Client, product: &str, expected: &str) {
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn sink_added_later_stays_in_sync_through_failover_erasure_and_replay() {
-    let server = Server::start().await;
-    let (mut cluster, db) = (Cluster::start(Settings::light()).await, server.admin().await);
+    let server = PostgresServer::start().await;
+    let (mut cluster, db) =
+        (Cluster::start(ClusterSettings::light_load()).await, server.connect_as_admin().await);
     let products = [0, 1, 2].map(|shard| Product::on_shard(shard, "shoe", 100));
     for (product, lanes) in products.iter().zip([1, 1, 3]) {
-        let response = cluster.api.put_product_with(product, json!({ "lanes": lanes })).await;
+        let response = cluster.api.put_product_with_fields(product, json!({ "lanes": lanes })).await;
         assert!(response.is_success(), "{response:?}");
     }
     let multi_lane_id = &products[2].id;
@@ -74,35 +78,36 @@ async fn sink_added_later_stays_in_sync_through_failover_erasure_and_replay() {
     cluster.start_and_wait(&NODES).await;
     wait_for_orders(&cluster, &db, 15).await;
     wait_for_stock(&db, multi_lane_id, "100|95|5").await;
-    let restock =
-        ApiRequest::post(format!("/v1/products/{multi_lane_id}/stock-adjustments")).admin().key("restock");
+    let restock = ApiRequest::post(format!("/v1/products/{multi_lane_id}/stock-adjustments"))
+        .with_admin_token()
+        .idempotency_key("restock");
     assert!(cluster.api.call(1, &restock.body(json!({ "delta": 10, "reason": "found" }))).await.is_success());
 
     // The lock keeps the leader's transaction open until the leader is killed.
-    query(&db, "BEGIN; LOCK flashsale.orders").await;
+    query_as_text(&db, "BEGIN; LOCK flashsale.orders").await;
     sell(&cluster, &products, 5..10).await;
     let leader = cluster.leader_of(&products[0].id).await;
     cluster.kill(&[leader]);
-    query(&db, "COMMIT").await;
+    query_as_text(&db, "COMMIT").await;
     sell(&cluster, &products, 10..15).await;
     wait_for_orders(&cluster, &db, 45).await;
     wait_for_stock(&db, multi_lane_id, "110|95|15").await;
     cluster.start_and_wait(&[leader]).await;
 
     for Product { id, .. } in &products {
-        cluster.cli(&NODES, &format!("product archive {id}")).await.assert_success();
+        cluster.run_cli(&NODES, &format!("product archive {id}")).await.assert_success();
     }
-    cluster.cli(&NODES, "buyer erase buyer-3").await.assert_success();
+    cluster.run_cli(&NODES, "buyer erase buyer-3").await.assert_success();
     let erased =
         "SELECT count(*) FROM flashsale.reservations WHERE buyer_id = '[erased]' AND metadata = '{}'";
-    until("the buyer is erased", WAIT_TIMEOUT, async || query(&db, erased).await == "3").await;
+    wait_until("the buyer is erased", WAIT_TIMEOUT, async || query_as_text(&db, erased).await == "3").await;
     wait_for_orders(&cluster, &db, 45).await;
 
-    query(&db, "DROP TABLE flashsale.orders CASCADE").await;
-    cluster.cli(&NODES, "sink replay reports --from oldest").await.assert_success();
+    query_as_text(&db, "DROP TABLE flashsale.orders CASCADE").await;
+    cluster.run_cli(&NODES, "sink replay reports --from oldest").await.assert_success();
     wait_for_orders(&cluster, &db, 45).await;
     wait_for_stock(&db, multi_lane_id, "110|95|15").await;
     let traces = "SELECT count(*) FROM flashsale.orders WHERE orders::text LIKE '%\"buyer-3\"%' OR buyer_id = 'buyer-3'";
-    assert_eq!(query(&db, traces).await, "0");
-    assert!(cluster.nodes.iter().all(|node| node.log_count(PASSWORD) == 0));
+    assert_eq!(query_as_text(&db, traces).await, "0");
+    assert!(cluster.nodes.iter().all(|node| node.count_in_log(PASSWORD) == 0));
 }

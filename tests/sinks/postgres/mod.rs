@@ -4,26 +4,26 @@ mod backfill;
 mod delivery;
 mod failures;
 pub(crate) mod server;
-mod shop;
+mod test_shard;
 mod tls;
 mod writes;
 
 use std::time::Duration;
 
-use shop::Shop;
 use sinks::postgres::{Error, Sink};
+use test_shard::TestShard;
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns a shop with one product, whose sink has resumed.
-async fn open_shop(server: &server::Server) -> (Shop, Sink) {
-    let (mut shop, sink) = (Shop::new(0), connect(&server.url()));
-    shop.put_product("shoe");
-    shop.resume(&sink).await.expect("the sink resumes");
-    (shop, sink)
+async fn start_shard_and_sink(server: &server::PostgresServer) -> (TestShard, Sink) {
+    let (mut shard, sink) = (TestShard::new(0), new_sink(&server.url()));
+    shard.put_product("shoe");
+    shard.resume(&sink).await.expect("the sink resumes");
+    (shard, sink)
 }
 
-fn connect(url: &str) -> Sink {
+fn new_sink(url: &str) -> Sink {
     Sink::new(&url.parse().expect("a valid URL")).expect("readable certificates")
 }
 

@@ -17,11 +17,11 @@ pub(crate) const PASSWORD: &str = "password-of-a-test";
 const DEBIAN_DIR: &str = "/usr/lib/postgresql";
 /// A shell script that mounts a small tmpfs in a private namespace. It then enters a second namespace as a
 /// non-root user, because PostgreSQL refuses to run as root.
-const MOUNT_SMALL_DISK: &str =
+const MOUNT_SMALL_DISK_SCRIPT: &str =
     "mount -t tmpfs -o size=4m tmpfs small && exec unshare --map-user=1 --map-group=1 \"$@\"";
 
 /// A server with the database `shop`, owned by the unprivileged role `shop`. It is stopped on drop.
-pub(crate) struct Server {
+pub(crate) struct PostgresServer {
     pub(crate) port: u16,
     /// Whether later starts mount a disk of 4 MiB at `small`.
     pub(crate) has_small_disk: bool,
@@ -29,16 +29,16 @@ pub(crate) struct Server {
     directory: TempDir,
 }
 
-impl Server {
-    pub(crate) async fn start() -> Server {
+impl PostgresServer {
+    pub(crate) async fn start() -> PostgresServer {
         let directory = tempfile::tempdir().expect("a directory");
         let port =
             TcpListener::bind("127.0.0.1:0").and_then(|free| free.local_addr()).expect("a port").port();
-        let mut server = Server { port, has_small_disk: false, process: None, directory };
+        let mut server = PostgresServer { port, has_small_disk: false, process: None, directory };
         std::fs::create_dir(server.path("small")).expect("a directory");
-        give_to_server_user(server.directory.path());
+        chown_to_server_user(server.directory.path());
         server.write_file("password", PASSWORD);
-        let mut initdb = server.command(program("initdb"));
+        let mut initdb = server.command(find_postgres_program("initdb"));
         initdb.args(
             "-D data -U admin -A scram-sha-256 --pwfile password -E UTF8 --no-locale --no-sync".split(' '),
         );
@@ -47,18 +47,23 @@ impl Server {
         assert!(output.status.success(), "{output:?}");
         server.restart(&[]).await;
         let admin = server.try_connect("admin", "postgres").await.expect("the server is running");
-        query(&admin, &format!("CREATE ROLE shop LOGIN PASSWORD '{PASSWORD}'")).await;
-        query(&admin, "CREATE DATABASE shop OWNER shop").await;
+        query_as_text(&admin, &format!("CREATE ROLE shop LOGIN PASSWORD '{PASSWORD}'")).await;
+        query_as_text(&admin, "CREATE DATABASE shop OWNER shop").await;
         server
     }
 
     /// Starts the server again, with `settings` such as `ssl=on`.
     pub(crate) async fn restart(&mut self, settings: &[&str]) {
         self.stop();
-        let mut command =
-            self.command(if self.has_small_disk { "unshare".into() } else { program("postgres") });
+        let mut command = self.command(if self.has_small_disk {
+            "unshare".into()
+        } else {
+            find_postgres_program("postgres")
+        });
         if self.has_small_disk {
-            command.args(["-Urm", "sh", "-c", MOUNT_SMALL_DISK, "sh"]).arg(program("postgres"));
+            command
+                .args(["-Urm", "sh", "-c", MOUNT_SMALL_DISK_SCRIPT, "sh"])
+                .arg(find_postgres_program("postgres"));
         }
         command.args(["-D", "data", "-h", "127.0.0.1", "-k", "", "-p", &self.port.to_string()]);
         command.args(settings.iter().flat_map(|setting| ["-c", setting]));
@@ -67,7 +72,7 @@ impl Server {
         // Check the log instead of connecting, so that the test never contacts another server that took the
         // port.
         let is_ready = async || self.log().contains("ready to accept connections");
-        cluster::until("PostgreSQL is ready", Duration::from_secs(30), is_ready).await;
+        cluster::wait_until("PostgreSQL is ready", Duration::from_secs(30), is_ready).await;
     }
 
     pub(crate) fn stop(&mut self) {
@@ -82,7 +87,7 @@ impl Server {
     }
 
     /// Connects to the database `shop` as a superuser.
-    pub(crate) async fn admin(&self) -> Client {
+    pub(crate) async fn connect_as_admin(&self) -> Client {
         self.try_connect("admin", "shop").await.expect("the server is running")
     }
 
@@ -94,7 +99,7 @@ impl Server {
     pub(crate) fn write_file(&self, name: &str, content: &str) {
         std::fs::write(self.path(name), content).expect("the file is written");
         std::fs::set_permissions(self.path(name), Permissions::from_mode(0o600)).expect("the mode is set");
-        give_to_server_user(&self.path(name));
+        chown_to_server_user(&self.path(name));
     }
 
     async fn try_connect(&self, user: &str, database: &str) -> Result<Client, tokio_postgres::Error> {
@@ -118,7 +123,7 @@ impl Server {
     }
 }
 
-impl Drop for Server {
+impl Drop for PostgresServer {
     fn drop(&mut self) {
         if std::thread::panicking() {
             let log = self.log();
@@ -129,7 +134,7 @@ impl Drop for Server {
 }
 
 /// Runs `sql` and returns its rows as lines, with `|` between the values.
-pub(crate) async fn query(client: &Client, sql: &str) -> String {
+pub(crate) async fn query_as_text(client: &Client, sql: &str) -> String {
     let messages = client.simple_query(sql).await.unwrap_or_else(|error| panic!("{sql}: {error:?}"));
     let rows = messages.iter().filter_map(|message| {
         let SimpleQueryMessage::Row(row) = message else { return None };
@@ -139,7 +144,7 @@ pub(crate) async fn query(client: &Client, sql: &str) -> String {
 }
 
 /// Finds a program in `FLASHSALE_POSTGRES_BIN`, in Debian's newest version, or on `PATH`.
-fn program(name: &str) -> PathBuf {
+fn find_postgres_program(name: &str) -> PathBuf {
     let versions = std::fs::read_dir(DEBIAN_DIR).into_iter().flatten().flatten();
     let debian =
         versions.map(|version| version.path().join("bin")).filter(|bin| bin.join(name).exists()).max();
@@ -154,7 +159,7 @@ fn server_user() -> Option<(u32, u32)> {
     Some((fields.next()?.parse().ok()?, fields.next()?.parse().ok()?))
 }
 
-fn give_to_server_user(path: &Path) {
+fn chown_to_server_user(path: &Path) {
     let (user, group) = server_user().unzip();
     chown(path, user, group).expect("the owner is set");
 }

@@ -3,13 +3,13 @@
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use sinks::postgres::Sink;
 
-use super::server::Server;
-use super::shop::Shop;
-use super::{assert_error, connect};
+use super::server::PostgresServer;
+use super::test_shard::TestShard;
+use super::{assert_error, new_sink};
 
 /// Writes `NAME.crt` and `NAME.key`. Without an `issuer`, the certificate is a self-signed CA.
-fn issue(
-    server: &Server,
+fn issue_certificate(
+    server: &PostgresServer,
     name: &str,
     host: &str,
     issuer: Option<&Issuer<KeyPair>>,
@@ -31,11 +31,11 @@ fn issue(
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
-async fn verifies_as_much_as_the_ssl_mode_asks() {
-    let mut server = Server::start().await;
+async fn certificate_verification_follows_sslmode() {
+    let mut server = PostgresServer::start().await;
     let (url, data) = (server.url(), server.path("data").display().to_string());
     let resume = async |query: &str| {
-        Shop::new(0).resume(&connect(&format!("{url}?{}", query.replace('$', &data)))).await
+        TestShard::new(0).resume(&new_sink(&format!("{url}?{}", query.replace('$', &data)))).await
     };
     assert_error(resume("sslmode=require").await, &["does not support TLS", "check sslmode"]);
     assert_error(resume("channel_binding=require").await, &["channel binding", "channel_binding in"]);
@@ -43,10 +43,10 @@ async fn verifies_as_much_as_the_ssl_mode_asks() {
         format!("{url}?sslmode=verify-ca&sslrootcert={data}/none.crt").parse().expect("a valid URL");
     assert_error(Sink::new(&unreadable).map(drop), &["cannot read sslrootcert", "none.crt"]);
 
-    let ca = issue(&server, "ca", "ca.invalid", None);
-    issue(&server, "self", "127.0.0.1", None);
+    let ca = issue_certificate(&server, "ca", "ca.invalid", None);
+    issue_certificate(&server, "self", "127.0.0.1", None);
     for (name, host) in [("right", "127.0.0.1"), ("wrong", "db.invalid"), ("shop", "shop.invalid")] {
-        issue(&server, name, host, Some(&ca));
+        issue_certificate(&server, name, host, Some(&ca));
     }
     let rules = "hostssl shop shop 127.0.0.1/32 scram-sha-256";
     server.write_file("data/pg_hba.conf", rules);

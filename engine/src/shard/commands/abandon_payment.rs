@@ -2,7 +2,7 @@
 //! held again once the provider confirms that the payment is cancelled.
 
 use crate::shard::context::{ApplyContext, HandlerResult};
-use crate::state::saga::Stage;
+use crate::state::saga::PaymentStage;
 use crate::types::command::AbandonPayment;
 use crate::types::view::{PaymentError, ReservationStatus};
 use crate::types::{ConflictState, Refusal};
@@ -15,11 +15,11 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &AbandonPayment) -> Handl
     let no_pending_action = Refusal::Conflict(ConflictState::NoPendingAction(status));
     let last_attempt = ctx.shard.sagas.find(command.reservation).and_then(|saga| saga.enumerate().last());
     match last_attempt {
-        Some((attempt, payment)) if matches!(payment.stage, Stage::RequiresAction(_)) => {
+        Some((attempt, payment)) if matches!(payment.stage, PaymentStage::RequiresAction(_)) => {
             ctx.change_payment_attempt(slot, attempt, |payment| {
-                payment.fail(Stage::Cancelling, PaymentError::Cancelled)
+                payment.fail(PaymentStage::Cancelling, PaymentError::Cancelled)
             });
-            ctx.emit_reservation(slot);
+            ctx.emit_reservation_event(slot);
         }
         // The attempt has already failed, perhaps through an earlier copy of this request.
         Some((_, payment)) if payment.error.is_some() => {}

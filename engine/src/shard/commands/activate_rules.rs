@@ -3,18 +3,18 @@
 use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
 use crate::types::command::ActivateRules;
-use crate::types::{Field, Refusal};
+use crate::types::{InvalidField, Refusal};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ActivateRules) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     // A replica that does not support the version would refuse here and diverge from the others. To prevent
     // that, such a replica exits before applying the batch.
     if !(ctx.shard.rules_version..=ctx.shard.max_rules_version).contains(&command.version) {
-        return Err(Refusal::Invalid(Field::Rules));
+        return Err(Refusal::Invalid(InvalidField::Rules));
     }
     ctx.check_idempotency_key_unused()?;
-    if !ctx.has_rules_2() && command.version >= 2 {
-        migrate_to_rules_2(ctx.shard);
+    if !ctx.is_rules_v2_active() && command.version >= 2 {
+        migrate_to_rules_v2(ctx.shard);
     }
     ctx.shard.rules_version = command.version;
     OK_NO_RESPONSE
@@ -22,13 +22,13 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ActivateRules) -> Handle
 
 /// Moves the events out of the replicated state, and records the current time as the archiving time of
 /// products that are already archived.
-fn migrate_to_rules_2(shard: &mut Shard) {
+fn migrate_to_rules_v2(shard: &mut Shard) {
     if shard.outbox.has_consumers() {
-        let start = shard.oldest_cursor();
-        shard.outbox.change_journal(&mut shard.digest, |journal| journal.start = start);
+        let start = shard.journal_start_cursor();
+        shard.outbox.change_journal(&mut shard.digest, |journal| journal.start_sequence = start);
         shard.outbox.drop_pages(&mut shard.digest);
     }
     for slot in shard.products.snapshot().slots_where(|product| product.archived) {
-        shard.products.date_archiving(slot, shard.now);
+        shard.products.record_archive_time(slot, shard.now);
     }
 }

@@ -4,12 +4,12 @@
 //! whole product, but the units to remove must be in lane 0.
 
 use super::product_edit;
-use crate::shard::context::{ApplyContext, CommandTarget, HandlerResult};
+use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
 use crate::state::stock;
 use crate::types::command::{AdjustStock, ChangeStock, StockChange};
 use crate::types::limits::STOCK_MAX;
 use crate::types::view::Adjustment;
-use crate::types::{Done, EventPayload, Field, Refusal, Stock};
+use crate::types::{CommandSuccess, EventPayload, InvalidField, Refusal, Stock};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &AdjustStock) -> HandlerResult {
     let AdjustStock { id, product, delta, reason } = command.clone();
@@ -23,12 +23,12 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &AdjustStock) -> HandlerR
 pub(super) fn change_stock(ctx: &mut ApplyContext<'_>, command: &ChangeStock) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     if matches!(command.change, StockChange::Delta(delta) if delta == 0 || delta.unsigned_abs() > STOCK_MAX) {
-        return Err(Refusal::Invalid(Field::Delta));
+        return Err(Refusal::Invalid(InvalidField::Delta));
     }
     let slot = product_edit::find(ctx, &command.product)?;
     let product = ctx.shard.products.at(slot);
     let (before, is_read_only) = (product.stock, product.archived || product.frozen);
-    let whole = product.whole_view(ctx.now()).stock;
+    let whole = product.view_across_lanes(ctx.now()).stock;
     let delta = resolve_delta(command.change, &whole)?;
     ctx.check_idempotency_key_unused()?;
     product_edit::check_revision(ctx, slot, command.if_revision)?;
@@ -39,11 +39,11 @@ pub(super) fn change_stock(ctx: &mut ApplyContext<'_>, command: &ChangeStock) ->
         return product_edit::refuse_as_conflict(ctx, slot);
     }
     if delta != 0 {
-        ctx.shard.check_not_drawing(slot)?;
+        ctx.shard.check_no_draw_in_progress(slot)?;
     }
     let available = before.available.checked_add_signed(delta);
     let available = available.ok_or(Refusal::StockCommitted { held: whole.held, sold: whole.sold })?;
-    ctx.freeze_on_violation(slot, stock::check(&before))?;
+    ctx.freeze_on_violation(slot, stock::check_invariant(&before))?;
 
     let mut adjustment = Box::new(Adjustment {
         id: command.id,
@@ -55,21 +55,21 @@ pub(super) fn change_stock(ctx: &mut ApplyContext<'_>, command: &ChangeStock) ->
     });
     // A shop's periodic stock sync usually changes nothing. Emit no event in that case.
     if delta != 0 {
-        let product = ctx.shard.products.change(slot);
+        let product = ctx.shard.products.mark_changed_mut(slot);
         product.set_stock(Stock { total: before.total.saturating_add_signed(delta), available, ..before });
-        adjustment.stock = product.whole_view(adjustment.created_at).stock;
+        adjustment.stock = product.view_across_lanes(adjustment.created_at).stock;
         ctx.emit(|_| EventPayload::Adjustment(adjustment.clone()));
     }
-    Ok((Done::Adjusted(adjustment), CommandTarget::Admin))
+    Ok((CommandSuccess::Adjusted(adjustment), IdempotencyTarget::Admin))
 }
 
 /// Returns the number of units to add. Refuses a resulting total above [`STOCK_MAX`].
 fn resolve_delta(change: StockChange, stock: &Stock) -> Result<i64, Refusal> {
     let (delta, field) = match change {
-        StockChange::Delta(delta) => (Some(delta), Field::Delta),
-        StockChange::Total(total) => (total.checked_signed_diff(stock.total), Field::Total),
+        StockChange::Delta(delta) => (Some(delta), InvalidField::Delta),
+        StockChange::Total(total) => (total.checked_signed_diff(stock.total), InvalidField::Total),
         StockChange::OnHand(units) => {
-            (units.saturating_add(stock.sold).checked_signed_diff(stock.total), Field::Total)
+            (units.saturating_add(stock.sold).checked_signed_diff(stock.total), InvalidField::Total)
         }
     };
     delta

@@ -7,15 +7,15 @@ use itertools::Itertools;
 
 use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
-use crate::state::Slot;
-use crate::state::archived_order::{ArchivedOrder, is_settled};
+use crate::state::StorageSlot;
+use crate::state::archived_order::{ArchivedOrder, can_archive_order};
 use crate::state::refund::Refund;
 use crate::types::archive::{ArchiveFile, ArchiveFileId, ArchiveOrders, ArchiveTotals, RestoreOrder};
 use crate::types::limits::ARCHIVE_FILE_ORDERS_MAX;
 use crate::types::{ConflictState, OrderId, Refusal};
 
 /// The refusal of a command that does not match the current orders or archive files.
-const STALE: Refusal = Refusal::Conflict(ConflictState::ArchiveChanged);
+const STALE_ARCHIVE_REFUSAL: Refusal = Refusal::Conflict(ConflictState::ArchiveChanged);
 
 pub(super) fn archive_orders(ctx: &mut ApplyContext<'_>, command: &ArchiveOrders) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
@@ -25,16 +25,17 @@ pub(super) fn archive_orders(ctx: &mut ApplyContext<'_>, command: &ArchiveOrders
     if (command.file.number, command.file.version) != (generation, generation)
         || command.orders.len() > ARCHIVE_FILE_ORDERS_MAX
     {
-        return Err(STALE);
+        return Err(STALE_ARCHIVE_REFUSAL);
     }
-    let found = command.orders.iter().map(|&id| find_archivable(shard, id));
-    let (slots, orders): (Vec<Slot>, Vec<ArchivedOrder>) = found.collect::<Option<_>>().ok_or(STALE)?;
+    let archivable_orders = command.orders.iter().map(|&id| find_archivable(shard, id));
+    let (slots, orders): (Vec<StorageSlot>, Vec<ArchivedOrder>) =
+        archivable_orders.collect::<Option<_>>().ok_or(STALE_ARCHIVE_REFUSAL)?;
     let is_distinct = slots.iter().collect::<BTreeSet<_>>().len() == slots.len();
     let file = describe_file(command.file, &orders)
         .filter(|_| is_distinct && ArchiveOrders::new(command.file, &orders) == *command)
-        .ok_or(STALE)?;
+        .ok_or(STALE_ARCHIVE_REFUSAL)?;
 
-    let keeps_units = may_count_in_group(shard, shard.orders.at(slots[0]).product);
+    let keeps_units = may_count_against_group_limit(shard, shard.orders.at(slots[0]).product);
     slots.into_iter().for_each(|slot| remove_order(shard, slot, keeps_units));
     release_unused_memory(shard);
     shard.archive.put(file, &mut shard.digest);
@@ -42,16 +43,16 @@ pub(super) fn archive_orders(ctx: &mut ApplyContext<'_>, command: &ArchiveOrders
     OK_NO_RESPONSE
 }
 
-fn find_archivable(shard: &Shard, id: OrderId) -> Option<(Slot, ArchivedOrder)> {
+fn find_archivable(shard: &Shard, id: OrderId) -> Option<(StorageSlot, ArchivedOrder)> {
     let slot = shard.orders.find(id)?;
     let order = shard.orders.at(slot);
     let product = shard.products.at(order.product);
     let mut refunds: Vec<&Refund> =
-        shard.refunds.of_order(slot, None).map(|slot| shard.refunds.at(slot)).collect();
+        shard.refunds.iter_for_order(slot, None).map(|slot| shard.refunds.at(slot)).collect();
     refunds.reverse();
     let is_archivable = product.archived
         && shard.reservations.find(order.reservation).is_none()
-        && is_settled(order, &refunds, shard.now);
+        && can_archive_order(order, &refunds, shard.now);
     is_archivable.then(|| (slot, ArchivedOrder::new(order, product, shard.buyers.id(order.buyer), &refunds)))
 }
 
@@ -65,23 +66,23 @@ fn describe_file(id: ArchiveFileId, orders: &[ArchivedOrder]) -> Option<ArchiveF
         id,
         product: product.clone(),
         currency,
-        len: u16::try_from(orders.len()).ok()?,
-        restored: BTreeSet::new(),
+        position_count: u16::try_from(orders.len()).ok()?,
+        restored_positions: BTreeSet::new(),
         newest_at,
         oldest_at,
-        totals: ArchiveTotals::of(orders),
+        totals: ArchiveTotals::from_orders(orders),
     })
 }
 
 /// Returns whether the product's archived orders may still count against a per-buyer limit of its group. They
 /// may if a product of the group has such a limit, or is not archived and so can still get one. Otherwise the
 /// buyers are removed from memory too, and a product that joins the group later does not count these orders.
-fn may_count_in_group(shard: &Shard, product: Slot) -> bool {
-    let mut members = shard.products.in_group_of(product);
+fn may_count_against_group_limit(shard: &Shard, product: StorageSlot) -> bool {
+    let mut members = shard.products.iter_same_group(product);
     members.any(|member| !member.archived || member.terms.max_per_buyer_in_group.is_some())
 }
 
-fn remove_order(shard: &mut Shard, slot: Slot, keeps_units: bool) {
+fn remove_order(shard: &mut Shard, slot: StorageSlot, keeps_units: bool) {
     let order = shard.orders.at(slot);
     let (buyer, product, units) = (order.buyer, order.product, order.sold_units());
     shard.buyers.remove_units(buyer, shard.usage_key(product), units);
@@ -95,7 +96,7 @@ fn remove_order(shard: &mut Shard, slot: Slot, keeps_units: bool) {
     shard.remove_order_and_refunds(slot);
 }
 
-/// Frees the unused parts of the arrays that are indexed by [`Slot`]. Doing that on each removal would slow a
+/// Frees the unused parts of the arrays that are indexed by [`StorageSlot`]. Doing that on each removal would slow a
 /// sale.
 fn release_unused_memory(shard: &mut Shard) {
     shard.buyers.release_unused();
@@ -111,31 +112,31 @@ pub(super) fn restore_order(ctx: &mut ApplyContext<'_>, command: &RestoreOrder) 
     let mut order = command.order.clone();
     let file = shard.archive.file(command.file.number).filter(|file| {
         file.id == command.file
-            && command.position < file.len
-            && !file.restored.contains(&command.position)
+            && command.position < file.position_count
+            && !file.restored_positions.contains(&command.position)
             && (&file.product, file.currency) == (&order.product, order.price.currency)
-            && file.totals.includes(&order.totals())
-            && order.is_settled(shard.now)
+            && file.totals.is_at_least(&order.totals())
+            && order.is_archivable(shard.now)
     });
-    let mut file = ArchiveFile::clone(file.ok_or(STALE)?);
-    let product = shard.products.find(&secret, &order.product).ok_or(STALE)?;
+    let mut file = ArchiveFile::clone(file.ok_or(STALE_ARCHIVE_REFUSAL)?);
+    let product = shard.products.find(&secret, &order.product).ok_or(STALE_ARCHIVE_REFUSAL)?;
     let mut refund_ids = BTreeSet::new();
     if shard.orders.find(order.id()).is_some()
         || !order.refund_ids().all(|id| refund_ids.insert(id) && shard.refunds.find(id).is_none())
     {
-        return Err(STALE);
+        return Err(STALE_ARCHIVE_REFUSAL);
     }
 
-    shard.erasures().redact_order(file.id.number, &mut order);
+    shard.erased_buyers().redact_order(file.id.number, &mut order);
     add_order(shard, &secret, product, &order);
-    file.restored.insert(command.position);
+    file.restored_positions.insert(command.position);
     file.totals = file.totals.minus(&order.totals());
     shard.archive.put(file, &mut shard.digest);
     shard.archive.advance_generation(&mut shard.digest);
     OK_NO_RESPONSE
 }
 
-fn add_order(shard: &mut Shard, secret: &[u8; 16], product: Slot, archived: &ArchivedOrder) {
+fn add_order(shard: &mut Shard, secret: &[u8; 16], product: StorageSlot, archived: &ArchivedOrder) {
     let buyer = shard.buyers.find_or_add(secret, archived.buyer());
     let order = archived.to_order(product, buyer);
     let units = order.sold_units();
@@ -161,9 +162,12 @@ pub(super) fn rewrite_file(ctx: &mut ApplyContext<'_>, id: ArchiveFileId) -> Han
     ctx.check_operator_idempotency_key_limit()?;
     ctx.check_idempotency_key_unused()?;
     let shard = &mut *ctx.shard;
-    let old =
-        shard.archive.file(id.number).filter(|_| id.version == shard.archive.generation()).ok_or(STALE)?;
-    let file = ArchiveFile { id, restored: BTreeSet::new(), ..ArchiveFile::clone(old) };
+    let old = shard
+        .archive
+        .file(id.number)
+        .filter(|_| id.version == shard.archive.generation())
+        .ok_or(STALE_ARCHIVE_REFUSAL)?;
+    let file = ArchiveFile { id, restored_positions: BTreeSet::new(), ..ArchiveFile::clone(old) };
     shard.archive.put(file, &mut shard.digest);
     shard.archive.advance_generation(&mut shard.digest);
     OK_NO_RESPONSE

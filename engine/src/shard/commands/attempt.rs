@@ -1,19 +1,19 @@
-//! Decides whether a reservation request ([`Attempt`]) can be granted. The leader runs these checks before
-//! proposing, and every replica when applying. A `Slot` is a record's index in the shard's storage.
+//! Decides whether a reservation request ([`ReservationAttempt`]) can be granted. The leader runs these checks before
+//! proposing, and every replica when applying. A `StorageSlot` is a record's index in the shard's storage.
 
 use crate::lanes::home_lane;
 use crate::shard::Shard;
 use crate::state::product::Product;
-use crate::state::{Slot, hashing};
-use crate::types::command::{Attempt, Reserve};
+use crate::state::{StorageSlot, hashing};
+use crate::types::command::{ReservationAttempt, Reserve};
 use crate::types::limits::{LISTED_HOLDS_MAX, QUANTITY_MAX};
-use crate::types::{BuyerId, ConflictState, Field, PaymentMode, Refusal, ReservationId};
+use crate::types::{BuyerId, ConflictState, InvalidField, PaymentMode, Refusal, ReservationId};
 
 /// The keyed hash of a buyer's id, and the buyer's slot if the buyer is already stored.
 #[derive(Clone, Copy)]
 pub(in crate::shard) struct BuyerLookup {
     pub(super) hash: u64,
-    pub(in crate::shard) slot: Option<Slot>,
+    pub(in crate::shard) slot: Option<StorageSlot>,
 }
 
 /// Looks up the request's buyer. `hash` is the keyed hash of the buyer's id, if already computed.
@@ -23,7 +23,7 @@ pub(in crate::shard) fn find_buyer(
     command: &Reserve,
     hash: Option<u64>,
 ) -> BuyerLookup {
-    let compute_hash = || hashing::of_text(secret, &command.buyer);
+    let compute_hash = || hashing::hash_text(secret, &command.buyer);
     debug_assert!(
         hash.is_none_or(|hash| hash == compute_hash()),
         "the precomputed hash must match the buyer"
@@ -32,15 +32,15 @@ pub(in crate::shard) fn find_buyer(
     BuyerLookup { hash, slot: shard.buyers.find(hash, &command.buyer) }
 }
 
-/// Validates the request and looks up its product. These refusals take precedence over those of [`admit`].
+/// Validates the request and looks up its product. These refusals take precedence over those of [`check_reservable`].
 pub(in crate::shard) fn find_product(
     shard: &Shard,
     secret: &[u8; 16],
-    attempt: &Attempt<'_>,
-) -> Result<Slot, Refusal> {
+    attempt: &ReservationAttempt<'_>,
+) -> Result<StorageSlot, Refusal> {
     let command = attempt.reserve;
     if !(1..=QUANTITY_MAX).contains(&command.quantity) {
-        return Err(Refusal::Invalid(Field::Quantity));
+        return Err(Refusal::Invalid(InvalidField::Quantity));
     }
     let slot = shard.products.find(secret, &command.product).ok_or(Refusal::NotFound)?;
     let Product { terms, lane, .. } = shard.products.at(slot);
@@ -48,36 +48,37 @@ pub(in crate::shard) fn find_product(
     // Otherwise no shard could enforce the buyer's limits exactly.
     if lane
         .as_ref()
-        .is_some_and(|lane| lane.index != home_lane(&command.product, &command.buyer, terms.lanes))
+        .is_some_and(|lane| lane.index != home_lane(&command.product, &command.buyer, terms.lane_count))
     {
-        return Err(Refusal::WrongLane { lanes: terms.lanes });
+        return Err(Refusal::WrongLane { lane_count: terms.lane_count });
     }
-    if command.order_immediately && !attempt.has_payment_params && terms.payment == PaymentMode::Provider {
-        return Err(Refusal::Invalid(Field::PaymentMethod));
+    if command.order_immediately && !attempt.has_payment_params && terms.payment_mode == PaymentMode::Provider
+    {
+        return Err(Refusal::Invalid(InvalidField::PaymentMethod));
     }
     Ok(slot)
 }
 
 /// Runs the checks that come after [`find_product`]: admission by a queue or lottery, sale status, buyer
 /// limits, stock and conflicts.
-pub(in crate::shard) fn admit(
+pub(in crate::shard) fn check_reservable(
     shard: &Shard,
-    attempt: &Attempt<'_>,
-    product: Slot,
+    attempt: &ReservationAttempt<'_>,
+    product: StorageSlot,
     buyer: BuyerLookup,
 ) -> Result<Availability, Refusal> {
     let quantity = attempt.reserve.quantity;
     if let Some(expected) = attempt.expected_amount {
-        check_amount(
+        check_expected_amount(
             expected,
             shard.products.at(product).terms.price.amount.saturating_mul(u64::from(quantity)),
         )?;
     }
     let (allowance, group_allowance) =
-        check_units(shard, product, (&attempt.reserve.buyer, buyer.slot), quantity)?;
+        check_can_take_units(shard, product, (&attempt.reserve.buyer, buyer.slot), quantity)?;
     check_conflicts(shard, attempt, product)?;
     let group = group_allowance.map(|_| shard.usage_key(product).group);
-    let claim = Claim::new(quantity, product, group, buyer.hash);
+    let claim = StockClaim::new(quantity, product, group, buyer.hash);
     Ok(Availability {
         available: shard.products.at(product).stock.available,
         allowance,
@@ -89,15 +90,15 @@ pub(in crate::shard) fn admit(
 /// Checks that the buyer can take `quantity` more units of the product now. Returns the buyer's allowances
 /// (units left under the purchase limits) for the product and for its group.
 #[inline]
-pub(super) fn check_units(
+pub(super) fn check_can_take_units(
     shard: &Shard,
-    product: Slot,
-    (buyer_id, buyer): (&BuyerId, Option<Slot>),
+    product: StorageSlot,
+    (buyer_id, buyer): (&BuyerId, Option<StorageSlot>),
     quantity: u32,
 ) -> Result<(u64, Option<u64>), Refusal> {
     let Product { stock, tracking, .. } = shard.products.at(product);
     let mut available = stock.available;
-    if tracking.is_watched {
+    if tracking.has_waiting_lists {
         shard.check_admitted(product, buyer_id)?;
         available = shard.unclaimed_units(product);
     }
@@ -106,7 +107,7 @@ pub(super) fn check_units(
     if available < u64::from(quantity) {
         return Err(Refusal::SoldOut {
             available,
-            may_return: stock.held > 0 || available < stock.available,
+            may_become_available: stock.held > 0 || available < stock.available,
         });
     }
     Ok(allowances)
@@ -116,20 +117,23 @@ pub(super) fn check_units(
 #[inline]
 pub(in crate::shard) fn check_limits(
     shard: &Shard,
-    product: Slot,
-    buyer: Option<Slot>,
+    product: StorageSlot,
+    buyer: Option<StorageSlot>,
     quantity: u32,
 ) -> Result<(u64, Option<u64>), Refusal> {
-    Ok((allowance(shard, quantity, product, buyer)?, group_allowance(shard, quantity, product, buyer)?))
+    Ok((
+        check_product_allowance(shard, quantity, product, buyer)?,
+        check_group_allowance(shard, quantity, product, buyer)?,
+    ))
 }
 
 /// Refuses a payment whose total differs from the amount that the buyer agreed to.
-pub(super) fn check_amount(expected: u64, amount: u64) -> Result<(), Refusal> {
+pub(super) fn check_expected_amount(expected: u64, amount: u64) -> Result<(), Refusal> {
     if expected == amount { Ok(()) } else { Err(Refusal::AmountMismatch { amount }) }
 }
 
 #[inline]
-pub(in crate::shard) fn check_sale_open(shard: &Shard, product: Slot) -> Result<(), Refusal> {
+pub(in crate::shard) fn check_sale_open(shard: &Shard, product: StorageSlot) -> Result<(), Refusal> {
     let product = shard.products.at(product);
     let terms = &product.terms;
     if shard.now < terms.opens_at {
@@ -145,24 +149,34 @@ pub(in crate::shard) fn check_sale_open(shard: &Shard, product: Slot) -> Result<
 }
 
 /// Returns how many more units of the product the buyer may reserve, or refuses if the request exceeds that.
-fn allowance(shard: &Shard, quantity: u32, product: Slot, buyer: Option<Slot>) -> Result<u64, Refusal> {
+fn check_product_allowance(
+    shard: &Shard,
+    quantity: u32,
+    product: StorageSlot,
+    buyer: Option<StorageSlot>,
+) -> Result<u64, Refusal> {
     let limit = shard.products.at(product).terms.max_per_buyer;
     let usage_key = shard.usage_key(product);
-    let units = buyer.map_or(0, |buyer| shard.buyers.units(buyer, usage_key));
+    let units = buyer.map_or(0, |buyer| shard.buyers.units_of_product(buyer, usage_key));
     let allowance = u64::from(limit.saturating_sub(units));
     if allowance >= u64::from(quantity) {
         return Ok(allowance);
     }
-    let holds = buyer.into_iter().flat_map(|buyer| shard.buyers.live(buyer, usage_key));
-    Err(Refusal::LimitReached { limit, in_group: false, live: listed_ids(shard, holds) })
+    let holds =
+        buyer.into_iter().flat_map(|buyer| shard.buyers.live_reservations_of_product(buyer, usage_key));
+    Err(Refusal::LimitReached {
+        limit,
+        is_group_limit: false,
+        live_reservations: hold_ids_for_refusal(shard, holds),
+    })
 }
 
 /// Like [`allowance`], for the group limit if the product has one.
-fn group_allowance(
+fn check_group_allowance(
     shard: &Shard,
     quantity: u32,
-    product: Slot,
-    buyer: Option<Slot>,
+    product: StorageSlot,
+    buyer: Option<StorageSlot>,
 ) -> Result<Option<u64>, Refusal> {
     let Some(limit) = shard.products.at(product).terms.max_per_buyer_in_group else { return Ok(None) };
     let group = shard.usage_key(product).group;
@@ -171,20 +185,28 @@ fn group_allowance(
     if allowance >= u64::from(quantity) {
         return Ok(Some(allowance));
     }
-    let holds = buyer.into_iter().flat_map(|buyer| shard.buyers.live_of_group(buyer, group));
-    Err(Refusal::LimitReached { limit, in_group: true, live: listed_ids(shard, holds) })
+    let holds = buyer.into_iter().flat_map(|buyer| shard.buyers.live_reservations_of_group(buyer, group));
+    Err(Refusal::LimitReached {
+        limit,
+        is_group_limit: true,
+        live_reservations: hold_ids_for_refusal(shard, holds),
+    })
 }
 
-fn listed_ids(shard: &Shard, holds: impl Iterator<Item = Slot>) -> Vec<ReservationId> {
+fn hold_ids_for_refusal(shard: &Shard, holds: impl Iterator<Item = StorageSlot>) -> Vec<ReservationId> {
     holds.take(LISTED_HOLDS_MAX).map(|slot| shard.reservations.at(slot).id).collect()
 }
 
 /// Checks that the new ids are unused, and that a request to order immediately can be met. That needs a
 /// product without payment, or a provider-paid product and a payment method in the request.
-fn check_conflicts(shard: &Shard, attempt: &Attempt<'_>, product: Slot) -> Result<(), Refusal> {
+fn check_conflicts(
+    shard: &Shard,
+    attempt: &ReservationAttempt<'_>,
+    product: StorageSlot,
+) -> Result<(), Refusal> {
     let command = attempt.reserve;
     let product = shard.products.at(product);
-    let becomes_order = match product.terms.payment {
+    let becomes_order = match product.terms.payment_mode {
         PaymentMode::None => true,
         PaymentMode::Provider => attempt.has_payment_params,
         PaymentMode::External => false,
@@ -193,7 +215,7 @@ fn check_conflicts(shard: &Shard, attempt: &Attempt<'_>, product: Slot) -> Resul
         return Err(product.payment_mode_mismatch(shard.now));
     }
     if attempt.has_payment_params
-        && product.terms.payment == PaymentMode::Provider
+        && product.terms.payment_mode == PaymentMode::Provider
         && product.details.require_charges
     {
         return Err(Refusal::Conflict(ConflictState::ChargesRequired));
@@ -214,7 +236,7 @@ impl Shard {
             available: self.products.at(slot).stock.available,
             allowance: u64::MAX,
             group_allowance: None,
-            claim: Claim::new(units, slot, None, 0),
+            claim: StockClaim::new(units, slot, None, 0),
         })
     }
 }
@@ -227,7 +249,7 @@ pub struct Availability {
     pub allowance: u64,
     /// The units that the buyer may still reserve across the group, if the group is limited.
     pub group_allowance: Option<u64>,
-    pub claim: Claim,
+    pub claim: StockClaim,
 }
 
 /// The units that a reservation request takes from the product's stock and from the buyer's allowances. The
@@ -236,29 +258,29 @@ pub struct Availability {
 /// The hashes are the keys of those sums, and are valid until the shard is reloaded from a snapshot. Clients
 /// cannot make the hashes of two buyers collide.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Claim {
+pub struct StockClaim {
     pub units: u32,
     /// The hash of the product.
-    pub product: u64,
+    pub product_hash: u64,
     /// The hash of the product and the buyer.
-    pub buyer: u64,
+    pub product_buyer_hash: u64,
     /// The hash of the group and the buyer, or `None` if the product has no group limit. In that case the
     /// units still count towards the group limit of other products, but the leader's sums omit them. So a
     /// request that the leader admitted may still be refused when it is applied.
-    pub group: Option<u64>,
+    pub group_buyer_hash: Option<u64>,
 }
 
-impl Claim {
+impl StockClaim {
     /// `group` is set if the product has a group limit.
-    fn new(units: u32, product: Slot, group: Option<u32>, buyer_hash: u64) -> Claim {
-        let hash_of = |kind: u64, number: u32| hashing::of_random(kind << 32 | u64::from(number));
-        let by_buyer = |hash: u64| hashing::of_random(buyer_hash ^ hash);
-        let product = hash_of(1, product);
-        Claim {
+    fn new(units: u32, product: StorageSlot, group: Option<u32>, buyer_hash: u64) -> StockClaim {
+        let hash_of = |kind: u64, number: u32| hashing::hash_random_bits(kind << 32 | u64::from(number));
+        let by_buyer = |hash: u64| hashing::hash_random_bits(buyer_hash ^ hash);
+        let product_hash = hash_of(1, product);
+        StockClaim {
             units,
-            product,
-            buyer: by_buyer(product),
-            group: group.map(|group| by_buyer(hash_of(2, group))),
+            product_hash,
+            product_buyer_hash: by_buyer(product_hash),
+            group_buyer_hash: group.map(|group| by_buyer(hash_of(2, group))),
         }
     }
 }

@@ -2,10 +2,10 @@
 //! first dot).
 
 use super::product_edit;
-use crate::shard::context::{ApplyContext, CommandTarget, HandlerResult};
+use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
 use crate::types::command::{ChangeGroup, GroupChange};
 use crate::types::view::GroupSummary;
-use crate::types::{Done, Field, Refusal};
+use crate::types::{CommandSuccess, InvalidField, Refusal};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ChangeGroup) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
@@ -13,31 +13,31 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ChangeGroup) -> HandlerR
     let mut summary = GroupSummary::default();
     // Validate every product before changing the first.
     let mut edits = Vec::new();
-    for slot in ctx.shard.products.of_group(&command.group) {
+    for slot in ctx.shard.products.group_slots(&command.group) {
         let product = ctx.shard.products.at(slot);
         if product.lane_index() > 0 {
-            return Err(Refusal::Invalid(Field::Lanes));
+            return Err(Refusal::Invalid(InvalidField::Lanes));
         }
-        summary.products += 1;
+        summary.product_count += 1;
         summary.has_lanes.0 |= product.lane.is_some();
         if product.archived || product.frozen {
-            summary.skipped += 1;
+            summary.skipped_count += 1;
             continue;
         }
         let mut terms = product.terms.clone();
         terms.opens_at = opens_at.unwrap_or(terms.opens_at);
         terms.closes_at = closes_at.unwrap_or(terms.closes_at);
         if terms.closes_at.is_some_and(|closes_at| closes_at <= terms.opens_at) {
-            return Err(Refusal::Invalid(Field::ClosesAt));
+            return Err(Refusal::Invalid(InvalidField::ClosesAt));
         }
         edits.push((slot, terms));
     }
-    if summary.products == 0 {
+    if summary.product_count == 0 {
         return Err(Refusal::NotFound);
     }
     ctx.check_idempotency_key_unused()?;
     for (slot, terms) in edits {
-        summary.changed += u32::from(product_edit::edit(ctx, slot, &terms, None, paused));
+        summary.changed_count += u32::from(product_edit::edit(ctx, slot, &terms, None, paused));
     }
-    Ok((Done::Group(summary), CommandTarget::Admin))
+    Ok((CommandSuccess::Group(summary), IdempotencyTarget::Admin))
 }

@@ -20,19 +20,19 @@ pub(super) fn run(
     if change == StatusChange::Archive {
         // This is the only change allowed for a frozen product (one stopped by an invariant violation).
         if !product.archived {
-            ctx.shard.check_not_drawing(slot)?;
-            ctx.shard.products.unschedule(slot);
-            ctx.shard.products.edit(slot).archived = true;
-            if ctx.has_rules_2() {
-                ctx.shard.products.date_archiving(slot, ctx.shard.now);
+            ctx.shard.check_no_draw_in_progress(slot)?;
+            ctx.shard.products.clear_sale_timers(slot);
+            ctx.shard.products.mark_edited_mut(slot).archived = true;
+            if ctx.is_rules_v2_active() {
+                ctx.shard.products.record_archive_time(slot, ctx.shard.now);
             }
-            ctx.emit_product(slot);
+            ctx.emit_product_event(slot);
         }
     } else if product.archived || product.frozen {
         return product_edit::refuse_as_conflict(ctx, slot);
     } else if product.paused != paused {
-        ctx.shard.products.edit(slot).paused = paused;
-        ctx.emit_product(slot);
+        ctx.shard.products.mark_edited_mut(slot).paused = paused;
+        ctx.emit_product_event(slot);
     }
     product_edit::product_result(ctx, slot, false)
 }

@@ -3,7 +3,7 @@
 
 use super::order;
 use crate::shard::context::{ApplyContext, HandlerResult};
-use crate::types::Done;
+use crate::types::CommandSuccess;
 use crate::types::command::Checkout;
 use crate::types::view::ReservationStatus;
 
@@ -16,8 +16,8 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Checkout) -> HandlerResu
     ctx.check_status(slot, &[ReservationStatus::Held])?;
     order::check_external_payment(ctx.shard, slot)?;
     order::check_charges_set(ctx.shard, slot)?;
-    ctx.freeze_on_violation(product, ctx.check_hold(slot))?;
-    ctx.set_live_status(slot, ReservationStatus::Paying);
+    ctx.freeze_on_violation(product, ctx.check_hold_invariants(slot))?;
+    ctx.set_hold_status(slot, ReservationStatus::Paying);
     let reservation = command.reservation;
-    Ok(ctx.live_hold_result(slot, Done::CheckedOut { reservation, pay_by }))
+    Ok(ctx.live_hold_result(slot, CommandSuccess::CheckedOut { reservation, pay_by }))
 }

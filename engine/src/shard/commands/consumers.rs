@@ -2,51 +2,56 @@
 //! it acknowledged.
 
 use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
-use crate::types::command::{Acknowledge, Replay};
+use crate::types::command::{AcknowledgeEvents, ReplayEvents};
 use crate::types::limits::CONSUMERS_MAX;
-use crate::types::{ConsumerName, Field, Refusal};
+use crate::types::{ConsumerName, InvalidField, Refusal};
 
 /// Registers a consumer, which receives all later events. An existing consumer keeps its cursor.
 pub(super) fn subscribe(ctx: &mut ApplyContext<'_>, consumer: &ConsumerName) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     let is_new = ctx.shard.consumer_cursor(consumer).is_none();
     if is_new && ctx.shard.consumers().count() >= CONSUMERS_MAX {
-        return Err(Refusal::Invalid(Field::Consumers));
+        return Err(Refusal::Invalid(InvalidField::Consumers));
     }
     ctx.check_idempotency_key_unused()?;
     if is_new {
         let sequence = ctx.shard.event_sequence;
-        if ctx.has_rules_2() && !ctx.shard.outbox.has_consumers() {
-            ctx.shard.outbox.change_journal(&mut ctx.shard.digest, |journal| journal.start = sequence);
+        if ctx.is_rules_v2_active() && !ctx.shard.outbox.has_consumers() {
+            ctx.shard
+                .outbox
+                .change_journal(&mut ctx.shard.digest, |journal| journal.start_sequence = sequence);
         }
-        ctx.shard.set_cursor(consumer, sequence);
+        ctx.shard.set_consumer_cursor(consumer, sequence);
     }
     OK_NO_RESPONSE
 }
 
 /// Advances a consumer's cursor. It never moves back, so acknowledged events are not redelivered.
-pub(super) fn acknowledge(ctx: &mut ApplyContext<'_>, command: &Acknowledge) -> HandlerResult {
+pub(super) fn acknowledge(ctx: &mut ApplyContext<'_>, command: &AcknowledgeEvents) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     if command.sequence > ctx.shard.event_sequence {
-        return Err(Refusal::Invalid(Field::Sequence));
+        return Err(Refusal::Invalid(InvalidField::Sequence));
     }
     let cursor = ctx.shard.consumer_cursor(&command.consumer).ok_or(Refusal::NotFound)?;
     ctx.check_idempotency_key_unused()?;
     if command.sequence > cursor && *command.replay_count == ctx.shard.replay_count(&command.consumer) {
-        ctx.shard.set_cursor(&command.consumer, command.sequence);
+        ctx.shard.set_consumer_cursor(&command.consumer, command.sequence);
     }
     OK_NO_RESPONSE
 }
 
 /// Moves a consumer's cursor in either direction, and invalidates the acknowledgements that are in flight.
-pub(super) fn replay(ctx: &mut ApplyContext<'_>, Replay { consumer, sequence }: &Replay) -> HandlerResult {
+pub(super) fn replay(
+    ctx: &mut ApplyContext<'_>,
+    ReplayEvents { consumer, sequence }: &ReplayEvents,
+) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     if *sequence > ctx.shard.event_sequence {
-        return Err(Refusal::Invalid(Field::Sequence));
+        return Err(Refusal::Invalid(InvalidField::Sequence));
     }
     ctx.shard.consumer_cursor(consumer).ok_or(Refusal::NotFound)?;
     ctx.check_idempotency_key_unused()?;
-    ctx.shard.set_cursor(consumer, *sequence);
+    ctx.shard.set_consumer_cursor(consumer, *sequence);
     ctx.shard.outbox.change_journal(&mut ctx.shard.digest, |journal| {
         let count = journal.replay_counts.entry(consumer.clone()).or_default();
         *count = count.wrapping_add(1);

@@ -1,12 +1,13 @@
 //! Routes each command to its handler.
 
 use super::{
-    abandon_payment, activate_rules, adjust_stock, archive, cancel, change_group, change_status, checkout,
-    confirm, consumers, edit_reservation, erase_buyer, init_shard, lanes, pay, provider_event, purchase,
-    put_product, refund, release, report, reserve, return_units, set_register, sync_order, transfer,
+    abandon_checkout, abandon_payment, activate_rules, adjust_stock, archive, cancel, change_group,
+    change_status, checkout, confirm, consumers, edit_reservation, erase_buyer, init_shard, lane_transfer,
+    lanes, pay, provider_event, purchase, put_product, refund, report_task, reserve, return_units,
+    set_cas_value, sync_order,
 };
-use crate::shard::access;
 use crate::shard::context::{ApplyContext, HandlerResult};
+use crate::shard::waiting_lists;
 use crate::types::command::{Command, StatusChange};
 
 /// Executes or refuses a command. A refusal changes nothing, except that it may freeze an inconsistent
@@ -24,19 +25,19 @@ pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &Command) -> Ha
         Command::Cancel(command) => cancel::run(ctx, command),
         Command::Checkout(command) => checkout::run(ctx, command),
         Command::Confirm(command) => confirm::run(ctx, command),
-        Command::Release(command) => release::run(ctx, command),
+        Command::AbandonCheckout(command) => abandon_checkout::run(ctx, command),
         Command::Refund(command) => refund::run(ctx, command),
         Command::Pay(command) => pay::run(ctx, command),
         Command::Purchase(command) => purchase::run(ctx, command),
-        Command::Report(command) => report::run(ctx, command),
+        Command::ReportTask(command) => report_task::run(ctx, command),
         Command::ProviderEvent(command) => provider_event::run(ctx, command),
-        Command::SyncLane(command) => lanes::sync(ctx, command),
-        Command::ReportLanes(product, reports) => lanes::report(ctx, product, reports),
-        Command::SendUnits(transfer) => transfer::send(ctx, transfer),
-        Command::ReceiveUnits(transfer) => transfer::receive(ctx, transfer),
-        Command::SettleUnits(transfer) => transfer::settle(ctx, transfer),
+        Command::SyncLane(command) => lanes::sync_terms(ctx, command),
+        Command::ReportLanes(product, reports) => lanes::record_usage_reports(ctx, product, reports),
+        Command::SendUnits(transfer) => lane_transfer::send(ctx, transfer),
+        Command::ReceiveUnits(transfer) => lane_transfer::receive(ctx, transfer),
+        Command::SettleUnits(transfer) => lane_transfer::settle(ctx, transfer),
         Command::Subscribe(consumer) => consumers::subscribe(ctx, consumer),
-        Command::Acknowledge(command) => consumers::acknowledge(ctx, command),
+        Command::AcknowledgeEvents(command) => consumers::acknowledge(ctx, command),
         Command::Unsubscribe(consumer) => consumers::unsubscribe(ctx, consumer),
         Command::SaveProduct(command) => put_product::save(ctx, command),
         Command::ChangeStatus(command) => {
@@ -48,14 +49,14 @@ pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &Command) -> Ha
         Command::AbandonPayment(command) => abandon_payment::run(ctx, command),
         Command::ReturnUnits(command) => return_units::run(ctx, command),
         Command::SyncOrder(order) => sync_order::run(ctx, *order),
-        Command::PaymentChanged(command) => sync_order::on_event(ctx, command),
+        Command::PaymentChanged(command) => sync_order::on_provider_event(ctx, command),
         Command::AdvanceProviderCursor(account, cursor) => sync_order::advance_cursor(ctx, account, *cursor),
-        Command::Replay(command) => consumers::replay(ctx, command),
+        Command::ReplayEvents(command) => consumers::replay(ctx, command),
         Command::ArchiveOrders(command) => archive::archive_orders(ctx, command),
         Command::RestoreOrder(command) => archive::restore_order(ctx, command),
         Command::RewriteArchiveFile(file) => archive::rewrite_file(ctx, *file),
         Command::EraseBuyer(buyer) => erase_buyer::run(ctx, buyer),
-        Command::Access(command) => access::run(ctx, command),
-        Command::SetRegister(register) => set_register::run(ctx, register),
+        Command::WaitingList(command) => waiting_lists::run(ctx, command),
+        Command::SetNodeRegister(cas_value) => set_cas_value::run(ctx, cas_value),
     }
 }

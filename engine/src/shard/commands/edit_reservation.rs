@@ -5,26 +5,28 @@
 use super::attempt;
 use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult};
-use crate::state::annotations::{Annotations, Edits, OriginalHold};
+use crate::state::annotations::{Annotations, OriginalHold, ReservationEdits};
 use crate::state::reservation::Reservation;
-use crate::state::stock::Pool;
-use crate::state::{InvariantViolation, Slot};
+use crate::state::stock::StockCounter;
+use crate::state::{InvariantViolation, StorageSlot};
 use crate::types::limits::{BUYER_EDITS_MAX, CHARGES_MAX, QUANTITY_MAX};
 use crate::types::view::ReservationStatus;
-use crate::types::{ChargeLine, ConflictState, EditReservation, Field, LogTime, PaymentMode, Refusal};
+use crate::types::{ChargeLine, ConflictState, EditReservation, InvalidField, LogTime, PaymentMode, Refusal};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &EditReservation) -> HandlerResult {
-    let found = ctx.shard.find_reservation(command.reservation, command.buyer.as_ref());
-    ctx.check_buyer_key_limit(found.as_ref().ok().map(|&slot| ctx.shard.reservations.at(slot).buyer))?;
+    let lookup_result = ctx.shard.find_reservation(command.reservation, command.buyer.as_ref());
+    ctx.check_buyer_key_limit(
+        lookup_result.as_ref().ok().map(|&slot| ctx.shard.reservations.at(slot).buyer),
+    )?;
     validate(command)?;
-    let slot = found?;
+    let slot = lookup_result?;
     let hold = ctx.shard.reservations.at(slot);
     let (product, buyer) = (hold.product, hold.buyer);
-    let is_contact_only = command.is_contact && command.quantity.is_none();
-    let needs_shop = command.expires_at.is_some()
+    let is_contact_only = command.is_contact_details && command.quantity.is_none();
+    let is_shop_only_edit = command.expires_at.is_some()
         || command.charges.is_some()
         || !(is_contact_only || ctx.shard.products.at(product).details.buyer_can_edit);
-    if command.is_from_buyer && needs_shop {
+    if command.is_from_buyer && is_shop_only_edit {
         return Err(Refusal::EditForbidden);
     }
     ctx.check_idempotency_key_unused()?;
@@ -36,9 +38,9 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &EditReservation) -> Hand
     if command.is_from_buyer && hold.annotations.buyer_edit_count() >= BUYER_EDITS_MAX {
         return Err(Refusal::Conflict(ConflictState::BuyerEditsExhausted));
     }
-    let edited = edited(ctx.shard, hold, command)?;
+    let edited = build_edited_hold(ctx.shard, hold, command)?;
     if edited.quantity > hold.quantity {
-        attempt::check_units(
+        attempt::check_can_take_units(
             ctx.shard,
             product,
             (ctx.shard.buyers.id(buyer), Some(buyer)),
@@ -46,10 +48,12 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &EditReservation) -> Hand
         )?;
     }
     if has_changes(hold, &edited) {
-        let moved = ctx.check_hold(slot).and_then(|()| resize(ctx.shard, slot, edited.quantity));
-        ctx.freeze_on_violation(product, moved)?;
-        replace(ctx.shard, slot, edited);
-        ctx.emit_reservation(slot);
+        let move_result = ctx
+            .check_hold_invariants(slot)
+            .and_then(|()| move_units_for_quantity(ctx.shard, slot, edited.quantity));
+        ctx.freeze_on_violation(product, move_result)?;
+        store_edited_hold(ctx.shard, slot, edited);
+        ctx.emit_reservation_event(slot);
     }
     Ok(ctx.stored_hold_result(slot))
 }
@@ -57,42 +61,48 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &EditReservation) -> Hand
 /// Runs the checks that do not depend on the state.
 fn validate(command: &EditReservation) -> Result<(), Refusal> {
     if command.quantity.is_some_and(|quantity| !(1..=QUANTITY_MAX).contains(&quantity)) {
-        return Err(Refusal::Invalid(Field::Quantity));
+        return Err(Refusal::Invalid(InvalidField::Quantity));
     }
     match &command.charges {
         Some(Some(charges)) if charges.len() > CHARGES_MAX || !charges.iter().all(ChargeLine::is_valid) => {
-            Err(Refusal::Invalid(Field::Charges))
+            Err(Refusal::Invalid(InvalidField::Charges))
         }
         _ => Ok(()),
     }
 }
 
 /// Returns `hold` with the command's changes.
-fn edited(shard: &Shard, hold: &Reservation, command: &EditReservation) -> Result<Reservation, Refusal> {
+fn build_edited_hold(
+    shard: &Shard,
+    hold: &Reservation,
+    command: &EditReservation,
+) -> Result<Reservation, Refusal> {
     let quantity = command.quantity.unwrap_or(hold.quantity);
     let charges = command.charges.as_ref().map_or(hold.annotations.charges(), Option::as_deref);
-    let amount = total(shard, hold, command, quantity, charges)?;
-    let hold_ms =
-        command.expires_at.map_or(Ok(hold.hold_ms), |expires_at| hold_ms(shard, hold, expires_at))?;
+    let amount = total_amount(shard, hold, command, quantity, charges)?;
+    let hold_ms = command
+        .expires_at
+        .map_or(Ok(hold.hold_ms), |expires_at| hold_duration_ms(shard, hold, expires_at))?;
     let old_metadata = hold.annotations.metadata();
     let metadata = match &command.metadata {
-        Some(patch) => patch.apply(&old_metadata).map_err(|_| Refusal::Invalid(Field::Metadata))?,
+        Some(patch) => patch.apply(&old_metadata).map_err(|_| Refusal::Invalid(InvalidField::Metadata))?,
         None => old_metadata.clone(),
     };
-    let original = hold.original().cloned().unwrap_or(OriginalHold {
+    let original = hold.original_hold().cloned().unwrap_or(OriginalHold {
         quantity: hold.quantity,
         amount: hold.amount,
         hold_ms: hold.hold_ms,
         metadata: old_metadata,
     });
     let buyer_edit_count = hold.annotations.buyer_edit_count() + u8::from(command.is_from_buyer);
-    let edits = Edits { buyer_edit_count, charges: charges.map(<[_]>::to_vec), original: Some(original) };
+    let edits =
+        ReservationEdits { buyer_edit_count, charges: charges.map(<[_]>::to_vec), original: Some(original) };
     let annotations = Annotations::new(hold.annotations.reference().cloned(), metadata, edits);
     Ok(Reservation { quantity, amount, hold_ms, annotations, ..*hold })
 }
 
 /// Returns the total for `quantity` units at the hold's unit price, plus `charges`.
-fn total(
+fn total_amount(
     shard: &Shard,
     hold: &Reservation,
     command: &EditReservation,
@@ -103,21 +113,22 @@ fn total(
     let unit_price = original.amount / u64::from(original.quantity.max(1));
     let units_price = i64::try_from(unit_price.saturating_mul(u64::from(quantity))).unwrap_or(i64::MAX);
     let total = units_price.saturating_add(ChargeLine::sum(charges));
-    let is_paid_by_provider = shard.products.at(hold.product).terms.payment == PaymentMode::Provider;
+    let is_paid_by_provider = shard.products.at(hold.product).terms.payment_mode == PaymentMode::Provider;
     let limits = command.provider_limits.filter(|_| is_paid_by_provider);
     u64::try_from(total)
         .ok()
         .filter(|&total| total == hold.amount || limits.is_none_or(|limits| limits.allows(total)))
-        .ok_or(Refusal::Invalid(Field::TotalAmount { total, limits }))
+        .ok_or(Refusal::Invalid(InvalidField::TotalAmount { total, limits }))
 }
 
 /// Returns the duration of a hold that ends at `expires_at`.
-fn hold_ms(shard: &Shard, hold: &Reservation, expires_at: LogTime) -> Result<u32, Refusal> {
-    let latest = hold.created_at.after(shard.products.at(hold.product).terms.payment.hold_max());
+fn hold_duration_ms(shard: &Shard, hold: &Reservation, expires_at: LogTime) -> Result<u32, Refusal> {
+    let latest =
+        hold.created_at.after(shard.products.at(hold.product).terms.payment_mode.hold_duration_max());
     let duration = u32::try_from(expires_at.since(hold.created_at).0).ok();
     duration
         .filter(|_| shard.now < expires_at && expires_at <= latest)
-        .ok_or(Refusal::Invalid(Field::ExpiresAt { latest }))
+        .ok_or(Refusal::Invalid(InvalidField::ExpiresAt { latest }))
 }
 
 fn has_changes(hold: &Reservation, edited: &Reservation) -> bool {
@@ -127,21 +138,25 @@ fn has_changes(hold: &Reservation, edited: &Reservation) -> bool {
 }
 
 /// Takes or frees units so that the hold has `quantity`, in the stock and in the buyer's limits.
-fn resize(shard: &mut Shard, slot: Slot, quantity: u32) -> Result<(), InvariantViolation> {
+fn move_units_for_quantity(
+    shard: &mut Shard,
+    slot: StorageSlot,
+    quantity: u32,
+) -> Result<(), InvariantViolation> {
     let Reservation { product, buyer, quantity: held, .. } = *shard.reservations.at(slot);
     let usage_key = shard.usage_key(product);
     if quantity > held {
-        shard.products.move_units(product, Pool::Available, Pool::Held, quantity - held)?;
+        shard.products.move_units(product, StockCounter::Available, StockCounter::Held, quantity - held)?;
         shard.buyers.add_units(buyer, usage_key, quantity - held);
     } else if quantity < held {
-        shard.products.move_units(product, Pool::Held, Pool::Available, held - quantity)?;
+        shard.products.move_units(product, StockCounter::Held, StockCounter::Available, held - quantity)?;
         shard.buyers.remove_units(buyer, usage_key, held - quantity);
     }
     Ok(())
 }
 
 /// Stores the edited hold and moves its timer.
-fn replace(shard: &mut Shard, slot: Slot, edited: Reservation) {
+fn store_edited_hold(shard: &mut Shard, slot: StorageSlot, edited: Reservation) {
     let hold = shard.reservations.at(slot);
     let (old_amount, old_deadline) = (hold.amount, hold.expires_at());
     // A payment attempt started under rules (state machine) version 1 does not store its amount. Store the

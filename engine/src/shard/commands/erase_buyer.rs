@@ -9,9 +9,9 @@ use crate::state::erasures::{self, Tombstone};
 use crate::state::idempotency::{IdempotencyRecord, ResultKind};
 use crate::state::product::Product;
 use crate::state::usage::ProductUsage;
-use crate::state::{NO_SLOT, Slot, hashing};
+use crate::state::{NO_SLOT, StorageSlot, hashing};
 use crate::types::view::{CaptureStatus, RefundStatus};
-use crate::types::{BuyerId, ConflictState, EventPayload, Field, LogTime, Refusal};
+use crate::types::{BuyerId, ConflictState, EventPayload, InvalidField, LogTime, Refusal};
 
 /// Erases the buyer. Costs a lookup in each queue, waitlist and draw (lottery), and a scan of the results
 /// stored for idempotency keys. If the shard knows the buyer, it also scans the reservations and the
@@ -20,12 +20,12 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, buyer: &BuyerId) -> HandlerResult 
     ctx.check_operator_idempotency_key_limit()?;
     validate(ctx.shard, buyer)?;
     ctx.check_idempotency_key_unused()?;
-    check_unused(ctx.shard, buyer)?;
+    check_buyer_inactive(ctx.shard, buyer)?;
     let shard = &mut *ctx.shard;
     let secret = shard.secret.ok_or(Refusal::NotReady)?;
     redact_stored_results(shard, buyer);
     shard.erase_entries(buyer);
-    if let Some(from) = shard.buyers.find(hashing::of_text(&secret, buyer), buyer) {
+    if let Some(from) = shard.buyers.find(hashing::hash_text(&secret, buyer), buyer) {
         let to = shard.buyers.find_or_add(&secret, &BuyerId::erased());
         // A buyer is removed with its last reference, so hold a reference to both buyers until all records
         // have moved.
@@ -47,31 +47,31 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, buyer: &BuyerId) -> HandlerResult 
 }
 
 /// Returns the refusal that the command would get without an idempotency key.
-pub(in crate::shard) fn check(shard: &Shard, buyer: &BuyerId) -> Result<(), Refusal> {
+pub(in crate::shard) fn check_erasable(shard: &Shard, buyer: &BuyerId) -> Result<(), Refusal> {
     validate(shard, buyer)?;
-    check_unused(shard, buyer)
+    check_buyer_inactive(shard, buyer)
 }
 
 fn validate(shard: &Shard, buyer: &BuyerId) -> Result<(), Refusal> {
     let secret = shard.secret.as_ref().ok_or(Refusal::NotReady)?;
     if buyer.is_erased() {
-        return Err(Refusal::Invalid(Field::Buyer));
+        return Err(Refusal::Invalid(InvalidField::Buyer));
     }
-    if !shard.tombstones.has_room_for(&erasures::buyer_hash(secret, buyer)) {
-        return Err(Refusal::Invalid(Field::Erasures));
+    if !shard.tombstones.has_capacity_for(&erasures::buyer_hash(secret, buyer)) {
+        return Err(Refusal::Invalid(InvalidField::Erasures));
     }
     Ok(())
 }
 
 /// Refuses while the shard still needs the buyer's id.
-fn check_unused(shard: &Shard, buyer: &BuyerId) -> Result<(), Refusal> {
+fn check_buyer_inactive(shard: &Shard, buyer: &BuyerId) -> Result<(), Refusal> {
     let secret = shard.secret.as_ref().ok_or(Refusal::NotReady)?;
     if shard.has_open_entry(buyer) {
         return Err(Refusal::Conflict(ConflictState::BuyerIsWaiting));
     }
-    let Some(slot) = shard.buyers.find(hashing::of_text(secret, buyer), buyer) else { return Ok(()) };
+    let Some(slot) = shard.buyers.find(hashing::hash_text(secret, buyer), buyer) else { return Ok(()) };
     let usage = shard.buyers.all_usage(slot);
-    let state = if usage.iter().any(|entry| entry.live_head != NO_SLOT) {
+    let state = if usage.iter().any(|entry| entry.live_reservations_head != NO_SLOT) {
         ConflictState::BuyerHasOpenHold
     } else if has_open_payment(shard, slot) {
         ConflictState::BuyerHasOpenPayment
@@ -85,15 +85,15 @@ fn check_unused(shard: &Shard, buyer: &BuyerId) -> Result<(), Refusal> {
 
 /// Returns whether a payment, capture or refund of the buyer is unfinished. A succeeded refund does not
 /// count, although it is still polled in case the bank returns it.
-fn has_open_payment(shard: &Shard, buyer: Slot) -> bool {
-    let is_pending = |order: Slot| {
-        let mut refunds = shard.refunds.of_order(order, None).map(|slot| shard.refunds.at(slot));
-        shard.orders.at(order).capture() == CaptureStatus::Pending
+fn has_open_payment(shard: &Shard, buyer: StorageSlot) -> bool {
+    let is_pending = |order: StorageSlot| {
+        let mut refunds = shard.refunds.iter_for_order(order, None).map(|slot| shard.refunds.at(slot));
+        shard.orders.at(order).capture_status() == CaptureStatus::Pending
             || refunds.any(|refund| refund.status() == RefundStatus::Pending)
     };
-    let is_buyers =
+    let belongs_to_buyer =
         |id| shard.reservations.find(id).is_some_and(|slot| shard.reservations.at(slot).buyer == buyer);
-    let open_reservations = shard.pending_tasks.open_reservations(None).filter(|&id| is_buyers(id));
+    let open_reservations = shard.pending_tasks.open_reservations(None).filter(|&id| belongs_to_buyer(id));
     let mut sagas = open_reservations.filter_map(|id| shard.sagas.find(id));
     shard.orders.of_buyer(buyer).any(is_pending)
         || sagas.any(|saga| saga.open_until().any(|until| until == LogTime::NEVER))
@@ -108,15 +108,17 @@ fn counts_against_limit(shard: &Shard, usage: &ProductUsage) -> bool {
     let product = usage.key.product;
     usage.units > 0
         && (is_running(shard.products.at(product))
-            || shard.products.in_group_of(product).any(has_running_limit))
+            || shard.products.iter_same_group(product).any(has_running_limit))
 }
 
-fn move_records(shard: &mut Shard, from: Slot, to: Slot) {
+fn move_records(shard: &mut Shard, from: StorageSlot, to: StorageSlot) {
     for usage in shard.buyers.all_usage(from) {
         shard.set_archived_units(from, usage.key.product, 0);
     }
     for slot in shard.orders.of_buyer(from).collect::<Vec<_>>() {
-        shard.change_order(slot, |order| (order.buyer, order.annotations) = (to, order.annotations.erased()));
+        shard.change_order(slot, |order| {
+            (order.buyer, order.annotations) = (to, order.annotations.without_metadata())
+        });
         let order = shard.orders.at(slot);
         if order.sold_units() > 0 {
             shard.buyers.add_units(to, shard.usage_key(order.product), order.sold_units());
@@ -126,12 +128,12 @@ fn move_records(shard: &mut Shard, from: Slot, to: Slot) {
     }
     for slot in shard.reservations.snapshot().slots_where(|reservation| reservation.buyer == from) {
         shard.change_reservation(slot, |hold| {
-            (hold.buyer, hold.annotations) = (to, hold.annotations.erased())
+            (hold.buyer, hold.annotations) = (to, hold.annotations.without_metadata())
         });
         shard.buyers.add_ref(to);
         shard.buyers.remove_ref(from);
     }
-    if shard.buyers.key_count(from) > 0 {
+    if shard.buyers.idempotency_key_count(from) > 0 {
         for slot in shard.idempotency.slots_where(|record| record.owner == from) {
             change_idempotency_record(shard, slot, |shard| shard.idempotency.set_owner(slot, to));
             shard.buyers.add_idempotency_ref(to);
@@ -160,7 +162,7 @@ fn redact_stored_results(shard: &mut Shard, buyer: &BuyerId) {
     }
 }
 
-fn change_idempotency_record(shard: &mut Shard, slot: Slot, change: impl FnOnce(&mut Shard)) {
+fn change_idempotency_record(shard: &mut Shard, slot: StorageSlot, change: impl FnOnce(&mut Shard)) {
     let old_digest = shard.idempotency_digest(shard.idempotency.at(slot));
     change(shard);
     shard.digest.replace(old_digest, shard.idempotency_digest(shard.idempotency.at(slot)));

@@ -3,69 +3,76 @@
 
 use super::{product_edit, put_product};
 use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
-use crate::state::Slot;
+use crate::state::StorageSlot;
 use crate::state::lane::Lane;
 use crate::state::product::Product;
 use crate::types::lane::{LaneTerms, LaneUsage, SyncLane};
-use crate::types::{Field, ProductId, Refusal, Stock};
+use crate::types::{InvalidField, ProductId, Refusal, Stock};
 
 /// Creates or updates a lane other than lane 0. The shard's limit on products does not apply: lane 0 has
 /// accepted the product, and its buyers need every lane.
-pub(super) fn sync(ctx: &mut ApplyContext<'_>, SyncLane { lane, source }: &SyncLane) -> HandlerResult {
+pub(super) fn sync_terms(
+    ctx: &mut ApplyContext<'_>,
+    SyncLane { lane, source_terms }: &SyncLane,
+) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
-    put_product::validate(&source.terms)?;
+    put_product::validate(&source_terms.terms)?;
     let secret = ctx.shard.secret.ok_or(Refusal::NotReady)?;
-    let slot = ctx.shard.products.find(&secret, &source.product);
+    let slot = ctx.shard.products.find(&secret, &source_terms.product);
     let stored = slot.map(|slot| ctx.shard.products.at(slot));
-    let is_different_lane =
-        |stored: &Product| (stored.lane_index(), stored.terms.lanes) != (*lane, source.terms.lanes);
-    if !(1..source.terms.lanes).contains(lane) || stored.is_some_and(is_different_lane) {
-        return Err(Refusal::Invalid(Field::Lanes));
+    let is_different_lane = |stored: &Product| {
+        (stored.lane_index(), stored.terms.lane_count) != (*lane, source_terms.terms.lane_count)
+    };
+    if !(1..source_terms.terms.lane_count).contains(lane) || stored.is_some_and(is_different_lane) {
+        return Err(Refusal::Invalid(InvalidField::Lanes));
     }
     ctx.check_idempotency_key_unused()?;
-    if stored.and_then(|stored| stored.lane.as_ref()).is_some_and(|lane| lane.terms_version >= source.version)
+    if stored
+        .and_then(|stored| stored.lane.as_ref())
+        .is_some_and(|lane| lane.terms_version >= source_terms.version)
     {
         return OK_NO_RESPONSE;
     }
     let slot = slot.unwrap_or_else(|| {
-        let product = Product::new(source.product.clone(), source.terms.clone(), source.created_at);
+        let product =
+            Product::new(source_terms.product.clone(), source_terms.terms.clone(), source_terms.created_at);
         let slot = ctx.shard.products.add(&secret, Product { stock: Stock::default(), ..product });
-        ctx.shard.products.set_lane(slot, Lane::new(*lane, source.terms.lanes));
+        ctx.shard.products.set_lane(slot, Lane::new(*lane, source_terms.terms.lane_count));
         slot
     });
-    copy_terms(ctx, slot, source);
+    copy_terms(ctx, slot, source_terms);
     OK_NO_RESPONSE
 }
 
-fn copy_terms(ctx: &mut ApplyContext<'_>, slot: Slot, source: &LaneTerms) {
+fn copy_terms(ctx: &mut ApplyContext<'_>, slot: StorageSlot, source: &LaneTerms) {
     let (now, products) = (ctx.now(), &mut ctx.shard.products);
-    products.unschedule(slot);
-    let product = products.change(slot);
+    products.clear_sale_timers(slot);
+    let product = products.mark_changed_mut(slot);
     product.revise(source.terms.clone(), source.details.clone());
     (product.revision, product.paused) = (source.revision, source.paused);
     product.archived |= source.archived;
     if let Some(lane) = &mut product.lane {
         lane.terms_version = source.version;
     }
-    products.date_archiving(slot, now);
-    products.schedule(slot, now);
+    products.record_archive_time(slot, now);
+    products.set_sale_timers(slot, now);
 }
 
 /// Records the other lanes' counts in lane 0, and ignores a report about lane 0 itself.
-pub(super) fn report(
+pub(super) fn record_usage_reports(
     ctx: &mut ApplyContext<'_>,
     product: &ProductId,
     reports: &[LaneUsage],
 ) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     let slot = product_edit::find(ctx, product)?;
-    let lane_count = ctx.shard.products.at(slot).terms.lanes;
+    let lane_count = ctx.shard.products.at(slot).terms.lane_count;
     if lane_count == 1 || reports.iter().any(|report| report.lane >= lane_count) {
-        return Err(Refusal::Invalid(Field::Lanes));
+        return Err(Refusal::Invalid(InvalidField::Lanes));
     }
     ctx.check_idempotency_key_unused()?;
-    if let Some(lane) = &mut ctx.shard.products.change_silently(slot).lane {
-        reports.iter().filter(|report| report.lane > 0).for_each(|report| lane.record(*report));
+    if let Some(lane) = &mut ctx.shard.products.mark_dirty_mut(slot).lane {
+        reports.iter().filter(|report| report.lane > 0).for_each(|report| lane.record_usage(*report));
     }
     OK_NO_RESPONSE
 }

@@ -1,5 +1,6 @@
 //! Command handlers. Each checks every reason to refuse, in order of precedence, then changes the state.
 
+mod abandon_checkout;
 mod abandon_payment;
 mod activate_rules;
 mod adjust_stock;
@@ -15,6 +16,7 @@ mod dispatch;
 mod edit_reservation;
 pub(super) mod erase_buyer;
 mod init_shard;
+mod lane_transfer;
 mod lanes;
 pub(super) mod order;
 mod pay;
@@ -23,12 +25,10 @@ mod provider_event;
 mod purchase;
 mod put_product;
 mod refund;
-mod release;
-mod report;
+mod report_task;
 pub(super) mod reserve;
 mod return_units;
-mod set_register;
+mod set_cas_value;
 mod sync_order;
-mod transfer;
 
 pub(super) use dispatch::run;

@@ -1,9 +1,9 @@
-//! Creates orders from reservations. A `Slot` is a record's index in the shard's storage.
+//! Creates orders from reservations. A `StorageSlot` is a record's index in the shard's storage.
 
 use crate::shard::Shard;
 use crate::shard::context::ApplyContext;
-use crate::state::Slot;
-use crate::state::order::{Charge, Order};
+use crate::state::StorageSlot;
+use crate::state::order::{Order, ProviderPayment};
 use crate::types::view::{OrderStatus, ReservationStatus};
 use crate::types::{ConflictState, OrderId, PaymentMode, PaymentReference, Refusal};
 
@@ -17,14 +17,14 @@ pub(in crate::shard) fn check_id_unused(shard: &Shard, id: OrderId) -> Result<()
 /// Checks that the shop may collect this reservation's payment itself. Refuses if a payment through the
 /// provider (Stripe) was already attempted, or if the reservation is `Held` and its product is paid through
 /// the provider.
-pub(super) fn check_external_payment(shard: &Shard, slot: Slot) -> Result<(), Refusal> {
+pub(super) fn check_external_payment(shard: &Shard, slot: StorageSlot) -> Result<(), Refusal> {
     let reservation = shard.reservations.at(slot);
     let product = shard.products.at(reservation.product);
     if shard.sagas.find(reservation.id).is_some() {
         return Err(Refusal::Conflict(ConflictState::Reservation(reservation.status)));
     }
     let is_held = reservation.status == ReservationStatus::Held;
-    if is_held && product.terms.payment == PaymentMode::Provider {
+    if is_held && product.terms.payment_mode == PaymentMode::Provider {
         return Err(product.payment_mode_mismatch(shard.now));
     }
     Ok(())
@@ -32,7 +32,7 @@ pub(super) fn check_external_payment(shard: &Shard, slot: Slot) -> Result<(), Re
 
 /// Refuses to start a payment if the product requires charges (added amounts, such as shipping) and the shop
 /// has not set them on the reservation.
-pub(super) fn check_charges_set(shard: &Shard, slot: Slot) -> Result<(), Refusal> {
+pub(super) fn check_charges_set(shard: &Shard, slot: StorageSlot) -> Result<(), Refusal> {
     let hold = shard.reservations.at(slot);
     let is_required =
         hold.status == ReservationStatus::Held && shard.products.at(hold.product).details.require_charges;
@@ -47,13 +47,18 @@ pub(in crate::shard) enum OrderPayment {
     /// The shop collected the payment.
     External(PaymentReference),
     /// The provider collects the payment.
-    Provider(Box<Charge>),
+    Provider(Box<ProviderPayment>),
 }
 
 /// Creates the order for a `Held` or `Paying` reservation and marks the reservation `Paid`. The caller must
 /// already have moved its units to `sold`.
-pub(in crate::shard) fn create(ctx: &mut ApplyContext<'_>, slot: Slot, id: OrderId, payment: OrderPayment) {
-    let (payment_reference, charge) = match payment {
+pub(in crate::shard) fn create(
+    ctx: &mut ApplyContext<'_>,
+    slot: StorageSlot,
+    id: OrderId,
+    payment: OrderPayment,
+) {
+    let (payment_reference, provider_payment) = match payment {
         OrderPayment::Free => (None, None),
         OrderPayment::External(payment_reference) => (Some(payment_reference), None),
         OrderPayment::Provider(charge) => (None, Some(charge)),
@@ -67,18 +72,18 @@ pub(in crate::shard) fn create(ctx: &mut ApplyContext<'_>, slot: Slot, id: Order
         payment_reference,
         created_at: ctx.now(),
         amount: reservation.amount,
-        refunded: 0,
-        returned: 0,
+        refunded_amount: 0,
+        returned_units: 0,
         product: reservation.product,
         buyer: reservation.buyer,
         quantity: reservation.quantity,
         currency: reservation.currency,
         status: OrderStatus::Confirmed,
         restocked: false,
-        charge,
+        provider_payment,
     };
     let order = ctx.shard.add_order(order);
     ctx.shard.reservations.at_mut(slot).order = order;
     ctx.end_hold(slot, ReservationStatus::Paid);
-    ctx.emit_order(order);
+    ctx.emit_order_event(order);
 }

@@ -2,14 +2,14 @@
 //! reservation is created, so further payment attempts cannot hold the units for longer.
 
 use super::{attempt, order};
-use crate::shard::context::{ApplyContext, CommandTarget, HandlerResult};
-use crate::state::Slot;
+use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
+use crate::state::StorageSlot;
 use crate::state::saga::{AttemptTerms, PaymentAttempt};
 use crate::types::command::Pay;
 
 use crate::types::saga::{IntentOptions, PaymentParams};
 use crate::types::view::ReservationStatus;
-use crate::types::{ConflictState, Done, OrderId, PaymentMode, Refusal};
+use crate::types::{CommandSuccess, ConflictState, OrderId, PaymentMode, Refusal};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Pay) -> HandlerResult {
     let slot = ctx.shard.find_reservation(command.reservation, command.buyer.as_ref())?;
@@ -18,11 +18,11 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Pay) -> HandlerResult {
     ctx.check_buyer_key_limit(Some(reservation.buyer))?;
     ctx.check_idempotency_key_unused()?;
     if let Some(expected) = command.params.options.expected_amount {
-        attempt::check_amount(expected, reservation.amount)?;
+        attempt::check_expected_amount(expected, reservation.amount)?;
     }
     ctx.check_status(slot, &[ReservationStatus::Held])?;
     let product_record = ctx.shard.products.at(product);
-    if product_record.terms.payment != PaymentMode::Provider {
+    if product_record.terms.payment_mode != PaymentMode::Provider {
         return Err(product_record.payment_mode_mismatch(ctx.now()));
     }
     if ctx.shard.sagas.find(command.reservation).is_some_and(|saga| !saga.has_attempts_left()) {
@@ -30,20 +30,20 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Pay) -> HandlerResult {
     }
     order::check_charges_set(ctx.shard, slot)?;
     order::check_id_unused(ctx.shard, command.order)?;
-    ctx.freeze_on_violation(product, ctx.check_hold(slot))?;
-    Ok(start(ctx, slot, command.order, &command.params))
+    ctx.freeze_on_violation(product, ctx.check_hold_invariants(slot))?;
+    Ok(start_attempt(ctx, slot, command.order, &command.params))
 }
 
 /// Starts a payment attempt for the held reservation stored at index `slot`.
-pub(super) fn start(
+pub(super) fn start_attempt(
     ctx: &mut ApplyContext<'_>,
-    slot: Slot,
+    slot: StorageSlot,
     order: OrderId,
     params: &PaymentParams,
-) -> (Done, CommandTarget) {
+) -> (CommandSuccess, IdempotencyTarget) {
     let hold = ctx.shard.reservations.at(slot);
     let reservation = hold.id;
-    let terms = ctx.has_rules_2().then(|| {
+    let terms = ctx.is_rules_v2_active().then(|| {
         let intent_options = IntentOptions {
             payment: params.options.0.clone(),
             reference: hold.annotations.reference().cloned(),
@@ -51,13 +51,13 @@ pub(super) fn start(
         };
         AttemptTerms {
             amount: Some(hold.amount),
-            window: None,
+            authorization_window: None,
             intent_options: Some(Box::new(intent_options)),
         }
     });
     let attempt = ctx
         .shard
         .add_payment_attempt(slot, PaymentAttempt::new(order, params, terms.unwrap_or_default(), ctx.now()));
-    ctx.set_live_status(slot, ReservationStatus::Paying);
-    ctx.live_hold_result(slot, Done::PaymentStarted { reservation, attempt })
+    ctx.set_hold_status(slot, ReservationStatus::Paying);
+    ctx.live_hold_result(slot, CommandSuccess::PaymentStarted { reservation, attempt })
 }

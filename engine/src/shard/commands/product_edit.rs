@@ -1,16 +1,22 @@
-//! Steps shared by the operator commands on products. A `Slot` is a product's index in the shard's storage.
+//! Steps shared by the operator commands on products. A `StorageSlot` is a product's index in the shard's storage.
 
-use crate::shard::context::{ApplyContext, CommandTarget, HandlerResult};
-use crate::state::Slot;
-use crate::types::{ConflictState, Details, Done, Field, ProductId, Refusal, SaleTerms};
+use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
+use crate::state::StorageSlot;
+use crate::types::{
+    CommandSuccess, ConflictState, InvalidField, ProductDetails, ProductId, Refusal, SaleTerms,
+};
 
 /// Finds a product to edit. If its stock is split into lanes (one per shard), only lane 0 accepts edits.
-pub(super) fn find(ctx: &ApplyContext<'_>, product: &ProductId) -> Result<Slot, Refusal> {
+pub(super) fn find(ctx: &ApplyContext<'_>, product: &ProductId) -> Result<StorageSlot, Refusal> {
     let slot = find_any_lane(ctx, product)?;
-    if ctx.shard.products.at(slot).lane_index() == 0 { Ok(slot) } else { Err(Refusal::Invalid(Field::Lanes)) }
+    if ctx.shard.products.at(slot).lane_index() == 0 {
+        Ok(slot)
+    } else {
+        Err(Refusal::Invalid(InvalidField::Lanes))
+    }
 }
 
-pub(super) fn find_any_lane(ctx: &ApplyContext<'_>, product: &ProductId) -> Result<Slot, Refusal> {
+pub(super) fn find_any_lane(ctx: &ApplyContext<'_>, product: &ProductId) -> Result<StorageSlot, Refusal> {
     let secret = ctx.shard.secret.as_ref().ok_or(Refusal::NotReady)?;
     ctx.shard.products.find(secret, product).ok_or(Refusal::NotFound)
 }
@@ -18,7 +24,7 @@ pub(super) fn find_any_lane(ctx: &ApplyContext<'_>, product: &ProductId) -> Resu
 /// Refuses the command if it requires a different revision of the product.
 pub(super) fn check_revision(
     ctx: &ApplyContext<'_>,
-    product: Slot,
+    product: StorageSlot,
     required: Option<u64>,
 ) -> Result<(), Refusal> {
     let revision = ctx.shard.products.at(product).revision;
@@ -33,9 +39,9 @@ pub(super) fn check_revision(
 /// the product changed.
 pub(super) fn edit(
     ctx: &mut ApplyContext<'_>,
-    slot: Slot,
+    slot: StorageSlot,
     terms: &SaleTerms,
-    details: Option<&Details>,
+    details: Option<&ProductDetails>,
     paused: Option<bool>,
 ) -> bool {
     let product = ctx.shard.products.at(slot);
@@ -45,23 +51,23 @@ pub(super) fn edit(
     if !is_revised && product.paused == paused {
         return false;
     }
-    ctx.shard.products.unschedule(slot);
-    let product = ctx.shard.products.edit(slot);
+    ctx.shard.products.clear_sale_timers(slot);
+    let product = ctx.shard.products.mark_edited_mut(slot);
     product.paused = paused;
     if is_revised {
         product.revise(terms.clone(), details);
     }
-    ctx.shard.products.schedule(slot, ctx.now());
-    ctx.emit_product(slot);
+    ctx.shard.products.set_sale_timers(slot, ctx.now());
+    ctx.emit_product_event(slot);
     true
 }
 
-pub(super) fn refuse_as_conflict(ctx: &ApplyContext<'_>, product: Slot) -> HandlerResult {
-    let status = ctx.shard.products.at(product).whole_view(ctx.now()).status;
+pub(super) fn refuse_as_conflict(ctx: &ApplyContext<'_>, product: StorageSlot) -> HandlerResult {
+    let status = ctx.shard.products.at(product).view_across_lanes(ctx.now()).status;
     Err(Refusal::Conflict(ConflictState::Product(status)))
 }
 
-pub(super) fn product_result(ctx: &ApplyContext<'_>, product: Slot, created: bool) -> HandlerResult {
-    let product = Box::new(ctx.shard.products.at(product).whole_view(ctx.now()));
-    Ok((Done::Product { created, product }, CommandTarget::Admin))
+pub(super) fn product_result(ctx: &ApplyContext<'_>, product: StorageSlot, created: bool) -> HandlerResult {
+    let product = Box::new(ctx.shard.products.at(product).view_across_lanes(ctx.now()));
+    Ok((CommandSuccess::Product { created, product }, IdempotencyTarget::Admin))
 }

@@ -1,15 +1,15 @@
 //! Records a webhook event from the payment provider. Each distinct event triggers a poll of the payment
-//! intent or refund that it names. A `Slot` is a record's index in the shard's storage.
+//! intent or refund that it names. A `StorageSlot` is a record's index in the shard's storage.
 
 use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
-use crate::state::{Slot, hashing};
+use crate::state::{StorageSlot, hashing};
 use crate::types::Refusal;
 use crate::types::command::ProviderEvent;
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ProviderEvent) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     let secret = ctx.shard.secret.ok_or(Refusal::NotReady)?;
-    let event_hash = hashing::of_text(&secret, &command.event);
+    let event_hash = hashing::hash_text(&secret, &command.event);
     if let Some(refund) = command.refund {
         let slot = ctx.shard.refunds.find(refund).ok_or(Refusal::NotFound)?;
         let refund = ctx.shard.refunds.at(slot);
@@ -30,7 +30,12 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ProviderEvent) -> Handle
 
 /// Counts the event for the payment attempt that has the event's intent. If no attempt matches, or the event
 /// names no intent, counts the event for the last attempt.
-fn record_for_payment(ctx: &mut ApplyContext<'_>, slot: Slot, event_hash: u64, command: &ProviderEvent) {
+fn record_for_payment(
+    ctx: &mut ApplyContext<'_>,
+    slot: StorageSlot,
+    event_hash: u64,
+    command: &ProviderEvent,
+) {
     ctx.shard.change_saga(slot, |saga| {
         let matching = saga
             .enumerate()
@@ -44,7 +49,7 @@ fn record_for_payment(ctx: &mut ApplyContext<'_>, slot: Slot, event_hash: u64, c
     });
 }
 
-fn record_for_refund(ctx: &mut ApplyContext<'_>, slot: Slot, event_hash: u64) {
+fn record_for_refund(ctx: &mut ApplyContext<'_>, slot: StorageSlot, event_hash: u64) {
     let mut is_new = false;
     ctx.change_provider_refund(slot, |refund| {
         is_new = refund.seen_events.insert(event_hash);
@@ -54,10 +59,10 @@ fn record_for_refund(ctx: &mut ApplyContext<'_>, slot: Slot, event_hash: u64) {
     });
     // An earlier leader's delayed request can create a refund at the provider after this shard has reduced
     // that refund or recorded it as failed. Only a sync (a read of all the payment's refunds) reveals that. A
-    // reduction or failure has already requested a sync, which sets `outside`, so orders without `outside`
+    // reduction or failure has already requested a sync, which sets `changes_at_provider`, so orders without `changes_at_provider`
     // can be skipped. Rules (state machine) version 1 requested no sync, so refused refunds are checked too.
     let refund = ctx.shard.refunds.at(slot);
-    if is_new && (ctx.shard.orders.at(refund.order).outside().is_some() || refund.is_refused()) {
-        ctx.request_sync(refund.order);
+    if is_new && (ctx.shard.orders.at(refund.order).changes_at_provider().is_some() || refund.is_refused()) {
+        ctx.request_payment_sync(refund.order);
     }
 }

@@ -2,16 +2,16 @@
 
 use super::{pay, reserve};
 use crate::shard::context::{ApplyContext, HandlerResult};
-use crate::state::stock::Pool;
+use crate::state::stock::StockCounter;
 use crate::types::PaymentMode;
-use crate::types::command::{Attempt, Purchase};
+use crate::types::command::{Purchase, ReservationAttempt};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Purchase) -> HandlerResult {
-    let attempt = Attempt::from(command);
-    let (product, buyer) = reserve::admit(ctx, &attempt)?;
-    if ctx.shard.products.at(product).terms.payment == PaymentMode::None {
+    let attempt = ReservationAttempt::from(command);
+    let (product, buyer) = reserve::check_request(ctx, &attempt)?;
+    if ctx.shard.products.at(product).terms.payment_mode == PaymentMode::None {
         return reserve::order_immediately(ctx, &command.reserve, product, buyer);
     }
-    let slot = reserve::insert_reservation(ctx, &command.reserve, product, buyer, Pool::Held)?;
-    Ok(pay::start(ctx, slot, command.reserve.order, &command.params))
+    let slot = reserve::insert_reservation(ctx, &command.reserve, product, buyer, StockCounter::Held)?;
+    Ok(pay::start_attempt(ctx, slot, command.reserve.order, &command.params))
 }

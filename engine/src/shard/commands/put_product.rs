@@ -4,35 +4,37 @@
 use super::product_edit::{self, product_result};
 use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult};
-use crate::state::Slot;
+use crate::state::StorageSlot;
 use crate::state::lane::Lane;
 use crate::state::product::Product;
-use crate::types::access::AccessField;
 use crate::types::command::{PutProduct, SaveProduct};
-use crate::types::limits::{AMOUNT_MAX, HOLD_MIN, LANES_MAX, PRODUCTS_PER_SHARD, STOCK_MAX};
-use crate::types::{ConflictState, Details, Field, Refusal, SaleTerms};
+use crate::types::limits::{HOLD_DURATION_MIN, LANES_MAX, PRODUCTS_PER_SHARD, STOCK_MAX, UNIT_PRICE_MAX};
+use crate::types::waiting_lists::WaitingListField;
+use crate::types::{ConflictState, InvalidField, ProductDetails, Refusal, SaleTerms};
 
 /// The fields that [`SaveProduct`] adds to [`PutProduct`].
 #[derive(Clone, Copy, Default)]
-struct Options<'a> {
-    details: Option<&'a Details>,
+struct SaveOptions<'a> {
+    details: Option<&'a ProductDetails>,
     paused: Option<bool>,
 }
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &PutProduct) -> HandlerResult {
-    put(ctx, command, Options::default())
+    put(ctx, command, SaveOptions::default())
 }
 
 pub(super) fn save(ctx: &mut ApplyContext<'_>, command: &SaveProduct) -> HandlerResult {
-    put(ctx, &command.put, Options { details: Some(&command.details), paused: command.paused })
+    put(ctx, &command.put, SaveOptions { details: Some(&command.details), paused: command.paused })
 }
 
-fn put(ctx: &mut ApplyContext<'_>, command: &PutProduct, options: Options<'_>) -> HandlerResult {
+fn put(ctx: &mut ApplyContext<'_>, command: &PutProduct, options: SaveOptions<'_>) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     validate(&command.terms)?;
-    let offer = options.details.and_then(|details| details.offer);
-    if offer.is_some_and(|offer| !(HOLD_MIN..=command.terms.payment.hold_max()).contains(&offer)) {
-        return Err(Refusal::Invalid(Field::Access(AccessField::OfferSeconds)));
+    let offer = options.details.and_then(|details| details.offer_duration);
+    if offer.is_some_and(|offer| {
+        !(HOLD_DURATION_MIN..=command.terms.payment_mode.hold_duration_max()).contains(&offer)
+    }) {
+        return Err(Refusal::Invalid(InvalidField::WaitingList(WaitingListField::OfferSeconds)));
     }
     match product_edit::find(ctx, &command.product) {
         Err(Refusal::NotFound) => create(ctx, command, options),
@@ -41,9 +43,9 @@ fn put(ctx: &mut ApplyContext<'_>, command: &PutProduct, options: Options<'_>) -
     }
 }
 
-fn create(ctx: &mut ApplyContext<'_>, command: &PutProduct, options: Options<'_>) -> HandlerResult {
+fn create(ctx: &mut ApplyContext<'_>, command: &PutProduct, options: SaveOptions<'_>) -> HandlerResult {
     if ctx.shard.products.len() >= PRODUCTS_PER_SHARD {
-        return Err(Refusal::Invalid(Field::Products));
+        return Err(Refusal::Invalid(InvalidField::Products));
     }
     ctx.check_idempotency_key_unused()?;
     if command.if_revision.is_some_and(|revision| revision != 0) {
@@ -55,31 +57,31 @@ fn create(ctx: &mut ApplyContext<'_>, command: &PutProduct, options: Options<'_>
     let details = options.details.cloned().unwrap_or_default();
     let product = Product::new(command.product.clone(), command.terms.clone(), now).with_details(details);
     let slot = ctx.shard.products.add(&secret, Product { paused: options.paused == Some(true), ..product });
-    if command.terms.lanes > 1 {
-        ctx.shard.products.set_lane(slot, Lane::new(0, command.terms.lanes));
+    if command.terms.lane_count > 1 {
+        ctx.shard.products.set_lane(slot, Lane::new(0, command.terms.lane_count));
     }
-    ctx.shard.products.schedule(slot, now);
-    ctx.emit_product(slot);
+    ctx.shard.products.set_sale_timers(slot, now);
+    ctx.emit_product_event(slot);
     product_result(ctx, slot, true)
 }
 
 fn update(
     ctx: &mut ApplyContext<'_>,
     command: &PutProduct,
-    options: Options<'_>,
-    slot: Slot,
+    options: SaveOptions<'_>,
+    slot: StorageSlot,
 ) -> HandlerResult {
     ctx.check_idempotency_key_unused()?;
     let product = ctx.shard.products.at(slot);
     let (old, new) = (&product.terms, &command.terms);
     product_edit::check_revision(ctx, slot, command.if_revision)?;
-    if product.archived || product.frozen || old.stock != new.stock || old.lanes != new.lanes {
+    if product.archived || product.frozen || old.stock != new.stock || old.lane_count != new.lane_count {
         return product_edit::refuse_as_conflict(ctx, slot);
     }
     check_lanes(ctx.shard, command, options)?;
     let draw_terms = |terms: &SaleTerms| (terms.price, terms.max_per_buyer, terms.max_per_buyer_in_group);
     if draw_terms(old) != draw_terms(new) {
-        ctx.shard.check_not_drawing(slot)?;
+        ctx.shard.check_no_draw_in_progress(slot)?;
     }
     product_edit::edit(ctx, slot, new, options.details, options.paused);
     product_result(ctx, slot, false)
@@ -87,9 +89,9 @@ fn update(
 
 /// Refuses to combine lanes with a feature, such as a waitlist or a group limit, that needs all units of the
 /// product or its group on one shard.
-fn check_lanes(shard: &Shard, command: &PutProduct, options: Options<'_>) -> Result<(), Refusal> {
-    let (products, has_lanes) = (&shard.products, command.terms.lanes > 1);
-    let member = products.first_of_group(command.product.group());
+fn check_lanes(shard: &Shard, command: &PutProduct, options: SaveOptions<'_>) -> Result<(), Refusal> {
+    let (products, has_lanes) = (&shard.products, command.terms.lane_count > 1);
+    let member = products.oldest_in_group(command.product.group());
     let group_has_lanes = member.is_some_and(|member| products.has_lanes_in_group_of(member));
     let has_group_limit =
         |product: &Product| !product.archived && product.terms.max_per_buyer_in_group.is_some();
@@ -99,7 +101,7 @@ fn check_lanes(shard: &Shard, command: &PutProduct, options: Options<'_>) -> Res
         // Scan the group for limits only when it gets its first product with lanes.
         has_lanes
             && !group_has_lanes
-            && member.is_some_and(|member| products.in_group_of(member).any(has_group_limit))
+            && member.is_some_and(|member| products.iter_same_group(member).any(has_group_limit))
     };
     if conflicts_with_limit {
         return Err(Refusal::Conflict(ConflictState::LanesWithGroupLimit));
@@ -107,33 +109,36 @@ fn check_lanes(shard: &Shard, command: &PutProduct, options: Options<'_>) -> Res
     if !has_lanes {
         return Ok(());
     }
-    if options.details.is_some_and(|details| details.waitlist) {
+    if options.details.is_some_and(|details| details.has_waitlist) {
         return Err(Refusal::Conflict(ConflictState::LanesWithWaitlist));
     }
     shard.check_lanes_allowed(command.product.group())
 }
 
-/// Validates the sale terms. If several fields are invalid, reports the one declared first in [`Field`].
+/// Validates the sale terms. If several fields are invalid, reports the one declared first in [`InvalidField`].
 pub(super) fn validate(terms: &SaleTerms) -> Result<(), Refusal> {
     let SaleTerms {
         price,
         stock,
         max_per_buyer,
         max_per_buyer_in_group,
-        hold,
+        hold_duration,
         opens_at,
         closes_at,
-        lanes,
+        lane_count,
         ..
     } = terms;
     let checks = [
-        (*stock > STOCK_MAX, Field::Stock),
-        (price.amount > AMOUNT_MAX, Field::Price),
-        (*max_per_buyer == 0, Field::MaxPerBuyer),
-        (*max_per_buyer_in_group == Some(0), Field::MaxPerBuyerInGroup),
-        (!(HOLD_MIN..=terms.payment.hold_max()).contains(hold), Field::HoldSeconds),
-        (closes_at.is_some_and(|closes_at| closes_at <= *opens_at), Field::ClosesAt),
-        (!(1..=LANES_MAX).contains(lanes), Field::Lanes),
+        (*stock > STOCK_MAX, InvalidField::Stock),
+        (price.amount > UNIT_PRICE_MAX, InvalidField::Price),
+        (*max_per_buyer == 0, InvalidField::MaxPerBuyer),
+        (*max_per_buyer_in_group == Some(0), InvalidField::MaxPerBuyerInGroup),
+        (
+            !(HOLD_DURATION_MIN..=terms.payment_mode.hold_duration_max()).contains(hold_duration),
+            InvalidField::HoldSeconds,
+        ),
+        (closes_at.is_some_and(|closes_at| closes_at <= *opens_at), InvalidField::ClosesAt),
+        (!(1..=LANES_MAX).contains(lane_count), InvalidField::Lanes),
     ];
     match checks.into_iter().find(|&(is_invalid, _)| is_invalid) {
         Some((_, field)) => Err(Refusal::Invalid(field)),

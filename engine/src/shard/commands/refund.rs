@@ -1,13 +1,13 @@
 //! Refunds an order and optionally restocks its units. An external refund was already made by the shop and is
 //! only recorded. A refund through the payment provider starts here and completes in `saga/refund.rs`.
 
-use crate::shard::context::{ApplyContext, CommandTarget, HandlerResult};
-use crate::state::Slot;
+use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
+use crate::state::StorageSlot;
 use crate::state::order::Order;
 use crate::state::refund::{ProviderRefund, Refund as Record, RefundOrigin};
 use crate::types::command::Refund;
 use crate::types::view::OrderStatus;
-use crate::types::{ConflictState, Done, Field, Refusal};
+use crate::types::{CommandSuccess, ConflictState, InvalidField, Refusal};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Refund) -> HandlerResult {
     let slot = ctx.shard.orders.find(command.order).ok_or(Refusal::NotFound)?;
@@ -23,59 +23,71 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Refund) -> HandlerResult
     if is_duplicate || is_unrefundable {
         return Err(Refusal::Conflict(ConflictState::Order(status)));
     }
-    if ctx.shard.orders.at(slot).charge.is_some() {
+    if ctx.shard.orders.at(slot).provider_payment.is_some() {
         let refund = start_provider_refund(ctx, command, slot, amount);
-        return Ok((Done::RefundStarted(command.id), CommandTarget::Refund(refund)));
+        return Ok((CommandSuccess::RefundStarted(command.id), IdempotencyTarget::Refund(refund)));
     }
     if command.restock {
         let restocked = ctx.restock_remaining_units(slot);
         ctx.freeze_on_violation(product, restocked)?;
     }
     let refund = record_external_refund(ctx, command, slot, amount);
-    Ok((Done::Refunded(command.id), CommandTarget::Refund(refund)))
+    Ok((CommandSuccess::Refunded(command.id), IdempotencyTarget::Refund(refund)))
 }
 
 /// Returns whether the order is cancelled, or its whole amount is refunded or being refunded. A free order
 /// can be refunded once.
 fn has_nothing_to_refund(order: &Order) -> bool {
     let is_final = matches!(order.status, OrderStatus::Refunded | OrderStatus::Cancelled);
-    is_final || (order.amount > 0 && order.refundable() == 0)
+    is_final || (order.amount > 0 && order.refundable_amount() == 0)
 }
 
 /// Validates and returns the refund amount. Returns 0 if nothing is left to refund, which the caller refuses.
 fn validated_amount(order: &Order, command: &Refund) -> Result<u64, Refusal> {
-    let refundable = order.refundable();
+    let refundable = order.refundable_amount();
     let amount = command.amount.unwrap_or(refundable);
     if has_nothing_to_refund(order) {
         return Ok(0);
     }
     let is_free = order.amount == 0;
     if amount > refundable || (amount == 0 && !is_free) {
-        return Err(Refusal::Invalid(Field::Amount { expected: refundable }));
+        return Err(Refusal::Invalid(InvalidField::Amount { expected: refundable }));
     }
     if command.restock && (amount != refundable || order.restocked) {
-        return Err(Refusal::Invalid(Field::Restock));
+        return Err(Refusal::Invalid(InvalidField::Restock));
     }
     Ok(amount)
 }
 
 /// Starts a provider refund and deducts it from the refundable amount. The units stay sold until it succeeds,
 /// because after a failed refund the buyer keeps the goods.
-fn start_provider_refund(ctx: &mut ApplyContext<'_>, command: &Refund, order: Slot, amount: u64) -> Slot {
-    ctx.shard.change_charge(order, |charge| charge.refunding = charge.refunding.saturating_add(amount));
-    let is_remainder = command.amount.is_none() && ctx.has_rules_2();
+fn start_provider_refund(
+    ctx: &mut ApplyContext<'_>,
+    command: &Refund,
+    order: StorageSlot,
+    amount: u64,
+) -> StorageSlot {
+    ctx.shard.change_provider_payment(order, |charge| {
+        charge.pending_refund_amount = charge.pending_refund_amount.saturating_add(amount)
+    });
+    let is_remainder = command.amount.is_none() && ctx.is_rules_v2_active();
     let origin = if is_remainder { RefundOrigin::Remainder(amount) } else { RefundOrigin::FixedAmount };
     let provider = Some(Box::new(ProviderRefund::new(origin)));
     let (id, created_at, restock) = (command.id, ctx.now(), command.restock);
     let slot =
         ctx.shard.add_refund(Record { id, created_at, amount, order, wants_restock: restock, provider });
-    ctx.emit_refund(slot);
+    ctx.emit_refund_event(slot);
     slot
 }
 
-fn record_external_refund(ctx: &mut ApplyContext<'_>, command: &Refund, order: Slot, amount: u64) -> Slot {
+fn record_external_refund(
+    ctx: &mut ApplyContext<'_>,
+    command: &Refund,
+    order: StorageSlot,
+    amount: u64,
+) -> StorageSlot {
     ctx.shard.change_order(order, |order| {
-        order.set_refunded(order.refunded.saturating_add(amount));
+        order.set_refunded(order.refunded_amount.saturating_add(amount));
         order.restocked |= command.restock;
     });
     let (id, created_at, restock) = (command.id, ctx.now(), command.restock);
@@ -87,7 +99,7 @@ fn record_external_refund(ctx: &mut ApplyContext<'_>, command: &Refund, order: S
         wants_restock: restock,
         provider: None,
     });
-    ctx.emit_refund(slot);
-    ctx.emit_order(order);
+    ctx.emit_refund_event(slot);
+    ctx.emit_order_event(order);
     slot
 }

@@ -3,70 +3,73 @@
 use super::attempt::{self, BuyerLookup};
 use super::order::{self, OrderPayment};
 use crate::codec::Extension;
-use crate::shard::context::{ApplyContext, CommandTarget, HandlerResult};
-use crate::state::annotations::{Annotations, Edits};
+use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
+use crate::state::annotations::{Annotations, ReservationEdits};
 use crate::state::reservation::Reservation;
-use crate::state::stock::Pool;
-use crate::state::{NO_SLOT, Slot};
-use crate::types::command::{Attempt, Reserve};
+use crate::state::stock::StockCounter;
+use crate::state::{NO_SLOT, StorageSlot};
+use crate::types::command::{ReservationAttempt, Reserve};
 use crate::types::idempotency::keyed_hash;
 use crate::types::view::ReservationStatus;
-use crate::types::{BuyerId, Done, LogDuration, OrderId, PaymentMode, Refusal, ReservationId};
+use crate::types::{BuyerId, CommandSuccess, LogDuration, OrderId, PaymentMode, Refusal, ReservationId};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Reserve) -> HandlerResult {
-    let (product, buyer) = admit(ctx, &Attempt::from(command))?;
-    if ctx.shard.products.at(product).terms.payment == PaymentMode::None {
+    let (product, buyer) = check_request(ctx, &ReservationAttempt::from(command))?;
+    if ctx.shard.products.at(product).terms.payment_mode == PaymentMode::None {
         return order_immediately(ctx, command, product, buyer);
     }
-    let slot = insert_reservation(ctx, command, product, buyer, Pool::Held)?;
+    let slot = insert_reservation(ctx, command, product, buyer, StockCounter::Held)?;
     let expires_at = ctx.shard.reservations.at(slot).expires_at();
     ctx.shard.timers.arm(expires_at, slot);
-    ctx.emit_reservation(slot);
-    Ok((Done::Reserved(command.reservation), CommandTarget::Reservation(slot)))
+    ctx.emit_reservation_event(slot);
+    Ok((CommandSuccess::Reserved(command.reservation), IdempotencyTarget::Reservation(slot)))
 }
 
 /// Checks a reservation request and its idempotency key. Returns the product's storage index and the buyer.
-pub(super) fn admit(ctx: &ApplyContext<'_>, attempt: &Attempt<'_>) -> Result<(Slot, BuyerLookup), Refusal> {
+pub(super) fn check_request(
+    ctx: &ApplyContext<'_>,
+    attempt: &ReservationAttempt<'_>,
+) -> Result<(StorageSlot, BuyerLookup), Refusal> {
     let secret = ctx.shard.secret.ok_or(Refusal::NotReady)?;
     let buyer = attempt::find_buyer(ctx.shard, &secret, attempt.reserve, ctx.buyer_hash);
     ctx.check_buyer_key_limit(buyer.slot)?;
     let product = attempt::find_product(ctx.shard, &secret, attempt)?;
     ctx.check_idempotency_key_unused()?;
-    attempt::admit(ctx.shard, attempt, product, buyer)?;
+    attempt::check_reservable(ctx.shard, attempt, product, buyer)?;
     Ok((product, buyer))
 }
 
 pub(super) fn order_immediately(
     ctx: &mut ApplyContext<'_>,
     command: &Reserve,
-    product: Slot,
+    product: StorageSlot,
     buyer: BuyerLookup,
 ) -> HandlerResult {
-    let slot = insert_reservation(ctx, command, product, buyer, Pool::Sold)?;
+    let slot = insert_reservation(ctx, command, product, buyer, StockCounter::Sold)?;
     order::create(ctx, slot, command.order, OrderPayment::Free);
-    Ok((Done::Ordered(command.reservation), CommandTarget::Reservation(slot)))
+    Ok((CommandSuccess::Ordered(command.reservation), IdempotencyTarget::Reservation(slot)))
 }
 
 /// Reserves units without a request from the buyer, as for a waitlist offer or a lottery win. The hold lasts
 /// for `duration` instead of the product's hold time. The caller has checked the stock.
-pub(in crate::shard) fn on_behalf(
+pub(in crate::shard) fn reserve_on_behalf(
     ctx: &mut ApplyContext<'_>,
-    product: Slot,
+    product: StorageSlot,
     buyer: &BuyerId,
     quantity: u32,
     duration: LogDuration,
-) -> Result<Slot, Refusal> {
+) -> Result<StorageSlot, Refusal> {
     let shard = &*ctx.shard;
     let secret = shard.secret.ok_or(Refusal::NotReady)?;
     // The event sequence differs for each reservation, and the secret makes the ids unpredictable.
-    let ids = |attempt: u64| {
+    let candidate_ids = |attempt: u64| {
         let hash = keyed_hash(&secret, [shard.event_sequence, attempt].map(u64::to_le_bytes).as_flattened());
         let (words, _) = hash.as_chunks();
         let [first, second] = [words[0], words[1]].map(u64::from_le_bytes);
         (ReservationId::new(shard.id, shard.now.0, first), OrderId::new(shard.id, shard.now.0, second))
     };
     let is_unused = |&(hold, order): &_| shard.reservations.find(hold).or(shard.orders.find(order)).is_none();
-    let (reservation, order) = (0..).map(ids).find(is_unused).unwrap_or_default();
+    let (reservation, order) = (0..).map(candidate_ids).find(is_unused).unwrap_or_default();
     let command = Reserve {
         reservation,
         order,
@@ -78,15 +81,15 @@ pub(in crate::shard) fn on_behalf(
         order_immediately: false,
     };
     let buyer = attempt::find_buyer(shard, &secret, &command, None);
-    if shard.products.at(product).terms.payment == PaymentMode::None {
-        let slot = insert_reservation(ctx, &command, product, buyer, Pool::Sold)?;
+    if shard.products.at(product).terms.payment_mode == PaymentMode::None {
+        let slot = insert_reservation(ctx, &command, product, buyer, StockCounter::Sold)?;
         order::create(ctx, slot, order, OrderPayment::Free);
         return Ok(slot);
     }
-    let slot = insert_reservation(ctx, &command, product, buyer, Pool::Held)?;
+    let slot = insert_reservation(ctx, &command, product, buyer, StockCounter::Held)?;
     ctx.shard.change_reservation(slot, |hold| hold.hold_ms = u32::try_from(duration.0).unwrap_or(u32::MAX));
     ctx.shard.timers.arm(ctx.shard.reservations.at(slot).expires_at(), slot);
-    ctx.emit_reservation(slot);
+    ctx.emit_reservation_event(slot);
     Ok(slot)
 }
 
@@ -95,12 +98,12 @@ pub(in crate::shard) fn on_behalf(
 pub(super) fn insert_reservation(
     ctx: &mut ApplyContext<'_>,
     command: &Reserve,
-    product: Slot,
+    product: StorageSlot,
     buyer: BuyerLookup,
-    pool: Pool,
-) -> Result<Slot, Refusal> {
-    let moved = ctx.shard.products.move_units(product, Pool::Available, pool, command.quantity);
-    ctx.freeze_on_violation(product, moved)?;
+    pool: StockCounter,
+) -> Result<StorageSlot, Refusal> {
+    let move_result = ctx.shard.products.move_units(product, StockCounter::Available, pool, command.quantity);
+    ctx.freeze_on_violation(product, move_result)?;
     let shard = &mut *ctx.shard;
     let buyer = buyer.slot.unwrap_or_else(|| shard.buyers.add(buyer.hash, &command.buyer));
     let terms = &shard.products.at(product).terms;
@@ -114,19 +117,19 @@ pub(super) fn insert_reservation(
         annotations: Annotations::new(
             command.reference.clone(),
             command.metadata.0.clone(),
-            Edits::default(),
+            ReservationEdits::default(),
         ),
         product,
         buyer,
         quantity: command.quantity,
         order: NO_SLOT,
-        hold_ms: u32::try_from(terms.hold.0).unwrap_or(u32::MAX),
+        hold_ms: u32::try_from(terms.hold_duration.0).unwrap_or(u32::MAX),
         currency: price.currency,
         status: ReservationStatus::Held,
     };
     let usage_key = shard.usage_key(product);
     let slot = shard.add_reservation(reservation);
     shard.buyers.add_units(buyer, usage_key, command.quantity);
-    shard.buyers.link_live(buyer, usage_key, slot);
+    shard.buyers.link_live_reservation(buyer, usage_key, slot);
     Ok(slot)
 }

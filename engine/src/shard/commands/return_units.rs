@@ -1,10 +1,10 @@
 //! Puts returned units of an order back on sale and stops counting them against the buyer's purchase limits.
 //! Does not refund any money.
 
-use crate::shard::context::{ApplyContext, CommandTarget, HandlerResult};
+use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
 use crate::types::command::ReturnUnits;
 use crate::types::view::{CaptureStatus, ReturnView};
-use crate::types::{ConflictState, Done, EventPayload, Field, Refusal};
+use crate::types::{CommandSuccess, ConflictState, EventPayload, InvalidField, Refusal};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ReturnUnits) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
@@ -12,17 +12,17 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ReturnUnits) -> HandlerR
     let order = ctx.shard.orders.at(slot);
     let (product, returnable, quantity) = (order.product, order.sold_units(), command.quantity);
     if !(1..=returnable).contains(&quantity) {
-        return Err(Refusal::Invalid(Field::ReturnQuantity { returnable }));
+        return Err(Refusal::Invalid(InvalidField::ReturnQuantity { returnable }));
     }
     ctx.check_idempotency_key_unused()?;
     ctx.check_not_frozen(product)?;
     // The order is not final yet: it is cancelled if the capture fails.
-    if order.capture() == CaptureStatus::Pending {
+    if order.capture_status() == CaptureStatus::Pending {
         return Err(Refusal::Conflict(ConflictState::CapturePending(order.status)));
     }
     let restocked = ctx.restock_units(slot, quantity);
     ctx.freeze_on_violation(product, restocked)?;
-    ctx.shard.change_order(slot, |order| order.returned += quantity);
+    ctx.shard.change_order(slot, |order| order.returned_units += quantity);
     let view = Box::new(ReturnView {
         id: command.id,
         quantity,
@@ -30,5 +30,5 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ReturnUnits) -> HandlerR
         order: ctx.shard.order_view(slot),
     });
     ctx.emit(|_| EventPayload::Return(view.clone()));
-    Ok((Done::Returned(view), CommandTarget::Admin))
+    Ok((CommandSuccess::Returned(view), IdempotencyTarget::Admin))
 }

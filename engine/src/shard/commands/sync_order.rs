@@ -1,13 +1,13 @@
 //! Requests a sync: a read of an order's payment from the payment provider. The payment may have been
 //! refunded or disputed there. `saga/sync.rs` applies the result.
 
-use crate::shard::context::{ApplyContext, CommandTarget, HandlerResult, OK_NO_RESPONSE};
+use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget, OK_NO_RESPONSE};
 use crate::state::hashing;
 use crate::state::order::Order;
 use crate::types::command::PaymentChanged;
 use crate::types::limits::PROVIDER_CURSORS_MAX;
 use crate::types::view::CaptureStatus;
-use crate::types::{AccountName, ConflictState, Done, Field, LogTime, OrderId, Refusal};
+use crate::types::{AccountName, CommandSuccess, ConflictState, InvalidField, LogTime, OrderId, Refusal};
 
 /// Handles an operator's request.
 pub(super) fn run(ctx: &mut ApplyContext<'_>, order: OrderId) -> HandlerResult {
@@ -15,22 +15,22 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, order: OrderId) -> HandlerResult {
     let slot = ctx.shard.orders.find(order).ok_or(Refusal::NotFound)?;
     ctx.check_idempotency_key_unused()?;
     check_provider_payment(ctx.shard.orders.at(slot))?;
-    ctx.request_sync(slot);
-    Ok((Done::SyncRequested(Box::new(ctx.shard.order_view(slot))), CommandTarget::Admin))
+    ctx.request_payment_sync(slot);
+    Ok((CommandSuccess::SyncRequested(Box::new(ctx.shard.order_view(slot))), IdempotencyTarget::Admin))
 }
 
 /// Handles an event from the provider. A duplicate of a recent event has no effect.
-pub(super) fn on_event(ctx: &mut ApplyContext<'_>, command: &PaymentChanged) -> HandlerResult {
+pub(super) fn on_provider_event(ctx: &mut ApplyContext<'_>, command: &PaymentChanged) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     let secret = ctx.shard.secret.ok_or(Refusal::NotReady)?;
     let slot =
         ctx.shard.orders.find_by_payment(command.reservation, &command.intent).ok_or(Refusal::NotFound)?;
     ctx.check_idempotency_key_unused()?;
     check_provider_payment(ctx.shard.orders.at(slot))?;
-    ctx.shard.change_charge(slot, |charge| {
-        let outside = charge.outside_mut();
-        if outside.seen_events.insert(hashing::of_text(&secret, &command.event)) {
-            outside.sync_requests.increment();
+    ctx.shard.change_provider_payment(slot, |charge| {
+        let changes_at_provider = charge.changes_at_provider_mut();
+        if changes_at_provider.seen_events.insert(hashing::hash_text(&secret, &command.event)) {
+            changes_at_provider.sync_requests.increment();
         }
     });
     OK_NO_RESPONSE
@@ -45,7 +45,7 @@ pub(super) fn advance_cursor(
     ctx.check_operator_idempotency_key_limit()?;
     let current = ctx.shard.provider_cursor(account);
     if current.is_none() && ctx.shard.provider_cursors.len() >= PROVIDER_CURSORS_MAX {
-        return Err(Refusal::Invalid(Field::ProviderCursors));
+        return Err(Refusal::Invalid(InvalidField::ProviderCursors));
     }
     ctx.check_idempotency_key_unused()?;
     ctx.shard.set_provider_cursor(account.clone(), cursor.max(current.unwrap_or_default()));
@@ -53,7 +53,7 @@ pub(super) fn advance_cursor(
 }
 
 fn check_provider_payment(order: &Order) -> Result<(), Refusal> {
-    match order.capture() {
+    match order.capture_status() {
         CaptureStatus::Pending | CaptureStatus::Captured => Ok(()),
         CaptureStatus::External | CaptureStatus::Failed => {
             Err(Refusal::Conflict(ConflictState::NoProviderPayment(order.status)))

@@ -3,13 +3,13 @@
 
 use super::{InvalidTransition, TransitionResult};
 use crate::shard::context::ApplyContext;
-use crate::state::saga::Stage;
-use crate::state::{NO_SLOT, Slot};
+use crate::state::saga::PaymentStage;
+use crate::state::{NO_SLOT, StorageSlot};
 use crate::types::DeclineCode;
 use crate::types::view::{CaptureStatus, OrderStatus, PaymentError, RefundStatus};
 
 /// Returns the decline code recorded when the provider has cancelled an intent.
-pub(super) fn cancelled_code() -> DeclineCode {
+pub(super) fn cancelled_decline_code() -> DeclineCode {
     DeclineCode::new("canceled").expect("valid decline code")
 }
 
@@ -17,7 +17,7 @@ impl ApplyContext<'_> {
     /// Handles a capture of the full amount, or of `partial_amount`.
     pub(super) fn on_captured(
         &mut self,
-        slot: Slot,
+        slot: StorageSlot,
         attempt: u8,
         partial_amount: Option<u64>,
     ) -> TransitionResult {
@@ -26,25 +26,32 @@ impl ApplyContext<'_> {
         let payment = self.payment_attempt(slot, attempt)?;
         let has_intent = payment.intent.is_some();
         match payment.stage {
-            Stage::Created | Stage::Processing | Stage::RequiresAction(_) => {
-                self.place_order(slot, attempt, Stage::Captured, uncaptured);
+            PaymentStage::Created | PaymentStage::Processing | PaymentStage::RequiresAction(_) => {
+                self.place_order(slot, attempt, PaymentStage::Captured, uncaptured);
                 // The payment was captured in the provider's dashboard, and may have been refunded there before
                 // the order existed.
                 let order = self.shard.reservations.at(slot).order;
                 if order != NO_SLOT {
-                    self.request_sync(order);
+                    self.request_payment_sync(order);
                 }
             }
-            Stage::Authorized => {
-                self.change_payment_attempt(slot, attempt, |payment| payment.set_stage(Stage::Captured));
+            PaymentStage::Authorized => {
+                self.change_payment_attempt(slot, attempt, |payment| {
+                    payment.set_stage(PaymentStage::Captured)
+                });
                 self.set_capture_status(slot, CaptureStatus::Captured, uncaptured);
             }
-            Stage::Captured | Stage::Compensating => {}
-            Stage::Cancelling | Stage::Declined | Stage::Unsettled | Stage::Closed if has_intent => {
+            PaymentStage::Captured | PaymentStage::Compensating => {}
+            PaymentStage::Cancelling
+            | PaymentStage::Declined
+            | PaymentStage::Unsettled
+            | PaymentStage::Closed
+                if has_intent =>
+            {
                 let now = self.now();
                 self.change_payment_attempt(slot, attempt, |payment| {
                     payment.step_started_at = now;
-                    payment.set_stage(Stage::Compensating);
+                    payment.set_stage(PaymentStage::Compensating);
                 });
             }
             _ => return Err(InvalidTransition),
@@ -54,20 +61,26 @@ impl ApplyContext<'_> {
 
     pub(super) fn on_capture_failed(
         &mut self,
-        slot: Slot,
+        slot: StorageSlot,
         attempt: u8,
         code: &DeclineCode,
     ) -> TransitionResult {
-        if self.stage(slot, attempt)? != Stage::Authorized {
+        if self.attempt_stage(slot, attempt)? != PaymentStage::Authorized {
             return Err(InvalidTransition);
         }
-        self.fail_capture(slot, attempt, code, Stage::Unsettled);
+        self.fail_capture(slot, attempt, code, PaymentStage::Unsettled);
         Ok(())
     }
 
     /// Moves the attempt to `stage`, cancels and restocks the order, and fails its pending refunds. Retains
     /// the reservation for another day, so that operators still see its `capture_failed` alarm.
-    pub(super) fn fail_capture(&mut self, slot: Slot, attempt: u8, code: &DeclineCode, stage: Stage) {
+    pub(super) fn fail_capture(
+        &mut self,
+        slot: StorageSlot,
+        attempt: u8,
+        code: &DeclineCode,
+        stage: PaymentStage,
+    ) {
         self.change_payment_attempt(slot, attempt, |payment| {
             payment.fail(stage, PaymentError::CaptureFailed(code.clone()))
         });
@@ -76,7 +89,7 @@ impl ApplyContext<'_> {
         if order != NO_SLOT {
             let restocked = self.restock_remaining_units(order);
             let is_restocked = self.freeze_on_violation(product, restocked).is_ok();
-            let mut refunds = self.shard.pending_tasks.refunds(id).collect::<Vec<_>>();
+            let mut refunds = self.shard.pending_tasks.open_refunds(id).collect::<Vec<_>>();
             // Sort by id: slots differ on a replica that was loaded from a snapshot.
             refunds.sort_unstable_by_key(|&refund| self.shard.refunds.at(refund).id);
             for refund in refunds {
@@ -93,12 +106,12 @@ impl ApplyContext<'_> {
         self.extend_retention(slot);
     }
 
-    fn set_capture_status(&mut self, slot: Slot, capture: CaptureStatus, uncaptured: u64) {
+    fn set_capture_status(&mut self, slot: StorageSlot, capture: CaptureStatus, uncaptured: u64) {
         let order = self.shard.reservations.at(slot).order;
         if order == NO_SLOT {
             return;
         }
-        self.shard.change_charge(order, |charge| charge.set_capture(capture, uncaptured));
-        self.emit_order(order);
+        self.shard.change_provider_payment(order, |charge| charge.set_capture(capture, uncaptured));
+        self.emit_order_event(order);
     }
 }

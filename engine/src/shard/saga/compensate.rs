@@ -3,19 +3,19 @@
 
 use super::{InvalidTransition, TransitionResult};
 use crate::shard::context::ApplyContext;
-use crate::state::Slot;
-use crate::state::saga::Stage;
+use crate::state::StorageSlot;
+use crate::state::saga::PaymentStage;
 use crate::types::{LogDuration, ProviderRefundId};
 
 impl ApplyContext<'_> {
     pub(super) fn on_compensation_created(
         &mut self,
-        slot: Slot,
+        slot: StorageSlot,
         attempt: u8,
         refund: &ProviderRefundId,
     ) -> TransitionResult {
         let payment = self.payment_attempt(slot, attempt)?;
-        if payment.stage != Stage::Compensating
+        if payment.stage != PaymentStage::Compensating
             || payment.compensating_refund_id.as_ref().is_some_and(|recorded| recorded != refund)
         {
             return Err(InvalidTransition);
@@ -29,20 +29,20 @@ impl ApplyContext<'_> {
     /// Handles the success of the refund. The result has no refund id, so it could be about an earlier refund
     /// that has since failed at the buyer's bank. The result is therefore accepted only once the current
     /// refund's id is recorded. Later polls use that id to verify the success.
-    pub(super) fn on_compensated(&mut self, slot: Slot, attempt: u8) -> TransitionResult {
+    pub(super) fn on_compensated(&mut self, slot: StorageSlot, attempt: u8) -> TransitionResult {
         let payment = self.payment_attempt(slot, attempt)?;
         match payment.stage {
-            Stage::Compensating if payment.compensating_refund_id.is_some() => {
+            PaymentStage::Compensating if payment.compensating_refund_id.is_some() => {
                 let now = self.now();
                 self.change_payment_attempt(slot, attempt, |payment| {
                     // A succeeded refund is polled for a limited period, which starts now.
                     payment.step_started_at = now;
-                    payment.set_stage(Stage::Closed);
+                    payment.set_stage(PaymentStage::Closed);
                 });
                 self.revert_to_held_or_expire(slot, attempt);
                 Ok(())
             }
-            Stage::Closed if payment.compensating_refund_id.is_some() => Ok(()),
+            PaymentStage::Closed if payment.compensating_refund_id.is_some() => Ok(()),
             _ => Err(InvalidTransition),
         }
     }
@@ -50,17 +50,17 @@ impl ApplyContext<'_> {
     /// Requests another refund. `step_started_at` is part of the provider's idempotency key, so it must
     /// increase. The failure may be stale, because it has no refund id. The next provider call therefore
     /// first looks for an existing refund that has not failed.
-    pub(super) fn on_compensation_failed(&mut self, slot: Slot, attempt: u8) -> TransitionResult {
+    pub(super) fn on_compensation_failed(&mut self, slot: StorageSlot, attempt: u8) -> TransitionResult {
         let payment = self.payment_attempt(slot, attempt)?;
-        let was_returned = payment.stage == Stage::Closed && payment.compensating_refund_id.is_some();
-        if payment.stage != Stage::Compensating && !was_returned {
+        let was_returned = payment.stage == PaymentStage::Closed && payment.compensating_refund_id.is_some();
+        if payment.stage != PaymentStage::Compensating && !was_returned {
             return Err(InvalidTransition);
         }
         let now = self.now();
         self.change_payment_attempt(slot, attempt, |payment| {
             (payment.compensating_refund_id, payment.step_started_at) =
                 (None, now.max(payment.step_started_at.after(LogDuration(1))));
-            payment.set_stage(Stage::Compensating);
+            payment.set_stage(PaymentStage::Compensating);
         });
         Ok(())
     }

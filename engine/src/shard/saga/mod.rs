@@ -1,7 +1,7 @@
 //! The payment saga: the state machine of one attempt to pay for a reservation through the provider (Stripe).
 //!
 //! The saga authorizes the payment, creates the order and captures the amount. Each provider call is a
-//! [`Task`](crate::types::saga::Task) derived from the state. A result that is invalid in the current stage
+//! [`PaymentTask`](crate::types::saga::PaymentTask) derived from the state. A result that is invalid in the current stage
 //! is refused without effect. But if an abandoned attempt is authorized or captured, that is always recorded,
 //! because it must be undone. Refunding such a capture is called compensating.
 //!

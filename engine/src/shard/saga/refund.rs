@@ -7,24 +7,24 @@
 
 use super::{InvalidTransition, TransitionResult};
 use crate::shard::context::ApplyContext;
-use crate::state::Slot;
+use crate::state::StorageSlot;
 use crate::state::refund::{ProviderRefund, RefundOrigin};
-use crate::types::saga::{ProviderResult, TaskReport};
+use crate::types::saga::{PaymentTaskReport, ProviderResult};
 use crate::types::view::{CaptureStatus, RefundStatus};
 use crate::types::{DeclineCode, ProviderRefundId};
 
 /// The provider's code for refusing a refund because nothing is left.
-const ALREADY_REFUNDED: &str = "charge_already_refunded";
+const ALREADY_REFUNDED_CODE: &str = "charge_already_refunded";
 
 impl ApplyContext<'_> {
     /// Applies the result of a provider call to a refund. Refuses it until the payment is captured.
     pub(in crate::shard) fn apply_refund_report(
         &mut self,
-        slot: Slot,
-        report: &TaskReport,
+        slot: StorageSlot,
+        report: &PaymentTaskReport,
     ) -> TransitionResult {
         let order = self.shard.orders.at(self.shard.refunds.at(slot).order);
-        if order.charge.as_ref().is_none_or(|charge| charge.capture != CaptureStatus::Captured) {
+        if order.provider_payment.as_ref().is_none_or(|charge| charge.capture != CaptureStatus::Captured) {
             return Err(InvalidTransition);
         }
         match &report.result {
@@ -39,7 +39,7 @@ impl ApplyContext<'_> {
         Ok(())
     }
 
-    fn on_refund_created(&mut self, slot: Slot, id: &ProviderRefundId) -> TransitionResult {
+    fn on_refund_created(&mut self, slot: StorageSlot, id: &ProviderRefundId) -> TransitionResult {
         let provider_refund = self.shard.refunds.at(slot).provider.as_ref().ok_or(InvalidTransition)?;
         match &provider_refund.id {
             Some(recorded_id) if recorded_id == id => Ok(()),
@@ -48,7 +48,7 @@ impl ApplyContext<'_> {
                 // The report may be from an earlier leader, whose request had the original amount.
                 let refund = self.shard.refunds.at(slot);
                 if refund.is_reduced() {
-                    self.request_sync(refund.order);
+                    self.request_payment_sync(refund.order);
                 }
                 Ok(())
             }
@@ -57,7 +57,7 @@ impl ApplyContext<'_> {
     }
 
     /// A failure is final at the provider, so a success reported after a failure is stale.
-    fn on_refund_succeeded(&mut self, slot: Slot) -> TransitionResult {
+    fn on_refund_succeeded(&mut self, slot: StorageSlot) -> TransitionResult {
         let refund = self.shard.refunds.at(slot);
         let order = refund.order;
         match refund.status() {
@@ -66,18 +66,19 @@ impl ApplyContext<'_> {
             RefundStatus::Pending => {}
         }
         self.finish_refund(slot, RefundStatus::Succeeded, None);
-        self.emit_order(order);
-        let (refunded, paid) = (self.shard.orders.at(order).refunded, self.shard.orders.at(order).paid());
+        self.emit_order_event(order);
+        let (refunded, paid) =
+            (self.shard.orders.at(order).refunded_amount, self.shard.orders.at(order).paid_amount());
         if refunded > paid {
             // The provider never refunds more than was paid, so another refund that is recorded as succeeded
             // must have failed since.
-            self.request_sync(order);
+            self.request_payment_sync(order);
         }
         Ok(())
     }
 
     /// A succeeded refund can still fail if the bank returns it. Restocked units stay on sale.
-    fn on_refund_failed(&mut self, slot: Slot, code: &DeclineCode) -> TransitionResult {
+    fn on_refund_failed(&mut self, slot: StorageSlot, code: &DeclineCode) -> TransitionResult {
         let refund = self.shard.refunds.at(slot);
         let (order, status) = (refund.order, refund.status());
         if status == RefundStatus::Failed {
@@ -85,23 +86,26 @@ impl ApplyContext<'_> {
         }
         self.finish_refund(slot, RefundStatus::Failed, Some(code));
         if status == RefundStatus::Succeeded {
-            self.emit_order(order);
+            self.emit_order_event(order);
         }
         // The order was already refunded in full at the provider. The operator still wants it restocked,
         // which happens once the sync has recorded the full refund.
-        if self.has_rules_2() && self.shard.refunds.at(slot).wants_restock && **code == *ALREADY_REFUNDED {
-            self.shard.change_charge(order, |charge| charge.wants_restock = true);
+        if self.is_rules_v2_active()
+            && self.shard.refunds.at(slot).wants_restock
+            && **code == *ALREADY_REFUNDED_CODE
+        {
+            self.shard.change_provider_payment(order, |charge| charge.wants_restock = true);
         }
         // Sync for two reasons. The provider usually refuses because of a refund or dispute that is not
         // recorded yet. Also, the refused request may be an earlier leader's, and a later request may have
         // created the refund.
-        self.request_sync(order);
+        self.request_payment_sync(order);
         Ok(())
     }
 
     /// Handles a request to refund the whole remainder when the provider has less left: lowers the refund to
     /// `amount`.
-    fn on_refund_reduced(&mut self, slot: Slot, amount: u64) -> TransitionResult {
+    fn on_refund_reduced(&mut self, slot: StorageSlot, amount: u64) -> TransitionResult {
         let refund = self.shard.refunds.at(slot);
         let is_unsent = refund
             .provider
@@ -111,31 +115,36 @@ impl ApplyContext<'_> {
         if !is_unsent || !is_remainder || !(1..refund.amount).contains(&amount) {
             return Err(InvalidTransition);
         }
-        self.request_sync(refund.order);
+        self.request_payment_sync(refund.order);
         self.set_refund_amount(slot, amount);
-        self.emit_refund(slot);
+        self.emit_refund_event(slot);
         Ok(())
     }
 
     /// Changes a refund's amount and the order's totals.
-    pub(super) fn set_refund_amount(&mut self, slot: Slot, amount: u64) {
+    pub(super) fn set_refund_amount(&mut self, slot: StorageSlot, amount: u64) {
         let refund = self.shard.refunds.at(slot);
         let (order, old_amount, status) = (refund.order, refund.amount, refund.status());
         let adjust = |sum: u64| sum.saturating_sub(old_amount).saturating_add(amount);
         self.shard.change_refund(slot, |refund| refund.amount = amount);
         match status {
-            RefundStatus::Pending => {
-                self.shard.change_charge(order, |charge| charge.refunding = adjust(charge.refunding))
-            }
+            RefundStatus::Pending => self.shard.change_provider_payment(order, |charge| {
+                charge.pending_refund_amount = adjust(charge.pending_refund_amount)
+            }),
             RefundStatus::Succeeded => {
-                self.shard.change_order(order, |order| order.set_refunded(adjust(order.refunded)))
+                self.shard.change_order(order, |order| order.set_refunded(adjust(order.refunded_amount)))
             }
             RefundStatus::Failed => {}
         }
     }
 
     /// Sets or reverses a refund's final status and updates the order. The caller emits the order event.
-    pub(super) fn finish_refund(&mut self, slot: Slot, status: RefundStatus, error: Option<&DeclineCode>) {
+    pub(super) fn finish_refund(
+        &mut self,
+        slot: StorageSlot,
+        status: RefundStatus,
+        error: Option<&DeclineCode>,
+    ) {
         let refund = self.shard.refunds.at(slot);
         let (order, amount, old_status) = (refund.order, refund.amount, refund.status());
         let has_succeeded = status == RefundStatus::Succeeded;
@@ -145,25 +154,29 @@ impl ApplyContext<'_> {
             refund.error = error.cloned();
         });
         self.shard.change_order(order, |order| {
-            if let (RefundStatus::Pending, Some(charge)) = (old_status, &mut order.charge) {
-                charge.refunding = charge.refunding.saturating_sub(amount);
+            if let (RefundStatus::Pending, Some(charge)) = (old_status, &mut order.provider_payment) {
+                charge.pending_refund_amount = charge.pending_refund_amount.saturating_sub(amount);
             }
-            order.charge.iter_mut().for_each(|charge| charge.wants_restock |= wants_restock);
+            order.provider_payment.iter_mut().for_each(|charge| charge.wants_restock |= wants_restock);
             match (old_status, status) {
-                (_, RefundStatus::Succeeded) => order.set_refunded(order.refunded.saturating_add(amount)),
-                (RefundStatus::Succeeded, _) => order.set_refunded(order.refunded.saturating_sub(amount)),
+                (_, RefundStatus::Succeeded) => {
+                    order.set_refunded(order.refunded_amount.saturating_add(amount))
+                }
+                (RefundStatus::Succeeded, _) => {
+                    order.set_refunded(order.refunded_amount.saturating_sub(amount))
+                }
                 _ => {}
             }
         });
         if has_succeeded {
             self.restock_if_due(order);
         }
-        self.emit_refund(slot);
+        self.emit_refund_event(slot);
     }
 
     pub(in crate::shard) fn change_provider_refund(
         &mut self,
-        slot: Slot,
+        slot: StorageSlot,
         change: impl FnMut(&mut ProviderRefund),
     ) {
         self.shard.change_refund(slot, |refund| refund.provider.as_deref_mut().into_iter().for_each(change));
@@ -171,10 +184,10 @@ impl ApplyContext<'_> {
 
     /// Restocks an order if it is fully refunded and one of its refunds asked for a restock. If the stock is
     /// inconsistent, freezes the product and leaves the units sold.
-    pub(super) fn restock_if_due(&mut self, slot: Slot) {
+    pub(super) fn restock_if_due(&mut self, slot: StorageSlot) {
         let order = self.shard.orders.at(slot);
-        let is_wanted = order.charge.as_ref().is_some_and(|charge| charge.wants_restock);
-        if !is_wanted || order.restocked || order.refunded < order.paid() {
+        let is_restock_requested = order.provider_payment.as_ref().is_some_and(|charge| charge.wants_restock);
+        if !is_restock_requested || order.restocked || order.refunded_amount < order.paid_amount() {
             return;
         }
         let product = order.product;

@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{InvalidTransition, TransitionResult};
 use crate::shard::context::ApplyContext;
 use crate::state::refund::{ProviderRefund, Refund, RefundOrigin};
-use crate::state::{Slot, hashing};
+use crate::state::{StorageSlot, hashing};
 use crate::types::limits::DISPUTES_MAX;
 use crate::types::saga::{ObservedPayment, ObservedRefund};
 use crate::types::view::{CaptureStatus, Dispute, DisputeView, RefundStatus};
@@ -25,48 +25,51 @@ use crate::types::{EventPayload, RefundId};
 struct RefundUpdate<'a> {
     observed: &'a ObservedRefund,
     /// The existing record of the refund.
-    slot: Option<Slot>,
+    slot: Option<StorageSlot>,
     /// A failed record that has the provider id of this refund, although this refund has not failed.
-    mislinked: Option<Slot>,
+    mislinked_slot: Option<StorageSlot>,
     /// The recorded or the observed status, whichever is later in the order pending, succeeded, failed.
     status: RefundStatus,
 }
 
 impl ApplyContext<'_> {
     /// Requests a read of the order's payment. Does nothing under rules (state machine) version 1.
-    pub(in crate::shard) fn request_sync(&mut self, order: Slot) {
-        if self.has_rules_2() {
-            self.shard.change_charge(order, |charge| charge.outside_mut().sync_requests.increment());
+    pub(in crate::shard) fn request_payment_sync(&mut self, order: StorageSlot) {
+        if self.is_rules_v2_active() {
+            self.shard.change_provider_payment(order, |charge| {
+                charge.changes_at_provider_mut().sync_requests.increment()
+            });
         }
     }
 
-    /// Applies a read of the order's payment that started after sync request number `last_seen`.
-    pub(in crate::shard) fn apply_sync(
+    /// Applies a read of the order's payment that started after sync request number `last_covered_request`.
+    pub(in crate::shard) fn apply_payment_sync(
         &mut self,
-        slot: Slot,
+        slot: StorageSlot,
         payment: &ObservedPayment,
-        last_seen: u64,
+        last_covered_request: u64,
     ) -> TransitionResult {
         let order = self.shard.orders.at(slot);
-        let is_requested =
-            order.outside().is_some_and(|outside| outside.sync_requests.is_advanced_by(last_seen));
-        let (total, before) = (order.amount, (order.status, order.refunded, order.restocked));
-        let is_latest = order.pending_sync().is_some_and(|request| last_seen >= request);
-        let paid = payment.captured.min(total);
-        let updates = self.match_refunds(slot, &payment.refunds, is_latest);
+        let is_requested = order
+            .changes_at_provider()
+            .is_some_and(|outside| outside.sync_requests.is_advanced_by(last_covered_request));
+        let (total, before) = (order.amount, (order.status, order.refunded_amount, order.restocked));
+        let covers_all_requests = order.pending_sync().is_some_and(|request| last_covered_request >= request);
+        let paid = payment.captured_amount.min(total);
+        let updates = self.match_refunds(slot, &payment.refunds, covers_all_requests);
         // The provider never refunds more than it captured. So if the sum is higher, the read is out of date: a
         // refund in it has since failed and been replaced.
         if !is_requested
-            || order.capture() != CaptureStatus::Captured
+            || order.capture_status() != CaptureStatus::Captured
             || paid == 0
             || self.refunded_after(slot, &updates) > paid
         {
             return Err(InvalidTransition);
         }
-        self.shard.change_charge(slot, |charge| {
-            let outside = charge.outside_mut();
-            outside.uncaptured = total - paid;
-            outside.sync_requests.mark_polled(last_seen);
+        self.shard.change_provider_payment(slot, |charge| {
+            let changes_at_provider = charge.changes_at_provider_mut();
+            changes_at_provider.uncaptured_amount = total - paid;
+            changes_at_provider.sync_requests.mark_polled(last_covered_request);
         });
         // Apply failures first, so that the order never appears fully refunded in between and is restocked in
         // error.
@@ -75,82 +78,82 @@ impl ApplyContext<'_> {
         let is_unrecorded = |update: &&RefundUpdate<'_>| {
             update.slot.is_some_and(|slot| self.shard.refunds.at(slot).status() != RefundStatus::Failed)
         };
-        if !is_latest && failures.iter().any(is_unrecorded) {
+        if !covers_all_requests && failures.iter().any(is_unrecorded) {
             // The read for the latest request may have finished before these failures.
-            self.request_sync(slot);
+            self.request_payment_sync(slot);
         }
         failures.into_iter().chain(others).for_each(|update| self.update_refund(slot, update));
-        self.shard.change_order(slot, |order| order.set_refunded(order.refunded));
+        self.shard.change_order(slot, |order| order.set_refunded(order.refunded_amount));
         self.restock_if_due(slot);
         let order = self.shard.orders.at(slot);
-        if (order.status, order.refunded, order.restocked) != before {
-            self.emit_order(slot);
+        if (order.status, order.refunded_amount, order.restocked) != before {
+            self.emit_order_event(slot);
         }
         payment.disputes.iter().for_each(|dispute| self.update_dispute(slot, dispute));
         Ok(())
     }
 
     /// Pairs each observed refund with the record that has the same provider id. Failing that, uses the
-    /// record that requested the refund and has no provider id yet. `is_latest` means that the read covers
+    /// record that requested the refund and has no provider id yet. `covers_all_requests` means that the read covers
     /// every sync request, so it started after every recorded failure.
     fn match_refunds<'a>(
         &self,
-        order: Slot,
+        order: StorageSlot,
         observed: &'a [ObservedRefund],
-        is_latest: bool,
+        covers_all_requests: bool,
     ) -> Vec<RefundUpdate<'a>> {
-        let (mut by_provider_id, mut requested) = (BTreeMap::new(), BTreeMap::new());
-        for slot in self.shard.refunds.of_order(order, None) {
+        let (mut by_provider_id, mut unlinked_by_refund_id) = (BTreeMap::new(), BTreeMap::new());
+        for slot in self.shard.refunds.iter_for_order(order, None) {
             let refund = self.shard.refunds.at(slot);
             if let Some(id) = refund.provider.as_ref().and_then(|provider| provider.id.as_ref()) {
                 by_provider_id.insert(id, slot);
             } else if !refund.is_refused() {
-                requested.insert(refund.id, slot);
+                unlinked_by_refund_id.insert(refund.id, slot);
             }
         }
-        let mut seen = BTreeSet::new();
-        let distinct = observed.iter().filter(|observed| seen.insert(&observed.id));
+        let mut seen_provider_ids = BTreeSet::new();
+        let distinct = observed.iter().filter(|observed| seen_provider_ids.insert(&observed.id));
         let update = |observed: &'a ObservedRefund| {
             let slot = by_provider_id
                 .get(&observed.id)
                 .copied()
-                .or_else(|| requested.remove(&observed.requested_as?));
-            let mislinked = slot.filter(|&slot| {
+                .or_else(|| unlinked_by_refund_id.remove(&observed.own_refund_id?));
+            let mislinked_slot = slot.filter(|&slot| {
                 let refund = self.shard.refunds.at(slot);
-                is_latest
+                covers_all_requests
                     && observed.status != RefundStatus::Failed
                     && refund.status() == RefundStatus::Failed
-                    && refund.origin() != RefundOrigin::Outside
+                    && refund.origin() != RefundOrigin::AtProvider
             });
-            let slot = slot.filter(|_| mislinked.is_none());
+            let slot = slot.filter(|_| mislinked_slot.is_none());
             let status = match (slot.map(|slot| self.shard.refunds.at(slot).status()), observed.status) {
                 (Some(recorded @ RefundStatus::Failed), _) | (Some(recorded), RefundStatus::Pending) => {
                     recorded
                 }
                 (_, observed) => observed,
             };
-            RefundUpdate { observed, slot, mislinked, status }
+            RefundUpdate { observed, slot, mislinked_slot, status }
         };
         distinct.map(update).collect()
     }
 
     /// Returns the order's refunded amount once `updates` are applied.
-    fn refunded_after(&self, order: Slot, updates: &[RefundUpdate<'_>]) -> u64 {
+    fn refunded_after(&self, order: StorageSlot, updates: &[RefundUpdate<'_>]) -> u64 {
         let recorded = updates.iter().filter_map(|update| Some(self.shard.refunds.at(update.slot?)));
         let replaced =
             recorded.filter(|refund| refund.status() == RefundStatus::Succeeded).map(|refund| refund.amount);
         let succeeded = updates.iter().filter(|update| update.status == RefundStatus::Succeeded);
-        let others = replaced.fold(self.shard.orders.at(order).refunded, u64::saturating_sub);
+        let others = replaced.fold(self.shard.orders.at(order).refunded_amount, u64::saturating_sub);
         succeeded.map(|update| update.observed.amount).fold(others, u64::saturating_add)
     }
 
-    fn update_refund(&mut self, order: Slot, update: &RefundUpdate<'_>) {
-        let &RefundUpdate { observed, slot, mislinked, status } = update;
-        if let Some(failed) = mislinked {
+    fn update_refund(&mut self, order: StorageSlot, update: &RefundUpdate<'_>) {
+        let &RefundUpdate { observed, slot, mislinked_slot, status } = update;
+        if let Some(failed) = mislinked_slot {
             self.change_provider_refund(failed, |refund| refund.id = None);
         }
         let is_new = slot.is_none();
-        let slot = slot.unwrap_or_else(|| self.add_outside_refund(order, observed));
+        let slot = slot.unwrap_or_else(|| self.add_refund_made_at_provider(order, observed));
         let refund = self.shard.refunds.at(slot);
         let (old_status, is_resized) = (refund.status(), refund.amount != observed.amount);
         self.change_provider_refund(slot, |refund| refund.id = Some(observed.id.clone()));
@@ -164,31 +167,33 @@ impl ApplyContext<'_> {
                 observed.error.as_ref().filter(|_| status == RefundStatus::Failed),
             );
         } else if is_new || is_resized {
-            self.emit_refund(slot);
+            self.emit_refund_event(slot);
         }
     }
 
     /// Adds a pending record for a refund that was made at the provider. Its id derives from the provider's
     /// refund id, because the engine has no randomness.
-    fn add_outside_refund(&mut self, order: Slot, observed: &ObservedRefund) -> Slot {
+    fn add_refund_made_at_provider(&mut self, order: StorageSlot, observed: &ObservedRefund) -> StorageSlot {
         let (created_at, amount) = (self.now(), observed.amount);
-        let hash = hashing::of_text(&self.shard.secret.unwrap_or_default(), &observed.id);
+        let hash = hashing::hash_text(&self.shard.secret.unwrap_or_default(), &observed.id);
         let mut ids =
             (0..).map(|offset| RefundId::new(self.shard.id, created_at.0, hash.wrapping_add(offset)));
         let id = ids.find(|&id| self.shard.refunds.find(id).is_none()).unwrap_or_default();
-        self.shard.change_charge(order, |charge| charge.refunding = charge.refunding.saturating_add(amount));
-        let provider = Some(Box::new(ProviderRefund::new(RefundOrigin::Outside)));
+        self.shard.change_provider_payment(order, |charge| {
+            charge.pending_refund_amount = charge.pending_refund_amount.saturating_add(amount)
+        });
+        let provider = Some(Box::new(ProviderRefund::new(RefundOrigin::AtProvider)));
         self.shard.add_refund(Refund { id, created_at, amount, order, wants_restock: false, provider })
     }
 
-    fn update_dispute(&mut self, order: Slot, dispute: &Dispute) {
+    fn update_dispute(&mut self, order: StorageSlot, dispute: &Dispute) {
         let disputes = self.shard.orders.at(order).disputes();
         let index = disputes.iter().position(|known| known.id == dispute.id).unwrap_or(disputes.len());
         if disputes.get(index) == Some(dispute) || index >= DISPUTES_MAX {
             return;
         }
-        self.shard.change_charge(order, |charge| {
-            let disputes = &mut charge.outside_mut().disputes;
+        self.shard.change_provider_payment(order, |charge| {
+            let disputes = &mut charge.changes_at_provider_mut().disputes;
             match disputes.get_mut(index) {
                 Some(known) => *known = dispute.clone(),
                 None => disputes.push(dispute.clone()),

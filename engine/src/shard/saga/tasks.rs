@@ -4,24 +4,24 @@
 
 use crate::codec::Extension;
 use crate::shard::Shard;
-use crate::state::Slot;
+use crate::state::StorageSlot;
 use crate::state::order::Order;
 use crate::state::refund::RefundOrigin;
 use crate::state::reservation::Reservation;
-use crate::state::saga::{PaymentAttempt, Stage};
-use crate::types::saga::{SagaTasks, Task, TaskStep};
-use crate::types::view::{Alarms, CaptureStatus};
+use crate::state::saga::{PaymentAttempt, PaymentStage};
+use crate::types::saga::{PaymentTask, PaymentTaskStep, SagaTasks};
+use crate::types::view::{AlarmCounts, CaptureStatus};
 use crate::types::{LogTime, Money, ReservationId};
 
 impl Shard {
     /// Iterates over the tasks of the open sagas in reservation id order, starting after `after`. A new
     /// leader loads them page by page. Cost: O(log sagas + items read).
-    pub fn tasks(&self, after: Option<ReservationId>) -> impl Iterator<Item = SagaTasks> {
-        self.pending_tasks.open_reservations(after).map(|reservation| self.tasks_of(reservation))
+    pub fn payment_tasks(&self, after: Option<ReservationId>) -> impl Iterator<Item = SagaTasks> {
+        self.pending_tasks.open_reservations(after).map(|reservation| self.payment_tasks_of(reservation))
     }
 
     /// Returns the pending tasks of a reservation and its order. An unknown reservation has none.
-    pub fn tasks_of(&self, reservation: ReservationId) -> SagaTasks {
+    pub fn payment_tasks_of(&self, reservation: ReservationId) -> SagaTasks {
         let saga = self.sagas.find(reservation).zip(self.reservations.find(reservation));
         let payment_tasks = saga.into_iter().flat_map(|(saga, slot)| {
             let numbered = saga.enumerate();
@@ -29,10 +29,13 @@ impl Shard {
                 self.payment_task(self.reservations.at(slot), attempt, payment)
             })
         });
-        let mut refunds = self.pending_tasks.refunds(reservation).collect::<Vec<_>>();
+        let mut refunds = self.pending_tasks.open_refunds(reservation).collect::<Vec<_>>();
         refunds.sort_unstable_by_key(|&slot| (self.refunds.at(slot).created_at, self.refunds.at(slot).id));
-        let mut orders =
-            self.pending_tasks.syncs(reservation).map(|slot| self.orders.at(slot)).collect::<Vec<_>>();
+        let mut orders = self
+            .pending_tasks
+            .orders_to_sync(reservation)
+            .map(|slot| self.orders.at(slot))
+            .collect::<Vec<_>>();
         orders.sort_unstable_by_key(|order| order.id);
         let refund_tasks = refunds.into_iter().filter_map(|slot| self.refund_task(slot));
         let sync_tasks = orders.into_iter().filter_map(|order| self.sync_task(order));
@@ -46,61 +49,66 @@ impl Shard {
     /// id per saga.
     pub fn take_changed_tasks(&mut self) -> Vec<SagaTasks> {
         let changed = self.pending_tasks.take_changed();
-        changed.into_iter().map(|reservation| self.tasks_of(reservation)).collect()
+        changed.into_iter().map(|reservation| self.payment_tasks_of(reservation)).collect()
     }
 
     /// Counts the payments and refunds that need an operator's attention, in O(1).
-    pub fn alarms(&self) -> Alarms {
-        Alarms {
+    pub fn alarms(&self) -> AlarmCounts {
+        AlarmCounts {
             disputed: Extension(self.orders.disputed_count()),
-            refund_returned: self.orders.returned_refund_count(),
+            refund_returned: self.orders.failed_refund_after_restock_count(),
             ..self.sagas.alarms()
         }
     }
 
-    fn payment_task(&self, reservation: &Reservation, attempt: u8, payment: &PaymentAttempt) -> Option<Task> {
+    fn payment_task(
+        &self,
+        reservation: &Reservation,
+        attempt: u8,
+        payment: &PaymentAttempt,
+    ) -> Option<PaymentTask> {
         let release_by = reservation.release_by();
-        let (step, due) = match &payment.stage {
-            Stage::Queued => (TaskStep::Start, release_by),
-            Stage::Started => {
-                (TaskStep::Create { method: payment.method.clone()? }, payment.pay_by(release_by))
+        let (step, deadline) = match &payment.stage {
+            PaymentStage::Queued => (PaymentTaskStep::Start, release_by),
+            PaymentStage::Started => {
+                (PaymentTaskStep::Create { method: payment.method.clone()? }, payment.pay_by(release_by))
             }
-            Stage::Created => {
+            PaymentStage::Created => {
                 let (intent, method) = (payment.intent.clone()?, payment.method.clone()?);
                 let return_url = payment.return_url.clone();
-                (TaskStep::Confirm { intent, method, return_url }, payment.pay_by(release_by))
+                (PaymentTaskStep::Confirm { intent, method, return_url }, payment.pay_by(release_by))
             }
-            Stage::Processing | Stage::RequiresAction(_) => {
-                (TaskStep::Poll { intent: payment.intent.clone()? }, payment.pay_by(release_by))
+            PaymentStage::Processing | PaymentStage::RequiresAction(_) => {
+                (PaymentTaskStep::Poll { intent: payment.intent.clone()? }, payment.pay_by(release_by))
             }
-            Stage::Authorized => {
+            PaymentStage::Authorized => {
                 let due = payment.capture_before.unwrap_or(LogTime::NEVER);
-                (TaskStep::Capture { intent: payment.intent.clone()?, order: payment.order }, due)
+                (PaymentTaskStep::Capture { intent: payment.intent.clone()?, order: payment.order }, due)
             }
-            Stage::Cancelling | Stage::Declined | Stage::Unsettled => {
-                (TaskStep::Cancel { intent: payment.intent.clone()? }, LogTime::NEVER)
+            PaymentStage::Cancelling | PaymentStage::Declined | PaymentStage::Unsettled => {
+                (PaymentTaskStep::Cancel { intent: payment.intent.clone()? }, LogTime::NEVER)
             }
-            Stage::Compensating => {
+            PaymentStage::Compensating => {
                 let (intent, provider_refund) =
                     (payment.intent.clone()?, payment.compensating_refund_id.clone());
-                (TaskStep::Compensate { intent, provider_refund }, LogTime::NEVER)
+                (PaymentTaskStep::Compensate { intent, provider_refund }, LogTime::NEVER)
             }
-            Stage::Closed if payment.needs_poll() => {
-                (TaskStep::Poll { intent: payment.intent.clone()? }, LogTime::NEVER)
+            PaymentStage::Closed if payment.needs_poll() => {
+                (PaymentTaskStep::Poll { intent: payment.intent.clone()? }, LogTime::NEVER)
             }
-            Stage::Closed => {
+            PaymentStage::Closed => {
                 let due = payment.open_until().filter(|until| self.now < *until)?;
                 (
-                    TaskStep::Recheck {
+                    PaymentTaskStep::Recheck {
                         provider_refund: payment.compensating_refund_id.clone()?,
                         refund: None,
                     },
                     due,
                 )
             }
-            Stage::Captured => return None,
+            PaymentStage::Captured => return None,
         };
-        Some(Task {
+        Some(PaymentTask {
             reservation: reservation.id,
             attempt,
             account: payment.account.clone(),
@@ -111,8 +119,8 @@ impl Shard {
                 ..reservation.price()
             },
             step_started_at: payment.step_started_at,
-            due,
-            pending_event: payment.event_counter.pending(),
+            deadline,
+            pending_event: payment.event_counter.pending_event(),
             intent_options: payment.terms.intent_options.clone(),
             step,
         })
@@ -120,36 +128,40 @@ impl Shard {
 
     /// Returns a refund's task, or `None` if the refund needs no provider call or the payment is not captured
     /// yet.
-    fn refund_task(&self, slot: Slot) -> Option<Task> {
+    fn refund_task(&self, slot: StorageSlot) -> Option<PaymentTask> {
         let refund = self.refunds.at(slot);
         let order = self.orders.at(refund.order);
-        let (provider, charge) = (refund.provider.as_ref()?, order.charge.as_ref()?);
+        let (provider, charge) = (refund.provider.as_ref()?, order.provider_payment.as_ref()?);
 
-        let due = refund.open_until().filter(|until| self.now < *until)?;
+        let deadline = refund.open_until().filter(|until| self.now < *until)?;
         let (intent, amount, provider_refund) = (charge.intent.clone(), refund.amount, provider.id.clone());
         let step = match provider_refund {
-            Some(provider_refund) if due != LogTime::NEVER => {
-                TaskStep::Recheck { provider_refund, refund: Some(refund.id) }
+            Some(provider_refund) if deadline != LogTime::NEVER => {
+                PaymentTaskStep::Recheck { provider_refund, refund: Some(refund.id) }
             }
             provider_refund => {
                 let remainder_of =
-                    matches!(refund.origin(), RefundOrigin::Remainder(_)).then(|| order.paid());
-                TaskStep::Refund { refund: refund.id, intent, amount, remainder_of, provider_refund }
+                    matches!(refund.origin(), RefundOrigin::Remainder(_)).then(|| order.paid_amount());
+                PaymentTaskStep::Refund { refund: refund.id, intent, amount, remainder_of, provider_refund }
             }
         };
-        let (step_started_at, pending_event) = (refund.created_at, provider.event_counter.pending());
-        Some(Task { step_started_at, due, pending_event, ..self.order_task(order, step)? })
+        let (step_started_at, pending_event) = (refund.created_at, provider.event_counter.pending_event());
+        Some(PaymentTask { step_started_at, deadline, pending_event, ..self.order_task(order, step)? })
     }
 
-    fn sync_task(&self, order: &Order) -> Option<Task> {
-        let step = TaskStep::Sync { intent: order.charge.as_ref()?.intent.clone(), order: order.id };
-        Some(Task { pending_event: order.pending_sync(), ..self.order_task(order, step)? })
+    fn sync_task(&self, order: &Order) -> Option<PaymentTask> {
+        let step = PaymentTaskStep::Sync {
+            intent: order.provider_payment.as_ref()?.intent.clone(),
+            order: order.id,
+        };
+        Some(PaymentTask { pending_event: order.pending_sync(), ..self.order_task(order, step)? })
     }
 
     /// Returns a task without a deadline for an order's payment, or `None` if the payment is not captured yet.
-    fn order_task(&self, order: &Order, step: TaskStep) -> Option<Task> {
-        let charge = order.charge.as_ref().filter(|charge| charge.capture == CaptureStatus::Captured)?;
-        Some(Task {
+    fn order_task(&self, order: &Order, step: PaymentTaskStep) -> Option<PaymentTask> {
+        let charge =
+            order.provider_payment.as_ref().filter(|charge| charge.capture == CaptureStatus::Captured)?;
+        Some(PaymentTask {
             reservation: order.reservation,
             attempt: charge.attempt,
             account: charge.account.clone(),
@@ -157,7 +169,7 @@ impl Shard {
             buyer: self.buyers.id(order.buyer).clone(),
             price: order.price(),
             step_started_at: order.created_at,
-            due: LogTime::NEVER,
+            deadline: LogTime::NEVER,
             pending_event: None,
             intent_options: None,
             step,

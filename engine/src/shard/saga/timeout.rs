@@ -3,8 +3,8 @@
 
 use super::{InvalidTransition, TransitionResult};
 use crate::shard::context::ApplyContext;
-use crate::state::saga::{PaymentAttempt, Saga, Stage};
-use crate::state::{InvariantViolation, Slot};
+use crate::state::saga::{PaymentAttempt, PaymentStage, Saga};
+use crate::state::{InvariantViolation, StorageSlot};
 use crate::types::LogTime;
 use crate::types::view::{PaymentError, ReservationStatus};
 
@@ -12,10 +12,10 @@ impl ApplyContext<'_> {
     /// Handles a reservation's timer, which the caller has disarmed. `hold_check` is the reservation's
     /// invariant check. Returns `false` if no provider payment is in progress: the caller then expires the
     /// reservation.
-    pub(in crate::shard) fn on_timeout(
+    pub(in crate::shard) fn on_payment_timer(
         &mut self,
         due_at: LogTime,
-        slot: Slot,
+        slot: StorageSlot,
         hold_check: Result<(), InvariantViolation>,
     ) -> bool {
         let reservation = self.shard.reservations.at(slot);
@@ -27,37 +27,37 @@ impl ApplyContext<'_> {
             return false;
         };
         if due_at >= release_by {
-            self.change_and_rearm(slot, attempt, |payment| time_out(payment, Stage::Unsettled));
+            self.change_and_rearm(slot, attempt, |payment| time_out(payment, PaymentStage::Unsettled));
             self.expire_hold(slot, hold_check);
             return true;
         }
-        self.change_and_rearm(slot, attempt, |payment| time_out(payment, Stage::Cancelling));
+        self.change_and_rearm(slot, attempt, |payment| time_out(payment, PaymentStage::Cancelling));
         if let Err(InvariantViolation) = hold_check {
-            self.freeze(self.shard.reservations.at(slot).product);
+            self.freeze_product(self.shard.reservations.at(slot).product);
         }
         let is_closed =
-            self.payment_attempt(slot, attempt).is_ok_and(|payment| payment.stage == Stage::Closed);
+            self.payment_attempt(slot, attempt).is_ok_and(|payment| payment.stage == PaymentStage::Closed);
         if is_closed {
             self.revert_to_held_or_expire(slot, attempt)
         } else {
-            self.emit_reservation(slot)
+            self.emit_reservation_event(slot)
         }
         true
     }
 
     /// Starts cancelling an attempt that was found unauthorized after its deadline, without waiting for the end
     /// of the grace period.
-    pub(super) fn on_timed_out(&mut self, slot: Slot, attempt: u8) -> TransitionResult {
+    pub(super) fn on_timeout_reported(&mut self, slot: StorageSlot, attempt: u8) -> TransitionResult {
         let payment = self.payment_attempt(slot, attempt)?;
         let is_overdue = self.now() >= payment.pay_by(self.shard.reservations.at(slot).release_by());
         if !is_overdue || !payment.can_be_authorized() || payment.intent.is_none() {
             return Err(InvalidTransition);
         }
-        self.change_payment_attempt(slot, attempt, |payment| time_out(payment, Stage::Cancelling));
+        self.change_payment_attempt(slot, attempt, |payment| time_out(payment, PaymentStage::Cancelling));
         Ok(())
     }
 
-    fn change_and_rearm(&mut self, slot: Slot, attempt: u8, change: impl FnOnce(&mut PaymentAttempt)) {
+    fn change_and_rearm(&mut self, slot: StorageSlot, attempt: u8, change: impl FnOnce(&mut PaymentAttempt)) {
         self.change_payment_attempt(slot, attempt, change);
         // The timer was disarmed, and the change re-arms it only if the deadline moved.
         if let Some(deadline) = self.shard.reservation_deadline(slot) {
@@ -69,11 +69,11 @@ impl ApplyContext<'_> {
 
 /// Moves a payment attempt to `cleanup_stage` if it can still be authorized or is being cancelled. An attempt
 /// without an intent has nothing to cancel, so it is closed instead.
-fn time_out(payment: &mut PaymentAttempt, cleanup_stage: Stage) {
+fn time_out(payment: &mut PaymentAttempt, cleanup_stage: PaymentStage) {
     if payment.can_be_authorized() {
-        let stage = if payment.intent.is_some() { cleanup_stage } else { Stage::Closed };
+        let stage = if payment.intent.is_some() { cleanup_stage } else { PaymentStage::Closed };
         payment.fail(stage, PaymentError::TimedOut);
-    } else if payment.stage == Stage::Cancelling {
+    } else if payment.stage == PaymentStage::Cancelling {
         payment.set_stage(cleanup_stage);
     }
 }

@@ -3,34 +3,38 @@
 
 use super::{InvalidTransition, TransitionResult};
 use crate::shard::context::ApplyContext;
-use crate::state::Slot;
-use crate::state::saga::{PaymentAttempt, Saga, Stage};
-use crate::types::saga::{ProviderResult, TaskReport};
+use crate::state::StorageSlot;
+use crate::state::saga::{PaymentAttempt, PaymentStage, Saga};
+use crate::types::saga::{PaymentTaskReport, ProviderResult};
 use crate::types::view::{PaymentError, ReservationStatus};
 use crate::types::{IntentId, LogDuration};
 
 impl ApplyContext<'_> {
     /// Applies a report to an existing attempt, and emits a reservation event if clients can see a change.
-    pub(in crate::shard) fn apply_report(&mut self, slot: Slot, report: &TaskReport) -> TransitionResult {
+    pub(in crate::shard) fn apply_report(
+        &mut self,
+        slot: StorageSlot,
+        report: &PaymentTaskReport,
+    ) -> TransitionResult {
         let attempt = report.attempt;
         let (old_view, old_event_count) = (self.shard.reservation_view(slot), self.reservation_event_count);
         self.transition(slot, attempt, &report.result)?;
-        if self.payment_attempt(slot, attempt)?.event_counter.pending().is_some() {
+        if self.payment_attempt(slot, attempt)?.event_counter.pending_event().is_some() {
             self.change_payment_attempt(slot, attempt, |payment| {
                 payment.event_counter.mark_polled(report.last_seen_event)
             });
         }
         if self.reservation_event_count == old_event_count && self.shard.reservation_view(slot) != old_view {
-            self.emit_reservation(slot);
+            self.emit_reservation_event(slot);
         }
         Ok(())
     }
 
-    fn transition(&mut self, slot: Slot, attempt: u8, result: &ProviderResult) -> TransitionResult {
+    fn transition(&mut self, slot: StorageSlot, attempt: u8, result: &ProviderResult) -> TransitionResult {
         match result {
             ProviderResult::Started => self.on_started(slot, attempt, None),
             ProviderResult::StartedWithWindow(window) => self.on_started(slot, attempt, Some(*window)),
-            ProviderResult::TimedOut => self.on_timed_out(slot, attempt),
+            ProviderResult::TimedOut => self.on_timeout_reported(slot, attempt),
             ProviderResult::Created(intent) => self.on_created(slot, attempt, intent),
             ProviderResult::Rejected(code) => {
                 self.on_declined(slot, attempt, PaymentError::Declined(code.clone()), true)
@@ -42,9 +46,11 @@ impl ApplyContext<'_> {
                 self.on_declined(slot, attempt, PaymentError::Declined(code.clone()), false)
             }
             ProviderResult::ActionRequired(action) => {
-                self.on_waiting(slot, attempt, Stage::RequiresAction(action.clone()))
+                self.on_authorization_pending(slot, attempt, PaymentStage::RequiresAction(action.clone()))
             }
-            ProviderResult::Processing => self.on_waiting(slot, attempt, Stage::Processing),
+            ProviderResult::Processing => {
+                self.on_authorization_pending(slot, attempt, PaymentStage::Processing)
+            }
             ProviderResult::Authorized { capture_before } => {
                 self.on_authorized(slot, attempt, *capture_before)
             }
@@ -68,27 +74,32 @@ impl ApplyContext<'_> {
         }
     }
 
-    fn on_started(&mut self, slot: Slot, attempt: u8, window: Option<LogDuration>) -> TransitionResult {
-        if self.stage(slot, attempt)? != Stage::Queued {
+    fn on_started(
+        &mut self,
+        slot: StorageSlot,
+        attempt: u8,
+        window: Option<LogDuration>,
+    ) -> TransitionResult {
+        if self.attempt_stage(slot, attempt)? != PaymentStage::Queued {
             return Err(InvalidTransition);
         }
         let now = self.now();
         self.change_payment_attempt(slot, attempt, |payment| {
             (payment.started_at, payment.step_started_at) = (Some(now), now);
-            payment.terms.0.window = window;
-            payment.set_stage(Stage::Started);
+            payment.terms.0.authorization_window = window;
+            payment.set_stage(PaymentStage::Started);
         });
         Ok(())
     }
 
-    fn on_created(&mut self, slot: Slot, attempt: u8, intent: &IntentId) -> TransitionResult {
+    fn on_created(&mut self, slot: StorageSlot, attempt: u8, intent: &IntentId) -> TransitionResult {
         let payment = self.payment_attempt(slot, attempt)?;
         match (&payment.intent, &payment.stage) {
             (Some(recorded_intent), _) if recorded_intent == intent => Ok(()),
-            (None, Stage::Started) => {
+            (None, PaymentStage::Started) => {
                 self.change_payment_attempt(slot, attempt, |payment| {
                     payment.intent = Some(intent.clone());
-                    payment.set_stage(Stage::Created);
+                    payment.set_stage(PaymentStage::Created);
                 });
                 Ok(())
             }
@@ -96,9 +107,14 @@ impl ApplyContext<'_> {
         }
     }
 
-    fn on_waiting(&mut self, slot: Slot, attempt: u8, stage: Stage) -> TransitionResult {
-        match self.stage(slot, attempt)? {
-            Stage::Created | Stage::Processing | Stage::RequiresAction(_) => {
+    fn on_authorization_pending(
+        &mut self,
+        slot: StorageSlot,
+        attempt: u8,
+        stage: PaymentStage,
+    ) -> TransitionResult {
+        match self.attempt_stage(slot, attempt)? {
+            PaymentStage::Created | PaymentStage::Processing | PaymentStage::RequiresAction(_) => {
                 self.change_payment_attempt(slot, attempt, |payment| payment.set_stage(stage));
                 Ok(())
             }
@@ -106,21 +122,29 @@ impl ApplyContext<'_> {
         }
     }
 
-    fn on_cancelled(&mut self, slot: Slot, attempt: u8) -> TransitionResult {
-        match self.stage(slot, attempt)? {
-            Stage::Created | Stage::Processing | Stage::RequiresAction(_) | Stage::Cancelling => {
+    fn on_cancelled(&mut self, slot: StorageSlot, attempt: u8) -> TransitionResult {
+        match self.attempt_stage(slot, attempt)? {
+            PaymentStage::Created
+            | PaymentStage::Processing
+            | PaymentStage::RequiresAction(_)
+            | PaymentStage::Cancelling => {
                 self.change_payment_attempt(slot, attempt, |payment| {
-                    payment.fail(Stage::Closed, PaymentError::Cancelled)
+                    payment.fail(PaymentStage::Closed, PaymentError::Cancelled)
                 });
                 self.revert_to_held_or_expire(slot, attempt);
             }
-            Stage::Declined | Stage::Unsettled => {
-                self.change_payment_attempt(slot, attempt, |payment| payment.set_stage(Stage::Closed));
+            PaymentStage::Declined | PaymentStage::Unsettled => {
+                self.change_payment_attempt(slot, attempt, |payment| payment.set_stage(PaymentStage::Closed));
             }
-            Stage::Authorized => {
-                self.fail_capture(slot, attempt, &super::capture::cancelled_code(), Stage::Closed);
+            PaymentStage::Authorized => {
+                self.fail_capture(
+                    slot,
+                    attempt,
+                    &super::capture::cancelled_decline_code(),
+                    PaymentStage::Closed,
+                );
             }
-            Stage::Closed if self.payment_attempt(slot, attempt)?.intent.is_some() => {}
+            PaymentStage::Closed if self.payment_attempt(slot, attempt)?.intent.is_some() => {}
             _ => return Err(InvalidTransition),
         }
         Ok(())
@@ -128,20 +152,24 @@ impl ApplyContext<'_> {
 
     pub(super) fn payment_attempt(
         &self,
-        slot: Slot,
+        slot: StorageSlot,
         attempt: u8,
     ) -> Result<&PaymentAttempt, InvalidTransition> {
         let saga = self.shard.sagas.find(self.shard.reservations.at(slot).id);
         saga.and_then(|saga| saga.get(attempt)).ok_or(InvalidTransition)
     }
 
-    pub(super) fn stage(&self, slot: Slot, attempt: u8) -> Result<Stage, InvalidTransition> {
+    pub(super) fn attempt_stage(
+        &self,
+        slot: StorageSlot,
+        attempt: u8,
+    ) -> Result<PaymentStage, InvalidTransition> {
         self.payment_attempt(slot, attempt).map(|payment| payment.stage.clone())
     }
 
     pub(in crate::shard) fn change_payment_attempt(
         &mut self,
-        slot: Slot,
+        slot: StorageSlot,
         attempt: u8,
         change: impl FnOnce(&mut PaymentAttempt),
     ) {
@@ -153,7 +181,7 @@ impl ApplyContext<'_> {
     }
 
     /// Returns whether the reservation is `Paying` and `attempt` is its last attempt.
-    pub(super) fn is_waiting_for(&self, slot: Slot, attempt: u8) -> bool {
+    pub(super) fn is_paying_with_attempt(&self, slot: StorageSlot, attempt: u8) -> bool {
         let reservation = self.shard.reservations.at(slot);
         let last_attempt = self.shard.sagas.find(reservation.id).map(Saga::last_attempt_number);
         reservation.status == ReservationStatus::Paying && last_attempt == Some(attempt)
@@ -162,16 +190,16 @@ impl ApplyContext<'_> {
     /// Handles a declined card or, if `is_rejection`, a request that the provider rejected.
     fn on_declined(
         &mut self,
-        slot: Slot,
+        slot: StorageSlot,
         attempt: u8,
         error: PaymentError,
         is_rejection: bool,
     ) -> TransitionResult {
         let payment = self.payment_attempt(slot, attempt)?;
-        if !payment.can_be_authorized() || (payment.stage == Stage::Queued && !is_rejection) {
+        if !payment.can_be_authorized() || (payment.stage == PaymentStage::Queued && !is_rejection) {
             return Err(InvalidTransition);
         }
-        let stage = if payment.intent.is_some() { Stage::Declined } else { Stage::Closed };
+        let stage = if payment.intent.is_some() { PaymentStage::Declined } else { PaymentStage::Closed };
         self.change_payment_attempt(slot, attempt, |payment| payment.fail(stage, error));
         self.revert_to_held_or_expire(slot, attempt);
         Ok(())
@@ -179,14 +207,14 @@ impl ApplyContext<'_> {
 
     /// If the reservation is `Paying` with this attempt, moves it back to `Held` with its original deadline.
     /// If that deadline has passed, expires it instead.
-    pub(super) fn revert_to_held_or_expire(&mut self, slot: Slot, attempt: u8) {
-        if !self.is_waiting_for(slot, attempt) {
+    pub(super) fn revert_to_held_or_expire(&mut self, slot: StorageSlot, attempt: u8) {
+        if !self.is_paying_with_attempt(slot, attempt) {
             return;
         }
         if self.now() < self.shard.reservations.at(slot).expires_at() {
-            self.set_live_status(slot, ReservationStatus::Held);
+            self.set_hold_status(slot, ReservationStatus::Held);
         } else {
-            let hold_check = self.check_hold(slot);
+            let hold_check = self.check_hold_invariants(slot);
             self.expire_hold(slot, hold_check);
         }
     }

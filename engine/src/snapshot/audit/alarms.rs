@@ -6,7 +6,7 @@ use super::CappedList;
 use crate::codec::Extension;
 use crate::state::order::Order;
 use crate::state::saga::Saga;
-use crate::types::view::Alarms;
+use crate::types::view::AlarmCounts;
 use crate::types::{IntentId, ProductId, ReservationId};
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
@@ -19,7 +19,7 @@ pub struct OpenAlarm {
     pub intent: Option<IntentId>,
 }
 
-/// The open alarms for each kind in [`Alarms`]. A payment can appear in several lists.
+/// The open alarms for each kind in [`AlarmCounts`]. A payment can appear in several lists.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct OpenAlarms {
     /// Orders with an open dispute.
@@ -35,8 +35,8 @@ pub struct OpenAlarms {
 }
 
 impl OpenAlarms {
-    pub fn counts(&self) -> Alarms {
-        Alarms {
+    pub fn counts(&self) -> AlarmCounts {
+        AlarmCounts {
             disputed: Extension(self.disputed.count),
             unsettled: self.unsettled.count,
             compensating: self.compensating.count,
@@ -57,9 +57,9 @@ impl OpenAlarms {
     /// Adds the order's alarms for a refund that failed after a restock and for an open dispute, if they
     /// apply.
     pub(super) fn add_order(&mut self, order: &Order, product: &ProductId) {
-        let Some(charge) = &order.charge else { return };
+        let Some(charge) = &order.provider_payment else { return };
         let kinds = [
-            (order.has_returned_refund(), &mut self.refund_returned),
+            (order.has_failed_refund_after_restock(), &mut self.refund_returned),
             (order.has_open_dispute(), &mut self.disputed.0),
         ];
         for (_, alarms) in kinds.into_iter().filter(|(is_open, _)| *is_open) {
@@ -77,7 +77,7 @@ impl OpenAlarms {
         for (attempt, payment) in saga.enumerate() {
             // The other kinds are reported from the order, which outlives the saga (the record of its payment
             // attempts).
-            let Alarms { unsettled, compensating, capture_failed, .. } = payment.alarms();
+            let AlarmCounts { unsettled, compensating, capture_failed, .. } = payment.alarms();
             let kinds = [
                 (unsettled, &mut self.unsettled),
                 (compensating, &mut self.compensating),

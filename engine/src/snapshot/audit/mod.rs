@@ -3,12 +3,12 @@
 
 mod alarms;
 mod capped_list;
-mod charges;
-mod payments;
+mod order_payments;
+mod payment_stats;
 mod product;
 
 pub use alarms::{OpenAlarm, OpenAlarms};
 pub use capped_list::{CAPPED_LIST_MAX, CappedList};
-pub use charges::{Mismatch, MismatchKind, PaymentAudit};
-pub use payments::{PaymentStats, PaymentTotals};
+pub use order_payments::{MismatchKind, PaymentAudit, PaymentMismatch};
+pub use payment_stats::{PaymentStats, PaymentTotals};
 pub use product::ProductAudit;

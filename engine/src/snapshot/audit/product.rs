@@ -21,7 +21,7 @@ pub struct ProductAudit {
     pub counted_held: u64,
     /// Units in orders that were neither returned nor restocked.
     pub counted_sold: u64,
-    pub orders: u64,
+    pub order_count: u64,
     pub frozen: bool,
     pub payments: PaymentStats,
 }
@@ -30,7 +30,7 @@ impl ProductAudit {
     /// Returns whether the counters add up and match the recount. A frozen product (taken off sale after an
     /// invariant violation) is never consistent.
     pub fn is_consistent(&self) -> bool {
-        crate::state::stock::check(&self.stock).is_ok()
+        crate::state::stock::check_invariant(&self.stock).is_ok()
             && self.counted_held == self.stock.held
             && self.counted_sold == self.stock.sold
             && !self.frozen
@@ -40,14 +40,14 @@ impl ProductAudit {
 impl StateSnapshot {
     /// Recounts one product, or all products in id order. Cost: O(records), plus O(log n) for each of the n
     /// records with a provider payment.
-    pub fn audit(&self, product: Option<&ProductId>) -> Vec<ProductAudit> {
+    pub fn audit_stock(&self, product: Option<&ProductId>) -> Vec<ProductAudit> {
         let audits = self.products.iter().map(|product| ProductAudit {
             product: product.id.clone(),
             lane: Extension(product.lane.as_ref().map(|lane| Box::new(lane.view(product.stock)))),
             stock: product.stock,
             counted_held: 0,
             counted_sold: 0,
-            orders: 0,
+            order_count: 0,
             frozen: product.frozen,
             payments: PaymentStats::default(),
         });
@@ -59,19 +59,19 @@ impl StateSnapshot {
             .for_each(|(audit, payments)| audit.payments = payments);
         audits.retain(|audit| product.is_none_or(|product| audit.product == *product));
         audits.sort_by(|a, b| a.product.cmp(&b.product));
-        self.add_archived(&mut audits);
+        self.add_archived_totals(&mut audits);
         audits
     }
 
     /// Adds the totals of the archive files, which hold the orders of finished sales, to `audits`, which must
     /// be in id order. The node checks each file against its totals.
-    fn add_archived(&self, audits: &mut [ProductAudit]) {
+    fn add_archived_totals(&self, audits: &mut [ProductAudit]) {
         for file in self.archive.files() {
             let Ok(index) = audits.binary_search_by(|audit| audit.product.cmp(&file.product)) else {
                 continue;
             };
             let audit = &mut audits[index];
-            audit.orders = audit.orders.saturating_add(file.totals.order_count(None));
+            audit.order_count = audit.order_count.saturating_add(file.totals.order_count(None));
             audit.counted_sold = audit.counted_sold.saturating_add(file.totals.sold_units);
             audit.payments.add(&PaymentStats::of_archive_file(file));
         }
@@ -85,7 +85,7 @@ impl StateSnapshot {
         }
         for order in self.orders.iter() {
             let audit = &mut audits[order.product as usize];
-            audit.orders += 1;
+            audit.order_count += 1;
             audit.counted_sold = audit.counted_sold.saturating_add(u64::from(order.sold_units()));
         }
     }

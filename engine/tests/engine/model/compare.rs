@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use engine::saga::TaskStep;
+use engine::saga::PaymentTaskStep;
 use engine::view::{OrderView, ProductView, RefundView, ReservationView};
 use engine::{
-    Done, Event, EventPayload, OrderId, Outcome, ProductId, Query, RefundId, Refusal, ReservationId, Shard,
-    ShardResponse,
+    CommandSuccess, Event, EventPayload, OrderId, Outcome, ProductId, Query, RefundId, Refusal,
+    ReservationId, Shard, ShardResponse,
 };
 
-use super::reference::Shop;
+use super::reference::ModelShard;
 use super::replicas::{CheckResult, check_eq};
 use crate::fixtures::with_payment_amount;
 
@@ -20,7 +20,7 @@ const LISTED_HOLDS_MAX: usize = 20;
 #[derive(Default)]
 pub(crate) struct PreviousViews {
     /// Whether version 2 of the state machine's rules was active.
-    is_upgraded: bool,
+    is_rules_2_active: bool,
     products: BTreeMap<ProductId, ProductView>,
     reservations: BTreeMap<ReservationId, ReservationView>,
     orders: BTreeMap<OrderId, OrderView>,
@@ -29,33 +29,34 @@ pub(crate) struct PreviousViews {
 
 impl PreviousViews {
     /// Compares all views and checks that changed reservations, orders and refunds produced events.
-    pub(crate) fn compare(&mut self, shop: &Shop, shard: &Shard, events: &[Event]) -> CheckResult {
-        check_eq("log time", &shop.now, &shard.now())?;
-        let timeout = shop.next_timeout().map(|(at, _)| at);
-        let deadline = timeout.into_iter().chain(shop.window_times()).chain(shop.list_deadlines()).min();
+    pub(crate) fn compare(&mut self, model: &ModelShard, shard: &Shard, events: &[Event]) -> CheckResult {
+        check_eq("log time", &model.now, &shard.now())?;
+        let timeout = model.next_timeout().map(|(at, _)| at);
+        let deadline =
+            timeout.into_iter().chain(model.sale_window_times()).chain(model.list_deadlines()).min();
         check_eq("next deadline", &deadline, &shard.next_deadline())?;
-        self.compare_products(shop, shard)?;
-        self.compare_reservations(shop, shard, events)?;
-        self.compare_orders(shop, shard, events)?;
-        self.compare_refunds(shop, shard, events)?;
-        self.is_upgraded = shop.is_upgraded;
-        compare_provider_state(shop, shard)
+        self.compare_products(model, shard)?;
+        self.compare_reservations(model, shard, events)?;
+        self.compare_orders(model, shard, events)?;
+        self.compare_refunds(model, shard, events)?;
+        self.is_rules_2_active = model.is_rules_2_active;
+        compare_provider_state(model, shard)
     }
 
     /// Stores the model's current views as the previous views. Call it after a command that changes views
     /// without emitting events.
-    pub(crate) fn accept(&mut self, shop: &Shop) {
-        self.reservations.extend(shop.reservations.keys().map(|&id| (id, shop.reservation_view(id))));
-        self.orders.extend(shop.orders.keys().map(|&id| (id, shop.order_view(id))));
-        self.refunds.extend(shop.refunds.keys().map(|&id| (id, shop.refund_view(id))));
+    pub(crate) fn sync_with_model(&mut self, model: &ModelShard) {
+        self.reservations.extend(model.reservations.keys().map(|&id| (id, model.reservation_view(id))));
+        self.orders.extend(model.orders.keys().map(|&id| (id, model.order_view(id))));
+        self.refunds.extend(model.refunds.keys().map(|&id| (id, model.refund_view(id))));
     }
 
     /// Compares the products and checks that every change increases the stock version.
-    fn compare_products(&mut self, shop: &Shop, shard: &Shard) -> CheckResult {
+    fn compare_products(&mut self, model: &ModelShard, shard: &Shard) -> CheckResult {
         let views = shard.products().map(|view| (view.id.clone(), view)).collect::<BTreeMap<_, _>>();
-        check_eq("product ids", &shop.products.keys().collect(), &views.keys().collect::<Vec<_>>())?;
+        check_eq("product ids", &model.products.keys().collect(), &views.keys().collect::<Vec<_>>())?;
         for (id, view) in &views {
-            let expected = shop.product_view(id);
+            let expected = model.product_view(id);
             check_eq("product", &expected, &without_version(view))?;
             let Some(before) = self.products.get(id) else { continue };
             let is_newer = view.stock.version > before.stock.version;
@@ -70,8 +71,8 @@ impl PreviousViews {
         Ok(())
     }
 
-    fn compare_reservations(&mut self, shop: &Shop, shard: &Shard, events: &[Event]) -> CheckResult {
-        let views = shop.reservations.keys().map(|&id| (id, shop.reservation_view(id)));
+    fn compare_reservations(&mut self, model: &ModelShard, shard: &Shard, events: &[Event]) -> CheckResult {
+        let views = model.reservations.keys().map(|&id| (id, model.reservation_view(id)));
         let views = views.collect::<BTreeMap<_, _>>();
         for (&id, view) in &views {
             let response = shard.query(&Query::Reservation(id, None));
@@ -92,18 +93,22 @@ impl PreviousViews {
         Ok(())
     }
 
-    fn compare_orders(&mut self, shop: &Shop, shard: &Shard, events: &[Event]) -> CheckResult {
-        for &id in shop.orders.keys() {
-            let view = shop.order_view(id);
+    fn compare_orders(&mut self, model: &ModelShard, shard: &Shard, events: &[Event]) -> CheckResult {
+        for &id in model.orders.keys() {
+            let view = model.order_view(id);
             let response = shard.query(&Query::Order(id, Some(view.buyer.clone())));
             check_eq("order", &Ok(ShardResponse::Order(Box::new(view.clone()))), &response)?;
             // Ignore the changes that produce no order event: a new product SKU (shown by an order without
-            // its own SKU), a corrected captured amount, and the `returned` count that appears when rules
+            // its own SKU), a corrected captured amount, and the `returned_units` count that appears when rules
             // version 2 is activated.
             let before = self.orders.get(&id).map(|before| OrderView {
                 sku: view.sku.clone(),
-                uncaptured: view.uncaptured,
-                returned: if self.is_upgraded { before.returned } else { view.returned },
+                uncaptured_amount: view.uncaptured_amount,
+                returned_units: if self.is_rules_2_active {
+                    before.returned_units
+                } else {
+                    view.returned_units
+                },
                 ..before.clone()
             });
             if before.as_ref() != Some(&view) {
@@ -120,9 +125,9 @@ impl PreviousViews {
         Ok(())
     }
 
-    fn compare_refunds(&mut self, shop: &Shop, shard: &Shard, events: &[Event]) -> CheckResult {
-        for &id in shop.refunds.keys() {
-            let view = shop.refund_view(id);
+    fn compare_refunds(&mut self, model: &ModelShard, shard: &Shard, events: &[Event]) -> CheckResult {
+        for &id in model.refunds.keys() {
+            let view = model.refund_view(id);
             let response = shard.query(&Query::Refund(id));
             check_eq("refund", &Ok(ShardResponse::Refund(Box::new(view.clone()))), &response)?;
             if self.refunds.get(&id) != Some(&view) {
@@ -140,31 +145,32 @@ impl PreviousViews {
 
 /// Compares the pending syncs (reads of an order's payment from the provider), the amounts of payment tasks,
 /// the orders' alarms, the shard's compare-and-set register and the cursors into the provider's events.
-fn compare_provider_state(shop: &Shop, shard: &Shard) -> CheckResult {
+fn compare_provider_state(model: &ModelShard, shard: &Shard) -> CheckResult {
     let mut syncs = Vec::new();
-    for task in shard.tasks(None).flat_map(|saga| saga.tasks) {
+    for task in shard.payment_tasks(None).flat_map(|saga| saga.tasks) {
         match task.step {
-            TaskStep::Sync { order, .. } => syncs.push((order, task.pending_event.unwrap_or(0))),
-            TaskStep::Refund { .. } | TaskStep::Recheck { .. } => {}
+            PaymentTaskStep::Sync { order, .. } => syncs.push((order, task.pending_event.unwrap_or(0))),
+            PaymentTaskStep::Refund { .. } | PaymentTaskStep::Recheck { .. } => {}
             _ => {
-                let found = shop.payment_attempt(task.reservation, task.attempt);
-                let amount = found.map(|(record, payment)| payment.amount.unwrap_or(record.price.amount));
+                let record_and_payment = model.payment_attempt(task.reservation, task.attempt);
+                let amount =
+                    record_and_payment.map(|(record, payment)| payment.amount.unwrap_or(record.price.amount));
                 check_eq("amount of a payment task", &amount, &Some(task.price.amount))?;
             }
         }
     }
     syncs.sort_unstable();
-    check_eq("pending syncs", &shop.pending_syncs(), &syncs)?;
-    let disputed = shop.orders.values().filter(|order| order.newest_open_dispute().is_some());
-    let unrefunded = shop.orders.keys().filter(|&&id| shop.has_returned_refund(id));
+    check_eq("pending syncs", &model.pending_syncs(), &syncs)?;
+    let disputed = model.orders.values().filter(|order| order.newest_open_dispute().is_some());
+    let unrefunded = model.orders.keys().filter(|&&id| model.has_returned_refund(id));
     let (expected, alarms) = ((disputed.count() as u64, unrefunded.count() as u64), shard.alarms());
     check_eq(
         "alarms for disputes and returned refunds",
         &expected,
         &(*alarms.disputed, alarms.refund_returned),
     )?;
-    check_eq("register", &shop.register, shard.register())?;
-    shop.provider_cursors.iter().try_for_each(|(account, &cursor)| {
+    check_eq("register", &model.node_register, shard.cas_value())?;
+    model.provider_cursors.iter().try_for_each(|(account, &cursor)| {
         check_eq("provider cursor", &Some(cursor), &shard.provider_cursor(account))
     })
 }
@@ -175,16 +181,20 @@ pub(crate) fn normalize_outcome(actual: &Outcome, expected: &Outcome) -> Outcome
     match actual {
         Outcome::Done(actual) => Outcome::Done(normalize_done(actual)),
         Outcome::Replayed(actual) => Outcome::Replayed(normalize_done(actual)),
-        Outcome::Refused(Refusal::LimitReached { limit, in_group, live }) => {
-            let mut live = live.clone();
-            live.sort_unstable();
-            if let Outcome::Refused(Refusal::LimitReached { live: expected_live, .. }) = expected
-                && live.len() == LISTED_HOLDS_MAX
-                && live.iter().all(|id| expected_live.contains(id))
+        Outcome::Refused(Refusal::LimitReached { limit, is_group_limit, live_reservations }) => {
+            let mut live_reservations = live_reservations.clone();
+            live_reservations.sort_unstable();
+            if let Outcome::Refused(Refusal::LimitReached { live_reservations: expected_live, .. }) = expected
+                && live_reservations.len() == LISTED_HOLDS_MAX
+                && live_reservations.iter().all(|id| expected_live.contains(id))
             {
-                live.clone_from(expected_live);
+                live_reservations.clone_from(expected_live);
             }
-            Outcome::Refused(Refusal::LimitReached { limit: *limit, in_group: *in_group, live })
+            Outcome::Refused(Refusal::LimitReached {
+                limit: *limit,
+                is_group_limit: *is_group_limit,
+                live_reservations,
+            })
         }
         Outcome::Refused(refusal) => Outcome::Refused(refusal.clone()),
     }
@@ -200,11 +210,11 @@ pub(crate) fn normalize_response(mut response: ShardResponse) -> ShardResponse {
     with_payment_amount(response)
 }
 
-fn normalize_done(done: &Done) -> Done {
+fn normalize_done(done: &CommandSuccess) -> CommandSuccess {
     let mut done = done.clone();
     match &mut done {
-        Done::Product { product, .. } => product.stock.version = 0,
-        Done::Adjusted(adjustment) => adjustment.stock.version = 0,
+        CommandSuccess::Product { product, .. } => product.stock.version = 0,
+        CommandSuccess::Adjusted(adjustment) => adjustment.stock.version = 0,
         _ => {}
     }
     done

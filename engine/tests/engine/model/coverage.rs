@@ -3,16 +3,16 @@
 use std::collections::BTreeMap;
 use std::iter::Sum;
 
-use engine::access::{AccessCommand, AccessConflict};
-use engine::{Command, ConflictState, Done, Field, Outcome, Refusal};
+use engine::waiting_lists::{WaitingListCommand, WaitingListConflict};
+use engine::{Command, CommandSuccess, ConflictState, InvalidField, Outcome, Refusal};
 
-use super::reference::{Request, Shop};
+use super::reference::{ModelShard, Request};
 
 /// Hit counts by label.
 #[derive(Default)]
 pub(crate) struct Coverage {
     /// The number of random commands, excluding each case's setup.
-    pub(crate) commands: u64,
+    pub(crate) command_count: u64,
     pub(crate) counts: BTreeMap<String, u64>,
     /// The payment stage and provider result of the report being applied, as a coverage label.
     transition_label: Option<String>,
@@ -21,17 +21,17 @@ pub(crate) struct Coverage {
 impl Coverage {
     /// Records the state before a request is applied, including the stage of the payment that a report refers
     /// to.
-    pub(crate) fn record_before(&mut self, shop: &Shop, request: &Request) {
-        if shop.next_timeout().is_some_and(|(at, _)| at.0 == shop.now.0 + 1) {
-            self.count("one millisecond before a timeout".into());
+    pub(crate) fn record_before(&mut self, model: &ModelShard, request: &Request) {
+        if model.next_timeout().is_some_and(|(at, _)| at.0 == model.now.0 + 1) {
+            self.record_hit("one millisecond before a timeout".into());
         }
         self.transition_label = match &request.command {
-            Command::Report(report)
+            Command::ReportTask(report)
                 if !["Refund", "Synced"]
                     .iter()
                     .any(|prefix| variant_name(&report.result).starts_with(prefix)) =>
             {
-                let payment = shop.payment_attempt(report.reservation, report.attempt);
+                let payment = model.payment_attempt(report.reservation, report.attempt);
                 payment
                     .map(|(_, payment)| format!("{:?} and {}", payment.stage, variant_name(&report.result)))
             }
@@ -44,9 +44,9 @@ impl Coverage {
         if matches!(outcome, Outcome::Done(_) | Outcome::Refused(Refusal::Conflict(_)))
             && let Some(label) = self.transition_label.take()
         {
-            self.count(label);
+            self.record_hit(label);
         }
-        self.count(match outcome {
+        self.record_hit(match outcome {
             Outcome::Done(done) => format!("{command} done {}", done_label(done)),
             Outcome::Replayed(done) => format!("{command} replayed {}", done_label(done)),
             Outcome::Refused(refusal) => format!("{command} refused {}", refusal_label(refusal)),
@@ -54,10 +54,10 @@ impl Coverage {
     }
 
     pub(crate) fn record_edge_cases(&mut self, labels: Vec<String>) {
-        labels.into_iter().for_each(|label| self.count(label));
+        labels.into_iter().for_each(|label| self.record_hit(label));
     }
 
-    fn count(&mut self, label: String) {
+    fn record_hit(&mut self, label: String) {
         *self.counts.entry(label).or_default() += 1;
     }
 }
@@ -65,7 +65,7 @@ impl Coverage {
 impl Sum for Coverage {
     fn sum<I: Iterator<Item = Coverage>>(parts: I) -> Coverage {
         parts.fold(Coverage::default(), |mut sum, coverage| {
-            sum.commands += coverage.commands;
+            sum.command_count += coverage.command_count;
             coverage
                 .counts
                 .into_iter()
@@ -76,35 +76,35 @@ impl Sum for Coverage {
 }
 
 fn command_label(command: &Command) -> String {
-    let Command::Access(command) = command else { return variant_name(command) };
+    let Command::WaitingList(command) = command else { return variant_name(command) };
     match &**command {
-        AccessCommand::SetMode { mode, .. } => format!("SetMode {}", variant_name(mode)),
-        AccessCommand::Join(_, request) => format!("Join {}", variant_name(request)),
-        AccessCommand::Leave(_, list) => format!("Leave {}", variant_name(list)),
+        WaitingListCommand::SetMode { mode, .. } => format!("SetMode {}", variant_name(mode)),
+        WaitingListCommand::Join(_, request) => format!("Join {}", variant_name(request)),
+        WaitingListCommand::Leave(_, list) => format!("Leave {}", variant_name(list)),
         command => variant_name(command),
     }
 }
 
-fn done_label(done: &Done) -> String {
+fn done_label(done: &CommandSuccess) -> String {
     match done {
-        Done::Product { created: true, .. } => "Created".into(),
-        Done::PaymentStarted { attempt, .. } => format!("PaymentStarted {attempt}"),
-        Done::Entry(entry) => variant_name(&entry.status),
+        CommandSuccess::Product { created: true, .. } => "Created".into(),
+        CommandSuccess::PaymentStarted { attempt, .. } => format!("PaymentStarted {attempt}"),
+        CommandSuccess::Entry(entry) => variant_name(&entry.status),
         _ => variant_name(done),
     }
 }
 
 fn refusal_label(refusal: &Refusal) -> String {
     match refusal {
-        Refusal::Invalid(Field::Access(field)) => format!("Invalid {field:?}"),
+        Refusal::Invalid(InvalidField::WaitingList(field)) => format!("Invalid {field:?}"),
         Refusal::NotAdmitted(mode) => format!("NotAdmitted {mode:?}"),
-        Refusal::Conflict(ConflictState::Access(AccessConflict::DrawPhase(phase))) => {
+        Refusal::Conflict(ConflictState::WaitingList(WaitingListConflict::DrawPhase(phase))) => {
             format!("draw {phase:?}")
         }
-        Refusal::Conflict(ConflictState::Access(conflict)) => variant_name(conflict),
+        Refusal::Conflict(ConflictState::WaitingList(conflict)) => variant_name(conflict),
         Refusal::Invalid(field) => format!("Invalid {}", variant_name(field)),
-        Refusal::LimitReached { in_group: true, .. } => "LimitReached in group".into(),
-        Refusal::SoldOut { may_return: false, .. } => "SoldOut permanently".into(),
+        Refusal::LimitReached { is_group_limit: true, .. } => "LimitReached in group".into(),
+        Refusal::SoldOut { may_become_available: false, .. } => "SoldOut permanently".into(),
         Refusal::Conflict(ConflictState::Product(status)) => format!("Conflict {status:?}"),
         Refusal::Conflict(ConflictState::Reservation(status)) => format!("Conflict {status:?}"),
         Refusal::Conflict(ConflictState::Order(status)) => format!("Conflict order {status:?}"),

@@ -8,7 +8,7 @@ use proptest::option;
 use proptest::prelude::*;
 use proptest::sample::select;
 
-use super::reference::Shop;
+use super::reference::ModelShard;
 
 #[derive(Clone, Debug)]
 pub(crate) struct EditSpec {
@@ -19,8 +19,13 @@ pub(crate) struct EditSpec {
 }
 
 impl EditSpec {
-    pub(crate) fn command(&self, reservation: ReservationId, buyer: Option<BuyerId>, shop: &Shop) -> Command {
-        let created_at = shop.reservations.get(&reservation).map_or(shop.now, |record| record.created_at);
+    pub(crate) fn to_command(
+        &self,
+        reservation: ReservationId,
+        buyer: Option<BuyerId>,
+        model: &ModelShard,
+    ) -> Command {
+        let created_at = model.reservations.get(&reservation).map_or(model.now, |record| record.created_at);
         Command::EditReservation(Box::new(EditReservation {
             reservation,
             is_from_buyer: self.edit.is_from_buyer && buyer.is_some(),
@@ -50,7 +55,7 @@ pub(crate) fn edit_spec() -> impl Strategy<Value = EditSpec> {
             let edit = EditReservation {
                 is_from_buyer,
                 // Imitates the endpoint for a buyer's contact details, which sends metadata and no limits.
-                is_contact: metadata.is_some() && provider_limits.is_none(),
+                is_contact_details: metadata.is_some() && provider_limits.is_none(),
                 quantity,
                 metadata,
                 charges,

@@ -1,8 +1,8 @@
 //! The products and buyers that the sequences use, addressed by number.
 
-use engine::{BuyerId, Details, LogDuration, Metadata, ProductId, ShardId};
+use engine::{BuyerId, LogDuration, Metadata, ProductDetails, ProductId, ShardId};
 
-use crate::fixtures::text;
+use crate::fixtures::parse_valid;
 
 pub(crate) const SHARD: ShardId = ShardId(0);
 
@@ -14,27 +14,27 @@ const BUYERS: [&str; BUYER_COUNT as usize] = ["alice", "bob", "carol", "dora", "
 pub(crate) const BUYER_COUNT: u8 = 6;
 
 /// The first id number used by random moves. The setup uses lower ones.
-pub(crate) const FIRST_MOVE_ID: u64 = 100;
+pub(crate) const FIRST_STEP_ID: u64 = 100;
 
 /// The products created by the setup.
-pub(crate) const ON_SALE: [u8; 5] = [0, 1, 2, 3, 4];
+pub(crate) const INITIAL_PRODUCTS: [u8; 5] = [0, 1, 2, 3, 4];
 /// Extra products for `Setup::LargeGroup`. The engine stores a buyer's per-product counts differently above
 /// eight products.
-pub(crate) const LARGE_GROUP: std::ops::Range<u8> = 6..18;
+pub(crate) const LARGE_GROUP_PRODUCTS: std::ops::Range<u8> = 6..18;
 
-pub(crate) fn product(number: u8) -> ProductId {
+pub(crate) fn product_id(number: u8) -> ProductId {
     match PRODUCTS.get(usize::from(number)) {
-        Some(name) => text(name),
-        None => text(&format!("shoe.{}", 40 + number)),
+        Some(name) => parse_valid(name),
+        None => parse_valid(&format!("shoe.{}", 40 + number)),
     }
 }
 
-pub(crate) fn buyer(number: u8) -> BuyerId {
-    text(BUYERS[usize::from(number) % BUYERS.len()])
+pub(crate) fn buyer_id(number: u8) -> BuyerId {
+    parse_valid(BUYERS[usize::from(number) % BUYERS.len()])
 }
 
 pub(crate) fn other_buyer(buyer: &BuyerId) -> BuyerId {
-    (0..4).map(self::buyer).rfind(|other| other != buyer).expect("there are several buyers")
+    (0..4).map(self::buyer_id).rfind(|other| other != buyer).expect("there are several buyers")
 }
 
 pub(crate) fn metadata(key_count: u8) -> Metadata {
@@ -44,17 +44,17 @@ pub(crate) fn metadata(key_count: u8) -> Metadata {
 
 /// Returns the product details fixture with this number. Fixtures 3 and higher enable the waitlist. The
 /// waitlist's offer duration is too long for most products in fixture 5, and too short in fixture 6.
-pub(crate) fn details(number: u8) -> Details {
-    Details {
-        sku: (number > 0).then(|| text(&format!("SKU {number}"))),
+pub(crate) fn details(number: u8) -> ProductDetails {
+    ProductDetails {
+        sku: (number > 0).then(|| parse_valid(&format!("SKU {number}"))),
         metadata: metadata(number),
         buyer_can_edit: matches!(number, 1 | 3),
         require_charges: number == 2,
-        waitlist: number >= 3,
-        offer: [(4, 20_000), (5, 172_800_000), (6, 999)]
+        has_waitlist: number >= 3,
+        offer_duration: [(4, 20_000), (5, 172_800_000), (6, 999)]
             .into_iter()
             .find_map(|(with_offer, millis)| (number == with_offer).then_some(LogDuration(millis))),
-        ..Details::default()
+        ..ProductDetails::default()
     }
 }
 

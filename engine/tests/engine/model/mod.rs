@@ -17,23 +17,23 @@
 //! both together run that many from the given seed. A failure prints its seed and a trace of the shrunk
 //! sequence. `required_coverage.rs` lists the situations that a run with `FLASHSALE_FULL=1` must reach.
 
-mod access_compare;
-mod access_moves;
+mod archiving;
 mod compare;
 mod coverage;
 mod edits;
 mod fixtures;
 mod generate;
-mod history;
-mod moves;
 mod provider;
 mod reference;
 mod replicas;
 mod required_coverage;
 mod resolve;
 mod runner;
+mod steps;
 mod syncs;
 mod trace;
+mod waiting_list_compare;
+mod waiting_list_steps;
 
 use std::cell::RefCell;
 use std::io::Write;
@@ -43,17 +43,17 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 
 use coverage::Coverage;
-use moves::Pace;
 use proptest::prelude::*;
 use proptest::test_runner::{RngAlgorithm, TestCaseError, TestError, TestRng, TestRunner};
-use runner::{Case, Runner, Setup};
+use runner::{LockstepRunner, Setup, TestCase};
+use steps::TimePace;
 
 use crate::fixtures::env_number;
 
 /// The number of sequences in a full run and in a default run, and their average length.
 const FULL_CASES: u64 = 4_600;
 const SHORT_CASES: u64 = 200;
-const MOVES_PER_CASE: usize = 200;
+const STEPS_PER_CASE: usize = 200;
 /// The minimum number of random commands in a full run.
 const COMMANDS_MIN: u64 = 200_000;
 /// The number of sequences that archive and erase, in a full run and in a default run.
@@ -65,16 +65,18 @@ const SHORT_WAITING_LIST_CASES: u64 = 30;
 
 #[test]
 fn engine_matches_reference_model() {
-    if let Some(coverage) = run("model", cases, SHORT_CASES, FULL_CASES) {
-        assert!(coverage.commands >= COMMANDS_MIN, "only {} commands were run", coverage.commands);
-        let missed = coverage.missed();
+    if let Some(coverage) = run_selected_seeds("model", sale_cases, SHORT_CASES, FULL_CASES) {
+        assert!(coverage.command_count >= COMMANDS_MIN, "only {} commands were run", coverage.command_count);
+        let missed = coverage.missed_situations();
         assert!(missed.is_empty(), "these situations were reached too rarely: {missed:#?}");
     }
 }
 
 #[test]
 fn archive_and_erasure_match_reference_model() {
-    if let Some(coverage) = run("history model", archive_cases, SHORT_ARCHIVE_CASES, FULL_ARCHIVE_CASES) {
+    if let Some(coverage) =
+        run_selected_seeds("history model", archive_cases, SHORT_ARCHIVE_CASES, FULL_ARCHIVE_CASES)
+    {
         let missed = coverage.missed_in_archive_run();
         assert!(missed.is_empty(), "these situations were reached too rarely: {missed:#?}");
     }
@@ -82,9 +84,12 @@ fn archive_and_erasure_match_reference_model() {
 
 #[test]
 fn queues_waitlists_and_draws_match_reference_model() {
-    if let Some(coverage) =
-        run("access model", waiting_list_cases, SHORT_WAITING_LIST_CASES, FULL_WAITING_LIST_CASES)
-    {
+    if let Some(coverage) = run_selected_seeds(
+        "access model",
+        waiting_list_cases,
+        SHORT_WAITING_LIST_CASES,
+        FULL_WAITING_LIST_CASES,
+    ) {
         let missed = coverage.missed_in_waiting_list_run();
         assert!(missed.is_empty(), "these situations were reached too rarely: {missed:#?}");
     }
@@ -92,7 +97,7 @@ fn queues_waitlists_and_draws_match_reference_model() {
 
 /// Runs the seeds that the environment selects. Returns their coverage if there are enough seeds for a full
 /// run.
-fn run<S: Strategy<Value = Case>>(
+fn run_selected_seeds<S: Strategy<Value = TestCase>>(
     name: &str,
     cases: fn() -> S,
     short_count: u64,
@@ -102,14 +107,14 @@ fn run<S: Strategy<Value = Case>>(
     let default_count = if env_number("FLASHSALE_FULL") == Some(1) { full_count } else { short_count };
     let count = env_number("MODEL_CASES").unwrap_or(if first_seed.is_some() { 1 } else { default_count });
     let seeds = first_seed.unwrap_or(0)..first_seed.unwrap_or(0) + count;
-    log(&format!("{name}: seeds {} to {}", seeds.start, seeds.end - 1));
+    log_uncaptured(&format!("{name}: seeds {} to {}", seeds.start, seeds.end - 1));
     let coverage = run_seeds(seeds, cases);
-    log(&format!("{name}: {} commands", coverage.commands));
+    log_uncaptured(&format!("{name}: {} commands", coverage.command_count));
     (count >= full_count).then_some(coverage)
 }
 
 /// Runs the sequences for `seeds` on one thread per core.
-fn run_seeds<S: Strategy<Value = Case>>(seeds: Range<u64>, cases: fn() -> S) -> Coverage {
+fn run_seeds<S: Strategy<Value = TestCase>>(seeds: Range<u64>, cases: fn() -> S) -> Coverage {
     let next = AtomicU64::new(seeds.start);
     let worker = || {
         let coverage = RefCell::new(Coverage::default());
@@ -125,14 +130,14 @@ fn run_seeds<S: Strategy<Value = Case>>(seeds: Range<u64>, cases: fn() -> S) -> 
 }
 
 /// Runs the sequence for one seed. On failure, panics with a trace of the shrunk sequence.
-fn run_seed(seed: u64, cases: &impl Strategy<Value = Case>, coverage: &RefCell<Coverage>) {
+fn run_seed(seed: u64, cases: &impl Strategy<Value = TestCase>, coverage: &RefCell<Coverage>) {
     let mut bytes = [0; 32];
     bytes[..8].copy_from_slice(&seed.to_le_bytes());
     let config = ProptestConfig { cases: 1, max_shrink_iters: 4_000, ..ProptestConfig::default() };
     let config = ProptestConfig { failure_persistence: None, ..config };
     let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &bytes);
     let result = TestRunner::new_with_rng(config, rng)
-        .run(cases, |case| Runner::new(coverage).run(&case).map_err(TestCaseError::fail));
+        .run(cases, |case| LockstepRunner::new(coverage).run(&case).map_err(TestCaseError::fail));
     match result {
         Ok(()) => {}
         Err(TestError::Fail(_, case)) => {
@@ -142,32 +147,34 @@ fn run_seed(seed: u64, cases: &impl Strategy<Value = Case>, coverage: &RefCell<C
     }
 }
 
-fn cases() -> impl Strategy<Value = Case> {
+fn sale_cases() -> impl Strategy<Value = TestCase> {
     let setup = prop_oneof![
         1 => Just(Setup::Uninitialized),
         20 => Just(Setup::Sale),
-        35 => Just(Setup::Upgraded),
+        35 => Just(Setup::Rules2Active),
         5 => Just(Setup::NearKeyLimit),
         5 => Just(Setup::LargeGroup),
     ];
-    let moves =
-        prop_oneof![generate::moves(MOVES_PER_CASE, Pace::Fast), generate::moves(MOVES_PER_CASE, Pace::Slow)];
-    (setup, moves).prop_map(|(setup, moves)| Case { setup, moves })
+    let moves = prop_oneof![
+        generate::steps(STEPS_PER_CASE, TimePace::Fast),
+        generate::steps(STEPS_PER_CASE, TimePace::Slow)
+    ];
+    (setup, moves).prop_map(|(setup, steps)| TestCase { setup, steps })
 }
 
-fn archive_cases() -> impl Strategy<Value = Case> {
-    let setup = prop_oneof![1 => Just(Setup::Sale), 7 => Just(Setup::Upgraded)];
-    (setup, generate::history_moves()).prop_map(|(setup, moves)| Case { setup, moves })
+fn archive_cases() -> impl Strategy<Value = TestCase> {
+    let setup = prop_oneof![1 => Just(Setup::Sale), 7 => Just(Setup::Rules2Active)];
+    (setup, generate::archiving_steps()).prop_map(|(setup, steps)| TestCase { setup, steps })
 }
 
-fn waiting_list_cases() -> impl Strategy<Value = Case> {
-    access_moves::access_moves().prop_map(|moves| Case { setup: Setup::Scarce, moves })
+fn waiting_list_cases() -> impl Strategy<Value = TestCase> {
+    waiting_list_steps::waiting_list_steps().prop_map(|steps| TestCase { setup: Setup::ScarceStock, steps })
 }
 
 /// Returns a step-by-step trace of a case, up to its failure.
-fn failure_trace(case: &Case) -> String {
+fn failure_trace(case: &TestCase) -> String {
     let coverage = RefCell::default();
-    let mut runner = Runner::new(&coverage);
+    let mut runner = LockstepRunner::new(&coverage);
     runner.trace = Some(Vec::new());
     let result = catch_unwind(AssertUnwindSafe(|| runner.run(case)));
     let failure = match result {
@@ -180,6 +187,6 @@ fn failure_trace(case: &Case) -> String {
 }
 
 /// Writes directly to stderr, bypassing output capture, so that passing runs print their seeds too.
-fn log(line: &str) {
+fn log_uncaptured(line: &str) {
     writeln!(std::io::stderr(), "{line}").expect("failed to write to stderr");
 }

@@ -2,25 +2,28 @@
 //! valid for the current state.
 
 use engine::command::ProviderEvent;
-use engine::saga::{ProviderResult, TaskReport};
+use engine::saga::{PaymentTaskReport, ProviderResult};
 use engine::{Command, LogDuration, ProviderRefundId, RefundId, ReservationId};
 
 use super::fixtures::id_number;
-use super::moves::{Pick, ResultChoice, pick_from, pick_reservation};
-use super::reference::{OrderPayment, PaymentAttempt, Reservation, Shop, Stage, Transition, needs_rules_2};
-use crate::fixtures::{refund_id, reservation_id, text};
+use super::reference::{
+    ModelShard, OrderPayment, PaymentAttempt, PaymentStage, Reservation, Transition, needs_rules_2,
+};
+use super::steps::{ResultChoice, TargetChoice, pick_from, pick_reservation};
+use crate::fixtures::{parse_valid, refund_id, reservation_id};
 
-pub(crate) fn report(
-    pick: Pick,
+pub(crate) fn build_task_report(
+    pick: TargetChoice,
     attempt: Option<u8>,
     last_seen_event: u64,
     choice: ResultChoice,
-    shop: &Shop,
+    model: &ModelShard,
 ) -> Command {
-    let is_open = |payment: &PaymentAttempt| !matches!(payment.stage, Stage::Closed | Stage::Captured);
+    let is_open =
+        |payment: &PaymentAttempt| !matches!(payment.stage, PaymentStage::Closed | PaymentStage::Captured);
     let has_open_attempt = |record: &Reservation| record.attempts.iter().any(is_open);
-    let reservation = pick_reservation(pick, shop, has_open_attempt, |record| !record.attempts.is_empty());
-    let last = shop.reservations.get(&reservation).map_or(1, |record| record.attempts.len());
+    let reservation = pick_reservation(pick, model, has_open_attempt, |record| !record.attempts.is_empty());
+    let last = model.reservations.get(&reservation).map_or(1, |record| record.attempts.len());
     let last = u8::try_from(last).expect("at most ten payment attempts");
     let attempt = match attempt {
         None => last,
@@ -28,33 +31,37 @@ pub(crate) fn report(
         Some(nth) => 1 + nth % last,
     };
     let candidates = candidate_results(reservation, attempt);
-    let found = shop.payment_attempt(reservation, attempt);
-    let is_overdue = found.is_some_and(|(record, payment)| shop.now >= payment.pay_by(record.release_by()));
-    let payment = found.map(|(_, payment)| payment);
+    let record_and_payment = model.payment_attempt(reservation, attempt);
+    let is_overdue =
+        record_and_payment.is_some_and(|(record, payment)| model.now >= payment.pay_by(record.release_by()));
+    let payment = record_and_payment.map(|(_, payment)| payment);
     // One buyer in three is slow at 3-D Secure, which leaves time to abandon the payment or to time it out.
-    let waits_for_buyer = id_number(reservation.random()).is_multiple_of(3)
-        && payment.is_some_and(|payment| matches!(payment.stage, Stage::Created | Stage::RequiresAction));
-    let is_created = payment.is_some_and(|payment| payment.stage == Stage::Created);
-    let is_order_id_taken = payment.is_some_and(|payment| shop.orders.contains_key(&payment.order));
+    let waits_for_buyer = id_number(reservation.random_bits()).is_multiple_of(3)
+        && payment.is_some_and(|payment| {
+            matches!(payment.stage, PaymentStage::Created | PaymentStage::RequiresAction)
+        });
+    let is_created = payment.is_some_and(|payment| payment.stage == PaymentStage::Created);
+    let is_order_id_taken = payment.is_some_and(|payment| model.orders.contains_key(&payment.order));
     let result = match choice {
         // The first two arms force rare cases: a captured payment that cannot become an order, and a payment
         // that is processing.
         ResultChoice::Advancing(0)
-            if is_created && is_order_id_taken && id_number(reservation.random()) % 2 == 1 =>
+            if is_created && is_order_id_taken && id_number(reservation.random_bits()) % 2 == 1 =>
         {
             ProviderResult::Captured
         }
-        ResultChoice::Advancing(0) if is_created && id_number(reservation.random()) % 3 == 1 => {
+        ResultChoice::Advancing(0) if is_created && id_number(reservation.random_bits()) % 3 == 1 => {
             ProviderResult::Processing
         }
         ResultChoice::Any(nth) => candidates[usize::from(nth) % candidates.len()].clone(),
         ResultChoice::Advancing(0) if waits_for_buyer && is_overdue => ProviderResult::TimedOut,
-        ResultChoice::Advancing(0) if waits_for_buyer => ProviderResult::ActionRequired(text("{}")),
+        ResultChoice::Advancing(0) if waits_for_buyer => ProviderResult::ActionRequired(parse_valid("{}")),
         ResultChoice::Advancing(nth) => {
-            let advancing =
-                candidates.iter().filter(|result| payment.is_some_and(|payment| advances(payment, result)));
+            let advancing = candidates
+                .iter()
+                .filter(|result| payment.is_some_and(|payment| advances_payment(payment, result)));
             let advancing = advancing
-                .filter(|result| shop.is_upgraded || !needs_rules_2(result))
+                .filter(|result| model.is_rules_2_active || !needs_rules_2(result))
                 .filter(|result| is_overdue || **result != ProviderResult::TimedOut)
                 .collect::<Vec<_>>();
             advancing
@@ -62,13 +69,13 @@ pub(crate) fn report(
                 .map_or(ProviderResult::Unchanged, |&result| result.clone())
         }
     };
-    Command::Report(TaskReport { reservation, attempt, last_seen_event, result })
+    Command::ReportTask(PaymentTaskReport { reservation, attempt, last_seen_event, result })
 }
 
-fn advances(payment: &PaymentAttempt, result: &ProviderResult) -> bool {
+fn advances_payment(payment: &PaymentAttempt, result: &ProviderResult) -> bool {
     match Transition::lookup(payment, result) {
         Transition::Refused | Transition::Unchanged => false,
-        Transition::To(stage) => stage != payment.stage,
+        Transition::ToStage(stage) => stage != payment.stage,
         _ => true,
     }
 }
@@ -76,7 +83,7 @@ fn advances(payment: &PaymentAttempt, result: &ProviderResult) -> bool {
 /// Returns the candidate results, ordered so that the first result that advances a payment attempt leads
 /// towards success.
 fn candidate_results(reservation: ReservationId, attempt: u8) -> Vec<ProviderResult> {
-    let number = id_number(reservation.random());
+    let number = id_number(reservation.random_bits());
     let intent = format!("pi-{number}-{attempt}");
     // Some payments start without a stated window, and some have a window that ordinary waits exceed.
     let window =
@@ -88,43 +95,47 @@ fn candidate_results(reservation: ReservationId, attempt: u8) -> Vec<ProviderRes
     };
     vec![
         first_start,
-        ProviderResult::Created(text(&intent)),
+        ProviderResult::Created(parse_valid(&intent)),
         ProviderResult::Authorized { capture_before: None },
         ProviderResult::TimedOut,
-        ProviderResult::ActionRequired(text("{}")),
+        ProviderResult::ActionRequired(parse_valid("{}")),
         ProviderResult::Processing,
         ProviderResult::Captured,
-        ProviderResult::CompensationCreated(text("re-1")),
+        ProviderResult::CompensationCreated(parse_valid("re-1")),
         ProviderResult::Compensated,
-        ProviderResult::Declined(text("no_money")),
+        ProviderResult::Declined(parse_valid("no_money")),
         ProviderResult::Cancelled,
-        ProviderResult::CaptureFailed(text("expired")),
-        ProviderResult::CompensationFailed(text("returned")),
-        ProviderResult::CompensationCreated(text("re-2")),
-        ProviderResult::Rejected(text("bad_card")),
-        ProviderResult::RequestFailed(text("account_invalid")),
+        ProviderResult::CaptureFailed(parse_valid("expired")),
+        ProviderResult::CompensationFailed(parse_valid("returned")),
+        ProviderResult::CompensationCreated(parse_valid("re-2")),
+        ProviderResult::Rejected(parse_valid("bad_card")),
+        ProviderResult::RequestFailed(parse_valid("account_invalid")),
         ProviderResult::PartiallyCaptured(if number.is_multiple_of(8) { 0 } else { 100 }),
         second_start,
-        ProviderResult::Created(text("pi-other")),
+        ProviderResult::Created(parse_valid("pi-other")),
         ProviderResult::Unchanged,
     ]
 }
 
 /// Builds a report on a refund. Unless `is_matching`, the report has the wrong payment attempt number (one
 /// too high).
-pub(crate) fn report_refund(pick: Pick, choice: u8, is_matching: bool, shop: &Shop) -> Command {
-    let (refund, reservation, attempt) = pick_refund(pick, shop);
+pub(crate) fn build_refund_report(
+    pick: TargetChoice,
+    choice: u8,
+    is_matching: bool,
+    model: &ModelShard,
+) -> Command {
+    let (refund, reservation, attempt) = pick_refund(pick, model);
     // Most reports would otherwise end a refund before it can be reduced.
-    let is_reducible = shop
-        .refunds
-        .get(&refund)
-        .is_some_and(|refund| refund.remainder == Some(refund.amount) && refund.provider_id.is_none());
+    let is_reducible = model.refunds.get(&refund).is_some_and(|refund| {
+        refund.requested_remainder == Some(refund.amount) && refund.provider_id.is_none()
+    });
     let choice = if is_reducible && choice.is_multiple_of(2) { 6 } else { choice };
     let results = [
         ProviderResult::RefundSucceeded(refund),
         ProviderResult::RefundCreated(refund, provider_refund_id(refund, false)),
         ProviderResult::RefundCreated(refund, provider_refund_id(refund, true)),
-        ProviderResult::RefundFailed(refund, text("returned")),
+        ProviderResult::RefundFailed(refund, parse_valid("returned")),
         ProviderResult::RefundUnchanged(refund),
         ProviderResult::RefundSucceeded(refund),
         ProviderResult::RefundReduced(refund, 70),
@@ -132,38 +143,53 @@ pub(crate) fn report_refund(pick: Pick, choice: u8, is_matching: bool, shop: &Sh
     ];
     let result = results[usize::from(choice) % results.len()].clone();
     let attempt = if is_matching { attempt } else { attempt + 1 };
-    Command::Report(TaskReport { reservation, attempt, last_seen_event: u64::from(choice % 2), result })
+    Command::ReportTask(PaymentTaskReport {
+        reservation,
+        attempt,
+        last_seen_event: u64::from(choice % 2),
+        result,
+    })
 }
 
 /// Returns the provider's id for the first or the second request of a refund.
 pub(crate) fn provider_refund_id(refund: RefundId, is_second: bool) -> ProviderRefundId {
-    text(&format!("re-{}-{}", id_number(refund.random()), 1 + u8::from(is_second)))
+    parse_valid(&format!("re-{}-{}", id_number(refund.random_bits()), 1 + u8::from(is_second)))
 }
 
-pub(crate) fn provider_event(pick: Pick, event: u8, intent: Option<bool>, shop: &Shop) -> Command {
+pub(crate) fn build_provider_event(
+    pick: TargetChoice,
+    event: u8,
+    intent: Option<bool>,
+    model: &ModelShard,
+) -> Command {
     let has_attempts = |record: &Reservation| !record.attempts.is_empty();
-    let reservation = pick_reservation(pick, shop, has_attempts, has_attempts);
-    let first_intent = shop.payment_attempt(reservation, 1).and_then(|(_, payment)| payment.intent.clone());
-    let intent =
-        intent.map(|is_matching| if is_matching { first_intent } else { None }.unwrap_or(text("pi-other")));
-    let event = text(&format!("evt-{event}"));
+    let reservation = pick_reservation(pick, model, has_attempts, has_attempts);
+    let first_intent = model.payment_attempt(reservation, 1).and_then(|(_, payment)| payment.intent.clone());
+    let intent = intent
+        .map(|is_matching| if is_matching { first_intent } else { None }.unwrap_or(parse_valid("pi-other")));
+    let event = parse_valid(&format!("evt-{event}"));
     Command::ProviderEvent(ProviderEvent { event, reservation, intent, refund: None })
 }
 
-pub(crate) fn refund_event(pick: Pick, event: u8, is_matching: bool, shop: &Shop) -> Command {
-    let (refund, reservation, _) = pick_refund(pick, shop);
+pub(crate) fn build_refund_event(
+    pick: TargetChoice,
+    event: u8,
+    is_matching: bool,
+    model: &ModelShard,
+) -> Command {
+    let (refund, reservation, _) = pick_refund(pick, model);
     let reservation = if is_matching { reservation } else { reservation_id(0) };
-    let event = text(&format!("evt-{event}"));
+    let event = parse_valid(&format!("evt-{event}"));
     Command::ProviderEvent(ProviderEvent { event, reservation, intent: None, refund: Some(refund) })
 }
 
 /// Picks a refund, usually a provider refund, and returns it with its reservation and payment attempt.
-fn pick_refund(pick: Pick, shop: &Shop) -> (RefundId, ReservationId, u8) {
-    let order_payment = |id: &RefundId| &shop.orders[&shop.refunds[id].order].payment;
+fn pick_refund(pick: TargetChoice, model: &ModelShard) -> (RefundId, ReservationId, u8) {
+    let order_payment = |id: &RefundId| &model.orders[&model.refunds[id].order].payment;
     let is_provider_refund = |id: &RefundId| matches!(order_payment(id), OrderPayment::Provider { .. });
-    let wants_any = matches!(pick, Pick::Any(nth) if nth % 8 == 0);
+    let wants_any = matches!(pick, TargetChoice::Any(nth) if nth % 8 == 0);
     // Refunds made directly at the provider have no tasks, and the provider's events lack their ids.
-    let own = shop.refunds.keys().copied().filter(|id| !shop.refunds[id].is_outside);
+    let own = model.refunds.keys().copied().filter(|id| !model.refunds[id].is_made_at_provider);
     let refunds = own.filter(|id| wants_any || is_provider_refund(id)).collect::<Vec<_>>();
     let Some(id) = pick_from(&refunds, pick) else {
         return (refund_id(0), reservation_id(0), 1);
@@ -172,5 +198,5 @@ fn pick_refund(pick: Pick, shop: &Shop) -> (RefundId, ReservationId, u8) {
         OrderPayment::Provider { attempt, .. } => *attempt,
         _ => 1,
     };
-    (id, shop.orders[&shop.refunds[&id].order].reservation, attempt)
+    (id, model.orders[&model.refunds[&id].order].reservation, attempt)
 }

@@ -1,58 +1,62 @@
 //! Two replicas of one shard. The first applies one command at a time and is sometimes reloaded from its
 //! snapshot. The second applies the same commands in larger batches and never restarts.
 
-use engine::{Batch, Fingerprint, LogTime, Proposal, Shard};
+use engine::{Batch, IdempotencyFingerprint, LogTime, Proposal, Shard};
 
 use super::fixtures::SHARD;
 use super::reference::Request;
-use crate::fixtures::{Applied, SECRET, apply_batch, load};
+use crate::fixtures::{ApplyOutput, SECRET, apply_batch, load_snapshot};
 
 /// The result of a check, with a description of the mismatch on failure.
 pub(crate) type CheckResult = Result<(), String>;
 
 pub(crate) struct Replicas {
-    pub(crate) first: Shard,
-    second: Shard,
+    pub(crate) unbatched: Shard,
+    batched: Shard,
     /// The commands that only the first replica has applied. They share one time and one rules (state
     /// machine) version.
-    pending: Option<Batch>,
+    pending_batch: Option<Batch>,
     /// The first replica's results for `pending`.
-    pending_results: Applied,
+    pending_results: ApplyOutput,
 }
 
 impl Replicas {
     pub(crate) fn new() -> Replicas {
         let shard = || Shard::new(SHARD);
-        Replicas { first: shard(), second: shard(), pending: None, pending_results: Applied::default() }
+        Replicas {
+            unbatched: shard(),
+            batched: shard(),
+            pending_batch: None,
+            pending_results: ApplyOutput::default(),
+        }
     }
 
     /// Applies the requests to the first replica as one batch and queues them for the second. If their time
     /// or rules version differs from the queued batch, the second replica catches up first.
-    pub(crate) fn apply(&mut self, requests: &[Request]) -> Result<Applied, String> {
-        self.apply_at(requests[0].now, requests[0].rules, requests)
+    pub(crate) fn apply(&mut self, requests: &[Request]) -> Result<ApplyOutput, String> {
+        self.apply_at(requests[0].now, requests[0].rules_version, requests)
     }
 
     /// Like [`Replicas::apply`], but the batch may be empty.
     pub(crate) fn apply_at(
         &mut self,
         now: LogTime,
-        rules: u16,
+        rules_version: u16,
         requests: &[Request],
-    ) -> Result<Applied, String> {
-        let time = now.max(self.first.now());
-        let can_join = |batch: &Batch| (batch.now, batch.rules_version) == (time, rules);
-        if !self.pending.as_ref().is_some_and(can_join) {
-            self.catch_up()?;
+    ) -> Result<ApplyOutput, String> {
+        let time = now.max(self.unbatched.now());
+        let can_join = |batch: &Batch| (batch.now, batch.rules_version) == (time, rules_version);
+        if !self.pending_batch.as_ref().is_some_and(can_join) {
+            self.flush_pending_batch()?;
         }
-        let proposals = requests.iter().map(proposal).collect::<Vec<_>>();
-        let applied =
-            apply(&mut self.first, Batch { now, rules_version: rules, proposals: proposals.clone() });
+        let proposals = requests.iter().map(to_proposal).collect::<Vec<_>>();
+        let applied = apply(&mut self.unbatched, Batch { now, rules_version, proposals: proposals.clone() });
         // A deadline that is already due would make the leader propose batches without end.
-        if let Some(deadline) = self.first.next_deadline().filter(|&deadline| deadline <= time) {
+        if let Some(deadline) = self.unbatched.next_deadline().filter(|&deadline| deadline <= time) {
             return Err(format!("the next deadline, {deadline:?}, is not after the batch at {time:?}"));
         }
         let pending =
-            self.pending.get_or_insert(Batch { now: time, rules_version: rules, proposals: Vec::new() });
+            self.pending_batch.get_or_insert(Batch { now: time, rules_version, proposals: Vec::new() });
         pending.proposals.extend(proposals);
         self.pending_results.outcomes.extend(applied.outcomes.iter().cloned());
         self.pending_results.events.extend(applied.events.iter().cloned());
@@ -60,34 +64,43 @@ impl Replicas {
     }
 
     /// Applies the queued batch to the second replica and checks that both replicas agree.
-    pub(crate) fn catch_up(&mut self) -> CheckResult {
-        let Some(batch) = self.pending.take() else { return Ok(()) };
-        let (applied, expected) = (apply(&mut self.second, batch), std::mem::take(&mut self.pending_results));
+    pub(crate) fn flush_pending_batch(&mut self) -> CheckResult {
+        let Some(batch) = self.pending_batch.take() else { return Ok(()) };
+        let (applied, expected) =
+            (apply(&mut self.batched, batch), std::mem::take(&mut self.pending_results));
         check_eq("outcomes of separate and combined batches", &expected.outcomes, &applied.outcomes)?;
         check_eq("events of separate and combined batches", &expected.events, &applied.events)?;
-        let deadlines = (self.first.next_deadline(), self.second.next_deadline());
+        let deadlines = (self.unbatched.next_deadline(), self.batched.next_deadline());
         check_eq("next deadline after separate and combined batches", &deadlines.0, &deadlines.1)?;
-        check_eq("hash after separate and combined batches", &self.first.hash(), &self.second.hash())
+        check_eq(
+            "hash after separate and combined batches",
+            &self.unbatched.state_hash(),
+            &self.batched.state_hash(),
+        )
     }
 
     /// Checks that the first replica survives a snapshot round trip. If `keep_loaded` is set, continues with
     /// the loaded copy.
-    pub(crate) fn reload(&mut self, keep_loaded: bool) -> CheckResult {
-        let loaded = load(SHARD, self.first.snapshot().chunks());
+    pub(crate) fn check_snapshot_round_trip(&mut self, keep_loaded: bool) -> CheckResult {
+        let loaded = load_snapshot(SHARD, self.unbatched.snapshot().chunks());
         let loaded = loaded.map_err(|error| format!("failed to load a snapshot: {error}"))?;
-        check_eq("hash before and after a reload", &self.first.hash(), &loaded.hash())?;
+        check_eq("hash before and after a reload", &self.unbatched.state_hash(), &loaded.state_hash())?;
         check_eq(
             "next deadline before and after a reload",
-            &self.first.next_deadline(),
+            &self.unbatched.next_deadline(),
             &loaded.next_deadline(),
         )?;
         if keep_loaded {
-            check_eq("recomputed and incremental hash", &loaded.recomputed_hash(), &loaded.hash())?;
-            let (before, after) = (self.first.tasks(None), loaded.tasks(None));
+            check_eq(
+                "recomputed and incremental hash",
+                &loaded.recompute_state_hash(),
+                &loaded.state_hash(),
+            )?;
+            let (before, after) = (self.unbatched.payment_tasks(None), loaded.payment_tasks(None));
             let (before, after) = (before.collect::<Vec<_>>(), after.collect::<Vec<_>>());
             check_eq("tasks before and after a reload", &before, &after)?;
-            check_eq("alarms before and after a reload", &self.first.alarms(), &loaded.alarms())?;
-            self.first = loaded;
+            check_eq("alarms before and after a reload", &self.unbatched.alarms(), &loaded.alarms())?;
+            self.unbatched = loaded;
         }
         Ok(())
     }
@@ -105,14 +118,15 @@ pub(crate) fn check_eq<T: PartialEq + std::fmt::Debug>(
     }
 }
 
-fn apply(shard: &mut Shard, batch: Batch) -> Applied {
+fn apply(shard: &mut Shard, batch: Batch) -> ApplyOutput {
     let applied = apply_batch(shard, &batch);
     // Drain the change lists. They are not part of the replicated state and are not checked here.
     let _ = (shard.take_changed_products(), shard.take_changed_tasks());
     applied
 }
 
-fn proposal(request: &Request) -> Proposal {
-    let key = request.key.as_ref().map(|scope| Fingerprint::new(&SECRET, scope, &request.command));
-    Proposal { command: request.command.clone(), key, not_after: request.not_after }
+fn to_proposal(request: &Request) -> Proposal {
+    let key_fingerprint =
+        request.key.as_ref().map(|scope| IdempotencyFingerprint::new(&SECRET, scope, &request.command));
+    Proposal { command: request.command.clone(), key_fingerprint, not_after: request.not_after }
 }

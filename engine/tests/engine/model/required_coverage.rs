@@ -84,10 +84,10 @@ const OUTCOMES: &[(&str, &str)] = &[
          Conflict Held, Conflict Paid, Conflict PaymentModeMismatch Provider, Conflict Paying, Conflict \
          order Confirmed, ReservationExpired",
     ),
-    ("Release done", "Released, ReleasedToExpired"),
-    ("Release replayed", "Released"),
+    ("AbandonCheckout done", "CheckoutAbandoned, CheckoutAbandonedAndExpired"),
+    ("AbandonCheckout replayed", "CheckoutAbandoned"),
     (
-        "Release refused",
+        "AbandonCheckout refused",
         "NotReady, TooLate, NotFound, KeyReused, Conflict Cancelled, Conflict Held, Conflict Paid, \
         Conflict Paying, ReservationExpired",
     ),
@@ -107,10 +107,10 @@ const OUTCOMES: &[(&str, &str)] = &[
         Conflict order Cancelled, Conflict order Confirmed, Conflict order PartiallyRefunded, \
         Conflict order Refunded",
     ),
-    ("Report done", "Internal"),
-    ("Report replayed", "Internal"),
+    ("ReportTask done", "Internal"),
+    ("ReportTask replayed", "Internal"),
     (
-        "Report refused",
+        "ReportTask refused",
         "NotReady, TooLate, NotFound, KeyReused, Conflict Cancelled, Conflict Expired, Conflict Held, \
         Conflict Paid, Conflict Paying, Conflict order Cancelled, Conflict order Confirmed, \
         Conflict order PartiallyRefunded, Conflict order Refunded",
@@ -127,7 +127,7 @@ const OUTCOMES: &[(&str, &str)] = &[
     ("Checkout done", "Reservation"),
     ("Checkout refused", "Conflict ChargesRequired"),
     ("Confirm refused", "Conflict ChargesRequired"),
-    ("Release done", "Reservation"),
+    ("AbandonCheckout done", "Reservation"),
     ("Pay done", "Reservation, PaymentStarted 4"),
     ("Pay replayed", "Reservation"),
     ("Pay refused", "AmountMismatch, Conflict ChargesRequired"),
@@ -152,8 +152,8 @@ const OUTCOMES: &[(&str, &str)] = &[
     ("PaymentChanged refused", "NotReady, NotFound, KeyReused, Conflict NoProviderPayment"),
     ("AdvanceProviderCursor done", "Internal"),
     ("AdvanceProviderCursor refused", "NotReady, KeyReused"),
-    ("SetRegister done", "Internal"),
-    ("SetRegister refused", "NotReady, RevisionMismatch"),
+    ("SetNodeRegister done", "Internal"),
+    ("SetNodeRegister refused", "NotReady, RevisionMismatch"),
     ("ProviderEvent done", "Internal"),
     ("ProviderEvent replayed", "Internal"),
     ("ProviderEvent refused", "NotReady, TooLate, NotFound, KeyReused"),
@@ -245,17 +245,17 @@ const ARCHIVE_SITUATIONS: &[(&str, &str)] = &[
 
 /// Like [`ARCHIVE_SITUATIONS`], for the run with queues, waitlists and draws (lotteries).
 const WAITING_LIST_SITUATIONS: &[(&str, &str)] = &[
-    ("SetMode Open", "done Access, refused BuyersWaiting"),
-    ("SetMode Queue", "done Access, refused BuyersWaiting, refused Invalid MaxActive"),
+    ("SetMode Open", "done WaitingLists, refused BuyersWaiting"),
+    ("SetMode Queue", "done WaitingLists, refused BuyersWaiting, refused Invalid MaxActive"),
     (
         "SetMode Draw",
-        "done Access, refused BuyersWaiting, refused draw Committed, refused draw Allocating, \
+        "done WaitingLists, refused BuyersWaiting, refused draw Committed, refused draw Allocating, \
         refused Invalid DrawClosesAt, refused Invalid OfferSeconds",
     ),
     ("mode change", "keeps the queue, keeps the draw, discards entries"),
-    ("ChangeQueue", "done Access, refused Mode"),
+    ("ChangeQueue", "done WaitingLists, refused Mode"),
     ("ChangeQueue refused Invalid", "MaxActive, AdmitPerMinute, AdmissionSeconds, MaxWaiting"),
-    ("Admit", "done Access, refused Mode, refused Invalid Buyers, refused Invalid AdmissionExpiresAt"),
+    ("Admit", "done WaitingLists, refused Mode, refused Invalid Buyers, refused Invalid AdmissionExpiresAt"),
     ("presale", "includes an admitted buyer, ends as Done, ends as Expired"),
     ("Join Queue done", "Waiting, Admitted, Done"),
     ("Join Queue refused", "NotReady, TooLate, NotFound, Invalid Buyer, Mode, SaleEnded, ListFull"),
@@ -295,11 +295,11 @@ const WAITING_LIST_SITUATIONS: &[(&str, &str)] = &[
         "Invalid Quantity, Mode, SaleNotStarted, SaleEnded, LimitReached, EntryExists, draw Closed, draw Done",
     ),
     ("Leave Draw", "done Internal, refused NotFound, refused Mode, refused draw Closed, refused draw Done"),
-    ("CommitDraw", "done Access, refused Stale"),
+    ("CommitDraw", "done WaitingLists, refused Stale"),
     ("CommitDraw refused draw", "Open, Committed, Allocating, Done"),
-    ("RevealDraw", "done Access, refused Stale"),
+    ("RevealDraw", "done WaitingLists, refused Stale"),
     ("RevealDraw refused draw", "Open, Closed, Allocating, Done"),
-    ("AllocateDraw", "done Access, refused Stale"),
+    ("AllocateDraw", "done WaitingLists, refused Stale"),
     ("AllocateDraw refused draw", "Open, Closed, Committed, Done"),
     ("entry is", "Won, Lost, Won after a loss"),
     ("draw is", "purged"),
@@ -313,21 +313,21 @@ const WAITING_LIST_SITUATIONS: &[(&str, &str)] = &[
 
 impl Coverage {
     /// Returns the required situations that occurred too rarely.
-    pub(crate) fn missed(&self) -> Vec<String> {
+    pub(crate) fn missed_situations(&self) -> Vec<String> {
         let transitions = split_list(STAGES).flat_map(|stage| {
             split_list(PROVIDER_RESULTS).map(move |result| format!("{stage} and {result}"))
         });
         let edge_cases = EDGE_CASES.iter().map(|&label| label.to_owned());
-        let required = labels(OUTCOMES).chain(transitions).chain(edge_cases);
+        let required = expand_labels(OUTCOMES).chain(transitions).chain(edge_cases);
         required.filter(|label| self.is_missed(label)).collect()
     }
 
     pub(crate) fn missed_in_archive_run(&self) -> Vec<String> {
-        labels(ARCHIVE_SITUATIONS).filter(|label| self.is_missed(label)).collect()
+        expand_labels(ARCHIVE_SITUATIONS).filter(|label| self.is_missed(label)).collect()
     }
 
     pub(crate) fn missed_in_waiting_list_run(&self) -> Vec<String> {
-        labels(WAITING_LIST_SITUATIONS).filter(|label| self.is_missed(label)).collect()
+        expand_labels(WAITING_LIST_SITUATIONS).filter(|label| self.is_missed(label)).collect()
     }
 
     fn is_missed(&self, label: &str) -> bool {
@@ -336,7 +336,7 @@ impl Coverage {
 }
 
 /// Joins each prefix with every item of its list.
-fn labels(table: &[(&str, &str)]) -> impl Iterator<Item = String> {
+fn expand_labels(table: &[(&str, &str)]) -> impl Iterator<Item = String> {
     table.iter().flat_map(|(prefix, list)| split_list(list).map(move |item| format!("{prefix} {item}")))
 }
 

@@ -2,7 +2,7 @@
 //! of those reads.
 
 use engine::command::PaymentChanged;
-use engine::saga::{ObservedPayment, ObservedRefund, ProviderResult, TaskReport};
+use engine::saga::{ObservedPayment, ObservedRefund, PaymentTaskReport, ProviderResult};
 use engine::view::{CaptureStatus, Dispute, RefundStatus};
 use engine::{Command, OrderId, ProviderRefundId, RefundId};
 use proptest::collection::vec;
@@ -10,27 +10,27 @@ use proptest::option;
 use proptest::prelude::*;
 use proptest::sample::select;
 
-use super::moves::{Pick, pick_order};
 use super::provider::provider_refund_id;
-use super::reference::{Order, OrderPayment, Shop};
-use crate::fixtures::{START, reservation_id, text};
+use super::reference::{ModelShard, Order, OrderPayment};
+use super::steps::{TargetChoice, pick_order};
+use crate::fixtures::{START_TIME, parse_valid, reservation_id};
 
 /// What a read finds. It need not be a possible history of the payment.
 #[derive(Clone, Debug)]
 pub(crate) struct SyncSpec {
     /// The number of the order's latest requests that the read does not cover.
-    uncovered: u64,
+    uncovered_request_count: u64,
     /// The captured amount, if it differs from the recorded one.
-    captured: Option<u64>,
+    captured_amount: Option<u64>,
     /// For each refund that the shop requested, newest first: its status, and whether the provider's refund
     /// comes from a second request with the original amount.
     own_refunds: Vec<Option<(RefundStatus, bool)>>,
-    /// For each of [`OUTSIDE_AMOUNTS`], the status of a refund of that amount made directly at the provider.
-    outside_refunds: Vec<Option<RefundStatus>>,
+    /// For each of [`PROVIDER_MADE_REFUND_AMOUNTS`], the status of a refund of that amount made directly at the provider.
+    provider_made_refunds: Vec<Option<RefundStatus>>,
     disputes: Vec<Option<&'static str>>,
 }
 
-const OUTSIDE_AMOUNTS: [u64; 3] = [30, 70, 100];
+const PROVIDER_MADE_REFUND_AMOUNTS: [u64; 3] = [30, 70, 100];
 
 pub(crate) fn sync_spec() -> impl Strategy<Value = SyncSpec> {
     use RefundStatus::{Failed, Pending, Succeeded};
@@ -40,93 +40,101 @@ pub(crate) fn sync_spec() -> impl Strategy<Value = SyncSpec> {
         select(vec![0, 0, 0, 1, 2]),
         option::weighted(0.1, select(vec![0, 70, u64::MAX])),
         vec(option::weighted(0.8, (status(), prop::bool::weighted(0.25))), 3),
-        vec(option::weighted(0.3, status()), OUTSIDE_AMOUNTS.len()),
+        vec(option::weighted(0.3, status()), PROVIDER_MADE_REFUND_AMOUNTS.len()),
         vec(option::weighted(0.25, dispute), 2),
     )
-        .prop_map(|(uncovered, captured, own_refunds, outside_refunds, disputes)| SyncSpec {
-            uncovered,
-            captured,
-            own_refunds,
-            outside_refunds,
-            disputes,
-        })
+        .prop_map(
+            |(uncovered_request_count, captured_amount, own_refunds, provider_made_refunds, disputes)| {
+                SyncSpec {
+                    uncovered_request_count,
+                    captured_amount,
+                    own_refunds,
+                    provider_made_refunds,
+                    disputes,
+                }
+            },
+        )
 }
 
 pub(crate) fn is_provider_paid(order: &Order) -> bool {
     order.capture() != CaptureStatus::External
 }
 
-pub(crate) fn payment_changed(pick: Pick, event: u8, shop: &Shop) -> Command {
-    let order = shop.orders.get(&pick_order(pick, shop, is_provider_paid));
+pub(crate) fn build_payment_changed(pick: TargetChoice, event: u8, model: &ModelShard) -> Command {
+    let order = model.orders.get(&pick_order(pick, model, is_provider_paid));
     let intent = match order.map(|order| &order.payment) {
         Some(OrderPayment::Provider { intent, .. }) => intent.clone(),
-        _ => text("pi-other"),
+        _ => parse_valid("pi-other"),
     };
     let reservation = order.map_or(reservation_id(0), |order| order.reservation);
     Command::PaymentChanged(Box::new(PaymentChanged {
-        event: text(&format!("evt-{event}")),
+        event: parse_valid(&format!("evt-{event}")),
         reservation,
         intent,
     }))
 }
 
-pub(crate) fn report(pick: Pick, spec: &SyncSpec, shop: &Shop) -> Command {
-    let waits = |order: &Order| {
+pub(crate) fn build_sync_report(pick: TargetChoice, spec: &SyncSpec, model: &ModelShard) -> Command {
+    let needs_sync = |order: &Order| {
         order.capture() == CaptureStatus::Captured && order.syncs_requested > order.syncs_covered
     };
-    let id = pick_order(pick, shop, waits);
-    let order = shop.orders.get(&id);
+    let id = pick_order(pick, model, needs_sync);
+    let order = model.orders.get(&id);
     let attempt = match order.map(|order| &order.payment) {
         Some(OrderPayment::Provider { attempt, .. }) => *attempt,
         _ => 1,
     };
     let dispute = |(number, status): (u8, &Option<&str>)| {
         Some(Dispute {
-            id: text(&format!("dp-{number}")),
-            status: text((*status)?),
-            reason: text("fraudulent"),
+            id: parse_valid(&format!("dp-{number}")),
+            status: parse_valid((*status)?),
+            reason: parse_valid("fraudulent"),
             amount: 100,
             evidence_due_by: None,
-            created_at: START,
+            created_at: START_TIME,
         })
     };
     let payment = ObservedPayment {
         order: id,
-        captured: spec.captured.or(order.map(|order| order.paid)).unwrap_or(100),
-        refunds: refunds(id, spec, shop),
+        captured_amount: spec.captured_amount.or(order.map(|order| order.paid_amount)).unwrap_or(100),
+        refunds: observed_refunds(id, spec, model),
         disputes: (0..).zip(&spec.disputes).filter_map(dispute).collect(),
     };
-    Command::Report(TaskReport {
+    Command::ReportTask(PaymentTaskReport {
         reservation: order.map_or(reservation_id(0), |order| order.reservation),
         attempt,
-        last_seen_event: order.map_or(0, |order| order.syncs_requested.saturating_sub(spec.uncovered)),
+        last_seen_event: order
+            .map_or(0, |order| order.syncs_requested.saturating_sub(spec.uncovered_request_count)),
         result: ProviderResult::Synced(Box::new(payment)),
     })
 }
 
-fn refunds(order: OrderId, spec: &SyncSpec, shop: &Shop) -> Vec<ObservedRefund> {
+fn observed_refunds(order: OrderId, spec: &SyncSpec, model: &ModelShard) -> Vec<ObservedRefund> {
     let recorded =
-        shop.refunds.iter().rev().filter(|(_, refund)| refund.order == order && !refund.is_outside);
+        model.refunds.iter().rev().filter(|(_, refund)| refund.order == order && !refund.is_made_at_provider);
     let own = recorded.zip(&spec.own_refunds).filter_map(|((&id, refund), choice)| {
         let (status, is_second) = (*choice)?;
         // Only a reduced refund can have a different amount at the provider. Invert the flag for such a
         // refund, so that it usually comes from the second request.
-        let is_second = is_second != refund.remainder.is_some_and(|original| original != refund.amount);
-        let amount = refund.remainder.filter(|_| is_second).unwrap_or(refund.amount);
-        Some(observed(provider_refund_id(id, is_second), Some(id), amount, status))
+        let is_second =
+            is_second != refund.requested_remainder.is_some_and(|original| original != refund.amount);
+        let amount = refund.requested_remainder.filter(|_| is_second).unwrap_or(refund.amount);
+        Some(observed_refund(provider_refund_id(id, is_second), Some(id), amount, status))
     });
-    let outside = OUTSIDE_AMOUNTS.iter().zip(&spec.outside_refunds).filter_map(|(&amount, status)| {
-        Some(observed(text(&format!("re-outside-{amount}")), None, amount, (*status)?))
-    });
+    let outside = PROVIDER_MADE_REFUND_AMOUNTS.iter().zip(&spec.provider_made_refunds).filter_map(
+        |(&amount, status)| {
+            Some(observed_refund(parse_valid(&format!("re-outside-{amount}")), None, amount, (*status)?))
+        },
+    );
     own.chain(outside).collect()
 }
 
-fn observed(
+fn observed_refund(
     id: ProviderRefundId,
-    requested_as: Option<RefundId>,
+    own_refund_id: Option<RefundId>,
     amount: u64,
     status: RefundStatus,
 ) -> ObservedRefund {
-    let error = (status == RefundStatus::Failed).then(|| text("account_closed"));
-    ObservedRefund { id, requested_as, amount, status, error }
+    let error = (status == RefundStatus::Failed).then(|| parse_valid("account_closed"));
+    ObservedRefund { id, own_refund_id, amount, status, error }
 }

@@ -1,32 +1,32 @@
 //! Formats the steps of a failing sequence for debugging.
 
-use engine::access::{AccessCommand, JoinRequest};
-use engine::saga::TaskReport;
+use engine::saga::PaymentTaskReport;
+use engine::waiting_lists::{JoinRequest, WaitingListCommand};
 use engine::{
-    BuyerId, Command, Done, LogTime, OrderId, Outcome, RefundId, Refusal, ReservationId, SaleTerms,
+    BuyerId, Command, CommandSuccess, LogTime, OrderId, Outcome, RefundId, Refusal, ReservationId, SaleTerms,
 };
 
 use super::fixtures::id_number;
 use super::reference::Request;
-use crate::fixtures::START;
+use crate::fixtures::START_TIME;
 
 /// Formats one request and its outcome.
-pub(crate) fn step(request: &Request, outcome: &Outcome, reloads: bool) -> String {
-    let mut line = format!("{} {}", time(request.now), command(&request.command));
+pub(crate) fn format_step(request: &Request, outcome: &Outcome, reloads: bool) -> String {
+    let mut line = format!("{} {}", format_time(request.now), format_command(&request.command));
     if let Some(key) = &request.key {
         line.push_str(&format!(", {} of {} at {}", key.key, key.principal, key.route));
     }
     if request.not_after != LogTime::NEVER {
-        line.push_str(&format!(", until {}", time(request.not_after)));
+        line.push_str(&format!(", until {}", format_time(request.not_after)));
     }
-    if request.rules != 1 {
-        line.push_str(&format!(", rules {}", request.rules));
+    if request.rules_version != 1 {
+        line.push_str(&format!(", rules {}", request.rules_version));
     }
     let result = match outcome {
-        Outcome::Done(done) => format!("done: {}", done_summary(done)),
-        Outcome::Replayed(done) => format!("replayed: {}", done_summary(done)),
-        Outcome::Refused(Refusal::LimitReached { limit, live, .. }) => {
-            format!("refused: limit of {limit} reached, {} are live", live.len())
+        Outcome::Done(done) => format!("done: {}", format_success(done)),
+        Outcome::Replayed(done) => format!("replayed: {}", format_success(done)),
+        Outcome::Refused(Refusal::LimitReached { limit, live_reservations, .. }) => {
+            format!("refused: limit of {limit} reached, {} are live", live_reservations.len())
         }
         Outcome::Refused(refusal) => format!("refused: {refusal:?}"),
     };
@@ -34,41 +34,44 @@ pub(crate) fn step(request: &Request, outcome: &Outcome, reloads: bool) -> Strin
 }
 
 /// Formats a batch without commands.
-pub(crate) fn tick(now: LogTime) -> String {
-    format!("{} empty batch", time(now))
+pub(crate) fn format_empty_batch(now: LogTime) -> String {
+    format!("{} empty batch", format_time(now))
 }
 
-fn done_summary(done: &Done) -> String {
+fn format_success(done: &CommandSuccess) -> String {
     match done {
-        Done::Internal => "no response".into(),
-        Done::Product { created, product } => {
+        CommandSuccess::Internal => "no response".into(),
+        CommandSuccess::Product { created, product } => {
             let state = if *created { "created" } else { "existing" };
             format!("{state}, {:?}, revision {}", product.status, product.revision)
         }
-        Done::Adjusted(adjustment) => format!("{:?}", adjustment.stock),
-        Done::Group(summary) => format!("{summary:?}"),
-        Done::Reservation(view) => {
+        CommandSuccess::Adjusted(adjustment) => format!("{:?}", adjustment.stock),
+        CommandSuccess::Group(summary) => format!("{summary:?}"),
+        CommandSuccess::Reservation(view) => {
             format!("{} {:?}: {} for {}", reservation_name(view.id), view.status, view.quantity, view.price)
         }
-        Done::Returned(view) => format!("{} returned in all", *view.order.returned),
-        Done::SyncRequested(view) => format!("sync of {} requested", order_name(view.id)),
-        Done::Access(view) => {
-            let queue = view.queue.as_ref().map(|queue| (queue.state, queue.waiting, queue.active));
-            let draw = view.draw.as_ref().map(|draw| (draw.progress.phase, draw.entries));
-            format!("{:?}, queue {queue:?}, draw {draw:?}, {} waitlisted", view.mode, view.waitlisted)
+        CommandSuccess::Returned(view) => format!("{} returned in all", *view.order.returned_units),
+        CommandSuccess::SyncRequested(view) => format!("sync of {} requested", order_name(view.id)),
+        CommandSuccess::WaitingLists(view) => {
+            let queue =
+                view.queue.as_ref().map(|queue| (queue.state, queue.waiting_count, queue.active_count));
+            let draw = view.draw.as_ref().map(|draw| (draw.progress.phase, draw.entry_count));
+            format!("{:?}, queue {queue:?}, draw {draw:?}, {} waitlisted", view.mode, view.waitlisted_count)
         }
-        Done::Entry(view) => format!("{:?}, behind {:?}", view.status, view.ahead),
-        Done::Reserved(id) => format!("{} held", reservation_name(*id)),
-        Done::Ordered(id) | Done::Confirmed(id) => format!("{} paid", reservation_name(*id)),
-        Done::Cancelled(id) => format!("{} cancelled", reservation_name(*id)),
-        Done::CheckedOut { reservation, pay_by } => {
-            format!("{} paying until {}", reservation_name(*reservation), time(*pay_by))
+        CommandSuccess::Entry(view) => format!("{:?}, behind {:?}", view.status, view.entries_ahead),
+        CommandSuccess::Reserved(id) => format!("{} held", reservation_name(*id)),
+        CommandSuccess::Ordered(id) | CommandSuccess::Confirmed(id) => {
+            format!("{} paid", reservation_name(*id))
         }
-        Done::Released(id) => format!("{} held again", reservation_name(*id)),
-        Done::ReleasedToExpired(id) => format!("{} expired", reservation_name(*id)),
-        Done::Refunded(id) => format!("{} succeeded", refund_name(*id)),
-        Done::RefundStarted(id) => format!("{} pending", refund_name(*id)),
-        Done::PaymentStarted { reservation, attempt } => {
+        CommandSuccess::Cancelled(id) => format!("{} cancelled", reservation_name(*id)),
+        CommandSuccess::CheckedOut { reservation, pay_by } => {
+            format!("{} paying until {}", reservation_name(*reservation), format_time(*pay_by))
+        }
+        CommandSuccess::CheckoutAbandoned(id) => format!("{} held again", reservation_name(*id)),
+        CommandSuccess::CheckoutAbandonedAndExpired(id) => format!("{} expired", reservation_name(*id)),
+        CommandSuccess::Refunded(id) => format!("{} succeeded", refund_name(*id)),
+        CommandSuccess::RefundStarted(id) => format!("{} pending", refund_name(*id)),
+        CommandSuccess::PaymentStarted { reservation, attempt } => {
             format!("{} paying, attempt {attempt}", reservation_name(*reservation))
         }
     }
@@ -77,30 +80,30 @@ fn done_summary(done: &Done) -> String {
 /// Formats sale terms, omitting the opening time, closing time and number of lanes (shards that share the
 /// stock) if they are the defaults.
 fn format_terms(terms: &SaleTerms) -> String {
-    let mut text = format!("{} for {}, by {:?}", terms.stock, terms.price, terms.payment);
+    let mut text = format!("{} for {}, by {:?}", terms.stock, terms.price, terms.payment_mode);
     text.push_str(&format!(
         ", limit {} {:?}, hold {} ms",
-        terms.max_per_buyer, terms.max_per_buyer_in_group, terms.hold.0
+        terms.max_per_buyer, terms.max_per_buyer_in_group, terms.hold_duration.0
     ));
     if terms.opens_at != LogTime::default() {
-        text.push_str(&format!(", opens {}", time(terms.opens_at)));
+        text.push_str(&format!(", opens {}", format_time(terms.opens_at)));
     }
     if let Some(closes_at) = terms.closes_at {
-        text.push_str(&format!(", closes {}", time(closes_at)));
+        text.push_str(&format!(", closes {}", format_time(closes_at)));
     }
-    if terms.lanes != 1 {
-        text.push_str(&format!(", {} lanes", terms.lanes));
+    if terms.lane_count != 1 {
+        text.push_str(&format!(", {} lanes", terms.lane_count));
     }
     text
 }
 
 /// Formats a time relative to the start of the sequence.
-fn time(at: LogTime) -> String {
-    let millis = i128::from(at.0) - i128::from(START.0);
+fn format_time(at: LogTime) -> String {
+    let millis = i128::from(at.0) - i128::from(START_TIME.0);
     format!("{}.{:03} s", millis.div_euclid(1_000), millis.rem_euclid(1_000))
 }
 
-fn command(command: &Command) -> String {
+fn format_command(command: &Command) -> String {
     match command {
         Command::InitShard(_) => "init shard".into(),
         Command::ActivateRules(rules) => format!("activate rules {}", rules.version),
@@ -123,7 +126,7 @@ fn command(command: &Command) -> String {
         Command::Checkout(checkout) => {
             format!("checkout {}{}", reservation_name(checkout.reservation), caller_suffix(&checkout.buyer))
         }
-        Command::Release(release) => {
+        Command::AbandonCheckout(release) => {
             format!("release {}{}", reservation_name(release.reservation), caller_suffix(&release.buyer))
         }
         Command::Confirm(confirm) => {
@@ -142,7 +145,7 @@ fn command(command: &Command) -> String {
             let restock = if refund.restock { " restock" } else { "" };
             format!("refund {amount} of {} as {}{restock}", order_name(refund.order), refund_name(refund.id))
         }
-        Command::Report(TaskReport { reservation, attempt, last_seen_event, result }) => {
+        Command::ReportTask(PaymentTaskReport { reservation, attempt, last_seen_event, result }) => {
             format!(
                 "report {} attempt {attempt} last seen event {last_seen_event}: {result:?}",
                 reservation_name(*reservation)
@@ -158,12 +161,12 @@ fn command(command: &Command) -> String {
                 event.event
             )
         }
-        Command::Access(command) => match &**command {
-            AccessCommand::Join(buyer, JoinRequest::Draw { product, quantity, .. }) => {
+        Command::WaitingList(command) => match &**command {
+            WaitingListCommand::Join(buyer, JoinRequest::Draw { product, quantity, .. }) => {
                 format!("enter the draw with {quantity} x {product} for {buyer}")
             }
-            AccessCommand::CommitDraw { draw, .. } => format!("commit draw {draw}"),
-            AccessCommand::RevealDraw { draw, .. } => format!("reveal draw {draw}"),
+            WaitingListCommand::CommitDraw { draw, .. } => format!("commit draw {draw}"),
+            WaitingListCommand::RevealDraw { draw, .. } => format!("reveal draw {draw}"),
             other => format!("{other:?}"),
         },
         other => format!("{other:?}"),
@@ -182,13 +185,13 @@ fn caller_suffix(buyer: &Option<BuyerId>) -> String {
 }
 
 fn reservation_name(id: ReservationId) -> String {
-    format!("r{}", id_number(id.random()))
+    format!("r{}", id_number(id.random_bits()))
 }
 
 fn order_name(id: OrderId) -> String {
-    format!("o{}", id_number(id.random()))
+    format!("o{}", id_number(id.random_bits()))
 }
 
 fn refund_name(id: RefundId) -> String {
-    format!("f{}", id_number(id.random()))
+    format!("f{}", id_number(id.random_bits()))
 }

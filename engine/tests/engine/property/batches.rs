@@ -1,21 +1,21 @@
 //! Generates batches of random commands over a small id space, so that commands often interact.
 
 use engine::command::{
-    AbandonPayment, ActivateRules, AdjustStock, Cancel, Checkout, Confirm, Pay, PaymentChanged,
-    ProviderEvent, Purchase, PutProduct, Refund, Release, Reserve, ReturnUnits, SaveProduct,
+    AbandonCheckout, AbandonPayment, ActivateRules, AdjustStock, Cancel, Checkout, Confirm, Pay,
+    PaymentChanged, ProviderEvent, Purchase, PutProduct, Refund, Reserve, ReturnUnits, SaveProduct,
 };
-use engine::saga::{ObservedPayment, ObservedRefund, PaymentParams, ProviderResult, TaskReport};
+use engine::saga::{ObservedPayment, ObservedRefund, PaymentParams, PaymentTaskReport, ProviderResult};
 use engine::view::RefundStatus;
 use engine::{
-    BuyerId, ChargeKind, ChargeLine, Command, Details, EditReservation, LogDuration, LogTime, Money, OrderId,
-    PaymentMode, ProductId, ReservationId, SaleTerms, limits,
+    BuyerId, ChargeKind, ChargeLine, Command, EditReservation, LogDuration, LogTime, Money, OrderId,
+    PaymentMode, ProductDetails, ProductId, ReservationId, SaleTerms, limits,
 };
 use proptest::option;
 use proptest::prelude::*;
 use proptest::sample::select;
 
 use crate::fixtures::{
-    START, adjustment_id, order_id, refund_id, reservation_id, return_id, sale_terms, text,
+    START_TIME, adjustment_id, order_id, parse_valid, refund_id, reservation_id, return_id, sale_terms,
 };
 
 /// A batch time and its commands.
@@ -46,7 +46,7 @@ pub(crate) fn batches(max_len: usize) -> impl Strategy<Value = Vec<TestBatch>> {
     ];
     let batch = (step, prop::collection::vec(request(), 0..6), prop::bool::weighted(0.1));
     prop::collection::vec(batch, 1..max_len).prop_map(|batches| {
-        let mut now = START.0;
+        let mut now = START_TIME.0;
         batches
             .into_iter()
             .map(|(step, requests, reload)| {
@@ -75,26 +75,26 @@ fn command() -> impl Strategy<Value = Command> {
         4 => (reservation(), buyer()).prop_map(|(reservation, buyer)| Command::Cancel(Cancel { reservation, buyer })),
         5 => (reservation(), buyer())
             .prop_map(|(reservation, buyer)| Command::Checkout(Checkout { reservation, buyer })),
-        4 => (reservation(), buyer()).prop_map(|(reservation, buyer)| Command::Release(Release { reservation, buyer })),
+        4 => (reservation(), buyer()).prop_map(|(reservation, buyer)| Command::AbandonCheckout(AbandonCheckout { reservation, buyer })),
         8 => confirm(),
         5 => refund(),
         3 => adjust(),
         5 => put(),
         1 => product().prop_map(Command::PauseProduct),
         2 => product().prop_map(Command::ResumeProduct),
-        1 => Just(Command::ArchiveProduct(text("shoe.44"))),
+        1 => Just(Command::ArchiveProduct(parse_valid("shoe.44"))),
         6 => select(vec![0, 1, 2, 2, 2]).prop_map(|version| Command::ActivateRules(ActivateRules { version })),
         14 => edit(),
-        2 => (few_reservations(), buyer())
+        2 => (reservation_from_small_range(), buyer())
             .prop_map(|(reservation, buyer)| Command::AbandonPayment(AbandonPayment { reservation, buyer })),
         8 => (0..20_u64, order(), 0..3_u32)
             .prop_map(|(id, order, quantity)| Command::ReturnUnits(ReturnUnits { id: return_id(id), order, quantity })),
         2 => order().prop_map(Command::SyncOrder),
-        2 => (few_reservations(), 0..4_u8).prop_map(|(reservation, event)| {
-            let (event, intent) = (text(&format!("evt-{event}")), text("pi-0"));
+        2 => (reservation_from_small_range(), 0..4_u8).prop_map(|(reservation, event)| {
+            let (event, intent) = (parse_valid(&format!("evt-{event}")), parse_valid("pi-0"));
             Command::PaymentChanged(Box::new(PaymentChanged { event, reservation, intent }))
         }),
-        1 => (0..9_u64).prop_map(|time| Command::AdvanceProviderCursor(text("main"), LogTime(time))),
+        1 => (0..9_u64).prop_map(|time| Command::AdvanceProviderCursor(parse_valid("main"), LogTime(time))),
     ]
 }
 
@@ -103,8 +103,9 @@ fn edit() -> impl Strategy<Value = Command> {
         select(vec![(ChargeKind::Shipping, 100), (ChargeKind::Discount, -100), (ChargeKind::Tax, i64::MAX)])
             .prop_map(|(kind, amount)| ChargeLine { kind, amount });
     let charges = option::weighted(0.4, option::weighted(0.8, prop::collection::vec(charge, 0..3)));
-    let expires_at = option::weighted(0.2, (0..2_000_000_u64).prop_map(|millis| LogTime(START.0 + millis)));
-    (few_reservations(), buyer(), option::of(0..6_u32), charges, expires_at).prop_map(
+    let expires_at =
+        option::weighted(0.2, (0..2_000_000_u64).prop_map(|millis| LogTime(START_TIME.0 + millis)));
+    (reservation_from_small_range(), buyer(), option::of(0..6_u32), charges, expires_at).prop_map(
         |(reservation, buyer, quantity, charges, expires_at)| {
             let is_from_buyer = buyer.is_some();
             let edit = EditReservation {
@@ -123,7 +124,7 @@ fn edit() -> impl Strategy<Value = Command> {
 
 fn reserve() -> impl Strategy<Value = Reserve> {
     let quantity = prop_oneof![9 => 1..4_u32, 1 => select(vec![0, limits::QUANTITY_MAX, u32::MAX])];
-    let reference = option::weighted(0.2, Just(text("cart-7")));
+    let reference = option::weighted(0.2, Just(parse_valid("cart-7")));
     let id = prop_oneof![0..12_u64, 0..60_u64];
     (id, 0..60_u64, product(), 0..4_usize, quantity, reference, prop::bool::weighted(0.1)).prop_map(
         |(reservation, order, product, buyer, quantity, reference, order_immediately)| Reserve {
@@ -158,14 +159,14 @@ fn pay() -> impl Strategy<Value = Command> {
 /// Generates reports regardless of the payment's stage, weighted towards the first payment attempt and the
 /// success path.
 fn report() -> impl Strategy<Value = Command> {
-    let code = || text("no");
-    let provider_refund = || text("re-1");
+    let code = || parse_valid("no");
+    let provider_refund = || parse_valid("re-1");
     let refund = (0..20_u64).prop_map(refund_id);
     let result = prop_oneof![
         8 => Just(ProviderResult::Started),
-        8 => (0..2_u8).prop_map(|n| ProviderResult::Created(text(&format!("pi-{n}")))),
+        8 => (0..2_u8).prop_map(|n| ProviderResult::Created(parse_valid(&format!("pi-{n}")))),
         1 => Just(ProviderResult::Rejected(code())),
-        2 => Just(ProviderResult::ActionRequired(text("{}"))),
+        2 => Just(ProviderResult::ActionRequired(parse_valid("{}"))),
         2 => Just(ProviderResult::Processing),
         8 => Just(ProviderResult::Authorized { capture_before: None }),
         2 => Just(ProviderResult::Declined(code())),
@@ -189,23 +190,23 @@ fn report() -> impl Strategy<Value = Command> {
         2 => select(vec![0, 50, u64::MAX]).prop_map(ProviderResult::PartiallyCaptured),
         3 => (order(), select(vec![0, 50, 100, u64::MAX])).prop_map(move |(order, amount)| {
             let status = RefundStatus::Succeeded;
-            let refunds = vec![ObservedRefund { id: text("re-outside"), requested_as: None, amount, status, error: None }];
-            ProviderResult::Synced(Box::new(ObservedPayment { order, captured: 100, refunds, disputes: Vec::new() }))
+            let refunds = vec![ObservedRefund { id: parse_valid("re-outside"), own_refund_id: None, amount, status, error: None }];
+            ProviderResult::Synced(Box::new(ObservedPayment { order, captured_amount: 100, refunds, disputes: Vec::new() }))
         }),
     ];
     let attempt = prop_oneof![1 => Just(0), 12 => Just(1), 4 => Just(2), 1 => Just(3)];
-    (few_reservations(), attempt, 0..4_u64, result).prop_map(
+    (reservation_from_small_range(), attempt, 0..4_u64, result).prop_map(
         |(reservation, attempt, last_seen_event, result)| {
-            Command::Report(TaskReport { reservation, attempt, last_seen_event, result })
+            Command::ReportTask(PaymentTaskReport { reservation, attempt, last_seen_event, result })
         },
     )
 }
 
 fn provider_event() -> impl Strategy<Value = Command> {
-    let intent = option::of((0..2_u8).prop_map(|n| text(&format!("pi-{n}"))));
+    let intent = option::of((0..2_u8).prop_map(|n| parse_valid(&format!("pi-{n}"))));
     let refund = option::weighted(0.3, (0..20_u64).prop_map(refund_id));
     (0..4_u8, reservation(), intent, refund).prop_map(|(event, reservation, intent, refund)| {
-        let event = text(&format!("evt-{event}"));
+        let event = parse_valid(&format!("evt-{event}"));
         Command::ProviderEvent(ProviderEvent { event, reservation, intent, refund })
     })
 }
@@ -220,8 +221,8 @@ fn confirm() -> impl Strategy<Value = Command> {
                 reservation,
                 buyer,
                 order,
-                payment: text(&format!("pay-{payment}")),
-                paid: Money { amount, currency: text(currency) },
+                payment: parse_valid(&format!("pay-{payment}")),
+                paid: Money { amount, currency: parse_valid(currency) },
             })
         },
     )
@@ -240,7 +241,7 @@ fn adjust() -> impl Strategy<Value = Command> {
         prop_oneof![8 => -4..8_i64, 1 => select(vec![i64::MIN, i64::MAX, 1_000_000_000, -1_000_000_000])];
     (product(), delta).prop_map(|(product, delta)| {
         let id = adjustment_id(1);
-        let reason = text("counted");
+        let reason = parse_valid("counted");
         Command::AdjustStock(AdjustStock { id, product, delta, reason })
     })
 }
@@ -248,28 +249,32 @@ fn adjust() -> impl Strategy<Value = Command> {
 fn put() -> impl Strategy<Value = Command> {
     let window = (option::weighted(0.2, 0..20_000_u64), option::weighted(0.2, 1..40_000_u64));
     let limits = (0..8_u32, option::weighted(0.5, 0..8_u32));
-    let rest = (select(vec![0, 999, 10_000, 86_400_001]), 0..12_u8, option::weighted(0.1, 0..4_u64));
-    (product(), window, limits, rest).prop_map(
+    let hold_variant_revision =
+        (select(vec![0, 999, 10_000, 86_400_001]), 0..12_u8, option::weighted(0.1, 0..4_u64));
+    (product(), window, limits, hold_variant_revision).prop_map(
         |(product, (opens, closes), (limit, group_limit), (hold, variant, if_revision))| {
             let terms = SaleTerms {
                 max_per_buyer_in_group: group_limit,
-                hold: LogDuration(if hold == 0 { 10_000 } else { hold }),
-                opens_at: LogTime(opens.map_or(0, |opens| START.0 + opens)),
-                closes_at: closes.map(|closes| LogTime(START.0 + closes * 20)),
-                payment: match &*product {
+                hold_duration: LogDuration(if hold == 0 { 10_000 } else { hold }),
+                opens_at: LogTime(opens.map_or(0, |opens| START_TIME.0 + opens)),
+                closes_at: closes.map(|closes| LogTime(START_TIME.0 + closes * 20)),
+                payment_mode: match &*product {
                     "slot" => PaymentMode::None,
                     "card" if variant != 2 => PaymentMode::Provider,
                     _ => PaymentMode::External,
                 },
-                lanes: if variant == 1 { 65 } else { 1 },
+                lane_count: if variant == 1 { 65 } else { 1 },
                 ..sale_terms(if variant == 0 { u64::MAX } else { 12 }, limit)
             };
             let put = PutProduct { product, terms, if_revision };
             if variant < 8 {
                 return Command::PutProduct(Box::new(put));
             }
-            let details =
-                Details { buyer_can_edit: true, require_charges: variant == 8, ..Details::default() };
+            let details = ProductDetails {
+                buyer_can_edit: true,
+                require_charges: variant == 8,
+                ..ProductDetails::default()
+            };
             Command::SaveProduct(Box::new(SaveProduct { put, details, paused: None }))
         },
     )
@@ -277,7 +282,9 @@ fn put() -> impl Strategy<Value = Command> {
 
 fn product() -> impl Strategy<Value = ProductId> {
     select(
-        ["shoe.42", "shoe.43", "shoe.44", "slot", "card", "card", "missing"].map(text::<ProductId>).to_vec(),
+        ["shoe.42", "shoe.43", "shoe.44", "slot", "card", "card", "missing"]
+            .map(parse_valid::<ProductId>)
+            .to_vec(),
     )
 }
 
@@ -286,7 +293,7 @@ fn reservation() -> impl Strategy<Value = ReservationId> {
 }
 
 /// Picks a reservation from a small range of ids, so that some payments run to completion.
-fn few_reservations() -> impl Strategy<Value = ReservationId> {
+fn reservation_from_small_range() -> impl Strategy<Value = ReservationId> {
     (0..12_u64).prop_map(reservation_id)
 }
 
@@ -299,5 +306,5 @@ fn buyer() -> impl Strategy<Value = Option<BuyerId>> {
 }
 
 fn buyers() -> Vec<BuyerId> {
-    ["alice", "bob", "carol", "dora"].map(text::<BuyerId>).to_vec()
+    ["alice", "bob", "carol", "dora"].map(parse_valid::<BuyerId>).to_vec()
 }

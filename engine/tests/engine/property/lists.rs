@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use engine::lists::{self, Filter, ShardLists};
+use engine::lists::{self, ListFilter, ShardLists};
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 use engine::{BuyerId, Event, EventPayload, OrderId, ProductId, Query, ReservationId, Shard, ShardResponse};
 use proptest::prelude::*;
@@ -55,7 +55,8 @@ impl ListOracle {
     ) -> Result<(), TestCaseError> {
         use ReservationStatus::{Cancelled, Expired, Held, Paid, Paying};
         let status = [None, Some(Held), Some(Paying), Some(Paid), Some(Expired), Some(Cancelled)];
-        let filter = Filter { product, buyer, status: status[self.check_count % 6], ..Filter::default() };
+        let filter =
+            ListFilter { product, buyer, status: status[self.check_count % 6], ..ListFilter::default() };
         let mut expected: Vec<ReservationView> = Vec::new();
         for &id in &self.reservations {
             if let Ok(ShardResponse::Reservation(view)) = shard.query(&Query::Reservation(id, None)) {
@@ -68,7 +69,7 @@ impl ListOracle {
         let mut listed = Vec::new();
         loop {
             let after = listed.last().map(|last: &ReservationView| shard.reservation_cursor(last.id));
-            let page = lists::reservations(&self.index, &filter, after, 3);
+            let page = lists::list_reservations(&self.index, &filter, after, 3);
             listed.extend(page.items);
             prop_assert_eq!(page.has_more, listed.len() < expected.len());
             if !page.has_more {
@@ -87,7 +88,8 @@ impl ListOracle {
     ) -> Result<(), TestCaseError> {
         use OrderStatus::{Cancelled, Confirmed, PartiallyRefunded, Refunded};
         let status = [None, Some(Confirmed), Some(PartiallyRefunded), Some(Refunded), Some(Cancelled)];
-        let filter = Filter { product, buyer, status: status[self.check_count % 5], ..Filter::default() };
+        let filter =
+            ListFilter { product, buyer, status: status[self.check_count % 5], ..ListFilter::default() };
         let mut expected: Vec<OrderView> = Vec::new();
         for &id in &self.orders {
             if let Ok(ShardResponse::Order(view)) = shard.query(&Query::Order(id, None)) {
@@ -96,13 +98,13 @@ impl ListOracle {
         }
         expected.retain(|view| matches_filter(&filter, &view.product, &view.buyer, view.status));
         expected.sort_by_key(|view| shard.order_cursor(view.id));
-        prop_assert_eq!(lists::orders(&self.index, &filter, None, usize::MAX).items, expected);
+        prop_assert_eq!(lists::list_orders(&self.index, &filter, None, usize::MAX).items, expected);
         Ok(())
     }
 }
 
 fn matches_filter<S: Copy + PartialEq>(
-    filter: &Filter<S>,
+    filter: &ListFilter<S>,
     product: &ProductId,
     buyer: &BuyerId,
     status: S,

@@ -4,25 +4,25 @@
 //! `PROPTEST_CASES` to run more cases.
 
 mod batches;
-mod dashboard;
 mod ledger;
 mod lists;
 mod provider;
+mod provider_side_changes;
 mod replica;
 mod responses;
-mod shop;
+mod saga_simulation;
 mod stats;
 mod stock;
 
 use batches::{TestBatch, batches};
-use dashboard::Dashboard;
 use engine::Outcome;
 use lists::ListOracle;
 use proptest::prelude::*;
 use proptest::test_runner::FileFailurePersistence;
+use provider_side_changes::OrderSimulation;
 use replica::Replica;
 use responses::ResponseOracle;
-use shop::{Shop, actions};
+use saga_simulation::{SagaSimulation, actions};
 use stock::StockOracle;
 
 fn config() -> ProptestConfig {
@@ -42,7 +42,7 @@ proptest! {
     /// without collecting events. They must agree on outcomes, events and hashes. The stock must add up, and
     /// the incrementally updated lists must match the state.
     #[test]
-    fn replicas_agree_and_stock_adds_up(batches in batches(80)) {
+    fn replicas_agree_and_stock_is_conserved(batches in batches(80)) {
         let (mut batched, mut single, mut loaded) = (Replica::new(), Replica::new(), Replica::new());
         let mut eventless = Replica::new();
         let (mut stock, mut lists) = (StockOracle::default(), ListOracle::default());
@@ -54,30 +54,30 @@ proptest! {
             }
             prop_assert_eq!(&applied, &loaded.apply(batch));
             prop_assert_eq!(&applied.outcomes, &eventless.apply_without_events(batch));
-            prop_assert_eq!(batched.shard.hash(), single.shard.hash());
-            prop_assert_eq!(batched.shard.hash(), loaded.shard.hash());
-            prop_assert_eq!(batched.shard.hash(), eventless.shard.hash());
-            prop_assert_eq!(batched.shard.hash(), batched.shard.recomputed_hash());
+            prop_assert_eq!(batched.shard.state_hash(), single.shard.state_hash());
+            prop_assert_eq!(batched.shard.state_hash(), loaded.shard.state_hash());
+            prop_assert_eq!(batched.shard.state_hash(), eventless.shard.state_hash());
+            prop_assert_eq!(batched.shard.state_hash(), batched.shard.recompute_state_hash());
             stock.record(&applied.events);
             stock.check(&batched.shard)?;
             lists.record(&applied.events);
             if batch.reload {
                 lists.check(&batched.shard)?;
             }
-            batched.check()?;
-            loaded.check()?;
+            batched.check_invariants()?;
+            loaded.check_invariants()?;
         }
         lists.check(&loaded.shard)?;
     }
 
     /// The leader's check before proposing a reservation request predicts the outcome of applying it.
     #[test]
-    fn admission_predicts_apply(batches in batches(80)) {
+    fn leader_precheck_predicts_apply_outcome(batches in batches(80)) {
         let mut replica = Replica::new();
         for batch in &batches {
             replica.apply(&TestBatch { requests: Vec::new(), ..batch.clone() });
             for request in &batch.requests {
-                let expected = replica.predict(request);
+                let expected = replica.precheck_attempt(request);
                 let applied = replica.send(batch.now, std::slice::from_ref(request));
                 if let Some(expected) = expected {
                     prop_assert_eq!(expected.err(), match &applied.outcomes[0] {
@@ -110,29 +110,29 @@ proptest! {
     /// finishes and no buyer is charged without an order.
     #[test]
     fn sagas_finish_and_match_provider_balances(actions in actions(250)) {
-        let mut shop = Shop::new();
+        let mut simulation = SagaSimulation::new();
         for action in &actions {
-            shop.perform(action);
-            shop.check()?;
+            simulation.perform(action);
+            simulation.check_invariants()?;
         }
-        shop.run_to_completion()?;
-        shop.check()?;
-        shop.check_balances()?;
+        simulation.run_to_completion()?;
+        simulation.check_invariants()?;
+        simulation.check_balances()?;
     }
 
     /// A payment is partially captured, refunded and disputed at the provider, while the shop refunds it too.
     /// Events and reports are lost, repeated, stale and reordered. The audit stays clean and no refund is
     /// counted twice. Once everything is delivered, the order's amounts match the provider's ledger.
     #[test]
-    fn order_converges_to_the_provider_ledger(steps in dashboard::steps(120)) {
-        let mut dashboard = Dashboard::new();
+    fn order_converges_to_the_provider_ledger(steps in provider_side_changes::steps(120)) {
+        let mut simulation = OrderSimulation::new();
         for step in &steps {
-            dashboard.perform(step);
-            dashboard.check()?;
+            simulation.perform(step);
+            simulation.check_invariants()?;
         }
-        dashboard.deliver_everything()?;
-        dashboard.check_against_ledger()?;
-        dashboard.refund_the_rest()?;
+        simulation.deliver_everything()?;
+        simulation.check_against_ledger()?;
+        simulation.check_remainder_is_refundable()?;
     }
 }
 
@@ -142,11 +142,11 @@ fn saga_strategy_produces_orders() {
     use proptest::strategy::{Strategy, ValueTree};
     let mut runner = proptest::test_runner::TestRunner::deterministic();
     let orders = (0..50).map(|_| {
-        let mut shop = Shop::new();
+        let mut simulation = SagaSimulation::new();
         let actions =
             actions(250).new_tree(&mut runner).expect("the strategy generates a sequence").current();
-        actions.iter().for_each(|action| shop.perform(action));
-        shop.order_count()
+        actions.iter().for_each(|action| simulation.perform(action));
+        simulation.order_count()
     });
     assert!(orders.sum::<usize>() > 50);
 }

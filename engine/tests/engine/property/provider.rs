@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use engine::saga::{ObservedPayment, ObservedRefund, ProviderResult, Task, TaskReport, TaskStep};
+use engine::saga::{
+    ObservedPayment, ObservedRefund, PaymentTask, PaymentTaskReport, PaymentTaskStep, ProviderResult,
+};
 use engine::view::RefundStatus;
 use engine::{IntentId, LogDuration, OrderId, ProviderRefundId};
 
-use crate::fixtures::text;
+use crate::fixtures::parse_valid;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum IntentStatus {
@@ -28,18 +30,18 @@ pub(crate) struct FakeProvider {
 impl FakeProvider {
     /// Executes a task and returns the report that the server would propose. The random `roll` selects the
     /// result; 0 is success.
-    pub(crate) fn execute(&mut self, task: &Task, roll: u8) -> TaskReport {
+    pub(crate) fn execute(&mut self, task: &PaymentTask, roll: u8) -> PaymentTaskReport {
         let result = match &task.step {
-            TaskStep::Start if task.intent_options.is_some() => {
+            PaymentTaskStep::Start if task.intent_options.is_some() => {
                 ProviderResult::StartedWithWindow(LogDuration(90_000))
             }
-            TaskStep::Start => ProviderResult::Started,
-            TaskStep::Create { .. } => self.create(task),
-            TaskStep::Confirm { intent, .. } => self.confirm(intent, roll),
-            TaskStep::Poll { intent } => self.poll(intent, roll),
-            TaskStep::Capture { intent, .. } => self.capture(intent, roll),
-            TaskStep::Cancel { intent } => self.cancel(intent, roll),
-            TaskStep::Compensate { intent, provider_refund } => {
+            PaymentTaskStep::Start => ProviderResult::Started,
+            PaymentTaskStep::Create { .. } => self.create_intent(task),
+            PaymentTaskStep::Confirm { intent, .. } => self.confirm(intent, roll),
+            PaymentTaskStep::Poll { intent } => self.poll(intent, roll),
+            PaymentTaskStep::Capture { intent, .. } => self.capture(intent, roll),
+            PaymentTaskStep::Cancel { intent } => self.cancel(intent, roll),
+            PaymentTaskStep::Compensate { intent, provider_refund } => {
                 let amount = task.price.amount;
                 match provider_refund {
                     None => {
@@ -50,34 +52,38 @@ impl FakeProvider {
                             .map_or(format!("{intent}/{}", task.step_started_at.0), |(key, _)| key.clone());
                         ProviderResult::CompensationCreated(self.create_refund(key, intent, amount))
                     }
-                    Some(provider_refund) if self.refund_fails(provider_refund, roll) => {
-                        ProviderResult::CompensationFailed(text("random_failure"))
+                    Some(provider_refund) if self.decide_refund_failure(provider_refund, roll) => {
+                        ProviderResult::CompensationFailed(parse_valid("random_failure"))
                     }
                     Some(_) => ProviderResult::Compensated,
                 }
             }
-            TaskStep::Refund { refund, intent, amount, provider_refund, .. } => match provider_refund {
-                None => ProviderResult::RefundCreated(
-                    *refund,
-                    self.create_refund(refund.to_string(), intent, *amount),
-                ),
-                Some(provider_refund) if self.refund_fails(provider_refund, roll) => {
-                    ProviderResult::RefundFailed(*refund, text("random_failure"))
+            PaymentTaskStep::Refund { refund, intent, amount, provider_refund, .. } => {
+                match provider_refund {
+                    None => ProviderResult::RefundCreated(
+                        *refund,
+                        self.create_refund(refund.to_string(), intent, *amount),
+                    ),
+                    Some(provider_refund) if self.decide_refund_failure(provider_refund, roll) => {
+                        ProviderResult::RefundFailed(*refund, parse_valid("random_failure"))
+                    }
+                    Some(_) => ProviderResult::RefundSucceeded(*refund),
                 }
-                Some(_) => ProviderResult::RefundSucceeded(*refund),
-            },
-            TaskStep::Sync { intent, order } => self.read(intent, *order),
-            TaskStep::Recheck { provider_refund, refund } => {
-                match (self.is_returned(provider_refund, roll), refund) {
+            }
+            PaymentTaskStep::Sync { intent, order } => self.observe_payment(intent, *order),
+            PaymentTaskStep::Recheck { provider_refund, refund } => {
+                match (self.decide_bank_return(provider_refund, roll), refund) {
                     (false, None) => ProviderResult::Compensated,
                     (false, Some(refund)) => ProviderResult::RefundSucceeded(*refund),
-                    (true, None) => ProviderResult::CompensationFailed(text("random_failure")),
-                    (true, Some(refund)) => ProviderResult::RefundFailed(*refund, text("random_failure")),
+                    (true, None) => ProviderResult::CompensationFailed(parse_valid("random_failure")),
+                    (true, Some(refund)) => {
+                        ProviderResult::RefundFailed(*refund, parse_valid("random_failure"))
+                    }
                 }
             }
         };
-        let Task { reservation, attempt, pending_event, .. } = *task;
-        TaskReport { reservation, attempt, last_seen_event: pending_event.unwrap_or(0), result }
+        let PaymentTask { reservation, attempt, pending_event, .. } = *task;
+        PaymentTaskReport { reservation, attempt, last_seen_event: pending_event.unwrap_or(0), result }
     }
 
     /// Returns an intent's captured amount minus its refunds that have not failed.
@@ -92,23 +98,28 @@ impl FakeProvider {
             .expect("refunds never exceed the captured amount")
     }
 
-    fn read(&self, intent: &IntentId, order: OrderId) -> ProviderResult {
+    fn observe_payment(&self, intent: &IntentId, order: OrderId) -> ProviderResult {
         let refunds = self.refunds.iter().filter(|(_, (refunded_intent, ..))| refunded_intent == intent);
         let refunds = refunds.map(|(key, &(_, amount, failed))| ObservedRefund {
-            id: text(&format!("re-{key}")),
-            requested_as: key.parse().ok(),
+            id: parse_valid(&format!("re-{key}")),
+            own_refund_id: key.parse().ok(),
             amount,
             status: failed.map_or(RefundStatus::Pending, |failed| {
                 if failed { RefundStatus::Failed } else { RefundStatus::Succeeded }
             }),
             error: None,
         });
-        let (captured, refunds) = (self.intents[intent].1, refunds.collect());
-        ProviderResult::Synced(Box::new(ObservedPayment { order, captured, refunds, disputes: Vec::new() }))
+        let (captured_amount, refunds) = (self.intents[intent].1, refunds.collect());
+        ProviderResult::Synced(Box::new(ObservedPayment {
+            order,
+            captured_amount,
+            refunds,
+            disputes: Vec::new(),
+        }))
     }
 
-    fn create(&mut self, task: &Task) -> ProviderResult {
-        let id = text::<IntentId>(&format!("pi-{}-{}", task.reservation, task.attempt));
+    fn create_intent(&mut self, task: &PaymentTask) -> ProviderResult {
+        let id = parse_valid::<IntentId>(&format!("pi-{}-{}", task.reservation, task.attempt));
         self.intents.entry(id.clone()).or_insert((IntentStatus::Open, task.price.amount));
         ProviderResult::Created(id)
     }
@@ -120,14 +131,14 @@ impl FakeProvider {
         }
         match roll % 6 {
             0 | 1 => *status = IntentStatus::Authorized,
-            2 => return ProviderResult::Declined(text("random_failure")),
+            2 => return ProviderResult::Declined(parse_valid("random_failure")),
             3 => *status = IntentStatus::Processing,
             4 => {
                 *status = IntentStatus::Processing;
-                return ProviderResult::ActionRequired(text("{}"));
+                return ProviderResult::ActionRequired(parse_valid("{}"));
             }
-            _ if roll >= 128 => return ProviderResult::RequestFailed(text("random_failure")),
-            _ => return ProviderResult::Rejected(text("random_failure")),
+            _ if roll >= 128 => return ProviderResult::RequestFailed(parse_valid("random_failure")),
+            _ => return ProviderResult::Rejected(parse_valid("random_failure")),
         }
         self.current_result(id)
     }
@@ -138,7 +149,7 @@ impl FakeProvider {
             (IntentStatus::Processing, 0 | 1) => *status = IntentStatus::Authorized,
             (IntentStatus::Processing, 2) => {
                 *status = IntentStatus::Open;
-                return ProviderResult::Declined(text("random_failure"));
+                return ProviderResult::Declined(parse_valid("random_failure"));
             }
             (IntentStatus::Processing, 4) => *status = IntentStatus::Cancelled,
             _ => {}
@@ -150,12 +161,12 @@ impl FakeProvider {
         let status = self.status_mut(id);
         match (*status, roll % 6) {
             (IntentStatus::Authorized, 2) => *status = IntentStatus::Cancelled,
-            (IntentStatus::Authorized, 3) => return ProviderResult::CaptureFailed(text("spurious")),
+            (IntentStatus::Authorized, 3) => return ProviderResult::CaptureFailed(parse_valid("spurious")),
             (IntentStatus::Authorized, _) => *status = IntentStatus::Captured,
             _ => {}
         }
         match *status {
-            IntentStatus::Cancelled => ProviderResult::CaptureFailed(text("expired")),
+            IntentStatus::Cancelled => ProviderResult::CaptureFailed(parse_valid("expired")),
             _ => self.current_result(id),
         }
     }
@@ -172,7 +183,7 @@ impl FakeProvider {
     }
 
     fn create_refund(&mut self, key: String, intent: &IntentId, amount: u64) -> ProviderRefundId {
-        let id = text(&format!("re-{key}"));
+        let id = parse_valid(&format!("re-{key}"));
         if !self.refunds.contains_key(&key) {
             assert!(amount <= self.net_captured(intent), "refund exceeds the remaining amount of {intent}");
             self.refunds.insert(key, (intent.clone(), amount, None));
@@ -180,14 +191,14 @@ impl FakeProvider {
         id
     }
 
-    fn refund_fails(&mut self, provider_refund: &ProviderRefundId, roll: u8) -> bool {
+    fn decide_refund_failure(&mut self, provider_refund: &ProviderRefundId, roll: u8) -> bool {
         let key = provider_refund.strip_prefix("re-").expect("the id was issued by this provider");
         let refund = self.refunds.get_mut(key).expect("the refund exists");
         *refund.2.get_or_insert(roll % 6 == 2)
     }
 
     /// Returns whether the bank has returned a succeeded refund.
-    fn is_returned(&mut self, provider_refund: &ProviderRefundId, roll: u8) -> bool {
+    fn decide_bank_return(&mut self, provider_refund: &ProviderRefundId, roll: u8) -> bool {
         let key = provider_refund.strip_prefix("re-").expect("the id was issued by this provider");
         let refund = self.refunds.get_mut(key).expect("the refund exists");
         if roll % 6 == 2 {

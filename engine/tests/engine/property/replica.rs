@@ -7,7 +7,9 @@ use proptest::prelude::*;
 
 use super::batches::{Request, TestBatch};
 use super::stats::StatsOracle;
-use crate::fixtures::{self, Applied, INIT, apply, apply_batch, put_product, reloaded, sale_terms};
+use crate::fixtures::{
+    self, ApplyOutput, INIT_SHARD, apply, apply_batch, put_product, reload_from_snapshot, sale_terms,
+};
 
 pub(crate) struct Replica {
     pub(crate) shard: Shard,
@@ -18,30 +20,30 @@ impl Replica {
     /// Creates an initialized shard with five products.
     pub(crate) fn new() -> Replica {
         let mut shard = Shard::new(ShardId(0));
-        let products = ["shoe.42", "shoe.43", "shoe.44", "slot", "card"].map(put);
-        apply(&mut shard, LogTime(0), [INIT].into_iter().chain(products).map(Proposal::new));
+        let products = ["shoe.42", "shoe.43", "shoe.44", "slot", "card"].map(put_initial_product);
+        apply(&mut shard, LogTime(0), [INIT_SHARD].into_iter().chain(products).map(Proposal::new));
         Replica { shard, stats: StatsOracle::default() }
     }
 
-    pub(crate) fn apply(&mut self, batch: &TestBatch) -> Applied {
+    pub(crate) fn apply(&mut self, batch: &TestBatch) -> ApplyOutput {
         self.send(batch.now, &batch.requests)
     }
 
     pub(crate) fn apply_without_events(&mut self, batch: &TestBatch) -> Vec<Outcome> {
         let mut outcomes = Vec::new();
-        let proposals = batch.requests.iter().map(proposal).collect();
+        let proposals = batch.requests.iter().map(to_proposal).collect();
         let batch = Batch { now: batch.now, rules_version: self.shard.rules_version(), proposals };
         self.shard.apply_without_events(&batch, &mut outcomes);
         outcomes
     }
 
-    pub(crate) fn apply_one_by_one(&mut self, batch: &TestBatch) -> Applied {
+    pub(crate) fn apply_one_by_one(&mut self, batch: &TestBatch) -> ApplyOutput {
         let mut applied = self.send(batch.now, &[]);
         // Read the rules (state machine) version once: a command that activates a new version affects only
         // later batches.
         let rules_version = self.shard.rules_version();
         for request in &batch.requests {
-            let single = Batch { now: batch.now, rules_version, proposals: vec![proposal(request)] };
+            let single = Batch { now: batch.now, rules_version, proposals: vec![to_proposal(request)] };
             let single = apply_batch(&mut self.shard, &single);
             applied.outcomes.extend(single.outcomes);
             applied.events.extend(single.events);
@@ -49,18 +51,18 @@ impl Replica {
         applied
     }
 
-    pub(crate) fn send(&mut self, now: LogTime, requests: &[Request]) -> Applied {
-        apply(&mut self.shard, now, requests.iter().map(proposal))
+    pub(crate) fn send(&mut self, now: LogTime, requests: &[Request]) -> ApplyOutput {
+        apply(&mut self.shard, now, requests.iter().map(to_proposal))
     }
 
     /// Returns the result of the leader's check before proposing. Returns `None` if the command is not a
     /// reservation request, has a known idempotency key, is past its deadline or needs a newer rules version.
-    pub(crate) fn predict(&self, request: &Request) -> Option<Result<(), Refusal>> {
-        let attempt = request.command.attempt()?;
-        let key = proposal(request).key;
-        if key.is_some_and(|key| self.shard.lookup_key(&key).is_some())
+    pub(crate) fn precheck_attempt(&self, request: &Request) -> Option<Result<(), Refusal>> {
+        let attempt = request.command.reservation_attempt()?;
+        let key = to_proposal(request).key_fingerprint;
+        if key.is_some_and(|key| self.shard.lookup_idempotency_key(&key).is_some())
             || request.not_after < self.shard.now()
-            || request.command.required_rules() > self.shard.rules_version()
+            || request.command.required_rules_version() > self.shard.rules_version()
         {
             return None;
         }
@@ -73,14 +75,14 @@ impl Replica {
 
     /// Replaces the shard with a copy loaded from its snapshot.
     pub(crate) fn reload(&mut self) {
-        self.shard = reloaded(&self.shard);
+        self.shard = reload_from_snapshot(&self.shard);
         self.stats = StatsOracle::default();
     }
 
     /// Checks the invariants that hold after every batch.
-    pub(crate) fn check(&mut self) -> Result<(), TestCaseError> {
+    pub(crate) fn check_invariants(&mut self) -> Result<(), TestCaseError> {
         self.stats.check(&mut self.shard)?;
-        for audit in self.shard.snapshot().audit(None) {
+        for audit in self.shard.snapshot().audit_stock(None) {
             prop_assert!(audit.is_consistent(), "{:?}", audit);
         }
         let payments = self.shard.snapshot().audit_payments(None);
@@ -91,16 +93,16 @@ impl Replica {
     }
 }
 
-fn proposal(request: &Request) -> Proposal {
+fn to_proposal(request: &Request) -> Proposal {
     let proposal = fixtures::proposal(request.key.map(u32::from), request.command.clone());
     Proposal { not_after: request.not_after, ..proposal }
 }
 
-fn put(product: &str) -> Command {
-    let payment = match product {
+fn put_initial_product(product: &str) -> Command {
+    let payment_mode = match product {
         "slot" => PaymentMode::None,
         "card" => PaymentMode::Provider,
         _ => PaymentMode::External,
     };
-    put_product(product, SaleTerms { hold: LogDuration(10_000), payment, ..sale_terms(12, 5) })
+    put_product(product, SaleTerms { hold_duration: LogDuration(10_000), payment_mode, ..sale_terms(12, 5) })
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use engine::{Command, Done, Outcome, Refusal, Shard, ShardResponse, limits};
+use engine::{Command, CommandSuccess, Outcome, Refusal, Shard, ShardResponse, limits};
 use proptest::prelude::*;
 
 use super::batches::Request;
@@ -26,14 +26,14 @@ impl ResponseOracle {
             return Ok(());
         };
         let now = shard.now().0;
-        self.first_responses.retain(|_, (_, executed_at, _)| *executed_at + limits::RETENTION.0 > now);
+        self.first_responses.retain(|_, (_, executed_at, _)| *executed_at + limits::RECORD_RETENTION.0 > now);
         let canonical = canonical_request(request);
         let recorded = self.first_responses.get(&key);
         let is_retry = recorded.map(|(first, _, _)| *first == canonical);
         match outcome {
             Outcome::Done(done) => {
                 let response = with_payment_amount(shard.response(done));
-                prop_assert!(response != ShardResponse::Empty || matches!(done, Done::Internal));
+                prop_assert!(response != ShardResponse::Empty || matches!(done, CommandSuccess::Internal));
                 prop_assert!(self.first_responses.insert(key, (canonical, now, response)).is_none());
             }
             Outcome::Replayed(done) => {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use engine::lists::{self, Filter, ShardLists};
+use engine::lists::{self, ListFilter, ShardLists};
 use engine::view::{OrderStatus, ReservationStatus};
 use engine::{ProductId, SalesStats, Shard};
 use proptest::prelude::*;
@@ -27,26 +27,27 @@ impl StatsOracle {
         self.0.extend(shard.take_changed_stats());
         prop_assert!(shard.take_changed_stats().is_empty());
         let index = ShardLists::new(shard.snapshot());
-        let reservations = lists::reservations([&index], &Filter::default(), None, usize::MAX).items;
-        let orders = lists::orders([&index], &Filter::default(), None, usize::MAX).items;
+        let reservations = lists::list_reservations([&index], &ListFilter::default(), None, usize::MAX).items;
+        let orders = lists::list_orders([&index], &ListFilter::default(), None, usize::MAX).items;
         for product in shard.products().map(|view| view.id) {
             let stats = self.0.get(&product).cloned().unwrap_or_default();
             for status in RESERVATION_STATUSES {
                 let is_match =
                     |view: &&engine::view::ReservationView| view.product == product && view.status == status;
                 let count = reservations.iter().filter(is_match).count() as u64;
-                prop_assert_eq!(stats.reservations(status), count, "{} {:?}", product, status);
+                prop_assert_eq!(stats.reservation_count(status), count, "{} {:?}", product, status);
             }
             let orders: Vec<_> = orders.iter().filter(|view| view.product == product).collect();
             for status in ORDER_STATUSES {
                 let count = orders.iter().filter(|view| view.status == status).count() as u64;
-                prop_assert_eq!(stats.orders(status), count, "{} {:?}", product, status);
+                prop_assert_eq!(stats.order_count(status), count, "{} {:?}", product, status);
             }
             let active = orders.iter().filter(|view| view.status != OrderStatus::Cancelled);
             let expected_revenue = active.fold((0, 0), |(ordered, refunded), view| {
-                (ordered + view.price.amount - *view.uncaptured, refunded + view.refunded)
+                (ordered + view.price.amount - *view.uncaptured_amount, refunded + view.refunded_amount)
             });
-            let revenue = stats.revenues().iter().map(|revenue| (revenue.ordered, revenue.refunded));
+            let revenue =
+                stats.revenues().iter().map(|revenue| (revenue.ordered_amount, revenue.refunded_amount));
             prop_assert_eq!(
                 revenue.fold((0, 0), |sum, item| (sum.0 + item.0, sum.1 + item.1)),
                 expected_revenue

@@ -14,8 +14,8 @@ pub(crate) struct StockOracle {
     /// The product of each order and the units that its buyer still has.
     orders: BTreeMap<OrderId, (ProductId, u64)>,
     /// The orders that are restocked once they are fully refunded.
-    wants_restock: BTreeSet<OrderId>,
-    adjusted: BTreeMap<ProductId, i64>,
+    orders_to_restock: BTreeSet<OrderId>,
+    adjustment_totals: BTreeMap<ProductId, i64>,
 }
 
 impl StockOracle {
@@ -31,7 +31,7 @@ impl StockOracle {
             match &event.payload {
                 EventPayload::Product(_) => {}
                 EventPayload::Adjustment(view) => {
-                    *self.adjusted.entry(view.product.clone()).or_default() += view.delta
+                    *self.adjustment_totals.entry(view.product.clone()).or_default() += view.delta
                 }
                 EventPayload::Reservation(view) => {
                     self.reservations.insert(view.id, (**view).clone());
@@ -40,13 +40,13 @@ impl StockOracle {
                     let units = u64::from(view.quantity);
                     let (_, units) = self.orders.entry(view.id).or_insert((view.product.clone(), units));
                     let is_restocked =
-                        view.status == OrderStatus::Refunded && self.wants_restock.contains(&view.id);
+                        view.status == OrderStatus::Refunded && self.orders_to_restock.contains(&view.id);
                     if view.status == OrderStatus::Cancelled || is_restocked {
                         *units = 0;
                     }
                 }
                 EventPayload::Refund(view) if view.restock && view.status == RefundStatus::Succeeded => {
-                    self.wants_restock.insert(view.order);
+                    self.orders_to_restock.insert(view.order);
                 }
                 EventPayload::Return(view) => {
                     self.orders
@@ -56,7 +56,7 @@ impl StockOracle {
                 EventPayload::Refund(_)
                 | EventPayload::Dispute(_)
                 | EventPayload::Erasure(_)
-                | EventPayload::Access(_) => {}
+                | EventPayload::WaitingList(_) => {}
             }
         }
     }
@@ -70,7 +70,7 @@ impl StockOracle {
             let held = held.map(|reservation| u64::from(reservation.quantity)).sum::<u64>();
             let sold = self.orders.values().filter(|(product, _)| *product == view.id);
             let sold = sold.map(|&(_, units)| units).sum::<u64>();
-            let adjusted = self.adjusted.get(&view.id).copied().unwrap_or(0);
+            let adjusted = self.adjustment_totals.get(&view.id).copied().unwrap_or(0);
             let total = view.terms.stock.checked_add_signed(adjusted);
             prop_assert_eq!(Some(view.stock.total), total);
             prop_assert_eq!((view.stock.held, view.stock.sold), (held, sold));

@@ -8,7 +8,7 @@ use siphasher::sip128::SipHasher24;
 use super::claims::VerifiedClaims;
 
 /// Cache capacity. A slot takes 64 bytes plus the buyer id.
-const SLOTS: usize = 1 << 16;
+const SLOT_COUNT: usize = 1 << 16;
 
 /// Direct-mapped cache of verified tokens. An insert overwrites the slot, so the cache never grows and needs
 /// no cleanup. An evicted token is verified again.
@@ -27,7 +27,7 @@ impl TokenCache {
     pub(super) fn new() -> TokenCache {
         let hash_key =
             generate::<[u8; 16]>(&SystemRandom::new()).expect("the system RNG is available").expose();
-        TokenCache { slots: (0..SLOTS).map(|_| Mutex::default()).collect(), hash_key }
+        TokenCache { slots: (0..SLOT_COUNT).map(|_| Mutex::default()).collect(), hash_key }
     }
 
     /// Hashes a token, at about one nanosecond per byte.
@@ -47,7 +47,7 @@ impl TokenCache {
 
     fn slot(&self, digest: TokenDigest) -> &Slot {
         #[allow(clippy::cast_possible_truncation)]
-        let index = digest.0 as usize % SLOTS;
+        let index = digest.0 as usize % SLOT_COUNT;
         &self.slots[index]
     }
 }

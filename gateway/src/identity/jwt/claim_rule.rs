@@ -17,9 +17,9 @@ enum Condition {
     /// The claim exists and is neither null nor false.
     IsSet,
     /// The claim equals this value, or is a list that contains it.
-    Has(String),
-    /// The opposite of `Has`. A token without the claim also meets this condition.
-    Lacks(String),
+    Matches(String),
+    /// The opposite of `Matches`. A token without the claim also meets this condition.
+    DoesNotMatch(String),
 }
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -35,8 +35,8 @@ impl FromStr for ClaimRule {
         let (name, condition) = match text.split_once('=') {
             None => (text, Condition::IsSet),
             Some((left, right)) => match left.strip_suffix('!') {
-                Some(name) => (name, Condition::Lacks(parse_value(right)?)),
-                None => (left, Condition::Has(parse_value(right.strip_prefix('=').unwrap_or(right))?)),
+                Some(name) => (name, Condition::DoesNotMatch(parse_value(right)?)),
+                None => (left, Condition::Matches(parse_value(right.strip_prefix('=').unwrap_or(right))?)),
             },
         };
         Ok(ClaimRule { name: parse_word(name)?.to_owned(), condition })
@@ -67,23 +67,23 @@ impl ClaimRule {
     }
 
     pub(super) fn is_met_by(&self, claims: &Map<String, Value>) -> bool {
-        let claim = find(claims, &self.name).unwrap_or(&Value::Null);
-        let has = |expected: &str| match claim {
+        let claim = find_claim(claims, &self.name).unwrap_or(&Value::Null);
+        let claim_matches = |expected: &str| match claim {
             // `scope` is a list that is written as one string (RFC 8693, section 4.2).
             Value::String(scopes) if self.name == "scope" => scopes.split(' ').any(|scope| scope == expected),
-            Value::Array(items) => items.iter().any(|item| equals(item, expected)),
-            value => equals(value, expected),
+            Value::Array(items) => items.iter().any(|item| equals_as_text(item, expected)),
+            value => equals_as_text(value, expected),
         };
         match &self.condition {
-            Condition::IsSet => !has("null") && !has("false"),
-            Condition::Has(value) => has(value),
-            Condition::Lacks(value) => !has(value),
+            Condition::IsSet => !claim_matches("null") && !claim_matches("false"),
+            Condition::Matches(value) => claim_matches(value),
+            Condition::DoesNotMatch(value) => !claim_matches(value),
         }
     }
 }
 
 /// Compares as text, because some providers send booleans and numbers as strings.
-fn equals(value: &Value, expected: &str) -> bool {
+fn equals_as_text(value: &Value, expected: &str) -> bool {
     match value {
         Value::String(text) => text == expected,
         value => expected.parse::<Value>().is_ok_and(|expected| expected == *value),
@@ -91,7 +91,7 @@ fn equals(value: &Value, expected: &str) -> bool {
 }
 
 /// Looks up a dotted path. A name can itself contain dots, as in `https://shop.example/roles`.
-fn find<'c>(object: &'c Map<String, Value>, path: &str) -> Option<&'c Value> {
-    let nested = |(dot, _)| find(object.get(&path[..dot])?.as_object()?, &path[dot + 1..]);
+fn find_claim<'c>(object: &'c Map<String, Value>, path: &str) -> Option<&'c Value> {
+    let nested = |(dot, _)| find_claim(object.get(&path[..dot])?.as_object()?, &path[dot + 1..]);
     object.get(path).or_else(|| path.match_indices('.').find_map(nested))
 }

@@ -26,7 +26,7 @@ pub struct ClaimsPolicy {
 impl ClaimsPolicy {
     /// Builds the `jsonwebtoken` validation for `algorithm`. It omits the `exp` and `nbf` checks:
     /// `validate_at` runs those checks on every request, including requests with a cached token.
-    pub(super) fn validation(&self, algorithm: Algorithm) -> Validation {
+    pub(super) fn build_validation(&self, algorithm: Algorithm) -> Validation {
         let mut validation = Validation::new(algorithm);
         (validation.validate_exp, validation.validate_nbf) = (false, false);
         let mut required = vec!["exp", "sub"];
@@ -60,12 +60,12 @@ impl ClaimsPolicy {
         let buyer = claim("sub").as_str().ok_or_else(|| invalid_claim("sub"))?;
         let not_before = match claim("nbf") {
             Value::Null => LogTime(0),
-            nbf => numeric_date(nbf).ok_or_else(|| invalid_claim("nbf"))?,
+            nbf => parse_numeric_date(nbf).ok_or_else(|| invalid_claim("nbf"))?,
         };
         Ok(VerifiedClaims {
             buyer: BuyerId::new(buyer).map_err(|_| JwtError::InvalidSubject)?,
             not_before,
-            expires_at: numeric_date(claim("exp")).ok_or_else(|| invalid_claim("exp"))?,
+            expires_at: parse_numeric_date(claim("exp")).ok_or_else(|| invalid_claim("exp"))?,
         })
     }
 }
@@ -97,7 +97,7 @@ impl VerifiedClaims {
 }
 
 /// Parses a `NumericDate` (RFC 7519, section 2): seconds since the Unix epoch, possibly fractional.
-fn numeric_date(value: &Value) -> Option<LogTime> {
+fn parse_numeric_date(value: &Value) -> Option<LogTime> {
     let seconds = value.as_f64().filter(|seconds| *seconds >= 0.0)?;
     // The cast saturates at `u64::MAX`, which effectively means never.
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]

@@ -19,7 +19,7 @@ pub enum JwtError {
     #[error("the JWT's `kid` matches no configured key for its `alg`; a new key takes a few seconds to load")]
     UnknownKey,
     /// The token's key is unknown, but the node has not been able to ask the identity provider for it.
-    #[error("{}", JwtError::KEYS_UNAVAILABLE)]
+    #[error("{}", JwtError::KEYS_UNAVAILABLE_MESSAGE)]
     KeysUnavailable,
     #[error("the JWT's signature is invalid")]
     InvalidSignature,
@@ -45,7 +45,7 @@ pub enum JwtError {
 }
 
 impl JwtError {
-    pub(crate) const KEYS_UNAVAILABLE: &str =
+    pub(crate) const KEYS_UNAVAILABLE_MESSAGE: &str =
         "this node cannot get the JWT's key from the identity provider; the request had no effect";
 }
 

@@ -52,7 +52,7 @@ pub(super) struct VerificationKey {
 
 impl VerificationKey {
     /// Creates an HS256 key from a secret shared with the issuer.
-    pub(super) fn secret(secret: &[u8]) -> Result<VerificationKey, KeyError> {
+    pub(super) fn from_secret(secret: &[u8]) -> Result<VerificationKey, KeyError> {
         let too_short = || KeyError::SecretTooShort(secret.len());
         let decoding_key = DecodingKey::from_secret(secret).map_err(|_| too_short())?;
         if secret.len() < SECRET_BYTES_MIN {
@@ -77,7 +77,7 @@ impl VerificationKey {
     /// Parses a key from a JWKS. `position` is its 1-based index in the set, for error messages. Returns
     /// `None` for a key with another use or algorithm, which must be ignored (RFC 7517, section 5).
     pub(super) fn from_jwk(jwk: &Jwk, position: usize) -> Result<Option<VerificationKey>, KeyError> {
-        let Some(algorithms) = algorithms_of(jwk) else { return Ok(None) };
+        let Some(algorithms) = allowed_algorithms(jwk) else { return Ok(None) };
         let id = jwk.common.key_id.clone();
         let malformed = || KeyError::Malformed(id.clone().unwrap_or_else(|| format!("number {position}")));
         let decoding_key = DecodingKey::from_jwk(jwk).map_err(|_| malformed())?;
@@ -105,7 +105,7 @@ impl VerificationKey {
 
 /// Returns the algorithms that the key type implies and that `alg`, `use` and `key_ops` allow, if there are
 /// any.
-fn algorithms_of(jwk: &Jwk) -> Option<&'static [Algorithm]> {
+fn allowed_algorithms(jwk: &Jwk) -> Option<&'static [Algorithm]> {
     let implied: &[Algorithm] = match &jwk.algorithm {
         AlgorithmParameters::OctetKey(_) => &[Algorithm::HS256],
         AlgorithmParameters::RSA(_) => &[Algorithm::RS256, Algorithm::PS256],

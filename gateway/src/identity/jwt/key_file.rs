@@ -5,7 +5,7 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use super::key::KeyError;
-use super::keys::KeySet;
+use super::key_set::KeySet;
 
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
@@ -33,23 +33,23 @@ impl KeyFile {
     /// # Errors
     /// Returns [`KeyFileError`] if the file is unreadable, exceeds 1 MiB or has no valid key set.
     pub fn open(path: &Path) -> Result<(KeyFile, KeySet), KeyFileError> {
-        let text = read(path);
-        let file = KeyFile { path: path.to_owned(), fingerprint: hash(&text) };
+        let text = read_key_file(path);
+        let file = KeyFile { path: path.to_owned(), fingerprint: fingerprint_of(&text) };
         let keys = file.parse(text)?;
         Ok((file, keys))
     }
 
     /// Rereads the file. Returns `None` if the content or read error is unchanged since the last read.
     pub fn reload(&mut self) -> Option<Result<KeySet, KeyFileError>> {
-        let text = read(&self.path);
-        let fingerprint = hash(&text);
+        let text = read_key_file(&self.path);
+        let fingerprint = fingerprint_of(&text);
         let has_changed = fingerprint != std::mem::replace(&mut self.fingerprint, fingerprint);
         has_changed.then(|| self.parse(text))
     }
 
     /// Converts a JWKS or PEM file to UTF-8 and removes all byte order marks. Concatenated files can have a
     /// mark before each part, which would make the parser skip that part's key.
-    pub fn decode(bytes: &[u8]) -> Vec<u8> {
+    pub fn normalize_encoding(bytes: &[u8]) -> Vec<u8> {
         let utf16 = |decode_unit: fn([u8; 2]) -> u16| {
             String::from_utf16_lossy(
                 &bytes.as_chunks().0.iter().copied().map(decode_unit).collect::<Vec<_>>(),
@@ -70,17 +70,17 @@ impl KeyFile {
     }
 }
 
-fn read(path: &Path) -> io::Result<Vec<u8>> {
+fn read_key_file(path: &Path) -> io::Result<Vec<u8>> {
     let mut text = Vec::new();
     std::fs::File::open(path)?.take(FILE_BYTES_MAX + 1).read_to_end(&mut text)?;
     if text.len() as u64 > FILE_BYTES_MAX {
         let message = format!("the file exceeds the limit of {} MiB", FILE_BYTES_MAX >> 20);
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, message));
     }
-    Ok(KeyFile::decode(&text))
+    Ok(KeyFile::normalize_encoding(&text))
 }
 
-fn hash(text: &io::Result<Vec<u8>>) -> u64 {
+fn fingerprint_of(text: &io::Result<Vec<u8>>) -> u64 {
     let mut hasher = DefaultHasher::new();
     text.as_ref().map_err(io::Error::kind).hash(&mut hasher);
     hasher.finish()

@@ -12,10 +12,10 @@ const RSA_ALGORITHM: &[u8] = b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x01\x01\x05\
 /// Start of the RSASSA-PSS `AlgorithmIdentifier` sequence (RFC 4055). Its parameters are optional.
 const RSA_PSS_ALGORITHM: &[u8] = b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x01\x0a";
 
-const SEQUENCE: u8 = 0x30;
-const BIT_STRING: u8 = 0x03;
-const INTEGER: u8 = 0x02;
-const CERTIFICATE_VERSION: u8 = 0xa0;
+const SEQUENCE_TAG: u8 = 0x30;
+const BIT_STRING_TAG: u8 = 0x03;
+const INTEGER_TAG: u8 = 0x02;
+const CERTIFICATE_VERSION_TAG: u8 = 0xa0;
 
 /// Returns the key and its algorithms, or `None` if the key type is unsupported.
 pub(super) fn parse(der: &[u8]) -> Option<(&'static [Algorithm], DecodingKey)> {
@@ -31,24 +31,24 @@ pub(super) fn parse(der: &[u8]) -> Option<(&'static [Algorithm], DecodingKey)> {
 /// Returns the `SubjectPublicKeyInfo` of a certificate (RFC 5280, section 4.1). Identity providers use
 /// self-signed certificates only as containers for keys, so the other fields are not checked.
 pub(super) fn find_in_certificate(der: &[u8]) -> Option<&[u8]> {
-    let (certificate, _) = split_element(der, SEQUENCE)?;
-    let (fields, _) = split_element(certificate, SEQUENCE)?;
-    let mut fields = split_element(fields, CERTIFICATE_VERSION).map_or(fields, |(_, rest)| rest);
+    let (certificate, _) = split_element(der, SEQUENCE_TAG)?;
+    let (fields, _) = split_element(certificate, SEQUENCE_TAG)?;
+    let mut fields = split_element(fields, CERTIFICATE_VERSION_TAG).map_or(fields, |(_, rest)| rest);
     // Skip the serial number, signature algorithm, issuer, validity and subject.
-    for tag in [INTEGER, SEQUENCE, SEQUENCE, SEQUENCE, SEQUENCE] {
+    for tag in [INTEGER_TAG, SEQUENCE_TAG, SEQUENCE_TAG, SEQUENCE_TAG, SEQUENCE_TAG] {
         (_, fields) = split_element(fields, tag)?;
     }
-    let (_, rest) = split_element(fields, SEQUENCE)?;
+    let (_, rest) = split_element(fields, SEQUENCE_TAG)?;
     Some(&fields[..fields.len() - rest.len()])
 }
 
 fn parse_rsa(der: &[u8]) -> Option<(&'static [Algorithm], DecodingKey)> {
-    let (info, _) = split_element(der, SEQUENCE)?;
-    let (algorithm, rest) = split_element(info, SEQUENCE)?;
-    let (bits, _) = split_element(rest, BIT_STRING)?;
-    let (key, _) = split_element(bits.strip_prefix(b"\0")?, SEQUENCE)?;
-    let (n, rest) = split_element(key, INTEGER)?;
-    let (e, _) = split_element(rest, INTEGER)?;
+    let (info, _) = split_element(der, SEQUENCE_TAG)?;
+    let (algorithm, rest) = split_element(info, SEQUENCE_TAG)?;
+    let (bits, _) = split_element(rest, BIT_STRING_TAG)?;
+    let (key, _) = split_element(bits.strip_prefix(b"\0")?, SEQUENCE_TAG)?;
+    let (n, rest) = split_element(key, INTEGER_TAG)?;
+    let (e, _) = split_element(rest, INTEGER_TAG)?;
     let algorithms: &[Algorithm] = match algorithm {
         RSA_ALGORITHM => &[Algorithm::RS256, Algorithm::PS256],
         _ if algorithm.starts_with(RSA_PSS_ALGORITHM) => &[Algorithm::PS256],

@@ -12,7 +12,7 @@ use super::claims::{Claims, ClaimsPolicy, VerifiedClaims};
 use super::crypto;
 use super::error::JwtError;
 use super::fetch_schedule::FetchSchedule;
-use super::keys::{KeySet, PUBLIC_KEY_ALGORITHMS};
+use super::key_set::{KeySet, PUBLIC_KEY_ALGORITHMS};
 
 /// Number of distinct token headers that are remembered. A provider typically uses one header per key and
 /// token type.
@@ -20,13 +20,13 @@ const KNOWN_HEADERS_MAX: usize = 8;
 
 /// Verifier of buyer JWTs. Clones are cheap and share their keys and cache.
 #[derive(Clone)]
-pub struct JwtVerifier(Arc<Shared>);
+pub struct JwtVerifier(Arc<VerifierInner>);
 
-struct Shared {
+struct VerifierInner {
     policy: ClaimsPolicy,
     state: RwLock<Arc<KeyState>>,
     /// `None` if the keys do not come from an identity provider.
-    schedule: Option<FetchSchedule>,
+    fetch_schedule: Option<FetchSchedule>,
 }
 
 /// A key set and the tokens verified with it. Replacing the keys also discards the cache.
@@ -49,20 +49,24 @@ impl JwtVerifier {
         JwtVerifier::build(policy, keys, Some(FetchSchedule::new()))
     }
 
-    fn build(policy: ClaimsPolicy, keys: KeySet, schedule: Option<FetchSchedule>) -> JwtVerifier {
+    fn build(policy: ClaimsPolicy, keys: KeySet, fetch_schedule: Option<FetchSchedule>) -> JwtVerifier {
         crypto::install_provider();
-        JwtVerifier(Arc::new(Shared { policy, state: RwLock::new(KeyState::new(keys)), schedule }))
+        JwtVerifier(Arc::new(VerifierInner {
+            policy,
+            state: RwLock::new(KeyState::new(keys)),
+            fetch_schedule,
+        }))
     }
 
     pub fn fetches_keys(&self) -> bool {
-        self.0.schedule.is_some()
+        self.0.fetch_schedule.is_some()
     }
 
     /// Calls `fetch` at once, every `interval`, after a failure and when a token has an unknown key. `fetch`
     /// passes new keys to [`JwtVerifier::replace_keys`] and returns whether it succeeded. Runs until dropped.
     /// Returns immediately if this verifier does not fetch keys.
     pub async fn run_fetches(&self, interval: Duration, fetch: impl AsyncFnMut() -> bool) {
-        if let Some(schedule) = &self.0.schedule {
+        if let Some(schedule) = &self.0.fetch_schedule {
             schedule.run(interval, fetch).await;
         }
     }
@@ -70,7 +74,7 @@ impl JwtVerifier {
     /// Requests a fetch if the identity provider may have a new key for `token`, and returns a future that
     /// waits for the fetch. For a token with a known header, this costs only a few comparisons.
     pub(crate) fn fetch_missing_key(&self, token: &[u8]) -> Option<impl Future<Output = ()> + Send + use<>> {
-        let schedule = self.0.schedule.as_ref()?;
+        let schedule = self.0.fetch_schedule.as_ref()?;
         let state = self.0.state.read().unwrap_or_else(PoisonError::into_inner);
         if state.has_known_header(token) || !state.lacks_public_key(&decode_header(token).ok()?) {
             return None;
@@ -104,7 +108,7 @@ impl JwtVerifier {
             None => {
                 let header = decode_header(token).map_err(|_| JwtError::Malformed)?;
                 let is_outdated =
-                    self.0.schedule.as_ref().is_some_and(|schedule| !schedule.has_current_keys());
+                    self.0.fetch_schedule.as_ref().is_some_and(|schedule| !schedule.has_current_keys());
                 if is_outdated && state.lacks_public_key(&header) {
                     return Err(JwtError::KeysUnavailable);
                 }
@@ -124,7 +128,7 @@ impl KeyState {
     }
 
     fn lacks_public_key(&self, header: &Header) -> bool {
-        PUBLIC_KEY_ALGORITHMS.contains(&header.alg) && self.keys.candidates(header).is_err()
+        PUBLIC_KEY_ALGORITHMS.contains(&header.alg) && self.keys.candidate_keys(header).is_err()
     }
 
     fn has_known_header(&self, token: &[u8]) -> bool {
@@ -148,8 +152,8 @@ impl KeyState {
         policy: &ClaimsPolicy,
     ) -> Result<VerifiedClaims, JwtError> {
         let mut last_error = JwtError::UnknownKey;
-        for key in self.keys.candidates(header)? {
-            match decode::<Claims>(token, &key.decoding_key, &policy.validation(header.alg)) {
+        for key in self.keys.candidate_keys(header)? {
+            match decode::<Claims>(token, &key.decoding_key, &policy.build_validation(header.alg)) {
                 Ok(token) => return policy.check(&token.claims),
                 Err(error) => last_error = error.into(),
             }

@@ -7,11 +7,11 @@ use bytes::Bytes;
 use engine::ProductId;
 use engine::snapshot::{OpenAlarms, PaymentStats};
 use futures_util::StreamExt;
-use gateway::port::{
-    AuditReport, ClusterAdmin, ClusterChange, ClusterChangeError, ClusterChangeStatus, ClusterStatus, Cut,
-    CutShard, MoveStage, NodeRole, NodeStatus, PaymentAudit, PaymentCounts, ProductAudit, Replacement,
-    ReplacementError, ReplacementShard, ReplacementStage, ReplacementStatus, ShardMove, ShardSnapshot,
-    SnapshotExportError,
+use gateway::backend_api::{
+    AuditReport, ClusterAdmin, ClusterChange, ClusterChangeError, ClusterChangeStatus, ClusterStatus,
+    ConsistentCut, CutShardSnapshot, MoveStage, NodeReplacement, NodeRole, NodeStatus, PaymentAudit,
+    PaymentCounts, ProductAudit, ReplacementError, ReplacementStage, ReplacementStatus, ShardMove,
+    ShardReplacementStatus, ShardSnapshot, SnapshotExportError,
 };
 
 use super::{FakeBackend, Fault};
@@ -20,7 +20,7 @@ use super::{FakeBackend, Fault};
 pub(crate) static LARGE_SNAPSHOT: LazyLock<Bytes> = LazyLock::new(|| vec![0; 128 << 20].into());
 
 /// The name of the only snapshot in the backend's cut (a consistent set of snapshots for a backup).
-const CAPTURE: &str = "1-00000000000000ab";
+const CUT_SNAPSHOT_NAME: &str = "1-00000000000000ab";
 
 impl ClusterAdmin for FakeBackend {
     async fn cluster_status(&self) -> ClusterStatus {
@@ -73,25 +73,28 @@ impl ClusterAdmin for FakeBackend {
         }
     }
 
-    async fn replace_node(&self, replacement: Replacement) -> Result<ReplacementStatus, ReplacementError> {
-        let Replacement { old, new, .. } = replacement;
-        if old == new {
-            return Err(ReplacementError::Refused(format!("node {new} cannot replace itself")));
+    async fn replace_node(
+        &self,
+        replacement: NodeReplacement,
+    ) -> Result<ReplacementStatus, ReplacementError> {
+        let NodeReplacement { old_node, new_node, .. } = replacement;
+        if old_node == new_node {
+            return Err(ReplacementError::Refused(format!("node {new_node} cannot replace itself")));
         }
-        if old == 1 {
+        if old_node == 1 {
             return Err(ReplacementError::WrongNode);
         }
         let stages = [ReplacementStage::Done, ReplacementStage::CatchingUp { behind: Some(7) }];
-        let shards = (0..).zip(stages).map(|(id, stage)| ReplacementShard { id, stage }).collect();
-        Ok(ReplacementStatus { old, new, done: false, shards, waiting: None })
+        let shards = (0..).zip(stages).map(|(id, stage)| ShardReplacementStatus { id, stage }).collect();
+        Ok(ReplacementStatus { old: old_node, new: new_node, done: false, shards, waiting: None })
     }
 
-    async fn snapshot(&self, shard: u16, _: Instant) -> Result<ShardSnapshot, SnapshotExportError> {
+    async fn export_snapshot(&self, shard: u16, _: Instant) -> Result<ShardSnapshot, SnapshotExportError> {
         match shard {
             0 => {
                 let chunks = [Bytes::from_static(b"a snap"), Bytes::from_static(b"shot")].map(Ok);
                 Ok(ShardSnapshot {
-                    index: 7,
+                    last_log_index: 7,
                     size_bytes: 10,
                     content: futures_util::stream::iter(chunks).boxed(),
                 })
@@ -99,30 +102,35 @@ impl ClusterAdmin for FakeBackend {
             1 => Err(SnapshotExportError::Unavailable),
             9 => {
                 let content = futures_util::stream::iter([Ok(LARGE_SNAPSHOT.clone())]).boxed();
-                Ok(ShardSnapshot { index: 7, size_bytes: LARGE_SNAPSHOT.len() as u64, content })
+                Ok(ShardSnapshot { last_log_index: 7, size_bytes: LARGE_SNAPSHOT.len() as u64, content })
             }
             _ => Err(SnapshotExportError::ShardNotFound),
         }
     }
 
-    async fn cut(&self) -> Result<Cut, SnapshotExportError> {
-        Ok(Cut { shards: vec![CutShard { id: 0, capture: CAPTURE.to_owned() }] })
+    async fn take_consistent_cut(&self) -> Result<ConsistentCut, SnapshotExportError> {
+        Ok(ConsistentCut { shards: vec![CutShardSnapshot { id: 0, capture: CUT_SNAPSHOT_NAME.to_owned() }] })
     }
 
-    async fn capture(
+    async fn export_cut_snapshot(
         &self,
         shard: u16,
         name: &str,
         deadline: Instant,
     ) -> Result<ShardSnapshot, SnapshotExportError> {
-        if name == CAPTURE {
-            self.snapshot(shard, deadline).await
+        if name == CUT_SNAPSHOT_NAME {
+            self.export_snapshot(shard, deadline).await
         } else {
-            Err(SnapshotExportError::CaptureNotFound)
+            Err(SnapshotExportError::CutSnapshotNotFound)
         }
     }
 
-    async fn journal_page(&self, shard: u16, after: u64, through: u64) -> Result<Bytes, SnapshotExportError> {
+    async fn read_journal_page(
+        &self,
+        shard: u16,
+        after: u64,
+        through: u64,
+    ) -> Result<Bytes, SnapshotExportError> {
         match shard {
             0 => Ok(format!("events after {after} through {through}").into()),
             1 => Err(SnapshotExportError::Unavailable),
@@ -130,7 +138,7 @@ impl ClusterAdmin for FakeBackend {
         }
     }
 
-    async fn archive_file(
+    async fn read_archive_file(
         &self,
         shard: u16,
         name: &str,
@@ -149,7 +157,8 @@ impl ClusterAdmin for FakeBackend {
         for snapshot in &snapshots {
             alarms.append(snapshot.audit_payments(product.as_ref()).alarms);
         }
-        let audits: Vec<_> = snapshots.iter().flat_map(|snapshot| snapshot.audit(product.as_ref())).collect();
+        let audits: Vec<_> =
+            snapshots.iter().flat_map(|snapshot| snapshot.audit_stock(product.as_ref())).collect();
         audits.iter().for_each(|audit| payments.add(&audit.payments));
         AuditReport {
             ok: true,
@@ -178,7 +187,7 @@ fn product_audit(audit: &engine::ProductAudit) -> ProductAudit {
         sold: audit.stock.sold,
         counted_held: audit.counted_held,
         counted_sold: audit.counted_sold,
-        orders: audit.orders,
+        orders: audit.order_count,
         frozen: audit.frozen,
         payments: PaymentCounts::from(&audit.payments),
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use engine::{Refusal, ShardResponse};
-use gateway::port::SubmitError;
+use gateway::backend_api::SubmitError;
 use tokio::sync::Semaphore;
 
 /// Replacement for the backend's normal handling of one call.
@@ -17,19 +17,19 @@ pub(crate) enum Fault {
     Panic,
     Hang,
     /// Proceeds normally once the gate opens.
-    Blocked(Arc<Gate>),
+    Blocked(Arc<RequestGate>),
 }
 
 /// Blocks requests until the test releases them.
-pub(crate) struct Gate {
+pub(crate) struct RequestGate {
     arrived: Semaphore,
     released: Semaphore,
 }
 
-impl Gate {
+impl RequestGate {
     /// Returns a closed gate.
-    pub(crate) fn new() -> Arc<Gate> {
-        Arc::new(Gate { arrived: Semaphore::new(0), released: Semaphore::new(0) })
+    pub(crate) fn new() -> Arc<RequestGate> {
+        Arc::new(RequestGate { arrived: Semaphore::new(0), released: Semaphore::new(0) })
     }
 
     pub(crate) async fn wait_for_arrival(&self) {
@@ -40,7 +40,7 @@ impl Gate {
         self.released.add_permits(1);
     }
 
-    pub(crate) async fn pass(&self) {
+    pub(crate) async fn arrive_and_wait(&self) {
         self.arrived.add_permits(1);
         self.released.acquire().await.expect("the semaphore is never closed").forget();
     }

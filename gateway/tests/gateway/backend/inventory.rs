@@ -4,27 +4,27 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use engine::lane::{SyncLane, Transfer};
-use engine::lanes::{lane_shard, merge};
+use engine::lane::{LaneTransfer, SyncLane};
+use engine::lanes::{lane_shard, merge_lane_views};
 use engine::view::ProductView;
 use engine::{
-    BuyerId, Command, Event, Fingerprint, LogTime, Outcome, ProductFilter, ProductId, Proposal, Query,
-    Refusal, ShardId, ShardResponse,
+    BuyerId, Command, Event, IdempotencyFingerprint, LogTime, Outcome, ProductFilter, ProductId, Proposal,
+    Query, Refusal, ShardId, ShardResponse,
 };
 use futures_util::future::join_all;
-use gateway::port::{
-    BatchSubmission, CommandResult, EventPage, EventPosition, Inventory, ReadEventsError, StateChanges,
-    Submission, SubmitError,
+use gateway::backend_api::{
+    BatchSubmission, CommandResult, CommandSubmission, EventPage, EventPosition, Inventory, ReadEventsError,
+    StateChanges, SubmitError,
 };
 
-use super::{FakeBackend, Fault, SECRET, SHARDS};
+use super::{FakeBackend, Fault, SHARD_COUNT, SHARD_SECRET};
 
 impl Inventory for FakeBackend {
     fn shard_count(&self) -> u16 {
-        SHARDS
+        SHARD_COUNT
     }
 
-    async fn submit(&self, submission: Submission) -> Result<CommandResult, SubmitError> {
+    async fn submit(&self, submission: CommandSubmission) -> Result<CommandResult, SubmitError> {
         let is_for_order = matches!(
             submission.command,
             Command::Refund(_) | Command::ReturnUnits(_) | Command::SyncOrder(_)
@@ -33,8 +33,8 @@ impl Inventory for FakeBackend {
         self.submit_for_order(submission).await
     }
 
-    async fn submit_delayed(&self, submission: Submission) -> Result<CommandResult, SubmitError> {
-        let key = submission.scope.as_ref().expect("a delayed command has a key").key.clone();
+    async fn submit_delayed(&self, submission: CommandSubmission) -> Result<CommandResult, SubmitError> {
+        let key = submission.idempotency_scope.as_ref().expect("a delayed command has a key").key.clone();
         if self.state().refused_at.get(&key).is_some_and(|&refused_at| submission.arrived_at <= refused_at) {
             return Err(SubmitError::Unavailable);
         }
@@ -45,16 +45,22 @@ impl Inventory for FakeBackend {
         Ok(result)
     }
 
-    async fn submit_all(&self, submission: BatchSubmission) -> Vec<Result<CommandResult, SubmitError>> {
+    async fn submit_batch(&self, submission: BatchSubmission) -> Vec<Result<CommandResult, SubmitError>> {
         let BatchSubmission { shard, commands, arrived_at, deadline } = submission;
         let results = commands.into_iter().map(|(command, scope)| async move {
-            let result = self.submit(Submission { shard, command, scope: Some(scope), arrived_at, deadline });
+            let result = self.submit(CommandSubmission {
+                shard,
+                command,
+                idempotency_scope: Some(scope),
+                arrived_at,
+                deadline,
+            });
             tokio::time::timeout_at(deadline.into(), result).await.unwrap_or(Err(SubmitError::OutcomeUnknown))
         });
         join_all(results).await
     }
 
-    async fn submit_for_order(&self, submission: Submission) -> Result<CommandResult, SubmitError> {
+    async fn submit_for_order(&self, submission: CommandSubmission) -> Result<CommandResult, SubmitError> {
         Ok(match self.run_next_fault().await? {
             None => self.execute(submission),
             Some(Ok(response)) => CommandResult::Done { response, replayed: false },
@@ -66,7 +72,7 @@ impl Inventory for FakeBackend {
         self.run_next_fault().await?;
         let check = |shard: &engine::Shard| shard.query(&Query::CanErase(buyer.clone())).map(drop);
         let checked = self.state().shards.iter().try_for_each(check);
-        for shard in (0..SHARDS).filter(|_| checked.is_ok()) {
+        for shard in (0..SHARD_COUNT).filter(|_| checked.is_ok()) {
             self.apply(ShardId(shard), vec![Proposal::new(Command::EraseBuyer(buyer.clone()))]);
         }
         Ok(checked)
@@ -78,7 +84,7 @@ impl Inventory for FakeBackend {
         query: Query,
         _deadline: Instant,
     ) -> Result<Result<ShardResponse, Refusal>, SubmitError> {
-        self.state().access.leader_queries += 1;
+        self.state().waiting_lists.leader_queries += 1;
         let injected = self.run_next_fault().await?;
         Ok(injected.unwrap_or_else(|| self.state().shards[usize::from(shard.0)].query(&query)))
     }
@@ -91,24 +97,24 @@ impl Inventory for FakeBackend {
         self.state().queue_delay
     }
 
-    fn product(&self, product: &ProductId) -> Option<Arc<ProductView>> {
+    fn cached_product(&self, product: &ProductId) -> Option<Arc<ProductView>> {
         let lanes: Vec<_> = self.state().shards.iter().filter_map(|shard| shard.product(product)).collect();
-        merge(&lanes).map(Arc::new)
+        merge_lane_views(&lanes).map(Arc::new)
     }
 
     fn lane_count(&self, product: &ProductId) -> u16 {
-        self.product(product).map_or(1, |product| product.terms.lanes)
+        self.cached_product(product).map_or(1, |product| product.terms.lane_count)
     }
 
     async fn sync_lanes(&self, product: &ProductId, _: Instant) -> Result<(), SubmitError> {
         if self.state().should_fail_syncs {
             return Err(SubmitError::Unavailable);
         }
-        let source = self.state().shards[usize::from(product.shard(SHARDS).0)].lane_terms(product);
+        let source = self.state().shards[usize::from(product.shard(SHARD_COUNT).0)].lane_terms(product);
         let source = source.expect("the product has lanes");
-        for lane in 1..source.terms.lanes {
-            let command = Command::SyncLane(Box::new(SyncLane { lane, source: source.clone() }));
-            self.apply(lane_shard(product, lane, SHARDS), vec![Proposal::new(command)]);
+        for lane in 1..source.terms.lane_count {
+            let command = Command::SyncLane(Box::new(SyncLane { lane, source_terms: source.clone() }));
+            self.apply(lane_shard(product, lane, SHARD_COUNT), vec![Proposal::new(command)]);
         }
         Ok(())
     }
@@ -118,11 +124,11 @@ impl Inventory for FakeBackend {
         Ok(())
     }
 
-    async fn catch_up(&self, _: ShardId, _: u64) -> Option<()> {
+    async fn wait_for_event_sequence(&self, _: ShardId, _: u64) -> Option<()> {
         Some(())
     }
 
-    fn products(
+    fn cached_products(
         &self,
         filter: &ProductFilter,
         after: Option<&ProductId>,
@@ -133,7 +139,7 @@ impl Inventory for FakeBackend {
         all.retain(|product| product.lane_index() == 0 && filter.matches(&product.id, &product.details));
         all.sort_by(|a, b| a.id.cmp(&b.id));
         let remaining = all.into_iter().filter(|product| after.is_none_or(|after| product.id > *after));
-        remaining.take(limit).filter_map(|product| self.product(&product.id)).collect()
+        remaining.take(limit).filter_map(|product| self.cached_product(&product.id)).collect()
     }
 
     async fn next_changes(&self) -> StateChanges {
@@ -142,7 +148,7 @@ impl Inventory for FakeBackend {
         StateChanges::Known { products_changed: true, reservations }
     }
 
-    async fn events(
+    async fn read_events(
         &self,
         shard: ShardId,
         position: EventPosition,
@@ -151,22 +157,22 @@ impl Inventory for FakeBackend {
         let mut state = self.state();
         let (engine, journal) = (&state.shards[usize::from(shard.0)], &state.journals[usize::from(shard.0)]);
         let after = match position {
-            EventPosition::Oldest => engine.oldest_cursor(),
+            EventPosition::Oldest => engine.journal_start_cursor(),
             EventPosition::Newest => engine.event_sequence(),
-            EventPosition::After(sequence) if sequence < engine.oldest_cursor() => {
-                return Err(ReadEventsError::Missed);
+            EventPosition::After(sequence) if sequence < engine.journal_start_cursor() => {
+                return Err(ReadEventsError::NoLongerRetained);
             }
             EventPosition::After(sequence) => sequence,
         };
         let unread = &journal[journal.partition_point(|event| event.sequence <= after)..];
         let (mut events, erasures): (Vec<Event>, _) =
-            (unread.iter().take(limit).cloned().collect(), engine.erasures());
+            (unread.iter().take(limit).cloned().collect(), engine.erased_buyers());
         events.iter_mut().for_each(|event| erasures.redact_event(event));
         state.events_read += events.len();
         Ok(EventPage { after, events })
     }
 
-    async fn ticket_key(&self, shard: ShardId) -> Option<[u8; 32]> {
+    async fn stream_url_key(&self, shard: ShardId) -> Option<[u8; 32]> {
         Some([u8::try_from(shard.0).expect("shard id fits in u8"); 32])
     }
 }
@@ -175,22 +181,23 @@ impl FakeBackend {
     /// Moves all available units from the lane `from` to the lane `to`. A lane is one shard's share of a
     /// product's stock.
     pub(crate) fn move_all_units(&self, product: &ProductId, from: u16, to: u16) {
-        let [source, target] = [from, to].map(|lane| lane_shard(product, lane, SHARDS));
-        let view = self.state().shards[usize::from(source.0)].lane(product).expect("the lane exists");
-        let number = view.neighbours[usize::from(to)].last_sent + 1;
-        let transfer = Transfer { product: product.clone(), from, to, number, units: view.stock.available };
+        let [source, target] = [from, to].map(|lane| lane_shard(product, lane, SHARD_COUNT));
+        let view = self.state().shards[usize::from(source.0)].lane_view(product).expect("the lane exists");
+        let number = view.links[usize::from(to)].last_sent_number + 1;
+        let transfer =
+            LaneTransfer { product: product.clone(), from, to, number, units: view.stock.available };
         self.apply(source, vec![Proposal::new(Command::SendUnits(transfer.clone()))]);
         self.apply(target, vec![Proposal::new(Command::ReceiveUnits(transfer.clone()))]);
         self.apply(source, vec![Proposal::new(Command::SettleUnits(transfer))]);
     }
 
-    pub(crate) fn set_failing_syncs(&self, should_fail: bool) {
+    pub(crate) fn set_lane_syncs_failing(&self, should_fail: bool) {
         self.state().should_fail_syncs = should_fail;
     }
 
     pub(crate) fn product_view(&self, id: &str) -> ProductView {
         let id = id.parse().expect("valid product id");
-        self.product(&id).map(|product| (*product).clone()).expect("the product exists")
+        self.cached_product(&id).map(|product| (*product).clone()).expect("the product exists")
     }
 
     /// Appends copies of a shard's newest event to its journal (event list), a second apart. The engine's
@@ -218,16 +225,17 @@ impl FakeBackend {
             Some(Fault::Response(response)) => return Ok(Some(Ok(response))),
             Some(Fault::Panic) => panic!("injected panic"),
             Some(Fault::Hang) => pending().await,
-            Some(Fault::Blocked(gate)) => gate.pass().await,
+            Some(Fault::Blocked(gate)) => gate.arrive_and_wait().await,
         }
         Ok(None)
     }
 
-    fn execute(&self, submission: Submission) -> CommandResult {
-        let Submission { shard, command, scope, .. } = submission;
+    fn execute(&self, submission: CommandSubmission) -> CommandResult {
+        let CommandSubmission { shard, command, idempotency_scope, .. } = submission;
         self.state().last_command = Some(command.clone());
-        let key = scope.map(|scope| Fingerprint::new(&SECRET, &scope, &command));
-        let proposal = Proposal { command, key, not_after: LogTime::NEVER };
+        let key_fingerprint =
+            idempotency_scope.map(|scope| IdempotencyFingerprint::new(&SHARD_SECRET, &scope, &command));
+        let proposal = Proposal { command, key_fingerprint, not_after: LogTime::NEVER };
         let outcome = self.apply(shard, vec![proposal]).pop().expect("one outcome per proposal");
         let (done, replayed) = match outcome {
             Outcome::Done(done) => (done, false),

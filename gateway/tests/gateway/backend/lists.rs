@@ -3,53 +3,53 @@
 use std::sync::MutexGuard;
 
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
-use engine::{BuyerId, OrderId, ProductId, Reference, ReservationId};
-use gateway::port::{Filter, Lists, ListsUnavailable, Page};
+use engine::{BuyerId, OrderId, ProductId, ReservationId, ShopReference};
+use gateway::backend_api::{ListFilter, ListPage, ListReader, ListsUnavailable};
 
-use super::{FakeBackend, State};
+use super::{BackendState, FakeBackend};
 
-impl Lists for FakeBackend {
-    async fn reservations(
+impl ListReader for FakeBackend {
+    async fn list_reservations(
         &self,
-        filter: Filter<ReservationStatus>,
+        filter: ListFilter<ReservationStatus>,
         after: Option<ReservationId>,
         limit: usize,
-    ) -> Result<Page<ReservationView>, ListsUnavailable> {
-        let state = self.list_state()?;
+    ) -> Result<ListPage<ReservationView>, ListsUnavailable> {
+        let state = self.state_unless_lists_fail()?;
         let matching = state.reservations.values().rev().filter(|view| {
             after.is_none_or(|after| view.id < after)
-                && matches(&filter, &view.product, &view.buyer, view.reference.as_ref(), view.status)
+                && matches_filter(&filter, &view.product, &view.buyer, view.reference.as_ref(), view.status)
         });
-        Ok(page(matching.cloned().collect(), limit))
+        Ok(first_page(matching.cloned().collect(), limit))
     }
 
-    async fn orders(
+    async fn list_orders(
         &self,
-        filter: Filter<OrderStatus>,
+        filter: ListFilter<OrderStatus>,
         after: Option<OrderId>,
         limit: usize,
-    ) -> Result<Page<OrderView>, ListsUnavailable> {
-        let state = self.list_state()?;
+    ) -> Result<ListPage<OrderView>, ListsUnavailable> {
+        let state = self.state_unless_lists_fail()?;
         let matching = state.orders.values().rev().filter(|view| {
             after.is_none_or(|after| view.id < after)
-                && matches(&filter, &view.product, &view.buyer, view.reference.as_ref(), view.status)
+                && matches_filter(&filter, &view.product, &view.buyer, view.reference.as_ref(), view.status)
         });
-        Ok(page(matching.cloned().collect(), limit))
+        Ok(first_page(matching.cloned().collect(), limit))
     }
 }
 
 impl FakeBackend {
-    fn list_state(&self) -> Result<MutexGuard<'_, State>, ListsUnavailable> {
+    fn state_unless_lists_fail(&self) -> Result<MutexGuard<'_, BackendState>, ListsUnavailable> {
         let state = Some(self.state()).filter(|state| !state.should_fail_lists);
         state.ok_or_else(|| ListsUnavailable { reason: "injected list failure".to_owned() })
     }
 }
 
-fn matches<S: Copy + PartialEq>(
-    filter: &Filter<S>,
+fn matches_filter<S: Copy + PartialEq>(
+    filter: &ListFilter<S>,
     product: &ProductId,
     buyer: &BuyerId,
-    reference: Option<&Reference>,
+    reference: Option<&ShopReference>,
     status: S,
 ) -> bool {
     filter.product.as_ref().is_none_or(|wanted| wanted == product)
@@ -59,8 +59,8 @@ fn matches<S: Copy + PartialEq>(
         && filter.status.is_none_or(|wanted| wanted == status)
 }
 
-fn page<T>(mut items: Vec<T>, limit: usize) -> Page<T> {
+fn first_page<T>(mut items: Vec<T>, limit: usize) -> ListPage<T> {
     let has_more = items.len() > limit;
     items.truncate(limit);
-    Page { items, has_more }
+    ListPage { items, has_more }
 }

@@ -1,6 +1,5 @@
 //! In-process backend for the gateway: the real engine, with a manual clock and fault injection.
 
-mod access;
 mod cluster_admin;
 mod fault;
 mod imports;
@@ -9,12 +8,12 @@ mod lists;
 mod payments;
 mod sinks;
 mod stats;
+mod waiting_lists;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-pub(crate) use access::{BEACON_CHAIN, DRAW_COMMITMENT, Replica, beacon_signature};
 pub(crate) use cluster_admin::LARGE_SNAPSHOT;
 use engine::command::{ActivateRules, InitShard};
 use engine::view::{OrderView, ReservationView};
@@ -22,27 +21,28 @@ use engine::{
     Batch, BuyerId, Command, Event, EventPayload, LogTime, MAX_RULES_VERSION, OrderId, Outcome, Proposal,
     ReservationId, Shard, ShardId,
 };
-pub(crate) use fault::{Fault, Gate};
-use gateway::port::ReplayFrom;
+pub(crate) use fault::{Fault, RequestGate};
+use gateway::backend_api::ReplayFrom;
 use gateway::{Backend, Config, Gateway};
 pub(crate) use payments::FakeProvider;
 use tokio::sync::Notify;
+pub(crate) use waiting_lists::{BEACON_CHAIN, DRAW_COMMITMENT, ReplicaState, beacon_signature};
 
-pub(crate) const SHARDS: u16 = 3;
+pub(crate) const SHARD_COUNT: u16 = 3;
 
 /// Secret that every shard is initialized with.
-const SECRET: [u8; 16] = [7; 16];
+const SHARD_SECRET: [u8; 16] = [7; 16];
 
 /// A gateway that uses a [`FakeBackend`] for all backend traits.
 pub(crate) type FakeGateway = Gateway<FakeBackend, FakeBackend, FakeBackend, FakeBackend>;
 
 pub(crate) struct FakeBackend {
-    state: Mutex<State>,
+    state: Mutex<BackendState>,
     change_notify: Notify,
 }
 
 #[derive(Default)]
-struct State {
+struct BackendState {
     shards: Vec<Shard>,
     /// The retained events of each shard.
     journals: Vec<Vec<Event>>,
@@ -66,7 +66,7 @@ struct State {
     queue_delay: Duration,
     provider: FakeProvider,
     /// State for the tests of queues, waitlists and lotteries.
-    access: access::AccessState,
+    waiting_lists: waiting_lists::WaitingListState,
     /// The last command that the gateway submitted.
     last_command: Option<Command>,
 }
@@ -74,18 +74,18 @@ struct State {
 impl FakeBackend {
     /// Returns a backend with initialized, empty shards.
     pub(crate) fn new() -> Arc<FakeBackend> {
-        let wall = SystemTime::now().duration_since(UNIX_EPOCH).expect("clock is after 1970");
-        let state = State {
-            shards: (0..SHARDS).map(|id| Shard::new(ShardId(id))).collect(),
-            journals: vec![Vec::new(); SHARDS.into()],
-            now_ms: u64::try_from(wall.as_millis()).expect("milliseconds fit in u64"),
-            ..State::default()
+        let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).expect("clock is after 1970");
+        let state = BackendState {
+            shards: (0..SHARD_COUNT).map(|id| Shard::new(ShardId(id))).collect(),
+            journals: vec![Vec::new(); SHARD_COUNT.into()],
+            now_ms: u64::try_from(since_epoch.as_millis()).expect("milliseconds fit in u64"),
+            ..BackendState::default()
         };
         let backend = FakeBackend { state: Mutex::new(state), change_notify: Notify::new() };
-        for shard in 0..SHARDS {
+        for shard in 0..SHARD_COUNT {
             let subscribe = Command::Subscribe("events".parse().expect("valid name"));
             let init = [
-                Command::InitShard(InitShard { secret: SECRET }),
+                Command::InitShard(InitShard { secret: SHARD_SECRET }),
                 subscribe,
                 Command::ActivateRules(ActivateRules { version: MAX_RULES_VERSION }),
             ];
@@ -95,7 +95,7 @@ impl FakeBackend {
     }
 
     /// Returns a gateway in front of this backend.
-    pub(crate) fn gateway(self: Arc<Self>, config: Config) -> FakeGateway {
+    pub(crate) fn into_gateway(self: Arc<Self>, config: Config) -> FakeGateway {
         let backend = Backend {
             inventory: self.clone(),
             lists: self.clone(),
@@ -104,12 +104,12 @@ impl FakeBackend {
             sinks: self.clone(),
             imports: self.clone(),
             statistics: self.clone(),
-            access: self,
+            waiting_lists: self,
         };
         Gateway::new(config, backend, Arc::default())
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, BackendState> {
         self.state.lock().expect("lock is not poisoned")
     }
 
@@ -120,13 +120,13 @@ impl FakeBackend {
     /// Advances the manual clock, and applies an empty batch on all shards so that their deadlines fire.
     pub(crate) fn advance_secs(&self, seconds: u64) {
         self.state().now_ms += seconds * 1_000;
-        for shard in 0..SHARDS {
+        for shard in 0..SHARD_COUNT {
             self.apply(ShardId(shard), Vec::new());
         }
     }
 
     /// Queues a fault for the next command or query.
-    pub(crate) fn inject(&self, fault: Fault) {
+    pub(crate) fn inject_fault(&self, fault: Fault) {
         self.state().faults.push_back(fault);
     }
 
@@ -159,7 +159,7 @@ impl FakeBackend {
             &mut outcomes,
             &mut events,
         );
-        let (blocks, oldest_cursor) = (shard.take_event_blocks(), shard.oldest_cursor());
+        let (blocks, oldest_cursor) = (shard.take_event_blocks(), shard.journal_start_cursor());
         let journal = &mut state.journals[index];
         journal.extend(
             blocks.iter().flat_map(|block| block.events_after(0)).map(|event| event.expect("an event")),
@@ -181,7 +181,7 @@ impl FakeBackend {
                 EventPayload::Product(_)
                 | EventPayload::Adjustment(_)
                 | EventPayload::Refund(_)
-                | EventPayload::Access(_) => {}
+                | EventPayload::WaitingList(_) => {}
             }
         }
         self.change_notify.notify_one();

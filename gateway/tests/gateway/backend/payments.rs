@@ -3,9 +3,9 @@
 use std::time::Instant;
 
 use axum::body::Bytes;
-use engine::saga::{PaymentParams, ProviderResult, TaskReport};
+use engine::saga::{PaymentParams, PaymentTaskReport, ProviderResult};
 use engine::{AccountName, AmountLimits, BuyerId, Command, Currency, Proposal, ReservationId};
-use gateway::port::{PaymentAccount, Payments, ProviderWebhookError, ProviderWebhookOutcome};
+use gateway::backend_api::{PaymentAccount, PaymentProvider, ProviderWebhookError, ProviderWebhookOutcome};
 
 use super::{FakeBackend, Fault};
 
@@ -15,7 +15,7 @@ pub(crate) struct FakeProvider {
     /// Result to return for webhooks.
     pub(crate) webhook_result: Result<ProviderWebhookOutcome, ProviderWebhookError>,
     /// Signature and body of each accepted webhook.
-    pub(crate) received: Vec<(String, Bytes)>,
+    pub(crate) received_webhooks: Vec<(String, Bytes)>,
 }
 
 impl Default for FakeProvider {
@@ -23,12 +23,12 @@ impl Default for FakeProvider {
         FakeProvider {
             is_configured: true,
             webhook_result: Ok(ProviderWebhookOutcome::Recorded),
-            received: Vec::new(),
+            received_webhooks: Vec::new(),
         }
     }
 }
 
-impl Payments for FakeBackend {
+impl PaymentProvider for FakeBackend {
     fn is_configured(&self) -> bool {
         self.with_provider(|provider| provider.is_configured)
     }
@@ -64,7 +64,7 @@ impl Payments for FakeBackend {
         }
         self.with_provider(|provider| {
             if provider.webhook_result.is_ok() {
-                provider.received.push((signature.to_owned(), body));
+                provider.received_webhooks.push((signature.to_owned(), body));
             }
             provider.webhook_result.clone()
         })
@@ -86,12 +86,13 @@ impl FakeBackend {
     }
 
     /// Reports a provider result for the reservation's first payment attempt.
-    pub(crate) fn report_payment(&self, reservation: &str, result: ProviderResult) {
+    pub(crate) fn report_provider_result(&self, reservation: &str, result: ProviderResult) {
         let reservation: ReservationId = reservation.parse().expect("valid id");
         // `Synced` is a fresh read of the payment from the provider. `u64::MAX` marks it as answering all
         // earlier requests for such a read.
         let last_seen_event = if matches!(result, ProviderResult::Synced(_)) { u64::MAX } else { 0 };
-        let command = Command::Report(TaskReport { reservation, attempt: 1, last_seen_event, result });
+        let command =
+            Command::ReportTask(PaymentTaskReport { reservation, attempt: 1, last_seen_event, result });
         self.apply(reservation.shard(), vec![Proposal::new(command)]);
     }
 }

@@ -3,11 +3,11 @@
 use std::time::Instant;
 
 use futures_util::future::BoxFuture;
-use gateway::port::{ReplayError, ReplayFrom, SinkShardStatus, SinkStatus, SinkType, Sinks};
+use gateway::backend_api::{ReplayError, ReplayFrom, SinkAdmin, SinkShardStatus, SinkStatus, SinkType};
 
 use super::FakeBackend;
 
-impl Sinks for FakeBackend {
+impl SinkAdmin for FakeBackend {
     fn status(&self) -> BoxFuture<'_, Vec<SinkStatus>> {
         let (lag_events, lag_seconds, error) = (7, 1.5, Some("connection refused".to_owned()));
         let shard = SinkShardStatus {

@@ -2,32 +2,33 @@
 
 use std::sync::Arc;
 
-use engine::view::Alarms;
+use engine::view::AlarmCounts;
 use engine::{GroupId, LogTime};
 use futures_util::future::BoxFuture;
-use gateway::port::{AttemptCounts, ClusterAttempts, SaleTotals, Statistics, Stats};
+use gateway::backend_api::{AttemptCounts, ClusterAttemptCounts, LiveStats, SaleTotals, StatsSource};
 
 use super::FakeBackend;
 
-impl Statistics for FakeBackend {
-    fn read<'a>(&'a self, group: Option<&'a GroupId>) -> BoxFuture<'a, Option<Stats>> {
+impl StatsSource for FakeBackend {
+    fn read<'a>(&'a self, group: Option<&'a GroupId>) -> BoxFuture<'a, Option<LiveStats>> {
         let mut sale = SaleTotals::default();
         for shard in &self.state().shards {
             let in_group = |id: &str| group.is_none_or(|group| id == &**group);
-            sale.products += shard.products().filter(|product| in_group(product.id.group())).count() as u64;
-            let views = shard.access_views();
-            views.iter().filter(|view| in_group(&view.group)).for_each(|view| sale.add_access(view));
+            sale.product_count +=
+                shard.products().filter(|product| in_group(product.id.group())).count() as u64;
+            let views = shard.waiting_lists_views();
+            views.iter().filter(|view| in_group(&view.group)).for_each(|view| sale.add_waiting_lists(view));
         }
         let outcomes = [("granted".to_owned(), 2)].into();
         let counts = AttemptCounts { started_at: LogTime(1_000), outcomes, latency_buckets: vec![2, 0] };
         let attempts =
-            ClusterAttempts { read_at: LogTime(2_000), nodes: [(1, Some(counts)), (2, None)].into() };
-        let stats = (group.is_none() || sale.products > 0).then(|| Stats {
-            answered_by: 1,
+            ClusterAttemptCounts { read_at: LogTime(2_000), nodes: [(1, Some(counts)), (2, None)].into() };
+        let stats = (group.is_none() || sale.product_count > 0).then(|| LiveStats {
+            responding_node: 1,
             attempts: Arc::new(attempts),
             sale,
             groups: Arc::new([]),
-            alarms: Alarms { unsettled: 3, ..Alarms::default() },
+            alarms: AlarmCounts { unsettled: 3, ..AlarmCounts::default() },
         });
         Box::pin(async move { stats })
     }

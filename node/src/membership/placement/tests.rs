@@ -40,12 +40,12 @@ fn leaders(placement: &[ShardPlacement]) -> Vec<NodeId> {
     placement.iter().map(|shard| shard.leader).collect()
 }
 
-fn load(placement: &[ShardPlacement], node: NodeId) -> usize {
+fn replica_count_on(placement: &[ShardPlacement], node: NodeId) -> usize {
     placement.iter().filter(|shard| shard.voters.contains(&node)).count()
 }
 
 /// Returns how many replicas must be copied to get from `before` to `after`.
-fn copies(before: &[ShardPlacement], after: &[ShardPlacement]) -> usize {
+fn copied_replica_count(before: &[ShardPlacement], after: &[ShardPlacement]) -> usize {
     before.iter().zip(after).map(|(before, after)| after.voters.difference(&before.voters).count()).sum()
 }
 
@@ -54,25 +54,28 @@ fn is_within_one(counts: impl Iterator<Item = usize> + Clone) -> bool {
 }
 
 /// Asserts the properties that every placement must have.
-fn check(placement: &[ShardPlacement], nodes: &StorageNodes, replicas: u16, seed: u64) {
+fn assert_valid_placement(placement: &[ShardPlacement], nodes: &StorageNodes, replicas: u16, seed: u64) {
     let same_zone = |a: NodeId, b: NodeId| a == b || (nodes[&a].is_some() && nodes[&a] == nodes[&b]);
     let lead_count = |node: &NodeId| placement.iter().filter(|shard| shard.leader == *node).count();
     for ShardPlacement { voters, leader } in placement {
         assert_eq!(voters.len(), nodes.len().min(replicas.into()), "seed {seed}");
         assert!(voters.contains(leader) && voters.iter().all(|node| nodes.contains_key(node)), "seed {seed}");
         assert!(voters.iter().all(|node| lead_count(leader) <= lead_count(node) + 1), "seed {seed}: leaders");
-        let share = |node| voters.iter().filter(|&&voter| same_zone(voter, node)).count();
+        let voters_in_zone = |node| voters.iter().filter(|&&voter| same_zone(voter, node)).count();
         for (&voter, &other) in voters.iter().flat_map(|voter| nodes.keys().map(move |other| (voter, other)))
         {
             if !voters.contains(&other) {
-                assert!(share(voter) <= share(other) + 1, "seed {seed}: zones of {voters:?}");
-                let could_move = same_zone(voter, other) || share(voter) > share(other);
-                let is_uneven = load(placement, voter) > load(placement, other) + 1;
+                assert!(
+                    voters_in_zone(voter) <= voters_in_zone(other) + 1,
+                    "seed {seed}: zones of {voters:?}"
+                );
+                let could_move = same_zone(voter, other) || voters_in_zone(voter) > voters_in_zone(other);
+                let is_uneven = replica_count_on(placement, voter) > replica_count_on(placement, other) + 1;
                 assert!(!(could_move && is_uneven), "seed {seed}: node {voter} has more than node {other}");
             }
         }
     }
-    if is_within_one(nodes.keys().map(|&node| load(placement, node))) {
+    if is_within_one(nodes.keys().map(|&node| replica_count_on(placement, node))) {
         assert!(is_within_one(nodes.keys().map(lead_count)), "seed {seed}: leaders");
     } else {
         assert!(nodes.values().any(Option::is_some), "seed {seed}: only zones excuse an imbalance");
@@ -86,13 +89,13 @@ fn any_sequence_of_changes_stays_spread_and_balanced() {
         let mut random = Random(seed);
         let (zone_count, shards) = (random.below(4), 1 + random.below(32));
         let (nodes, replicas) = (random.nodes(zone_count), random.replicas());
-        let mut placement = founding(&nodes, replicas, shards);
-        check(&placement, &nodes, replicas, seed);
+        let mut placement = plan_initial(&nodes, replicas, shards);
+        assert_valid_placement(&placement, &nodes, replicas, seed);
         for _ in 0..3 {
             let (nodes, replicas) = (random.nodes(zone_count), random.replicas());
             placement = plan(&voters(&placement), &nodes, replicas);
             assert_eq!(placement.len(), usize::from(shards), "seed {seed}");
-            check(&placement, &nodes, replicas, seed);
+            assert_valid_placement(&placement, &nodes, replicas, seed);
         }
     }
 }
@@ -104,12 +107,16 @@ fn growth_copies_only_the_share_of_the_new_nodes() {
         let (replicas, shards) = (random.replicas(), 1 + random.below(48));
         let old_count = replicas + random.below(5);
         let new_count = old_count + 1 + random.below(6);
-        let before = founding(&nodes_without_zones(old_count), replicas, shards);
+        let before = plan_initial(&nodes_without_zones(old_count), replicas, shards);
         let after = plan(&voters(&before), &nodes_without_zones(new_count), replicas);
         // The old nodes keep as much as a balanced placement lets them.
         let (share, remainder) = ((replicas * shards) / new_count, (replicas * shards) % new_count);
         let kept_max = usize::from(share * old_count + remainder.min(old_count));
-        assert_eq!(copies(&before, &after), usize::from(replicas * shards) - kept_max, "seed {seed}");
+        assert_eq!(
+            copied_replica_count(&before, &after),
+            usize::from(replicas * shards) - kept_max,
+            "seed {seed}"
+        );
     }
 }
 
@@ -120,10 +127,13 @@ fn removal_copies_little_more_than_the_removed_share() {
         let (replicas, shards) = (random.replicas(), 1 + random.below(48));
         let count = replicas + 1 + random.below(8);
         let (mut nodes, removed) = (nodes_without_zones(count), NodeId::from(1 + random.below(count)));
-        let before = founding(&nodes, replicas, shards);
+        let before = plan_initial(&nodes, replicas, shards);
         nodes.remove(&removed);
         let after = plan(&voters(&before), &nodes, replicas);
-        assert!(copies(&before, &after) <= 2 * load(&before, removed), "seed {seed}");
+        assert!(
+            copied_replica_count(&before, &after) <= 2 * replica_count_on(&before, removed),
+            "seed {seed}"
+        );
     }
 }
 
@@ -134,35 +144,39 @@ fn full_replication_has_round_robin_leaders_in_any_zones() {
         let (nodes, shards) = (random.nodes(2), 1 + random.below(32));
         let all = BTreeSet::from_iter(nodes.keys().copied());
         let expected = all.iter().cycle().map(|&leader| ShardPlacement { voters: all.clone(), leader });
-        assert_eq!(founding(&nodes, 12, shards), Vec::from_iter(expected.take(shards.into())), "seed {seed}");
+        assert_eq!(
+            plan_initial(&nodes, 12, shards),
+            Vec::from_iter(expected.take(shards.into())),
+            "seed {seed}"
+        );
     }
 }
 
 #[test]
-fn six_consecutive_shards_have_six_leaders_after_founding_or_growth() {
+fn six_consecutive_shards_have_six_leaders_after_bootstrap_or_growth() {
     let zoned = |count| (1..=count).map(|id| (id, Some(format!("zone-{}", id % 3)))).collect();
     for (three, six) in [(nodes_without_zones(3), nodes_without_zones(6)), (zoned(3), zoned(6))] {
-        let grown = plan(&voters(&founding(&three, 3, 12)), &six, 3);
-        for placement in [founding(&six, 3, 12), grown] {
+        let grown = plan(&voters(&plan_initial(&three, 3, 12)), &six, 3);
+        for placement in [plan_initial(&six, 3, 12), grown] {
             assert_eq!(leaders(&placement), [1, 2, 3, 4, 5, 6, 1, 2, 3, 4, 5, 6]);
-            assert!(six.keys().all(|&node| load(&placement, node) == 6));
+            assert!(six.keys().all(|&node| replica_count_on(&placement, node) == 6));
         }
     }
 }
 
 #[test]
-fn neighbours_with_one_leader_are_separated() {
+fn consecutive_shards_with_the_same_leader_get_different_leaders() {
     let mut leaders = [0, 0, 1, 1];
-    separate_neighbours(&mut leaders, &[vec![0], vec![0, 1], vec![0, 1], vec![1]]);
+    separate_consecutive_leaders(&mut leaders, &[vec![0], vec![0, 1], vec![0, 1], vec![1]]);
     assert_eq!(leaders, [0, 1, 0, 1]);
 }
 
 /// Pins the initial voters, because nodes of different releases must bootstrap the same groups.
 #[test]
-fn founding_voters_are_fixed() {
+fn initial_voters_are_the_same_in_every_release() {
     let describe = |nodes: StorageNodes| {
         let digits = |voters: &BTreeSet<NodeId>| String::from_iter(voters.iter().map(NodeId::to_string));
-        Vec::from_iter(voters(&founding(&nodes, 3, 8)).iter().map(digits)).join(" ")
+        Vec::from_iter(voters(&plan_initial(&nodes, 3, 8)).iter().map(digits)).join(" ")
     };
     assert_eq!(describe(nodes_without_zones(5)), "145 234 135 245 125 134 234 135");
     let zoned = (1..=7).map(|id| (id, Some(format!("zone-{}", id % 3))));

@@ -8,7 +8,7 @@ use engine::archive::ArchiveFileId;
 use openraft::EntryPayload;
 use openraft::storage::{RaftLogReader, RaftLogStorage, RaftLogStorageExt};
 use raft::disk::SimDisk;
-use raft::log::{self, Log, OnFatal, WriteMode};
+use raft::log::{self, FatalErrorHook, Log, WriteMode};
 use raft::snapshot::SnapshotStore;
 use raft::tombstone::Tombstone;
 use raft::types::{Entry, SnapshotMeta, Vote};
@@ -17,15 +17,15 @@ use super::{SHARD, config, log_id};
 use crate::Config;
 use crate::archive::{self, Archive, IndexStorage};
 use crate::replicas::store::ReplicaStore;
-use crate::replicas::{Replicas, Slot};
+use crate::replicas::{ReplicaSlot, Replicas};
 
 const DATA_DIR: &str = "/data";
 /// A shard that stays on the node.
-const OTHER: ShardId = ShardId(1);
+const OTHER_SHARD: ShardId = ShardId(1);
 const REMOVAL_INDEX: u64 = 12;
 
 /// The storage of a node with two shards.
-struct Storage {
+struct StorageFixture {
     disk: SimDisk,
     store: ReplicaStore,
     replicas: Replicas,
@@ -34,38 +34,38 @@ struct Storage {
 
 /// What a shard has on disk.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Data {
+struct ShardData {
     entries: Vec<u64>,
     committed: Option<u64>,
     has_snapshot: bool,
     files: Vec<PathBuf>,
 }
 
-impl Storage {
+impl StorageFixture {
     /// Opens the storage, without completing interrupted deletions.
-    fn open(disk: &SimDisk) -> Storage {
+    fn open(disk: &SimDisk) -> StorageFixture {
         let (handle, data_dir) = (disk.process_handle(), Path::new(DATA_DIR));
         let options = log::Options {
             segment_bytes: 64 << 10,
             write_mode: WriteMode::Caller,
-            on_fatal: OnFatal::new(|_| ()),
+            on_fatal: FatalErrorHook::new(|_| ()),
             ..log::Options::default()
         };
         let log = Log::open(handle.clone(), &data_dir.join("log"), options).unwrap();
-        let config = Config { shards: 2, ..config(1, [(1, String::new())].into(), 1, data_dir) };
+        let config = Config { shard_count: 2, ..config(1, [(1, String::new())].into(), 1, data_dir) };
         let store = ReplicaStore {
             data_dir: data_dir.to_owned(),
             snapshots: SnapshotStore::open(handle.clone(), &data_dir.join("snapshots")).unwrap(),
             archive: Archive::open(handle.clone(), data_dir, 2, IndexStorage::Memory).unwrap(),
             disk: handle,
         };
-        Storage { disk: disk.clone(), store, replicas: Replicas::new(&config, &log), _log: log }
+        StorageFixture { disk: disk.clone(), store, replicas: Replicas::new(&config, &log), _log: log }
     }
 
     /// Creates a node whose shards both have a vote, entries 5 to 9, a snapshot, a journal and an archive.
-    async fn populated() -> Storage {
-        let storage = Storage::open(&SimDisk::new());
-        for shard in [SHARD, OTHER] {
+    async fn populated() -> StorageFixture {
+        let storage = StorageFixture::open(&SimDisk::new());
+        for shard in [SHARD, OTHER_SHARD] {
             let mut log = storage.slot(shard).log.clone();
             storage.append(shard, 0..10).await.unwrap();
             let meta = SnapshotMeta { last_log_id: Some(log_id(2, 4)), ..SnapshotMeta::default() };
@@ -84,11 +84,11 @@ impl Storage {
                 }
             }
         }
-        storage.crash(1).recovered().await
+        storage.crash_and_reopen(1).recover().await
     }
 
     /// Restarts after a power loss, or after a kill if `seed` is 0.
-    fn crash(self, seed: u64) -> Storage {
+    fn crash_and_reopen(self, seed: u64) -> StorageFixture {
         let disk = self.disk.clone();
         if seed == 0 {
             disk.kill();
@@ -96,15 +96,15 @@ impl Storage {
             disk.crash(seed);
         }
         drop(self);
-        Storage::open(&disk)
+        StorageFixture::open(&disk)
     }
 
-    async fn recovered(self) -> Storage {
+    async fn recover(self) -> StorageFixture {
         self.store.recover(self.replicas.slots()).await.unwrap();
         self
     }
 
-    fn slot(&self, shard: ShardId) -> &Slot {
+    fn slot(&self, shard: ShardId) -> &ReplicaSlot {
         self.replicas.slot(shard).unwrap()
     }
 
@@ -113,12 +113,12 @@ impl Storage {
         self.slot(shard).log.clone().blocking_append(entries).await.map_err(io::Error::other)
     }
 
-    async fn data(&self, shard: ShardId) -> Data {
+    async fn shard_data(&self, shard: ShardId) -> ShardData {
         let mut log = self.slot(shard).log.clone();
         let entries = log.try_get_log_entries(..).await.unwrap();
         let mut files = self.disk.files();
         files.retain(|file| directories(shard).iter().any(|dir| file.starts_with(dir)));
-        Data {
+        ShardData {
             entries: entries.iter().map(|entry| entry.log_id.index).collect(),
             committed: log.read_committed().await.unwrap().map(|committed| committed.index),
             has_snapshot: self.store.snapshots.current(shard).unwrap().is_some(),
@@ -145,35 +145,43 @@ async fn crash_at_any_step_of_a_deletion_leaves_the_replica_or_its_tombstone() {
     for operations in 0.. {
         let mut is_complete = false;
         for seed in 0..4 {
-            let storage = Storage::populated().await;
-            let (before, other_before) = (storage.data(SHARD).await, storage.data(OTHER).await);
+            let storage = StorageFixture::populated().await;
+            let (before, other_before) =
+                (storage.shard_data(SHARD).await, storage.shard_data(OTHER_SHARD).await);
             assert_eq!((before.entries.len(), before.has_snapshot, before.files.len()), (5, true, 4));
             storage.disk.cut_power_after(operations);
             is_complete = storage.store.delete(storage.slot(SHARD), REMOVAL_INDEX).await.is_ok();
-            let storage = storage.crash(seed);
-            let left_over = storage.data(SHARD).await;
+            let storage = storage.crash_and_reopen(seed);
+            let data_after_crash = storage.shard_data(SHARD).await;
 
             // Interrupt the recovery too, with a power loss. It also discards the unsynced writes that
             // survived a process kill.
             storage.disk.cut_power_after(operations / 2 + seed);
             let _interrupted = storage.store.recover(storage.replicas.slots()).await;
-            let storage = storage.crash(seed + 100).recovered().await;
+            let storage = storage.crash_and_reopen(seed + 100).recover().await;
 
             let (slot, case) = (storage.slot(SHARD), format!("{operations} operations, seed {seed}"));
             if slot.has_tombstone() {
                 assert_eq!(
-                    (slot.tombstone(), storage.data(SHARD).await),
-                    (tombstone(false), Data::default()),
+                    (slot.tombstone(), storage.shard_data(SHARD).await),
+                    (tombstone(false), ShardData::default()),
                     "{case}"
                 );
                 assert_eq!(slot.log.last_log_id(), None, "{case}");
-                interrupted_count += usize::from(left_over != Data::default());
+                interrupted_count += usize::from(data_after_crash != ShardData::default());
             } else {
-                assert_eq!(storage.data(SHARD).await, before, "{case}");
+                assert_eq!(storage.shard_data(SHARD).await, before, "{case}");
                 kept_count += 1;
             }
-            assert!(!is_complete || (slot.has_tombstone() && left_over == Data::default()), "{case}");
-            assert_eq!((slot.log.vote(), storage.data(OTHER).await), (Some(vote()), other_before), "{case}");
+            assert!(
+                !is_complete || (slot.has_tombstone() && data_after_crash == ShardData::default()),
+                "{case}"
+            );
+            assert_eq!(
+                (slot.log.vote(), storage.shard_data(OTHER_SHARD).await),
+                (Some(vote()), other_before),
+                "{case}"
+            );
         }
         if is_complete {
             break;
@@ -187,19 +195,19 @@ async fn crash_at_any_step_of_a_reopening_keeps_the_tombstone_and_the_new_entrie
     for operations in 0.. {
         let mut is_acknowledged = false;
         for seed in 0..4 {
-            let storage = Storage::populated().await;
+            let storage = StorageFixture::populated().await;
             storage.store.delete(storage.slot(SHARD), REMOVAL_INDEX).await.unwrap();
             storage.disk.cut_power_after(operations);
             is_acknowledged = storage.store.prepare_to_open(storage.slot(SHARD)).await.is_ok()
                 && storage.append(SHARD, 0..3).await.is_ok();
-            let storage = storage.crash(seed).recovered().await;
+            let storage = storage.crash_and_reopen(seed).recover().await;
 
             let (slot, case) = (storage.slot(SHARD), format!("{operations} operations, seed {seed}"));
             assert_eq!(slot.tombstone(), tombstone(!slot.is_deleted()), "{case}");
             if is_acknowledged {
                 assert_eq!(
-                    storage.data(SHARD).await,
-                    Data { entries: vec![0, 1, 2], ..Data::default() },
+                    storage.shard_data(SHARD).await,
+                    ShardData { entries: vec![0, 1, 2], ..ShardData::default() },
                     "{case}"
                 );
                 storage.store.delete(slot, REMOVAL_INDEX).await.unwrap();
@@ -214,9 +222,9 @@ async fn crash_at_any_step_of_a_reopening_keeps_the_tombstone_and_the_new_entrie
 
 #[tokio::test]
 async fn snapshot_in_progress_does_not_outlive_the_replica() {
-    let storage = Storage::populated().await;
+    let storage = StorageFixture::populated().await;
     let writer = storage.store.snapshots.create(SHARD, SnapshotMeta::default()).unwrap();
     storage.store.delete(storage.slot(SHARD), REMOVAL_INDEX).await.unwrap();
     assert!(writer.finish().is_err());
-    assert_eq!(storage.data(SHARD).await, Data::default());
+    assert_eq!(storage.shard_data(SHARD).await, ShardData::default());
 }

@@ -22,11 +22,11 @@ use tokio::time::{Instant, sleep, timeout};
 use super::{SHARD, config};
 use crate::audit::log_loss_check;
 use crate::failover::leadership;
-use crate::membership::claim::Claim;
+use crate::membership::claim::ReplacementClaim;
 use crate::replica::Replica;
-use crate::replicas::Slot;
+use crate::replicas::ReplicaSlot;
 use crate::shard::payment_admission::AdmitAll;
-use crate::{ClusterChange, Node, Replacement};
+use crate::{ClusterChange, Node, NodeReplacement};
 
 const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -52,7 +52,7 @@ impl Cluster {
             cluster.start_node(node, listener).await;
         }
         wait_until("the founders serve and the rules are active", async || {
-            let is_ready = |slot: &Slot| {
+            let is_ready = |slot: &ReplicaSlot| {
                 slot.is_serving() && slot.stats.active_rules_version() == engine::MAX_RULES_VERSION
             };
             (1..=replicas).all(|node| is_ready(cluster.slot(node.into())))
@@ -87,7 +87,7 @@ impl Cluster {
     }
 
     /// Returns the node's state for the shard, which exists whether or not the node has a replica.
-    fn slot(&self, node: NodeId) -> &Slot {
+    fn slot(&self, node: NodeId) -> &ReplicaSlot {
         self.nodes[&node].replicas.slot(SHARD).unwrap()
     }
 
@@ -189,7 +189,7 @@ async fn emptied_replica_does_not_elect_a_stale_member() {
 /// Node 1 is removed and deletes its replica, then receives the first log entries again. They contain a
 /// membership in which node 1 is the only voter, but it must neither elect itself nor serve.
 #[tokio::test(flavor = "local")]
-async fn emptied_replica_ignores_the_memberships_that_it_replays() {
+async fn emptied_replica_does_not_elect_itself_on_a_replayed_membership() {
     let cluster = Cluster::start(2, 1).await;
     cluster.set_voters(1, &[1, 2]).await;
     cluster.set_voters(2, &[2]).await;
@@ -269,12 +269,13 @@ async fn promotion_waits_for_a_voter_that_is_down() {
 }
 
 #[tokio::test(flavor = "local")]
-async fn unavailable_shard_does_not_keep_another_node_loading() {
+async fn unavailable_shard_does_not_block_loading_the_remote_cache() {
     let mut cluster = Cluster::start(2, 1).await;
     cluster.stop(1).await;
     cluster.restart(2).await;
-    assert!(!cluster.nodes[&2].is_mirror_loaded(), "the node first tries to load the shard");
-    wait_until("the node stops waiting for the shard", async || cluster.nodes[&2].is_mirror_loaded()).await;
+    assert!(!cluster.nodes[&2].is_remote_cache_loaded(), "the node first tries to load the shard");
+    wait_until("the node stops waiting for the shard", async || cluster.nodes[&2].is_remote_cache_loaded())
+        .await;
     cluster.stop_all().await;
 }
 
@@ -290,20 +291,21 @@ async fn node_replacement_and_rebalance_never_start_together() {
         let result = first.coordinator.set_claim(Some(claim), None, Instant::now() + TEST_TIMEOUT).await;
         result == Ok(None)
     };
-    wait_until("the register is claimed", async || claim(Claim::new(3, 4)).await).await;
+    wait_until("the register is claimed", async || claim(ReplacementClaim::new(3, 4)).await).await;
     let refusal = second.change_cluster(&change, false).await.unwrap_err().to_string();
     assert!(refusal.contains("node 4 is starting to replace node 3"), "{refusal}");
-    assert!(claim(Claim { old: 3, new: 4, claimed_at_ms: 0 }).await);
+    assert!(claim(ReplacementClaim { old: 3, new: 4, claimed_at_ms: 0 }).await);
     wait_until("the abandoned claim is cleared", async || {
-        let is_empty = cluster.slot(1).inbox.inspect(|core| core.engine().register().value.is_empty());
+        let is_empty = cluster.slot(1).inbox.inspect(|core| core.engine().cas_value().value.is_empty());
         is_empty.await == Some(true) && second.change_cluster(&change, true).await.is_ok()
     })
     .await;
 
-    let replacement = Replacement { old: 3, new: 4, address: cluster.members[&4].clone() };
+    let replacement = NodeReplacement { old: 3, new: 4, address: cluster.members[&4].clone() };
     let (replaced, changed) =
-        tokio::join!(first.replace(&replacement), second.change_cluster(&change, false));
-    let is_replacing = cluster.nodes.values().any(|node| node.registry.replacements().unfinished().is_some());
+        tokio::join!(first.replace_node(&replacement), second.change_cluster(&change, false));
+    let is_replacing =
+        cluster.nodes.values().any(|node| node.registry.replacements().unfinished_replacement().is_some());
     assert_ne!(is_replacing, changed.is_ok(), "{replaced:?}, {changed:?}");
     cluster.stop_all().await;
 }
@@ -315,15 +317,15 @@ async fn removed_leader_that_misses_the_next_term_deletes_its_replica() {
     cluster.make_leader(1).await;
     let raft = cluster.slot(1).replica().unwrap().raft.clone();
     wait_until("the followers have caught up", async || {
-        [2, 3].into_iter().all(|node| leadership::lag(&raft, node) == Some(0))
+        [2, 3].into_iter().all(|node| leadership::follower_lag(&raft, node) == Some(0))
     })
     .await;
     drop(raft);
     // Node 1 still reaches the others, but they dial a listener that never responds.
-    let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let unresponsive_listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     for node in [2, 3] {
         let peers = &cluster.nodes[&node].peers;
-        peers.set_address(1, &silent.local_addr().unwrap().to_string());
+        peers.set_address(1, &unresponsive_listener.local_addr().unwrap().to_string());
         wait_until("node 1 is unreachable", async || !peers.connected_nodes().contains(&1)).await;
     }
     cluster.set_voters(2, &[2, 3]).await;

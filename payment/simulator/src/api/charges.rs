@@ -2,13 +2,13 @@
 
 use super::operation::{Operation, TargetIntent};
 use super::page::PageParams;
-use crate::expand::{Expand, ObjectKind};
-use crate::form::Fields;
+use crate::expand::{ExpandPaths, ObjectKind};
+use crate::form::FormFields;
 use crate::object::ApiError;
 
-pub(super) fn retrieve(id: String, mut fields: Fields) -> Result<Operation, ApiError> {
-    let expand = Expand::read(&mut fields, ObjectKind::Charge)?;
-    fields.finish()?;
+pub(super) fn retrieve(id: String, mut fields: FormFields) -> Result<Operation, ApiError> {
+    let expand = ExpandPaths::read(&mut fields, ObjectKind::Charge)?;
+    fields.reject_unknown()?;
     Ok(Operation::new(TargetIntent::Charge(id.clone()), move |txn| {
         let charge = txn.store.charges.get(&id);
         let charge = charge.ok_or_else(|| ApiError::resource_missing(404, "charge", &id, "id"))?;
@@ -16,13 +16,13 @@ pub(super) fn retrieve(id: String, mut fields: Fields) -> Result<Operation, ApiE
     }))
 }
 
-pub(super) fn list(_: String, mut fields: Fields) -> Result<Operation, ApiError> {
+pub(super) fn list(_: String, mut fields: FormFields) -> Result<Operation, ApiError> {
     let page = PageParams::read_with_created(&mut fields)?;
-    let intent = fields.text("payment_intent")?;
-    let expand = Expand::read_list(&mut fields, ObjectKind::Charge)?;
-    fields.finish()?;
+    let intent = fields.take_text("payment_intent")?;
+    let expand = ExpandPaths::read_list(&mut fields, ObjectKind::Charge)?;
+    fields.reject_unknown()?;
     Ok(Operation::new(TargetIntent::None, move |txn| {
-        page.list(
+        page.render_list(
             &txn.store.charges,
             "/v1/charges",
             "charge",

@@ -1,19 +1,19 @@
 //! Confirmation tokens: the test helper that stands in for Stripe.js, and the checks before a token is used.
 
 use super::operation::{Operation, TargetIntent};
-use crate::form::Fields;
+use crate::form::FormFields;
 use crate::object::{AcceptedMethods, ApiError, ConfirmationToken, Intent};
 use crate::store::{Change, Transaction};
 
-const LIFETIME_SECS: i64 = 12 * 60 * 60;
+const TOKEN_LIFETIME_SECS: i64 = 12 * 60 * 60;
 
-pub(super) fn create(_: String, mut fields: Fields) -> Result<Operation, ApiError> {
-    let payment_method = fields.required_text("payment_method")?;
-    let return_url = fields.url("return_url")?;
-    let setup_future_usage = fields.one_of("setup_future_usage", &["off_session", "on_session"])?;
-    fields.finish()?;
+pub(super) fn create(_: String, mut fields: FormFields) -> Result<Operation, ApiError> {
+    let payment_method = fields.take_required_text("payment_method")?;
+    let return_url = fields.take_url("return_url")?;
+    let setup_future_usage = fields.take_one_of("setup_future_usage", &["off_session", "on_session"])?;
+    fields.reject_unknown()?;
     Ok(Operation::new(TargetIntent::None, move |txn| {
-        if txn.store.card(&payment_method).is_none() {
+        if txn.store.find_test_card(&payment_method).is_none() {
             return Err(ApiError::resource_missing(400, "PaymentMethod", &payment_method, "payment_method"));
         }
         let (id, serial) = txn.next_id("ctoken");
@@ -22,7 +22,7 @@ pub(super) fn create(_: String, mut fields: Fields) -> Result<Operation, ApiErro
             id,
             serial,
             created,
-            expires_at: created.saturating_add(LIFETIME_SECS),
+            expires_at: created.saturating_add(TOKEN_LIFETIME_SECS),
             payment_method,
             return_url,
             setup_future_usage,
@@ -34,24 +34,24 @@ pub(super) fn create(_: String, mut fields: Fields) -> Result<Operation, ApiErro
     }))
 }
 
-pub(super) fn retrieve(id: String, fields: Fields) -> Result<Operation, ApiError> {
-    fields.finish()?;
+pub(super) fn retrieve(id: String, fields: FormFields) -> Result<Operation, ApiError> {
+    fields.reject_unknown()?;
     Ok(Operation::new(TargetIntent::None, move |txn| {
         Ok(txn.renderer().confirmation_token(find_token(txn, &id, 404)?))
     }))
 }
 
 /// Returns the token if `intent` can be confirmed with it.
-pub(super) fn usable_token<'t>(
+pub(super) fn find_usable_token<'t>(
     txn: &'t Transaction<'_>,
     id: &str,
     intent: &Intent,
 ) -> Result<&'t ConfirmationToken, ApiError> {
     let token = find_token(txn, id, 400)?;
     let invalid = |message: &str| {
-        ApiError::invalid(message)
-            .code("payment_intent_confirmation_token_invalid")
-            .param("confirmation_token")
+        ApiError::invalid_request(message)
+            .with_code("payment_intent_confirmation_token_invalid")
+            .with_param("confirmation_token")
     };
     if token.intent.is_some() {
         return Err(invalid("This ConfirmationToken has already been used. Create a new one."));
@@ -64,12 +64,12 @@ pub(super) fn usable_token<'t>(
         let message = format!(
             "The provided setup_future_usage (null) does not match the expected setup_future_usage ({usage})."
         );
-        return Err(ApiError::invalid(message).param("setup_future_usage"));
+        return Err(ApiError::invalid_request(message).with_param("setup_future_usage"));
     }
     // The simulator treats every token as created by Stripe Elements without `paymentMethodTypes`, which is
     // the default in Stripe.js.
     if matches!(intent.accepts, AcceptedMethods::Named | AcceptedMethods::Allowed) {
-        return Err(ApiError::invalid(
+        return Err(ApiError::invalid_request(
             "Payment details were collected through Stripe Elements using automatic payment methods and cannot be \
              confirmed through the API configured with payment_method_types or allowed_payment_method_types.",
         ));
@@ -78,7 +78,7 @@ pub(super) fn usable_token<'t>(
 }
 
 /// Records that the token was used to confirm `intent`.
-pub(super) fn mark_used(txn: &mut Transaction<'_>, id: &str, intent: &Intent) {
+pub(super) fn mark_token_used(txn: &mut Transaction<'_>, id: &str, intent: &Intent) {
     let Some(token) = txn.store.confirmation_tokens.get(id).cloned() else { return };
     txn.put(Change::ConfirmationToken(Box::new(ConfirmationToken {
         intent: Some(intent.id.clone()),

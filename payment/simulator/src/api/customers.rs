@@ -1,18 +1,18 @@
 //! Customer endpoints.
 
 use super::operation::{Operation, TargetIntent};
-use crate::form::Fields;
+use crate::form::FormFields;
 use crate::object::{ApiError, Customer, Metadata};
 use crate::render;
 use crate::store::{Change, Transaction};
 
-pub(super) fn create(_: String, mut fields: Fields) -> Result<Operation, ApiError> {
+pub(super) fn create(_: String, mut fields: FormFields) -> Result<Operation, ApiError> {
     let is_set = |text: &String| !text.is_empty();
-    let email = fields.email_or_unset("email")?.filter(is_set);
-    let name = fields.text_or_unset("name")?.filter(is_set);
-    let description = fields.text_or_unset("description")?.filter(is_set);
-    let metadata = fields.metadata()?.applied_to(&Metadata::new())?;
-    fields.finish()?;
+    let email = fields.take_email_or_unset("email")?.filter(is_set);
+    let name = fields.take_text_or_unset("name")?.filter(is_set);
+    let description = fields.take_text_or_unset("description")?.filter(is_set);
+    let metadata = fields.take_metadata()?.applied_to(&Metadata::new())?;
+    fields.reject_unknown()?;
     Ok(Operation::new(TargetIntent::None, move |txn| {
         let (id, serial) = txn.next_id("cus");
         let customer = Customer { id, serial, created: txn.now_secs(), email, name, description, metadata };
@@ -22,8 +22,8 @@ pub(super) fn create(_: String, mut fields: Fields) -> Result<Operation, ApiErro
     }))
 }
 
-pub(super) fn retrieve(id: String, fields: Fields) -> Result<Operation, ApiError> {
-    fields.finish()?;
+pub(super) fn retrieve(id: String, fields: FormFields) -> Result<Operation, ApiError> {
+    fields.reject_unknown()?;
     Ok(Operation::new(TargetIntent::None, move |txn| {
         let customer = txn.store.customers.get(&id).map(render::customer);
         customer.ok_or_else(|| ApiError::resource_missing(404, "customer", &id, "id"))

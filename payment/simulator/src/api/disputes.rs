@@ -2,22 +2,22 @@
 
 use super::operation::{Operation, TargetIntent};
 use super::page::PageParams;
-use crate::card::{CardBehavior, Claim};
-use crate::expand::{Expand, ObjectKind};
-use crate::form::Fields;
+use crate::card::{CardBehavior, DisputeGrounds};
+use crate::expand::{ExpandPaths, ObjectKind};
+use crate::form::FormFields;
 use crate::object::{ApiError, Charge, Dispute, DisputeStatus, EVIDENCE_FIELDS, EventObject, Metadata};
 use crate::store::{Change, Transaction};
 
 const DAY_SECS: i64 = 24 * 60 * 60;
 /// Number of days that the merchant has to submit evidence. The deadline is the end of the last day in UTC.
-const RESPONSE_DAYS: i64 = 8;
+const EVIDENCE_DEADLINE_DAYS: i64 = 8;
 
 /// Opens a dispute over `amount` of a captured charge.
 pub(crate) fn open_dispute(
     txn: &mut Transaction<'_>,
     charge: &mut Charge,
     amount: i64,
-    claim: Claim<'_>,
+    grounds: DisputeGrounds<'_>,
 ) -> Dispute {
     let (id, serial) = txn.next_id("du");
     let created = txn.now_secs();
@@ -29,21 +29,21 @@ pub(crate) fn open_dispute(
         created,
         amount,
         currency: charge.currency.clone(),
-        status: if claim.is_inquiry {
+        status: if grounds.is_inquiry {
             DisputeStatus::WarningNeedsResponse
         } else {
             DisputeStatus::NeedsResponse
         },
-        reason: claim.reason.to_owned(),
-        due_by: (created.div_euclid(DAY_SECS) + RESPONSE_DAYS + 1) * DAY_SECS - 1,
+        reason: grounds.reason.to_owned(),
+        due_by: (created.div_euclid(DAY_SECS) + EVIDENCE_DEADLINE_DAYS + 1) * DAY_SECS - 1,
         evidence: Metadata::new(),
         submission_count: 0,
         metadata: Metadata::new(),
     };
     charge.disputes.push(id);
     txn.put_charge(charge.clone());
-    save(txn, &dispute, "charge.dispute.created");
-    if !claim.is_inquiry {
+    save_and_emit(txn, &dispute, "charge.dispute.created");
+    if !grounds.is_inquiry {
         emit(txn, &dispute, "charge.dispute.funds_withdrawn");
     }
     dispute
@@ -51,45 +51,45 @@ pub(crate) fn open_dispute(
 
 /// Opens disputes on a newly captured charge if it was paid with a test card that triggers disputes.
 pub(super) fn open_test_card_disputes(txn: &mut Transaction<'_>, mut charge: Charge) {
-    let behavior = txn.store.card(&charge.payment_method).map(|card| card.behavior);
-    let Some(CardBehavior::Disputed(claims)) = behavior else { return };
+    let behavior = txn.store.find_test_card(&charge.payment_method).map(|card| card.behavior);
+    let Some(CardBehavior::Disputed(all_grounds)) = behavior else { return };
     let amount = charge.amount_captured;
-    for &claim in claims {
-        open_dispute(txn, &mut charge, amount, claim);
+    for &grounds in all_grounds {
+        open_dispute(txn, &mut charge, amount, grounds);
     }
 }
 
-pub(super) fn retrieve(id: String, mut fields: Fields) -> Result<Operation, ApiError> {
-    let expand = Expand::read(&mut fields, ObjectKind::Dispute)?;
-    fields.finish()?;
+pub(super) fn retrieve(id: String, mut fields: FormFields) -> Result<Operation, ApiError> {
+    let expand = ExpandPaths::read(&mut fields, ObjectKind::Dispute)?;
+    fields.reject_unknown()?;
     Ok(Operation::new(TargetIntent::Dispute(id.clone()), move |txn| {
         Ok(txn.renderer().dispute(&find_dispute(txn, &id)?, &expand))
     }))
 }
 
-pub(super) fn list(_: String, mut fields: Fields) -> Result<Operation, ApiError> {
+pub(super) fn list(_: String, mut fields: FormFields) -> Result<Operation, ApiError> {
     let page = PageParams::read_with_created(&mut fields)?;
-    let intent = fields.text("payment_intent")?;
-    let charge = fields.text("charge")?;
-    let expand = Expand::read_list(&mut fields, ObjectKind::Dispute)?;
-    fields.finish()?;
+    let intent = fields.take_text("payment_intent")?;
+    let charge = fields.take_text("charge")?;
+    let expand = ExpandPaths::read_list(&mut fields, ObjectKind::Dispute)?;
+    fields.reject_unknown()?;
     Ok(Operation::new(intent.clone().map_or(TargetIntent::None, TargetIntent::Intent), move |txn| {
         let matches = |dispute: &Dispute| {
             intent.as_ref().is_none_or(|intent| dispute.intent == *intent)
                 && charge.as_ref().is_none_or(|charge| dispute.charge == *charge)
         };
         let to_json = |dispute: &Dispute| txn.renderer().dispute(dispute, &expand);
-        page.list(&txn.store.disputes, "/v1/disputes", "dispute", matches, to_json)
+        page.render_list(&txn.store.disputes, "/v1/disputes", "dispute", matches, to_json)
     }))
 }
 
 /// Updates metadata or evidence. Evidence is submitted to the bank unless `submit` is false.
-pub(super) fn update(id: String, mut fields: Fields) -> Result<Operation, ApiError> {
+pub(super) fn update(id: String, mut fields: FormFields) -> Result<Operation, ApiError> {
     let evidence = read_evidence(&mut fields)?;
-    let should_submit = fields.boolean("submit")?.unwrap_or(!evidence.is_empty());
-    let metadata = fields.metadata()?;
-    let expand = Expand::read(&mut fields, ObjectKind::Dispute)?;
-    fields.finish()?;
+    let should_submit = fields.take_boolean("submit")?.unwrap_or(!evidence.is_empty());
+    let metadata = fields.take_metadata()?;
+    let expand = ExpandPaths::read(&mut fields, ObjectKind::Dispute)?;
+    fields.reject_unknown()?;
     Ok(Operation::new(TargetIntent::Dispute(id.clone()), move |txn| {
         let mut dispute = find_dispute(txn, &id)?;
         if should_submit || !evidence.is_empty() {
@@ -106,37 +106,37 @@ pub(super) fn update(id: String, mut fields: Fields) -> Result<Operation, ApiErr
                 DisputeStatus::UnderReview
             };
         }
-        save(txn, &dispute, "charge.dispute.updated");
+        save_and_emit(txn, &dispute, "charge.dispute.updated");
         // As at Stripe, the response shows the dispute before the bank's decision.
         let response = txn.renderer().dispute(&dispute, &expand);
         if should_submit {
-            decide(txn, dispute);
+            simulate_bank_decision(txn, dispute);
         }
         Ok(response)
     }))
 }
 
 /// Accepts a dispute without contesting it.
-pub(super) fn close(id: String, mut fields: Fields) -> Result<Operation, ApiError> {
-    let expand = Expand::read(&mut fields, ObjectKind::Dispute)?;
-    fields.finish()?;
+pub(super) fn close(id: String, mut fields: FormFields) -> Result<Operation, ApiError> {
+    let expand = ExpandPaths::read(&mut fields, ObjectKind::Dispute)?;
+    fields.reject_unknown()?;
     Ok(Operation::new(TargetIntent::Dispute(id.clone()), move |txn| {
         let mut dispute = find_dispute(txn, &id)?;
         check_open(&dispute)?;
-        close_as(txn, &mut dispute, DisputeStatus::Lost);
+        close_with_outcome(txn, &mut dispute, DisputeStatus::Lost);
         Ok(txn.renderer().dispute(&dispute, &expand))
     }))
 }
 
 /// Simulates the bank's decision if the `uncategorized_text` evidence is one of Stripe's test values. With
 /// any other evidence, the dispute stays under review.
-fn decide(txn: &mut Transaction<'_>, mut dispute: Dispute) {
+fn simulate_bank_decision(txn: &mut Transaction<'_>, mut dispute: Dispute) {
     match dispute.evidence.get("uncategorized_text").map(String::as_str) {
-        Some("winning_evidence") => close_as(txn, &mut dispute, DisputeStatus::Won),
-        Some("losing_evidence") => close_as(txn, &mut dispute, DisputeStatus::Lost),
+        Some("winning_evidence") => close_with_outcome(txn, &mut dispute, DisputeStatus::Won),
+        Some("losing_evidence") => close_with_outcome(txn, &mut dispute, DisputeStatus::Lost),
         Some("escalate_inquiry_evidence") if dispute.status.is_inquiry() => {
             dispute.status = DisputeStatus::NeedsResponse;
-            save(txn, &dispute, "charge.dispute.updated");
+            save_and_emit(txn, &dispute, "charge.dispute.updated");
             emit(txn, &dispute, "charge.dispute.funds_withdrawn");
         }
         _ => {}
@@ -144,26 +144,30 @@ fn decide(txn: &mut Transaction<'_>, mut dispute: Dispute) {
 }
 
 /// Closes a dispute with `outcome`. An inquiry is neither won nor lost, so it becomes `warning_closed`.
-fn close_as(txn: &mut Transaction<'_>, dispute: &mut Dispute, outcome: DisputeStatus) {
+fn close_with_outcome(txn: &mut Transaction<'_>, dispute: &mut Dispute, outcome: DisputeStatus) {
     dispute.status = if dispute.status.is_inquiry() { DisputeStatus::WarningClosed } else { outcome };
     if dispute.status == DisputeStatus::Won {
         emit(txn, dispute, "charge.dispute.funds_reinstated");
     }
-    save(txn, dispute, "charge.dispute.closed");
+    save_and_emit(txn, dispute, "charge.dispute.closed");
 }
 
-fn read_evidence(fields: &mut Fields) -> Result<Metadata, ApiError> {
+fn read_evidence(fields: &mut FormFields) -> Result<Metadata, ApiError> {
     let mut evidence = Metadata::new();
-    let Some(mut given) = fields.object("evidence")? else { return Ok(evidence) };
+    let Some(mut evidence_fields) = fields.take_object("evidence")? else { return Ok(evidence) };
     for &name in EVIDENCE_FIELDS {
-        evidence.extend(given.text_or_unset(name)?.map(|text| (name.to_owned(), text)));
+        evidence.extend(evidence_fields.take_text_or_unset(name)?.map(|text| (name.to_owned(), text)));
     }
-    given.finish()?;
+    evidence_fields.reject_unknown()?;
     Ok(evidence)
 }
 
 fn check_open(dispute: &Dispute) -> Result<(), ApiError> {
-    if dispute.status.is_closed() { Err(ApiError::invalid("This dispute is already closed")) } else { Ok(()) }
+    if dispute.status.is_closed() {
+        Err(ApiError::invalid_request("This dispute is already closed"))
+    } else {
+        Ok(())
+    }
 }
 
 fn find_dispute(txn: &Transaction<'_>, id: &str) -> Result<Dispute, ApiError> {
@@ -175,11 +179,11 @@ fn find_dispute(txn: &Transaction<'_>, id: &str) -> Result<Dispute, ApiError> {
 }
 
 /// Stores the dispute and emits an event about it.
-fn save(txn: &mut Transaction<'_>, dispute: &Dispute, event_type: &str) {
+fn save_and_emit(txn: &mut Transaction<'_>, dispute: &Dispute, event_type: &str) {
     txn.put(Change::Dispute(Box::new(dispute.clone())));
     emit(txn, dispute, event_type);
 }
 
 fn emit(txn: &mut Transaction<'_>, dispute: &Dispute, event_type: &str) {
-    txn.emit(event_type, EventObject::Dispute(Box::new(dispute.clone())));
+    txn.emit_event(event_type, EventObject::Dispute(Box::new(dispute.clone())));
 }

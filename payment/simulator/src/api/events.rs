@@ -2,17 +2,17 @@
 
 use super::operation::{Operation, TargetIntent};
 use super::page::PageParams;
-use crate::form::Fields;
+use crate::form::FormFields;
 use crate::object::{ApiError, Event, matches_event_type};
 use crate::store::Transaction;
 
 /// Maximum number of event types in a list filter, as at Stripe.
-const TYPES_MAX: usize = 20;
+const EVENT_TYPES_MAX: usize = 20;
 /// How long the API returns an event.
 const RETENTION_SECS: i64 = 30 * 24 * 60 * 60;
 
-pub(super) fn retrieve(id: String, fields: Fields) -> Result<Operation, ApiError> {
-    fields.finish()?;
+pub(super) fn retrieve(id: String, fields: FormFields) -> Result<Operation, ApiError> {
+    fields.reject_unknown()?;
     Ok(Operation::new(TargetIntent::None, move |txn| {
         let event = txn.store.events.get(&id).filter(|event| is_retained(txn, event));
         let event = event.ok_or_else(|| ApiError::resource_missing(404, "event", &id, "id"))?;
@@ -20,26 +20,27 @@ pub(super) fn retrieve(id: String, fields: Fields) -> Result<Operation, ApiError
     }))
 }
 
-pub(super) fn list(_: String, mut fields: Fields) -> Result<Operation, ApiError> {
+pub(super) fn list(_: String, mut fields: FormFields) -> Result<Operation, ApiError> {
     let page = PageParams::read_with_created(&mut fields)?;
-    let single = fields.text("type")?;
-    let type_list = fields.list("types", TYPES_MAX)?;
-    if single.is_some() && type_list.is_some() {
-        return Err(ApiError::exclusive("type", "types").param("type"));
+    let single_type = fields.take_text("type")?;
+    let type_list = fields.take_list("types", EVENT_TYPES_MAX)?;
+    if single_type.is_some() && type_list.is_some() {
+        return Err(ApiError::mutually_exclusive_params("type", "types").with_param("type"));
     }
-    let types = single.map(|single| vec![single]).or(type_list);
-    let delivery_success = fields.boolean("delivery_success")?;
-    fields.finish()?;
+    let types = single_type.map(|single| vec![single]).or(type_list);
+    let delivery_success = fields.take_boolean("delivery_success")?;
+    fields.reject_unknown()?;
     Ok(Operation::new(TargetIntent::None, move |txn| {
         let matches = |event: &Event| {
             let is_delivered = txn.store.pending_webhooks(&event.id) == 0;
-            types
-                .as_ref()
-                .is_none_or(|types| types.iter().any(|pattern| matches_event_type(pattern, &event.kind)))
-                && delivery_success.is_none_or(|wanted| wanted == is_delivered)
+            types.as_ref().is_none_or(|types| {
+                types.iter().any(|pattern| matches_event_type(pattern, &event.event_type))
+            }) && delivery_success.is_none_or(|expected| expected == is_delivered)
                 && is_retained(txn, event)
         };
-        page.list(&txn.store.events, "/v1/events", "event", matches, |event| txn.renderer().event(event))
+        page.render_list(&txn.store.events, "/v1/events", "event", matches, |event| {
+            txn.renderer().event(event)
+        })
     }))
 }
 

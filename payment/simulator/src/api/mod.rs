@@ -19,5 +19,5 @@ mod webhook_endpoints;
 pub(crate) use disputes::open_dispute;
 pub(crate) use intents::complete_authentication;
 pub(crate) use operation::{Operation, TargetIntent};
-pub(crate) use route::{Route, find};
-pub(crate) use webhook_endpoints::{find_endpoint, subscribe};
+pub(crate) use route::{Route, find_route};
+pub(crate) use webhook_endpoints::{find_endpoint, replace_all_endpoints};

@@ -10,9 +10,9 @@ use crate::store::Transaction;
 /// sequence number.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum TargetIntent {
-    /// An intent that the operation creates and, if `confirms` is set, also confirms.
+    /// An intent that the operation creates and, if `also_confirms` is set, also confirms.
     New {
-        confirms: bool,
+        also_confirms: bool,
     },
     /// The intent with this id.
     Intent(String),

@@ -4,12 +4,12 @@ use std::ops::Range;
 
 use serde_json::{Value, json};
 
-use crate::form::Fields;
+use crate::form::FormFields;
 use crate::object::ApiError;
 use crate::store::{ObjectTable, StoredObject};
 
-const LIMIT_DEFAULT: i64 = 10;
-const LIMIT_MAX: i64 = 100;
+const PAGE_SIZE_DEFAULT: i64 = 10;
+const PAGE_SIZE_MAX: i64 = 100;
 
 #[derive(Clone, Debug)]
 pub(crate) struct PageParams {
@@ -21,34 +21,40 @@ pub(crate) struct PageParams {
 
 impl PageParams {
     /// Reads `limit`, `starting_after` and `ending_before`.
-    pub(crate) fn read(fields: &mut Fields) -> Result<PageParams, ApiError> {
-        let limit = fields.integer("limit")?.unwrap_or(LIMIT_DEFAULT);
-        if !(1..=LIMIT_MAX).contains(&limit) {
-            return Err(ApiError::invalid(format!("Invalid limit: must be between 1 and {LIMIT_MAX}."))
-                .code("parameter_invalid_integer")
-                .param("limit"));
+    pub(crate) fn read(fields: &mut FormFields) -> Result<PageParams, ApiError> {
+        let limit = fields.take_integer("limit")?.unwrap_or(PAGE_SIZE_DEFAULT);
+        if !(1..=PAGE_SIZE_MAX).contains(&limit) {
+            return Err(ApiError::invalid_request(format!(
+                "Invalid limit: must be between 1 and {PAGE_SIZE_MAX}."
+            ))
+            .with_code("parameter_invalid_integer")
+            .with_param("limit"));
         }
-        let starting_after = fields.text("starting_after")?;
-        let ending_before = fields.text("ending_before")?;
+        let starting_after = fields.take_text("starting_after")?;
+        let ending_before = fields.take_text("ending_before")?;
         if starting_after.is_some() && ending_before.is_some() {
-            return Err(ApiError::exclusive("starting_after", "ending_before").param("ending_before"));
+            return Err(ApiError::mutually_exclusive_params("starting_after", "ending_before")
+                .with_param("ending_before"));
         }
         let limit = usize::try_from(limit).unwrap_or(1);
         Ok(PageParams { limit, starting_after, ending_before, created: i64::MIN..i64::MAX })
     }
 
     /// Reads the pagination parameters and the `created` filter, which is a timestamp or a range.
-    pub(crate) fn read_with_created(fields: &mut Fields) -> Result<PageParams, ApiError> {
-        let created = match fields.try_object("created")? {
-            None => match fields.integer("created")? {
+    pub(crate) fn read_with_created(fields: &mut FormFields) -> Result<PageParams, ApiError> {
+        let created = match fields.take_if_object("created")? {
+            None => match fields.take_integer("created")? {
                 None => i64::MIN..i64::MAX,
                 Some(time) => time..time.saturating_add(1),
             },
             Some(mut bounds) => {
-                let from =
-                    bounds.integer("gte")?.or(bounds.integer("gt")?.map(|time| time.saturating_add(1)));
-                let to = bounds.integer("lt")?.or(bounds.integer("lte")?.map(|time| time.saturating_add(1)));
-                bounds.finish()?;
+                let from = bounds
+                    .take_integer("gte")?
+                    .or(bounds.take_integer("gt")?.map(|time| time.saturating_add(1)));
+                let to = bounds
+                    .take_integer("lt")?
+                    .or(bounds.take_integer("lte")?.map(|time| time.saturating_add(1)));
+                bounds.reject_unknown()?;
                 from.unwrap_or(i64::MIN)..to.unwrap_or(i64::MAX)
             }
         };
@@ -56,7 +62,7 @@ impl PageParams {
     }
 
     /// Builds the list response from the objects that match `predicate`.
-    pub(crate) fn list<T: StoredObject>(
+    pub(crate) fn render_list<T: StoredObject>(
         &self,
         table: &ObjectTable<T>,
         url: &str,

@@ -5,23 +5,23 @@ use serde_json::Value;
 use super::customers::check_customer;
 use super::operation::{Operation, TargetIntent};
 use crate::card::{CardBehavior, PaymentMethod, TEST_CARD_EXPIRY, TestCard};
-use crate::form::Fields;
+use crate::form::FormFields;
 use crate::object::{ApiError, ErrorType, PaymentErrorDetails};
 
-pub(super) fn create(_: String, mut fields: Fields) -> Result<Operation, ApiError> {
-    fields.one_of("type", &["card"])?.ok_or_else(|| fields.missing_error("type"))?;
-    let mut card = fields.object("card")?.ok_or_else(|| fields.missing_error("card"))?;
-    let number = card.required_text("number")?;
+pub(super) fn create(_: String, mut fields: FormFields) -> Result<Operation, ApiError> {
+    fields.take_one_of("type", &["card"])?.ok_or_else(|| fields.missing_error("type"))?;
+    let mut card = fields.take_object("card")?.ok_or_else(|| fields.missing_error("card"))?;
+    let number = card.take_required_text("number")?;
     let test_card = TestCard::by_number(&number).ok_or_else(|| {
         let message = "Your card number is incorrect. The simulator accepts only Stripe's test cards.";
         card_error("number", "incorrect_number", message)
     })?;
-    let exp_month = card.integer("exp_month")?.ok_or_else(|| card.missing_error("exp_month"))?;
-    let exp_year = card.integer("exp_year")?.ok_or_else(|| card.missing_error("exp_year"))?;
-    card.text_max("cvc", 4)?;
-    card.finish()?;
-    fields.list("expand", 20)?;
-    fields.finish()?;
+    let exp_month = card.take_integer("exp_month")?.ok_or_else(|| card.missing_error("exp_month"))?;
+    let exp_year = card.take_integer("exp_year")?.ok_or_else(|| card.missing_error("exp_year"))?;
+    card.take_text_up_to("cvc", 4)?;
+    card.reject_unknown()?;
+    fields.take_list("expand", 20)?;
+    fields.reject_unknown()?;
     Ok(Operation::new(TargetIntent::None, move |txn| {
         if !(1..=12).contains(&exp_month) {
             let message = "Your card's expiration month is invalid.";
@@ -47,11 +47,11 @@ pub(super) fn create(_: String, mut fields: Fields) -> Result<Operation, ApiErro
 }
 
 fn card_error(param: &str, code: &str, message: &str) -> ApiError {
-    ApiError::new(402, ErrorType::Card, message).code(code).param(param)
+    ApiError::new(402, ErrorType::Card, message).with_code(code).with_param(param)
 }
 
-pub(super) fn retrieve(id: String, fields: Fields) -> Result<Operation, ApiError> {
-    fields.finish()?;
+pub(super) fn retrieve(id: String, fields: FormFields) -> Result<Operation, ApiError> {
+    fields.reject_unknown()?;
     Ok(Operation::new(TargetIntent::None, move |txn| match txn.renderer().payment_method(&id) {
         Value::Null => Err(ApiError::resource_missing(404, "PaymentMethod", &id, "payment_method")),
         method => Ok(method),
@@ -59,11 +59,11 @@ pub(super) fn retrieve(id: String, fields: Fields) -> Result<Operation, ApiError
 }
 
 /// Saves a card for a customer. A built-in test card is shared, so a copy with a new id is attached instead.
-pub(super) fn attach(id: String, mut fields: Fields) -> Result<Operation, ApiError> {
-    let customer = fields.required_text("customer")?;
-    fields.finish()?;
+pub(super) fn attach(id: String, mut fields: FormFields) -> Result<Operation, ApiError> {
+    let customer = fields.take_required_text("customer")?;
+    fields.reject_unknown()?;
     Ok(Operation::new(TargetIntent::None, move |txn| {
-        let card = txn.store.card(&id);
+        let card = txn.store.find_test_card(&id);
         let card =
             card.ok_or_else(|| ApiError::resource_missing(404, "PaymentMethod", &id, "payment_method"))?;
         check_customer(txn, &customer)?;
@@ -74,7 +74,7 @@ pub(super) fn attach(id: String, mut fields: Fields) -> Result<Operation, ApiErr
             PaymentMethod { id, serial, created, card, exp_month, exp_year, customer: None }
         });
         if method.customer.as_ref().is_some_and(|owner| *owner != customer) {
-            return Err(ApiError::invalid(
+            return Err(ApiError::invalid_request(
                 "The payment method you provided has already been attached to a customer.",
             ));
         }
@@ -91,7 +91,9 @@ fn check_attachable(card: &TestCard) -> Result<(), ApiError> {
         CardBehavior::Declines(decline) if card.name != "pm_card_chargeCustomerFail" => {
             let decline_code = Some(decline.decline_code.to_owned());
             let details = PaymentErrorDetails { decline_code, ..PaymentErrorDetails::default() };
-            Err(ApiError::new(402, ErrorType::Card, decline.message).code(decline.code).details(details))
+            Err(ApiError::new(402, ErrorType::Card, decline.message)
+                .with_code(decline.code)
+                .with_details(details))
         }
         _ => Ok(()),
     }

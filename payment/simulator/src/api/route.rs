@@ -7,26 +7,26 @@ use super::{
     charges, confirmation_tokens, customers, disputes, events, intents, payment_methods, refunds,
     webhook_endpoints,
 };
-use crate::faults::ApiStep;
-use crate::form::Fields;
+use crate::faults::ApiCallKind;
+use crate::form::FormFields;
 use crate::object::{ApiError, ErrorType};
 
 /// Parses the id in the path and the request parameters into an operation.
-type ParseFn = fn(String, Fields) -> Result<Operation, ApiError>;
+type ParseFn = fn(String, FormFields) -> Result<Operation, ApiError>;
 
 pub(crate) struct Route {
     /// Method and path pattern, where `{id}` matches any id. It is also the key of the per-endpoint rate
     /// limit.
-    pub(crate) name: &'static str,
-    /// The `step` that matches this route in fault scripts.
-    pub(crate) step: ApiStep,
+    pub(crate) method_and_path: &'static str,
+    /// The `call_kind` that matches this route in fault scripts.
+    pub(crate) call_kind: ApiCallKind,
     pub(crate) parse: ParseFn,
     /// The parser for requests with a publishable key, if the route allows them.
     pub(crate) parse_publishable: Option<ParseFn>,
 }
 
-const fn route(name: &'static str, step: ApiStep, parse: ParseFn) -> Route {
-    Route { name, step, parse, parse_publishable: None }
+const fn route(method_and_path: &'static str, call_kind: ApiCallKind, parse: ParseFn) -> Route {
+    Route { method_and_path, call_kind, parse, parse_publishable: None }
 }
 
 impl Route {
@@ -37,43 +37,43 @@ impl Route {
 
 #[rustfmt::skip]
 const ROUTES: &[Route] = &[
-    route("POST /v1/payment_intents", ApiStep::Create, intents::create),
-    route("GET /v1/payment_intents", ApiStep::List, intents::list),
-    route("GET /v1/payment_intents/{id}", ApiStep::Retrieve, intents::retrieve).with_publishable(intents::retrieve_publishable),
-    route("POST /v1/payment_intents/{id}", ApiStep::Update, intents::update),
-    route("POST /v1/payment_intents/{id}/confirm", ApiStep::Confirm, intents::confirm),
-    route("POST /v1/payment_intents/{id}/capture", ApiStep::Capture, intents::capture),
-    route("POST /v1/payment_intents/{id}/cancel", ApiStep::Cancel, intents::cancel),
-    route("POST /v1/refunds", ApiStep::Refund, refunds::create),
-    route("GET /v1/refunds", ApiStep::ListRefunds, refunds::list),
-    route("GET /v1/refunds/{id}", ApiStep::RetrieveRefund, refunds::retrieve),
-    route("POST /v1/refunds/{id}", ApiStep::Other, refunds::update),
-    route("GET /v1/charges", ApiStep::Other, charges::list),
-    route("GET /v1/charges/{id}", ApiStep::Other, charges::retrieve),
-    route("GET /v1/disputes", ApiStep::Other, disputes::list),
-    route("GET /v1/disputes/{id}", ApiStep::Other, disputes::retrieve),
-    route("POST /v1/disputes/{id}", ApiStep::Other, disputes::update),
-    route("POST /v1/disputes/{id}/close", ApiStep::Other, disputes::close),
-    route("GET /v1/events", ApiStep::Other, events::list),
-    route("GET /v1/events/{id}", ApiStep::Other, events::retrieve),
-    route("POST /v1/webhook_endpoints", ApiStep::Other, webhook_endpoints::create),
-    route("GET /v1/webhook_endpoints", ApiStep::Other, webhook_endpoints::list),
-    route("GET /v1/webhook_endpoints/{id}", ApiStep::Other, webhook_endpoints::retrieve),
-    route("POST /v1/webhook_endpoints/{id}", ApiStep::Other, webhook_endpoints::update),
-    route("DELETE /v1/webhook_endpoints/{id}", ApiStep::Other, webhook_endpoints::delete),
-    route("POST /v1/payment_methods", ApiStep::Other, payment_methods::create).with_publishable(payment_methods::create),
-    route("GET /v1/payment_methods/{id}", ApiStep::Other, payment_methods::retrieve),
-    route("POST /v1/payment_methods/{id}/attach", ApiStep::Other, payment_methods::attach),
-    route("POST /v1/customers", ApiStep::Other, customers::create),
-    route("GET /v1/customers/{id}", ApiStep::Other, customers::retrieve),
-    route("POST /v1/test_helpers/confirmation_tokens", ApiStep::Other, confirmation_tokens::create),
-    route("GET /v1/confirmation_tokens/{id}", ApiStep::Other, confirmation_tokens::retrieve),
+    route("POST /v1/payment_intents", ApiCallKind::Create, intents::create),
+    route("GET /v1/payment_intents", ApiCallKind::List, intents::list),
+    route("GET /v1/payment_intents/{id}", ApiCallKind::Retrieve, intents::retrieve).with_publishable(intents::retrieve_publishable),
+    route("POST /v1/payment_intents/{id}", ApiCallKind::Update, intents::update),
+    route("POST /v1/payment_intents/{id}/confirm", ApiCallKind::Confirm, intents::confirm),
+    route("POST /v1/payment_intents/{id}/capture", ApiCallKind::Capture, intents::capture),
+    route("POST /v1/payment_intents/{id}/cancel", ApiCallKind::Cancel, intents::cancel),
+    route("POST /v1/refunds", ApiCallKind::Refund, refunds::create),
+    route("GET /v1/refunds", ApiCallKind::ListRefunds, refunds::list),
+    route("GET /v1/refunds/{id}", ApiCallKind::RetrieveRefund, refunds::retrieve),
+    route("POST /v1/refunds/{id}", ApiCallKind::Other, refunds::update),
+    route("GET /v1/charges", ApiCallKind::Other, charges::list),
+    route("GET /v1/charges/{id}", ApiCallKind::Other, charges::retrieve),
+    route("GET /v1/disputes", ApiCallKind::Other, disputes::list),
+    route("GET /v1/disputes/{id}", ApiCallKind::Other, disputes::retrieve),
+    route("POST /v1/disputes/{id}", ApiCallKind::Other, disputes::update),
+    route("POST /v1/disputes/{id}/close", ApiCallKind::Other, disputes::close),
+    route("GET /v1/events", ApiCallKind::Other, events::list),
+    route("GET /v1/events/{id}", ApiCallKind::Other, events::retrieve),
+    route("POST /v1/webhook_endpoints", ApiCallKind::Other, webhook_endpoints::create),
+    route("GET /v1/webhook_endpoints", ApiCallKind::Other, webhook_endpoints::list),
+    route("GET /v1/webhook_endpoints/{id}", ApiCallKind::Other, webhook_endpoints::retrieve),
+    route("POST /v1/webhook_endpoints/{id}", ApiCallKind::Other, webhook_endpoints::update),
+    route("DELETE /v1/webhook_endpoints/{id}", ApiCallKind::Other, webhook_endpoints::delete),
+    route("POST /v1/payment_methods", ApiCallKind::Other, payment_methods::create).with_publishable(payment_methods::create),
+    route("GET /v1/payment_methods/{id}", ApiCallKind::Other, payment_methods::retrieve),
+    route("POST /v1/payment_methods/{id}/attach", ApiCallKind::Other, payment_methods::attach),
+    route("POST /v1/customers", ApiCallKind::Other, customers::create),
+    route("GET /v1/customers/{id}", ApiCallKind::Other, customers::retrieve),
+    route("POST /v1/test_helpers/confirmation_tokens", ApiCallKind::Other, confirmation_tokens::create),
+    route("GET /v1/confirmation_tokens/{id}", ApiCallKind::Other, confirmation_tokens::retrieve),
 ];
 
 /// Returns the route of a request and the id in its path, which is empty if the route has none.
-pub(crate) fn find<'p>(method: &Method, path: &'p str) -> Result<(&'static Route, &'p str), ApiError> {
+pub(crate) fn find_route<'p>(method: &Method, path: &'p str) -> Result<(&'static Route, &'p str), ApiError> {
     let matched = ROUTES.iter().find_map(|route| {
-        let (route_method, pattern) = route.name.split_once(' ')?;
+        let (route_method, pattern) = route.method_and_path.split_once(' ')?;
         (route_method == method.as_str()).then(|| match_path(pattern, path))?.map(|id| (route, id))
     });
     matched.ok_or_else(|| {
@@ -109,7 +109,7 @@ mod tests {
     #[test]
     fn matches_routes_by_method_and_path() {
         let match_route = |method: Method, path: &str| {
-            find(&method, path).map(|(route, id)| (route.name, id.to_owned())).ok()
+            find_route(&method, path).map(|(route, id)| (route.method_and_path, id.to_owned())).ok()
         };
         assert_eq!(
             match_route(Method::POST, "/v1/payment_intents/pi_1/confirm"),

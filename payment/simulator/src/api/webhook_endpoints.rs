@@ -2,7 +2,7 @@
 
 use super::operation::{Operation, TargetIntent};
 use super::page::PageParams;
-use crate::form::{Fields, MetadataUpdate};
+use crate::form::{FormFields, MetadataUpdate};
 use crate::object::{ApiError, EVENT_TYPES, Metadata, SigningSecret, WebhookEndpoint};
 use crate::render;
 use crate::store::Transaction;
@@ -11,7 +11,7 @@ use crate::version::ApiVersion;
 /// Maximum number of endpoints per account, as at Stripe.
 const ENDPOINTS_MAX: usize = 16;
 const URL_BYTES_MAX: usize = 2_048;
-const EVENTS_MAX: usize = 250;
+const ENABLED_EVENTS_MAX: usize = 250;
 
 struct EndpointParams {
     url: Option<String>,
@@ -21,26 +21,26 @@ struct EndpointParams {
 }
 
 impl EndpointParams {
-    fn read(fields: &mut Fields) -> Result<EndpointParams, ApiError> {
-        let url = fields.text_max("url", URL_BYTES_MAX)?;
+    fn read(fields: &mut FormFields) -> Result<EndpointParams, ApiError> {
+        let url = fields.take_text_up_to("url", URL_BYTES_MAX)?;
         if let Some(url) = &url {
             check_url(url)?;
         }
-        let enabled_events = fields.list("enabled_events", EVENTS_MAX)?;
+        let enabled_events = fields.take_list("enabled_events", ENABLED_EVENTS_MAX)?;
         for event in enabled_events.iter().flatten() {
             if event != "*" && !EVENT_TYPES.contains(&event.as_str()) {
-                return Err(ApiError::invalid(format!(
+                return Err(ApiError::invalid_request(format!(
                     "Invalid enabled_events: the simulator supports \"*\" or {}; got {event:?}",
                     EVENT_TYPES.join(", ")
                 ))
-                .param("enabled_events"));
+                .with_param("enabled_events"));
             }
         }
         Ok(EndpointParams {
             url,
             enabled_events,
-            description: fields.text_or_unset("description")?,
-            metadata: fields.metadata()?,
+            description: fields.take_text_or_unset("description")?,
+            metadata: fields.take_metadata()?,
         })
     }
 }
@@ -49,7 +49,7 @@ fn check_url(url: &str) -> Result<(), ApiError> {
     let message = "Invalid URL: An explicit scheme (such as https) and a host must be provided.";
     match url.parse::<http::Uri>() {
         Ok(uri) if matches!(uri.scheme_str(), Some("http" | "https")) && uri.host().is_some() => Ok(()),
-        _ => Err(ApiError::invalid(message).code("url_invalid").param("url")),
+        _ => Err(ApiError::invalid_request(message).with_code("url_invalid").with_param("url")),
     }
 }
 
@@ -74,9 +74,9 @@ fn new_endpoint(txn: &mut Transaction<'_>, url: String, enabled_events: Vec<Stri
 
 /// Replaces all endpoints of the account with a single endpoint that receives every event at `url`. Returns
 /// its signing secret.
-pub(crate) fn subscribe(txn: &mut Transaction<'_>, url: String) -> String {
+pub(crate) fn replace_all_endpoints(txn: &mut Transaction<'_>, url: String) -> String {
     let existing: Vec<WebhookEndpoint> =
-        txn.store.endpoints.rows().iter().filter(|endpoint| !endpoint.deleted).cloned().collect();
+        txn.store.webhook_endpoints.rows().iter().filter(|endpoint| !endpoint.deleted).cloned().collect();
     existing.into_iter().for_each(|endpoint| txn.put_endpoint(WebhookEndpoint { deleted: true, ..endpoint }));
     let endpoint = new_endpoint(txn, url, vec!["*".to_owned()]);
     let secret = endpoint.secret.0.clone();
@@ -85,24 +85,25 @@ pub(crate) fn subscribe(txn: &mut Transaction<'_>, url: String) -> String {
 }
 
 /// Reads the API version in which the endpoint receives events.
-fn read_api_version(fields: &mut Fields) -> Result<Option<String>, ApiError> {
-    let Some(name) = fields.text("api_version")? else { return Ok(None) };
-    let version = ApiVersion::parse(&name).map_err(|error| error.param("api_version"))?;
+fn read_api_version(fields: &mut FormFields) -> Result<Option<String>, ApiError> {
+    let Some(name) = fields.take_text("api_version")? else { return Ok(None) };
+    let version = ApiVersion::parse(&name).map_err(|error| error.with_param("api_version"))?;
     Ok(Some(version.name().to_owned()))
 }
 
-pub(super) fn create(_: String, mut fields: Fields) -> Result<Operation, ApiError> {
+pub(super) fn create(_: String, mut fields: FormFields) -> Result<Operation, ApiError> {
     let params = EndpointParams::read(&mut fields)?;
     let api_version = read_api_version(&mut fields)?;
     let url = params.url.ok_or_else(|| fields.missing_error("url"))?;
     let events = params.enabled_events.filter(|events| !events.is_empty());
     let events = events.ok_or_else(|| fields.missing_error("enabled_events"))?;
-    fields.list("expand", 20)?;
-    fields.finish()?;
+    fields.take_list("expand", 20)?;
+    fields.reject_unknown()?;
     Ok(Operation::new(TargetIntent::None, move |txn| {
-        let endpoint_count = txn.store.endpoints.rows().iter().filter(|endpoint| !endpoint.deleted).count();
+        let endpoint_count =
+            txn.store.webhook_endpoints.rows().iter().filter(|endpoint| !endpoint.deleted).count();
         if endpoint_count >= ENDPOINTS_MAX {
-            return Err(ApiError::invalid(format!(
+            return Err(ApiError::invalid_request(format!(
                 "You have reached the maximum of {ENDPOINTS_MAX} test webhook endpoints."
             )));
         }
@@ -113,15 +114,15 @@ pub(super) fn create(_: String, mut fields: Fields) -> Result<Operation, ApiErro
             ..new_endpoint(txn, url, events)
         };
         txn.put_endpoint(endpoint.clone());
-        Ok(render::endpoint(&endpoint, true))
+        Ok(render::webhook_endpoint(&endpoint, true))
     }))
 }
 
-pub(super) fn update(id: String, mut fields: Fields) -> Result<Operation, ApiError> {
+pub(super) fn update(id: String, mut fields: FormFields) -> Result<Operation, ApiError> {
     let params = EndpointParams::read(&mut fields)?;
-    let disabled = fields.boolean("disabled")?;
-    fields.list("expand", 20)?;
-    fields.finish()?;
+    let disabled = fields.take_boolean("disabled")?;
+    fields.take_list("expand", 20)?;
+    fields.reject_unknown()?;
     Ok(Operation::new(TargetIntent::None, move |txn| {
         let mut endpoint = find_endpoint(txn, &id)?;
         endpoint.metadata = params.metadata.applied_to(&endpoint.metadata)?;
@@ -132,36 +133,44 @@ pub(super) fn update(id: String, mut fields: Fields) -> Result<Operation, ApiErr
             endpoint.description = Some(description).filter(|text| !text.is_empty());
         }
         txn.put_endpoint(endpoint.clone());
-        Ok(render::endpoint(&endpoint, false))
+        Ok(render::webhook_endpoint(&endpoint, false))
     }))
 }
 
-pub(super) fn retrieve(id: String, fields: Fields) -> Result<Operation, ApiError> {
-    fields.finish()?;
-    Ok(Operation::new(TargetIntent::None, move |txn| Ok(render::endpoint(&find_endpoint(txn, &id)?, false))))
+pub(super) fn retrieve(id: String, fields: FormFields) -> Result<Operation, ApiError> {
+    fields.reject_unknown()?;
+    Ok(Operation::new(TargetIntent::None, move |txn| {
+        Ok(render::webhook_endpoint(&find_endpoint(txn, &id)?, false))
+    }))
 }
 
-pub(super) fn delete(id: String, fields: Fields) -> Result<Operation, ApiError> {
-    fields.finish()?;
+pub(super) fn delete(id: String, fields: FormFields) -> Result<Operation, ApiError> {
+    fields.reject_unknown()?;
     Ok(Operation::new(TargetIntent::None, move |txn| {
         let endpoint = WebhookEndpoint { deleted: true, ..find_endpoint(txn, &id)? };
         txn.put_endpoint(endpoint.clone());
-        Ok(render::endpoint(&endpoint, false))
+        Ok(render::webhook_endpoint(&endpoint, false))
     }))
 }
 
-pub(super) fn list(_: String, mut fields: Fields) -> Result<Operation, ApiError> {
+pub(super) fn list(_: String, mut fields: FormFields) -> Result<Operation, ApiError> {
     let page = PageParams::read(&mut fields)?;
-    fields.finish()?;
+    fields.reject_unknown()?;
     Ok(Operation::new(TargetIntent::None, move |txn| {
-        let table = &txn.store.endpoints;
-        let to_json = |endpoint: &WebhookEndpoint| render::endpoint(endpoint, false);
-        page.list(table, "/v1/webhook_endpoints", "webhook endpoint", |endpoint| !endpoint.deleted, to_json)
+        let table = &txn.store.webhook_endpoints;
+        let to_json = |endpoint: &WebhookEndpoint| render::webhook_endpoint(endpoint, false);
+        page.render_list(
+            table,
+            "/v1/webhook_endpoints",
+            "webhook endpoint",
+            |endpoint| !endpoint.deleted,
+            to_json,
+        )
     }))
 }
 
 /// Returns the endpoint with this id, or a 404 error if it is unknown or deleted.
 pub(crate) fn find_endpoint(txn: &Transaction<'_>, id: &str) -> Result<WebhookEndpoint, ApiError> {
-    let endpoint = txn.store.endpoints.get(id).filter(|endpoint| !endpoint.deleted);
+    let endpoint = txn.store.webhook_endpoints.get(id).filter(|endpoint| !endpoint.deleted);
     endpoint.cloned().ok_or_else(|| ApiError::resource_missing(404, "webhook endpoint", id, "id"))
 }

@@ -5,9 +5,9 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::api::find_endpoint;
-use crate::form::Fields;
+use crate::form::FormFields;
 use crate::object::{ApiError, RetiringSecret, SigningSecret};
-use crate::provider::Provider;
+use crate::provider::SimulatedProvider;
 use crate::render;
 
 /// Maximum clock advance per call: one year.
@@ -16,56 +16,57 @@ const ADVANCE_SECONDS_MAX: i64 = 366 * 24 * 60 * 60;
 const OVERLAP_SECONDS_MAX: i64 = 24 * 60 * 60;
 
 /// Returns how often each rule of the fault script has fired.
-pub(super) fn fault_counts(provider: &Provider, fields: Fields) -> Result<Value, ApiError> {
-    fields.finish()?;
-    Ok(json!({ "struck": provider.lock().faults.fire_counts() }))
+pub(super) fn fault_counts(provider: &SimulatedProvider, fields: FormFields) -> Result<Value, ApiError> {
+    fields.reject_unknown()?;
+    Ok(json!({ "struck": provider.lock_state().faults.fire_counts() }))
 }
 
-pub(super) fn clock(provider: &Provider, fields: Fields) -> Result<Value, ApiError> {
-    fields.finish()?;
+pub(super) fn get_clock(provider: &SimulatedProvider, fields: FormFields) -> Result<Value, ApiError> {
+    fields.reject_unknown()?;
     Ok(clock_json(provider))
 }
 
-pub(super) fn advance(provider: &Provider, mut fields: Fields) -> Result<Value, ApiError> {
-    let seconds = fields.integer_min("seconds", 1)?.ok_or_else(|| fields.missing_error("seconds"))?;
-    fields.finish()?;
+pub(super) fn advance_clock(provider: &SimulatedProvider, mut fields: FormFields) -> Result<Value, ApiError> {
+    let seconds =
+        fields.take_integer_at_least("seconds", 1)?.ok_or_else(|| fields.missing_error("seconds"))?;
+    fields.reject_unknown()?;
     if seconds > ADVANCE_SECONDS_MAX {
-        return Err(ApiError::invalid(format!(
+        return Err(ApiError::invalid_request(format!(
             "The clock can advance by at most {ADVANCE_SECONDS_MAX} seconds per call."
         ))
-        .param("seconds"));
+        .with_param("seconds"));
     }
     let by = Duration::from_secs(seconds.unsigned_abs());
-    provider.advance(by).ok_or_else(|| {
-        ApiError::invalid(
+    provider.advance_clock(by).ok_or_else(|| {
+        ApiError::invalid_request(
             "This simulator uses the system clock, which cannot be advanced; start it with --virtual-clock.",
         )
     })?;
     Ok(clock_json(provider))
 }
 
-fn clock_json(provider: &Provider) -> Value {
+fn clock_json(provider: &SimulatedProvider) -> Value {
     json!({ "now_ms": provider.clock.now_ms(), "virtual": provider.clock.is_virtual() })
 }
 
 /// Replaces the signing secret of an endpoint. For the requested number of seconds, deliveries are signed
 /// with both the old and the new secret.
 pub(super) fn roll_secret(
-    provider: &Provider,
+    provider: &SimulatedProvider,
     account: usize,
     id: &str,
-    mut fields: Fields,
+    mut fields: FormFields,
 ) -> Result<Value, ApiError> {
-    let overlap_secs = fields.integer_min("seconds", 0)?.unwrap_or(0).min(OVERLAP_SECONDS_MAX);
-    fields.finish()?;
+    let overlap_secs = fields.take_integer_at_least("seconds", 0)?.unwrap_or(0).min(OVERLAP_SECONDS_MAX);
+    fields.reject_unknown()?;
     let now = provider.clock.now_ms();
     let context = provider.internal_context(now);
-    provider.transact(&mut provider.lock(), account, &context, |txn| {
+    provider.transact(&mut provider.lock_state(), account, &context, |txn| {
         let mut endpoint = find_endpoint(txn, id)?;
         let old = std::mem::replace(&mut endpoint.secret, SigningSecret::generate());
         endpoint.retiring =
             Some(RetiringSecret { secret: old, until: now.saturating_add(overlap_secs * 1_000) });
         txn.put_endpoint(endpoint.clone());
-        Ok(render::endpoint(&endpoint, true))
+        Ok(render::webhook_endpoint(&endpoint, true))
     })
 }

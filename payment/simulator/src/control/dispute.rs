@@ -3,14 +3,14 @@
 use serde_json::Value;
 
 use crate::api::open_dispute;
-use crate::card::Claim;
-use crate::expand::Expand;
-use crate::form::Fields;
+use crate::card::DisputeGrounds;
+use crate::expand::ExpandPaths;
+use crate::form::FormFields;
 use crate::object::ApiError;
-use crate::provider::Provider;
+use crate::provider::SimulatedProvider;
 
 /// Stripe's dispute reasons that apply to cards.
-const REASONS: &[&str] = &[
+const DISPUTE_REASONS: &[&str] = &[
     "credit_not_processed",
     "duplicate",
     "fraudulent",
@@ -24,26 +24,26 @@ const REASONS: &[&str] = &[
 
 /// Disputes the captured charge of an intent. A bank can do so even after a refund or an earlier dispute.
 pub(super) fn open(
-    provider: &Provider,
+    provider: &SimulatedProvider,
     account: usize,
     id: &str,
-    mut fields: Fields,
+    mut fields: FormFields,
 ) -> Result<Value, ApiError> {
-    let amount = fields.integer_min("amount", 1)?;
-    let reason = fields.one_of("reason", REASONS)?;
-    let is_inquiry = fields.boolean("inquiry")?.unwrap_or(false);
-    fields.finish()?;
-    let claim = Claim { reason: reason.as_deref().unwrap_or("fraudulent"), is_inquiry };
+    let amount = fields.take_integer_at_least("amount", 1)?;
+    let reason = fields.take_one_of("reason", DISPUTE_REASONS)?;
+    let is_inquiry = fields.take_boolean("inquiry")?.unwrap_or(false);
+    fields.reject_unknown()?;
+    let grounds = DisputeGrounds { reason: reason.as_deref().unwrap_or("fraudulent"), is_inquiry };
     let context = provider.internal_context(provider.clock.now_ms());
-    provider.transact(&mut provider.lock(), account, &context, |txn| {
-        if txn.is_full() {
+    provider.transact(&mut provider.lock_state(), account, &context, |txn| {
+        if txn.is_ledger_full() {
             return Err(ApiError::ledger_full());
         }
         let intent = txn.store.intents.get(id);
         let intent = intent.ok_or_else(|| ApiError::resource_missing(404, "payment_intent", id, "intent"))?;
         let Some(mut charge) = txn.store.latest_charge(intent).filter(|charge| charge.captured).cloned()
         else {
-            return Err(ApiError::invalid(format!(
+            return Err(ApiError::invalid_request(format!(
                 "{id} has no captured charge to dispute; capture it first."
             )));
         };
@@ -51,9 +51,9 @@ pub(super) fn open(
         let amount = amount.unwrap_or(captured);
         if amount > captured {
             let message = format!("The disputed amount must be at most the captured amount, {captured}.");
-            return Err(ApiError::invalid(message).param("amount"));
+            return Err(ApiError::invalid_request(message).with_param("amount"));
         }
-        let dispute = open_dispute(txn, &mut charge, amount, claim);
-        Ok(txn.renderer().dispute(&dispute, &Expand::default()))
+        let dispute = open_dispute(txn, &mut charge, amount, grounds);
+        Ok(txn.renderer().dispute(&dispute, &ExpandPaths::default()))
     })
 }

@@ -10,13 +10,13 @@ use http::Method;
 use serde_json::{Value, json};
 
 use crate::account::{ApiKeyKind, authenticate};
-use crate::form::{Fields, Form};
+use crate::form::{DecodedForm, FormFields};
 use crate::message::{ApiResponse, IncomingRequest, Reply};
 use crate::object::ApiError;
-use crate::provider::Provider;
+use crate::provider::SimulatedProvider;
 
 /// Handles a control request. Returns `None` if the path is not a control route.
-pub(crate) async fn handle(provider: &Provider, request: &IncomingRequest) -> Option<Reply> {
+pub(crate) async fn handle(provider: &SimulatedProvider, request: &IncomingRequest) -> Option<Reply> {
     if let Some(subpath) = request.path.strip_prefix("/redirect/authenticate/") {
         return Some(three_d_secure::handle(provider, request, subpath).await);
     }
@@ -26,13 +26,19 @@ pub(crate) async fn handle(provider: &Provider, request: &IncomingRequest) -> Op
     }
     Some(match dispatch(provider, request, subpath) {
         // Respond only once everything that the response reflects is durable.
-        Ok(_) if provider.ledger.wait_durable(provider.ledger.last_appended()).await.is_err() => Reply::Reset,
+        Ok(_) if provider.ledger.wait_durable(provider.ledger.last_appended()).await.is_err() => {
+            Reply::ResetConnection
+        }
         Ok(value) => Reply::Respond(ApiResponse::json(200, &value)),
         Err(error) => Reply::Respond(ApiResponse::error(&error)),
     })
 }
 
-fn dispatch(provider: &Provider, request: &IncomingRequest, subpath: &str) -> Result<Value, ApiError> {
+fn dispatch(
+    provider: &SimulatedProvider,
+    request: &IncomingRequest,
+    subpath: &str,
+) -> Result<Value, ApiError> {
     let caller = authenticate(&provider.accounts, &request.headers)?;
     if caller.key_kind != ApiKeyKind::Secret {
         let message = "This endpoint requires a secret API key.".to_owned();
@@ -40,18 +46,18 @@ fn dispatch(provider: &Provider, request: &IncomingRequest, subpath: &str) -> Re
     }
     let encoded_params =
         if request.method == Method::POST { &request.body[..] } else { request.query.as_bytes() };
-    let fields = Fields::new(Form::decode(encoded_params)?.root);
+    let fields = FormFields::new(DecodedForm::decode(encoded_params)?.params);
     let segments: Vec<&str> = subpath.split('/').collect();
-    let account = caller.account;
+    let account = caller.account_index;
     match (request.method.as_str(), segments.as_slice()) {
-        ("GET", ["audit"]) => audit::summary(provider, account, fields),
-        ("GET", ["audit", "intents"]) => audit::intents(provider, account, fields),
-        ("GET", ["audit", "keys"]) => audit::keys(provider, account, fields),
+        ("GET", ["audit"]) => audit::get_summary(provider, account, fields),
+        ("GET", ["audit", "intents"]) => audit::list_intents(provider, account, fields),
+        ("GET", ["audit", "keys"]) => audit::list_idempotency_keys(provider, account, fields),
         ("GET", ["faults"]) => admin::fault_counts(provider, fields),
-        ("GET", ["clock"]) => admin::clock(provider, fields),
-        ("POST", ["clock", "advance"]) => admin::advance(provider, fields),
+        ("GET", ["clock"]) => admin::get_clock(provider, fields),
+        ("POST", ["clock", "advance"]) => admin::advance_clock(provider, fields),
         ("POST", ["webhook_endpoints", id, "roll"]) => admin::roll_secret(provider, account, id, fields),
         ("POST", ["payment_intents", id, "dispute"]) => dispute::open(provider, account, id, fields),
-        _ => Err(ApiError { status: 404, ..ApiError::invalid("Unknown simulator endpoint.") }),
+        _ => Err(ApiError { status: 404, ..ApiError::invalid_request("Unknown simulator endpoint.") }),
     }
 }

@@ -5,49 +5,54 @@ use subtle::ConstantTimeEq;
 
 use crate::api::complete_authentication;
 use crate::currency::format_amount;
-use crate::form::{Fields, Form};
+use crate::form::{DecodedForm, FormFields};
 use crate::message::{ApiResponse, IncomingRequest, Reply};
 use crate::object::{ApiError, Intent, IntentStatus};
-use crate::provider::Provider;
+use crate::provider::SimulatedProvider;
 
 /// Renders the page on `GET`. Completes the authentication on `POST` with `outcome=succeed` or
 /// `outcome=fail`.
-pub(super) async fn handle(provider: &Provider, request: &IncomingRequest, subpath: &str) -> Reply {
+pub(super) async fn handle(provider: &SimulatedProvider, request: &IncomingRequest, subpath: &str) -> Reply {
     let response = match (respond(provider, request, subpath), provider.ledger.last_appended()) {
         (Err(error), _) => ApiResponse::error(&error),
         (Ok(_), entry_number) if provider.ledger.wait_durable(entry_number).await.is_err() => {
-            return Reply::Reset;
+            return Reply::ResetConnection;
         }
         (Ok(response), _) => response,
     };
     Reply::Respond(response)
 }
 
-fn respond(provider: &Provider, request: &IncomingRequest, subpath: &str) -> Result<ApiResponse, ApiError> {
+fn respond(
+    provider: &SimulatedProvider,
+    request: &IncomingRequest,
+    subpath: &str,
+) -> Result<ApiResponse, ApiError> {
     let (account, id) = subpath.split_once('/').ok_or_else(not_found_error)?;
     let account =
-        provider.accounts.iter().position(|known| known.id == account).ok_or_else(not_found_error)?;
-    let token = Fields::new(Form::decode(request.query.as_bytes())?.root).required_text("token")?;
+        provider.accounts.iter().position(|candidate| candidate.id == account).ok_or_else(not_found_error)?;
+    let token =
+        FormFields::new(DecodedForm::decode(request.query.as_bytes())?.params).take_required_text("token")?;
     let outcome = match request.method {
         Method::GET => None,
         Method::POST => {
-            let mut fields = Fields::new(Form::decode(&request.body)?.root);
+            let mut fields = FormFields::new(DecodedForm::decode(&request.body)?.params);
             let outcome = fields
-                .one_of("outcome", &["succeed", "fail"])?
+                .take_one_of("outcome", &["succeed", "fail"])?
                 .ok_or_else(|| fields.missing_error("outcome"))?;
-            fields.finish()?;
+            fields.reject_unknown()?;
             Some(outcome == "succeed")
         }
         _ => {
             return Err(ApiError {
                 status: 405,
-                ..ApiError::invalid("This page accepts only GET and POST.")
+                ..ApiError::invalid_request("This page accepts only GET and POST.")
             });
         }
     };
     let now = provider.clock.now_ms();
     let context = provider.internal_context(now);
-    let mut state = provider.lock();
+    let mut state = provider.lock_state();
     provider.fire_due_timers(&mut state, now);
     provider.transact(&mut state, account, &context, |txn| {
         let intent = txn
@@ -90,7 +95,7 @@ fn completion_response(intent: &Intent, return_url: Option<String>) -> ApiRespon
 fn not_found_error() -> ApiError {
     ApiError {
         status: 404,
-        ..ApiError::invalid("This authentication has already completed or does not exist.")
+        ..ApiError::invalid_request("This authentication has already completed or does not exist.")
     }
 }
 
@@ -98,7 +103,7 @@ fn challenge_page(intent: &Intent) -> String {
     // No escaping is needed: the simulator generates both the amount text and the id.
     let amount = format_amount(intent.amount, &intent.currency);
     let id = &intent.id;
-    html(&format!(
+    html_page(&format!(
         "<h1>3D Secure test page</h1><p>Authenticate the payment of {amount} for <code>{id}</code>?</p>\
          <form method=\"post\"><button name=\"outcome\" value=\"succeed\">Complete authentication</button> \
          <button name=\"outcome\" value=\"fail\">Fail authentication</button></form>"
@@ -106,13 +111,13 @@ fn challenge_page(intent: &Intent) -> String {
 }
 
 fn completion_page(intent: &Intent) -> String {
-    html(&format!(
+    html_page(&format!(
         "<h1>Done</h1><p>The payment status is <code>{}</code>. You can close this window.</p>",
         intent.status.as_str()
     ))
 }
 
-fn html(body: &str) -> String {
+fn html_page(body: &str) -> String {
     format!(
         "<!doctype html><html lang=\"en\"><meta charset=\"utf-8\"><title>3D Secure</title><body>{body}</body></html>\n"
     )

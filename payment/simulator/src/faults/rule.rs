@@ -8,7 +8,7 @@ use crate::object::matches_event_type;
 
 /// The kind of API call, as selected by `step` in a fault script.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ApiStep {
+pub(crate) enum ApiCallKind {
     Create,
     Confirm,
     Capture,
@@ -22,20 +22,20 @@ pub(crate) enum ApiStep {
     Other,
 }
 
-impl ApiStep {
+impl ApiCallKind {
     /// Every step with its name in scripts.
-    pub(super) const ALL: &'static [(&'static str, ApiStep)] = &[
-        ("create", ApiStep::Create),
-        ("confirm", ApiStep::Confirm),
-        ("capture", ApiStep::Capture),
-        ("cancel", ApiStep::Cancel),
-        ("update", ApiStep::Update),
-        ("retrieve", ApiStep::Retrieve),
-        ("list", ApiStep::List),
-        ("refund", ApiStep::Refund),
-        ("retrieve_refund", ApiStep::RetrieveRefund),
-        ("list_refunds", ApiStep::ListRefunds),
-        ("other", ApiStep::Other),
+    pub(super) const ALL: &'static [(&'static str, ApiCallKind)] = &[
+        ("create", ApiCallKind::Create),
+        ("confirm", ApiCallKind::Confirm),
+        ("capture", ApiCallKind::Capture),
+        ("cancel", ApiCallKind::Cancel),
+        ("update", ApiCallKind::Update),
+        ("retrieve", ApiCallKind::Retrieve),
+        ("list", ApiCallKind::List),
+        ("refund", ApiCallKind::Refund),
+        ("retrieve_refund", ApiCallKind::RetrieveRefund),
+        ("list_refunds", ApiCallKind::ListRefunds),
+        ("other", ApiCallKind::Other),
     ];
 }
 
@@ -43,66 +43,66 @@ impl ApiStep {
 #[derive(Clone, Debug)]
 pub(crate) struct RequestInfo {
     pub(crate) account: String,
-    pub(crate) step: ApiStep,
+    pub(crate) call_kind: ApiCallKind,
     /// Whether the request creates and confirms an intent, and so matches both steps.
-    pub(crate) confirms: bool,
+    pub(crate) also_confirms: bool,
     /// Sequence number of the target intent or, for a new intent, the number reserved for it.
-    pub(crate) order: Option<u64>,
+    pub(crate) intent_number: Option<u64>,
     /// Whether the response is an idempotent replay.
     pub(crate) is_replay: bool,
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Effect {
+pub(super) enum FaultEffect {
     Request(RequestFault),
     Webhook(WebhookFault),
 }
 
 /// The conditions of a rule. Every condition that is set must hold.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Conditions {
+pub(super) struct RuleConditions {
     pub(super) account: Option<String>,
-    pub(super) step: Option<ApiStep>,
-    pub(super) order: Option<u64>,
-    pub(super) every_order: Option<u64>,
-    pub(super) event: Option<String>,
-    pub(super) nth: Option<u64>,
-    pub(super) every: Option<u64>,
+    pub(super) call_kind: Option<ApiCallKind>,
+    pub(super) intent_number: Option<u64>,
+    pub(super) every_nth_intent: Option<u64>,
+    pub(super) event_pattern: Option<String>,
+    pub(super) nth_match: Option<u64>,
+    pub(super) every_nth_match: Option<u64>,
     pub(super) probability: Option<f64>,
-    pub(super) times: Option<u64>,
-    pub(super) times_per_order: Option<u64>,
+    pub(super) fires_max: Option<u64>,
+    pub(super) fires_per_intent_max: Option<u64>,
 }
 
 /// A rule and its counters.
 #[derive(Clone, Debug)]
 pub(super) struct FaultRule {
-    pub(super) conditions: Conditions,
-    pub(super) effect: Effect,
+    pub(super) conditions: RuleConditions,
+    pub(super) effect: FaultEffect,
     match_count: u64,
     fire_count: u64,
-    fired_by_order: HashMap<u64, u64>,
+    fire_count_by_intent: HashMap<u64, u64>,
 }
 
 impl FaultRule {
-    pub(super) fn new(conditions: Conditions, effect: Effect) -> FaultRule {
-        FaultRule { conditions, effect, match_count: 0, fire_count: 0, fired_by_order: HashMap::new() }
+    pub(super) fn new(conditions: RuleConditions, effect: FaultEffect) -> FaultRule {
+        FaultRule { conditions, effect, match_count: 0, fire_count: 0, fire_count_by_intent: HashMap::new() }
     }
 
     /// Counts a match and returns whether the rule fires for it.
-    fn try_fire(&mut self, seed: u64, rule_number: u64, order: Option<u64>) -> bool {
+    fn try_fire(&mut self, seed: u64, rule_number: u64, intent_number: Option<u64>) -> bool {
         self.match_count += 1;
         let conditions = &self.conditions;
-        let should_skip = conditions.nth.is_some_and(|nth| nth != self.match_count)
-            || conditions.every.is_some_and(|every| !self.match_count.is_multiple_of(every))
-            || conditions.times.is_some_and(|times| self.fire_count >= times)
-            || conditions
-                .probability
-                .is_some_and(|probability| sample(seed, rule_number, self.match_count) >= probability);
+        let should_skip = conditions.nth_match.is_some_and(|nth| nth != self.match_count)
+            || conditions.every_nth_match.is_some_and(|every| !self.match_count.is_multiple_of(every))
+            || conditions.fires_max.is_some_and(|times| self.fire_count >= times)
+            || conditions.probability.is_some_and(|probability| {
+                uniform_sample(seed, rule_number, self.match_count) >= probability
+            });
         if should_skip {
             return false;
         }
-        if let (Some(times), Some(order)) = (conditions.times_per_order, order) {
-            let fired = self.fired_by_order.entry(order).or_default();
+        if let (Some(times), Some(order)) = (conditions.fires_per_intent_max, intent_number) {
+            let fired = self.fire_count_by_intent.entry(order).or_default();
             if *fired >= times {
                 return false;
             }
@@ -112,27 +112,26 @@ impl FaultRule {
         true
     }
 
-    fn matches_account_and_order(&self, account: &str, order: Option<u64>) -> bool {
+    fn matches_account_and_intent(&self, account: &str, intent_number: Option<u64>) -> bool {
         let conditions = &self.conditions;
         conditions.account.as_deref().is_none_or(|expected| expected == account)
-            && conditions.order.is_none_or(|expected| order == Some(expected))
+            && conditions.intent_number.is_none_or(|expected| intent_number == Some(expected))
             && conditions
-                .every_order
-                .is_none_or(|every| order.is_some_and(|order| order.is_multiple_of(every)))
+                .every_nth_intent
+                .is_none_or(|every| intent_number.is_some_and(|order| order.is_multiple_of(every)))
     }
 
     fn matches_request(&self, request: &RequestInfo, fault: &RequestFault) -> bool {
-        self.matches_account_and_order(&request.account, request.order)
+        self.matches_account_and_intent(&request.account, request.intent_number)
             && (!request.is_replay || fault.is_transport())
-            && self
-                .conditions
-                .step
-                .is_none_or(|step| step == request.step || step == ApiStep::Confirm && request.confirms)
+            && self.conditions.call_kind.is_none_or(|step| {
+                step == request.call_kind || step == ApiCallKind::Confirm && request.also_confirms
+            })
     }
 
-    fn matches_event(&self, account: &str, kind: &str, order: u64) -> bool {
-        self.conditions.event.as_deref().is_none_or(|pattern| matches_event_type(pattern, kind))
-            && self.matches_account_and_order(account, Some(order))
+    fn matches_event(&self, account: &str, event_type: &str, intent_number: u64) -> bool {
+        self.conditions.event_pattern.as_deref().is_none_or(|pattern| matches_event_type(pattern, event_type))
+            && self.matches_account_and_intent(account, Some(intent_number))
     }
 }
 
@@ -148,20 +147,26 @@ impl FaultInjector {
     pub(crate) fn request_fault(&mut self, request: &RequestInfo) -> Option<RequestFault> {
         let seed = self.seed;
         (1..).zip(&mut self.rules).find_map(|(rule_number, rule)| {
-            let Effect::Request(fault) = rule.effect.clone() else { return None };
-            (rule.matches_request(request, &fault) && rule.try_fire(seed, rule_number, request.order))
+            let FaultEffect::Request(fault) = rule.effect.clone() else { return None };
+            (rule.matches_request(request, &fault) && rule.try_fire(seed, rule_number, request.intent_number))
                 .then_some(fault)
         })
     }
 
     /// Returns the fault of the first rule that fires when an event of type `kind` is scheduled for an
     /// endpoint.
-    pub(crate) fn webhook_fault(&mut self, account: &str, kind: &str, order: u64) -> Option<WebhookFault> {
+    pub(crate) fn webhook_fault(
+        &mut self,
+        account: &str,
+        event_type: &str,
+        intent_number: u64,
+    ) -> Option<WebhookFault> {
         let seed = self.seed;
         (1..).zip(&mut self.rules).find_map(|(rule_number, rule)| {
-            let Effect::Webhook(fault) = rule.effect else { return None };
-            (rule.matches_event(account, kind, order) && rule.try_fire(seed, rule_number, Some(order)))
-                .then_some(fault)
+            let FaultEffect::Webhook(fault) = rule.effect else { return None };
+            (rule.matches_event(account, event_type, intent_number)
+                && rule.try_fire(seed, rule_number, Some(intent_number)))
+            .then_some(fault)
         })
     }
 
@@ -173,7 +178,7 @@ impl FaultInjector {
 
 /// Returns a uniform value in `0.0..1.0` that depends only on the seed, rule number and sample number
 /// (SplitMix64).
-fn sample(seed: u64, rule: u64, sample: u64) -> f64 {
+fn uniform_sample(seed: u64, rule: u64, sample: u64) -> f64 {
     let mut bits =
         seed ^ rule.wrapping_mul(0x9E37_79B9_7F4A_7C15) ^ sample.wrapping_mul(0xD1B5_4A32_D192_ED03);
     for _ in 0..2 {
@@ -192,9 +197,9 @@ mod tests {
 
     #[test]
     fn samples_are_uniform_and_deterministic() {
-        assert!((sample(7, 1, 5) - sample(7, 1, 5)).abs() < f64::EPSILON);
+        assert!((uniform_sample(7, 1, 5) - uniform_sample(7, 1, 5)).abs() < f64::EPSILON);
         for rule in 0..4 {
-            let below = (0..10_000).filter(|n| sample(7, rule, *n) < 0.3).count();
+            let below = (0..10_000).filter(|n| uniform_sample(7, rule, *n) < 0.3).count();
             assert!((2_800..3_200).contains(&below), "{below}");
         }
     }

@@ -7,14 +7,14 @@ use std::time::Duration;
 use serde::Deserialize;
 
 use super::fault::{OutcomeOverride, RequestFault, WebhookFault};
-use super::rule::{ApiStep, Conditions, Effect, FaultInjector, FaultRule};
+use super::rule::{ApiCallKind, FaultEffect, FaultInjector, FaultRule, RuleConditions};
 use crate::card;
 use crate::object::RefundStatus;
 
 const RULES_MAX: usize = 1_000;
-const SECONDS_MAX: i64 = 31 * 24 * 60 * 60;
-const MILLISECONDS_MAX: u64 = 60 * 60 * 1_000;
-const COPIES_MAX: u32 = 100;
+const FAULT_SECONDS_MAX: i64 = 31 * 24 * 60 * 60;
+const FAULT_MILLISECONDS_MAX: u64 = 60 * 60 * 1_000;
+const WEBHOOK_COPIES_MAX: u32 = 100;
 const CODE_LENGTH_MAX: usize = 64;
 const PARAM_LENGTH_MAX: usize = 128;
 /// Default stall duration, equal to the default timeout of Stripe's official clients.
@@ -105,7 +105,7 @@ impl RawRule {
     }
 
     /// Parses the fault kind and consumes the options that it accepts.
-    fn take_effect(&mut self) -> Result<Effect, String> {
+    fn take_effect(&mut self) -> Result<FaultEffect, String> {
         let fault = match self.kind.as_str() {
             "reset_before" => RequestFault::ResetBefore,
             "reset_after" => RequestFault::ResetAfter,
@@ -114,7 +114,7 @@ impl RawRule {
             "stall_before" => RequestFault::StallBefore(self.take_duration(Some(STALL_DEFAULT_MS))?),
             "stall_after" => RequestFault::StallAfter(self.take_duration(Some(STALL_DEFAULT_MS))?),
             "conflict" => RequestFault::Conflict,
-            "rate_limit" => RequestFault::TooManyRequests(Some(self.take_reason()?)),
+            "rate_limit" => RequestFault::TooManyRequests(Some(self.take_rate_limit_reason()?)),
             "lock_timeout" => RequestFault::TooManyRequests(None),
             "refuse" => RequestFault::Refused { code: self.take_code()?, param: self.take_param()? },
             "error_before" => RequestFault::ErrorBefore(self.take_should_retry()?),
@@ -122,29 +122,33 @@ impl RawRule {
             "decline" => RequestFault::Override(OutcomeOverride::Decline(self.take_decline()?)),
             "authenticate" => RequestFault::Override(OutcomeOverride::Authenticate),
             "hold_ends" => RequestFault::Override(OutcomeOverride::HoldExpiry(self.take_seconds()?)),
-            "refund_fails" => self.take_refund(RefundStatus::Succeeded, RefundStatus::Failed)?,
-            "refund_pends" => self.take_refund(RefundStatus::Pending, RefundStatus::Succeeded)?,
-            "refund_pends_then_fails" => self.take_refund(RefundStatus::Pending, RefundStatus::Failed)?,
-            "webhook_drop" => return Ok(Effect::Webhook(WebhookFault::Drop)),
-            "webhook_duplicate" => return self.take_duplicate(),
+            "refund_fails" => self.take_refund_fault(RefundStatus::Succeeded, RefundStatus::Failed)?,
+            "refund_pends" => self.take_refund_fault(RefundStatus::Pending, RefundStatus::Succeeded)?,
+            "refund_pends_then_fails" => {
+                self.take_refund_fault(RefundStatus::Pending, RefundStatus::Failed)?
+            }
+            "webhook_drop" => return Ok(FaultEffect::Webhook(WebhookFault::Drop)),
+            "webhook_duplicate" => return self.take_duplicate_fault(),
             "webhook_delay" => {
-                return Ok(Effect::Webhook(WebhookFault::Delay { ms: self.take_seconds()? * 1_000 }));
+                return Ok(FaultEffect::Webhook(WebhookFault::Delay { ms: self.take_seconds()? * 1_000 }));
             }
             other => {
                 return Err(format!("unknown kind {other:?}; see docs/simulator.md for the supported kinds"));
             }
         };
-        Ok(Effect::Request(fault))
+        Ok(FaultEffect::Request(fault))
     }
 
-    fn into_conditions(self, effect: &Effect) -> Result<Conditions, String> {
-        let step = match (&self.step, effect) {
-            (Some(_), Effect::Webhook(_)) => return Err("webhook faults use `event`, not `step`".into()),
-            (Some(step_name), Effect::Request(fault)) => Some(parse_step(step_name, fault)?),
-            (None, Effect::Request(RequestFault::Override(outcome))) => Some(step_for(outcome)),
+    fn into_conditions(self, effect: &FaultEffect) -> Result<RuleConditions, String> {
+        let call_kind = match (&self.step, effect) {
+            (Some(_), FaultEffect::Webhook(_)) => return Err("webhook faults use `event`, not `step`".into()),
+            (Some(step_name), FaultEffect::Request(fault)) => Some(parse_call_kind(step_name, fault)?),
+            (None, FaultEffect::Request(RequestFault::Override(outcome))) => {
+                Some(call_kind_for_outcome(outcome))
+            }
             (None, _) => None,
         };
-        if self.event.is_some() && matches!(effect, Effect::Request(_)) {
+        if self.event.is_some() && matches!(effect, FaultEffect::Request(_)) {
             return Err("`event` applies only to webhook faults; use `step` for this kind".into());
         }
         for (name, number) in [
@@ -162,17 +166,17 @@ impl RawRule {
         if self.probability.is_some_and(|probability| !(0.0..=1.0).contains(&probability)) {
             return Err("`probability` must be between 0.0 and 1.0".into());
         }
-        Ok(Conditions {
+        Ok(RuleConditions {
             account: self.account,
-            step,
-            order: self.order,
-            every_order: self.every_order,
-            event: self.event,
-            nth: self.nth,
-            every: self.every,
+            call_kind,
+            intent_number: self.order,
+            every_nth_intent: self.every_order,
+            event_pattern: self.event,
+            nth_match: self.nth,
+            every_nth_match: self.every,
             probability: self.probability,
-            times: self.times,
-            times_per_order: self.times_per_order,
+            fires_max: self.times,
+            fires_per_intent_max: self.times_per_order,
         })
     }
 
@@ -196,23 +200,29 @@ impl RawRule {
 
     fn take_duration(&mut self, default: Option<u64>) -> Result<Duration, String> {
         let given = self.milliseconds.take().or(default);
-        let given = given.filter(|ms| (1..=MILLISECONDS_MAX).contains(ms));
+        let given = given.filter(|ms| (1..=FAULT_MILLISECONDS_MAX).contains(ms));
         given.map(Duration::from_millis).ok_or_else(|| {
-            format!("kind {:?} requires `milliseconds` between 1 and {MILLISECONDS_MAX}", self.kind)
+            format!("kind {:?} requires `milliseconds` between 1 and {FAULT_MILLISECONDS_MAX}", self.kind)
         })
     }
 
     fn take_seconds(&mut self) -> Result<i64, String> {
-        let given = self.seconds.take().filter(|seconds| (0..=SECONDS_MAX).contains(seconds));
-        given.ok_or_else(|| format!("kind {:?} requires `seconds` between 0 and {SECONDS_MAX}", self.kind))
+        let given = self.seconds.take().filter(|seconds| (0..=FAULT_SECONDS_MAX).contains(seconds));
+        given.ok_or_else(|| {
+            format!("kind {:?} requires `seconds` between 0 and {FAULT_SECONDS_MAX}", self.kind)
+        })
     }
 
-    fn take_refund(&mut self, initial: RefundStatus, eventual: RefundStatus) -> Result<RequestFault, String> {
+    fn take_refund_fault(
+        &mut self,
+        initial: RefundStatus,
+        eventual: RefundStatus,
+    ) -> Result<RequestFault, String> {
         let delay_ms = self.take_seconds()? * 1_000;
         Ok(RequestFault::Override(OutcomeOverride::Refund { initial, eventual, delay_ms }))
     }
 
-    fn take_reason(&mut self) -> Result<&'static str, String> {
+    fn take_rate_limit_reason(&mut self) -> Result<&'static str, String> {
         const REASONS: [&str; 5] = [
             "global-rate",
             "endpoint-rate",
@@ -265,33 +275,33 @@ impl RawRule {
             .ok_or_else(|| format!("`decline_code` must be one of {}", card::decline_codes().join(", ")))
     }
 
-    fn take_duplicate(&mut self) -> Result<Effect, String> {
+    fn take_duplicate_fault(&mut self) -> Result<FaultEffect, String> {
         let copies = self.copies.take().unwrap_or(2);
-        if !(2..=COPIES_MAX).contains(&copies) {
-            return Err(format!("`copies` must be between 2 and {COPIES_MAX}"));
+        if !(2..=WEBHOOK_COPIES_MAX).contains(&copies) {
+            return Err(format!("`copies` must be between 2 and {WEBHOOK_COPIES_MAX}"));
         }
-        Ok(Effect::Webhook(WebhookFault::Duplicate { copies }))
+        Ok(FaultEffect::Webhook(WebhookFault::Duplicate { copies }))
     }
 }
 
 /// Returns the only step that an outcome override can apply to.
-fn step_for(outcome: &OutcomeOverride) -> ApiStep {
+fn call_kind_for_outcome(outcome: &OutcomeOverride) -> ApiCallKind {
     match outcome {
         OutcomeOverride::Decline(_) | OutcomeOverride::Authenticate | OutcomeOverride::HoldExpiry(_) => {
-            ApiStep::Confirm
+            ApiCallKind::Confirm
         }
-        OutcomeOverride::Refund { .. } => ApiStep::Refund,
+        OutcomeOverride::Refund { .. } => ApiCallKind::Refund,
     }
 }
 
-fn parse_step(step_name: &str, fault: &RequestFault) -> Result<ApiStep, String> {
-    let known_step = ApiStep::ALL.iter().find(|(name, _)| *name == step_name).map(|(_, step)| *step);
+fn parse_call_kind(step_name: &str, fault: &RequestFault) -> Result<ApiCallKind, String> {
+    let known_step = ApiCallKind::ALL.iter().find(|(name, _)| *name == step_name).map(|(_, step)| *step);
     let Some(step) = known_step else {
-        let names: Vec<&str> = ApiStep::ALL.iter().map(|(name, _)| *name).collect();
+        let names: Vec<&str> = ApiCallKind::ALL.iter().map(|(name, _)| *name).collect();
         return Err(format!("`step` must be one of {}", names.join(", ")));
     };
     match fault {
-        RequestFault::Override(outcome) if step_for(outcome) != step => {
+        RequestFault::Override(outcome) if call_kind_for_outcome(outcome) != step => {
             Err(format!("this kind does not apply to step {step_name:?}"))
         }
         _ => Ok(step),

@@ -7,7 +7,7 @@ use sha2::{Digest, Sha256};
 use crate::object::ApiError;
 
 /// Maximum number of parameters per request.
-const PAIRS_MAX: usize = 512;
+const PARAMS_MAX: usize = 512;
 /// Maximum length of a parameter name in bytes, including brackets.
 const NAME_BYTES_MAX: usize = 512;
 /// Maximum nesting depth of a parameter name.
@@ -23,36 +23,38 @@ pub(crate) enum FormValue {
 
 /// The decoded parameters of a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Form {
-    pub(crate) root: BTreeMap<String, FormValue>,
+pub(crate) struct DecodedForm {
+    pub(crate) params: BTreeMap<String, FormValue>,
     /// Hash of the parameters, independent of their order.
     pub(crate) digest: String,
 }
 
-impl Form {
+impl DecodedForm {
     /// Decodes `application/x-www-form-urlencoded` bytes.
-    pub(crate) fn decode(bytes: &[u8]) -> Result<Form, ApiError> {
-        let mut root = BTreeMap::new();
+    pub(crate) fn decode(bytes: &[u8]) -> Result<DecodedForm, ApiError> {
+        let mut params = BTreeMap::new();
         let mut pairs = Vec::new();
         for (name, value) in form_urlencoded::parse(bytes) {
-            if pairs.len() == PAIRS_MAX {
-                return Err(ApiError::invalid(format!("The request has more than {PAIRS_MAX} parameters.")));
+            if pairs.len() == PARAMS_MAX {
+                return Err(ApiError::invalid_request(format!(
+                    "The request has more than {PARAMS_MAX} parameters."
+                )));
             }
             if name.len() > NAME_BYTES_MAX {
-                return Err(ApiError::invalid(format!(
+                return Err(ApiError::invalid_request(format!(
                     "A parameter's name has more than {NAME_BYTES_MAX} bytes."
                 )));
             }
             let path = split_name(&name)?;
-            insert(&mut root, &path, value.to_string(), &name)?;
+            insert(&mut params, &path, value.to_string(), &name)?;
             pairs.push((name.into_owned(), value.into_owned()));
         }
-        Ok(Form { root, digest: digest(pairs) })
+        Ok(DecodedForm { params, digest: hash_params(pairs) })
     }
 }
 
 fn split_name(name: &str) -> Result<Vec<&str>, ApiError> {
-    let malformed = || ApiError::invalid(format!("Invalid parameter name: {name}")).param(name);
+    let malformed = || ApiError::invalid_request(format!("Invalid parameter name: {name}")).with_param(name);
     let (head, mut rest) = match name.find('[') {
         Some(bracket_index) => name.split_at(bracket_index),
         None => (name, ""),
@@ -77,8 +79,10 @@ fn insert(
     name: &str,
 ) -> Result<(), ApiError> {
     let conflict = || {
-        ApiError::invalid(format!("Invalid parameter: {name} is given both as a value and as an object"))
-            .param(name)
+        ApiError::invalid_request(format!(
+            "Invalid parameter: {name} is given both as a value and as an object"
+        ))
+        .with_param(name)
     };
     let Some((head, rest)) = path.split_first() else { return Ok(()) };
     // `expand[]` appends to a list. Zero padding keeps the indices sorted as strings.
@@ -96,7 +100,7 @@ fn insert(
     }
 }
 
-fn digest(mut pairs: Vec<(String, String)>) -> String {
+fn hash_params(mut pairs: Vec<(String, String)>) -> String {
     pairs.sort();
     let mut hash = Sha256::new();
     for (name, value) in &pairs {
@@ -118,18 +122,18 @@ mod tests {
 
     #[test]
     fn decodes_nested_objects_and_lists() {
-        let form =
-            Form::decode(b"amount=5&metadata%5Border%5D=a+b&expand[]=x&expand[]=y").expect("valid form");
-        assert_eq!(form.root.get("amount"), Some(&text("5")));
-        let Some(FormValue::Object(metadata)) = form.root.get("metadata") else { panic!("{form:?}") };
+        let form = DecodedForm::decode(b"amount=5&metadata%5Border%5D=a+b&expand[]=x&expand[]=y")
+            .expect("valid form");
+        assert_eq!(form.params.get("amount"), Some(&text("5")));
+        let Some(FormValue::Object(metadata)) = form.params.get("metadata") else { panic!("{form:?}") };
         assert_eq!(metadata.get("order"), Some(&text("a b")));
-        let Some(FormValue::Object(expand)) = form.root.get("expand") else { panic!("{form:?}") };
+        let Some(FormValue::Object(expand)) = form.params.get("expand") else { panic!("{form:?}") };
         assert_eq!(expand.values().cloned().collect::<Vec<_>>(), vec![text("x"), text("y")]);
     }
 
     #[test]
     fn digest_ignores_only_parameter_order() {
-        let digest = |bytes: &[u8]| Form::decode(bytes).expect("valid form").digest;
+        let digest = |bytes: &[u8]| DecodedForm::decode(bytes).expect("valid form").digest;
         assert_eq!(digest(b"a=1&b=2"), digest(b"b=2&a=1"));
         assert_ne!(digest(b"a=1&b=2"), digest(b"a=1&b=3"));
         assert_ne!(digest(b"a=1b&c=2"), digest(b"a=1&bc=2"));
@@ -138,11 +142,11 @@ mod tests {
     #[test]
     fn rejects_malformed_or_oversized_forms() {
         let long = format!("{}=1", "n".repeat(NAME_BYTES_MAX + 1));
-        let many = "a=1&".repeat(PAIRS_MAX + 1);
+        let many = "a=1&".repeat(PARAMS_MAX + 1);
         for bytes in
             ["[a]=1", "a[b=1", "a[b]c=1", "a=1&a[b]=2", "a[b]=2&a=1", "a[b][c][d][e][f][g]=1", &long, &many]
         {
-            assert!(Form::decode(bytes.as_bytes()).is_err(), "{bytes}");
+            assert!(DecodedForm::decode(bytes.as_bytes()).is_err(), "{bytes}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Typed access to form fields. Reading a field consumes it, and [`Fields::finish`] rejects any that are
+//! Typed access to form fields. Reading a field consumes it, and [`FormFields::reject_unknown`] rejects any that are
 //! left.
 
 use std::collections::BTreeMap;
@@ -8,30 +8,30 @@ use crate::object::{ApiError, Metadata};
 use crate::version::ApiVersion;
 
 /// Default maximum length of a string, in bytes.
-const TEXT_MAX: usize = 5_000;
-const URL_MAX: usize = 2_048;
-const EMAIL_MAX: usize = 512;
+const TEXT_BYTES_MAX: usize = 5_000;
+const URL_BYTES_MAX: usize = 2_048;
+const EMAIL_BYTES_MAX: usize = 512;
 const METADATA_ENTRIES_MAX: usize = 50;
-const METADATA_KEY_MAX: usize = 40;
-const METADATA_VALUE_MAX: usize = 500;
+const METADATA_KEY_CHARS_MAX: usize = 40;
+const METADATA_VALUE_CHARS_MAX: usize = 500;
 
 /// The fields of a request, or of a nested object, that have not been read yet.
 #[derive(Debug)]
-pub(crate) struct Fields {
+pub(crate) struct FormFields {
     prefix: String,
     unread: BTreeMap<String, FormValue>,
     version: ApiVersion,
 }
 
-impl Fields {
+impl FormFields {
     /// Wraps the top-level fields of a request, using the default API version.
-    pub(crate) fn new(root: BTreeMap<String, FormValue>) -> Fields {
-        Fields::with_version(ApiVersion::default(), root)
+    pub(crate) fn new(root: BTreeMap<String, FormValue>) -> FormFields {
+        FormFields::with_version(ApiVersion::default(), root)
     }
 
     /// Wraps the top-level fields of a request made with `version`.
-    pub(crate) fn with_version(version: ApiVersion, root: BTreeMap<String, FormValue>) -> Fields {
-        Fields { prefix: String::new(), unread: root, version }
+    pub(crate) fn with_version(version: ApiVersion, root: BTreeMap<String, FormValue>) -> FormFields {
+        FormFields { prefix: String::new(), unread: root, version }
     }
 
     /// Returns the API version, which determines the valid parameters.
@@ -45,131 +45,137 @@ impl Fields {
     }
 
     /// Reads a string that may be empty, which means "unset".
-    pub(crate) fn text_or_unset(&mut self, name: &str) -> Result<Option<String>, ApiError> {
+    pub(crate) fn take_text_or_unset(&mut self, name: &str) -> Result<Option<String>, ApiError> {
         match self.unread.remove(name) {
             None => Ok(None),
             Some(FormValue::Object(_)) => {
-                Err(ApiError::invalid(format!("Invalid string: {}", self.full_name(name)))
-                    .param(self.full_name(name)))
+                Err(ApiError::invalid_request(format!("Invalid string: {}", self.full_name(name)))
+                    .with_param(self.full_name(name)))
             }
-            Some(FormValue::Text(text)) if text.len() > TEXT_MAX => Err(self.too_long_error(name, TEXT_MAX)),
+            Some(FormValue::Text(text)) if text.len() > TEXT_BYTES_MAX => {
+                Err(self.too_long_error(name, TEXT_BYTES_MAX))
+            }
             Some(FormValue::Text(text)) => Ok(Some(text)),
         }
     }
 
     /// Reads a non-empty string.
-    pub(crate) fn text(&mut self, name: &str) -> Result<Option<String>, ApiError> {
-        match self.text_or_unset(name)? {
+    pub(crate) fn take_text(&mut self, name: &str) -> Result<Option<String>, ApiError> {
+        match self.take_text_or_unset(name)? {
             Some(text) if text.is_empty() => Err(self.empty_error(name)),
             text => Ok(text),
         }
     }
 
     /// Reads a non-empty string of at most `max` bytes.
-    pub(crate) fn text_max(&mut self, name: &str, max: usize) -> Result<Option<String>, ApiError> {
-        match self.text(name)? {
+    pub(crate) fn take_text_up_to(&mut self, name: &str, max: usize) -> Result<Option<String>, ApiError> {
+        match self.take_text(name)? {
             Some(text) if text.len() > max => Err(self.too_long_error(name, max)),
             text => Ok(text),
         }
     }
 
     /// Reads a required, non-empty string.
-    pub(crate) fn required_text(&mut self, name: &str) -> Result<String, ApiError> {
-        self.text(name)?.ok_or_else(|| self.missing_error(name))
+    pub(crate) fn take_required_text(&mut self, name: &str) -> Result<String, ApiError> {
+        self.take_text(name)?.ok_or_else(|| self.missing_error(name))
     }
 
     /// Reads an absolute URL. Any scheme is valid, because mobile apps register their own.
-    pub(crate) fn url(&mut self, name: &str) -> Result<Option<String>, ApiError> {
-        match self.text_max(name, URL_MAX)? {
+    pub(crate) fn take_url(&mut self, name: &str) -> Result<Option<String>, ApiError> {
+        match self.take_text_up_to(name, URL_BYTES_MAX)? {
             Some(url) if reqwest::Url::parse(&url).is_err() => {
-                Err(ApiError::invalid("Not a valid URL").code("url_invalid").param(self.full_name(name)))
+                Err(ApiError::invalid_request("Not a valid URL")
+                    .with_code("url_invalid")
+                    .with_param(self.full_name(name)))
             }
             url => Ok(url),
         }
     }
 
     /// Reads an email address, or an empty string, which means "unset".
-    pub(crate) fn email_or_unset(&mut self, name: &str) -> Result<Option<String>, ApiError> {
+    pub(crate) fn take_email_or_unset(&mut self, name: &str) -> Result<Option<String>, ApiError> {
         let is_address = |text: &str| {
             text.rsplit_once('@').is_some_and(|(local, domain)| !local.is_empty() && !domain.is_empty())
                 && !text.contains(char::is_whitespace)
         };
-        match self.text_or_unset(name)? {
-            Some(text) if text.len() > EMAIL_MAX => Err(self.too_long_error(name, EMAIL_MAX)),
+        match self.take_text_or_unset(name)? {
+            Some(text) if text.len() > EMAIL_BYTES_MAX => Err(self.too_long_error(name, EMAIL_BYTES_MAX)),
             Some(text) if !text.is_empty() && !is_address(&text) => {
-                Err(ApiError::invalid(format!("Invalid email address: {text}"))
-                    .code("email_invalid")
-                    .param(self.full_name(name)))
+                Err(ApiError::invalid_request(format!("Invalid email address: {text}"))
+                    .with_code("email_invalid")
+                    .with_param(self.full_name(name)))
             }
             text => Ok(text),
         }
     }
 
-    pub(crate) fn integer(&mut self, name: &str) -> Result<Option<i64>, ApiError> {
-        let Some(text) = self.text(name)? else { return Ok(None) };
+    pub(crate) fn take_integer(&mut self, name: &str) -> Result<Option<i64>, ApiError> {
+        let Some(text) = self.take_text(name)? else { return Ok(None) };
         let number = text.parse().map_err(|_| {
-            ApiError::invalid(format!("Invalid integer: {text}"))
-                .code("parameter_invalid_integer")
-                .param(self.full_name(name))
+            ApiError::invalid_request(format!("Invalid integer: {text}"))
+                .with_code("parameter_invalid_integer")
+                .with_param(self.full_name(name))
         })?;
         Ok(Some(number))
     }
 
-    pub(crate) fn integer_min(&mut self, name: &str, min: i64) -> Result<Option<i64>, ApiError> {
-        match self.integer(name)? {
-            Some(number) if number < min => Err(ApiError::invalid(format!(
+    pub(crate) fn take_integer_at_least(&mut self, name: &str, min: i64) -> Result<Option<i64>, ApiError> {
+        match self.take_integer(name)? {
+            Some(number) if number < min => Err(ApiError::invalid_request(format!(
                 "Invalid {name}: this value must be greater than or equal to {min}."
             ))
-            .code("parameter_invalid_integer")
-            .param(self.full_name(name))),
+            .with_code("parameter_invalid_integer")
+            .with_param(self.full_name(name))),
             number => Ok(number),
         }
     }
 
-    pub(crate) fn boolean(&mut self, name: &str) -> Result<Option<bool>, ApiError> {
-        match self.text(name)?.as_deref() {
+    pub(crate) fn take_boolean(&mut self, name: &str) -> Result<Option<bool>, ApiError> {
+        match self.take_text(name)?.as_deref() {
             None => Ok(None),
             Some("true" | "1") => Ok(Some(true)),
             Some("false" | "0") => Ok(Some(false)),
-            Some(other) => {
-                Err(ApiError::invalid(format!("Invalid boolean: {other}")).param(self.full_name(name)))
-            }
+            Some(other) => Err(ApiError::invalid_request(format!("Invalid boolean: {other}"))
+                .with_param(self.full_name(name))),
         }
     }
 
-    pub(crate) fn one_of(&mut self, name: &str, choices: &[&str]) -> Result<Option<String>, ApiError> {
-        match self.text(name)? {
-            Some(value) if !choices.contains(&value.as_str()) => {
-                Err(ApiError::invalid(format!("Invalid {name}: must be one of {}", join_with_or(choices)))
-                    .param(self.full_name(name)))
-            }
+    pub(crate) fn take_one_of(&mut self, name: &str, choices: &[&str]) -> Result<Option<String>, ApiError> {
+        match self.take_text(name)? {
+            Some(value) if !choices.contains(&value.as_str()) => Err(ApiError::invalid_request(format!(
+                "Invalid {name}: must be one of {}",
+                join_with_or(choices)
+            ))
+            .with_param(self.full_name(name))),
             value => Ok(value),
         }
     }
 
-    /// Reads a nested object. The caller must also call [`Fields::finish`] on it.
-    pub(crate) fn object(&mut self, name: &str) -> Result<Option<Fields>, ApiError> {
+    /// Reads a nested object. The caller must also call [`FormFields::reject_unknown`] on it.
+    pub(crate) fn take_object(&mut self, name: &str) -> Result<Option<FormFields>, ApiError> {
         match self.unread.remove(name) {
             None => Ok(None),
             Some(FormValue::Object(unread)) => {
-                Ok(Some(Fields { prefix: self.full_name(name), unread, version: self.version }))
+                Ok(Some(FormFields { prefix: self.full_name(name), unread, version: self.version }))
             }
-            Some(FormValue::Text(_)) => Err(ApiError::invalid("Invalid object").param(self.full_name(name))),
+            Some(FormValue::Text(_)) => {
+                Err(ApiError::invalid_request("Invalid object").with_param(self.full_name(name)))
+            }
         }
     }
 
     /// Reads a field only if it is a nested object. A scalar value stays unread.
-    pub(crate) fn try_object(&mut self, name: &str) -> Result<Option<Fields>, ApiError> {
+    pub(crate) fn take_if_object(&mut self, name: &str) -> Result<Option<FormFields>, ApiError> {
         match self.unread.get(name) {
-            Some(FormValue::Object(_)) => self.object(name),
+            Some(FormValue::Object(_)) => self.take_object(name),
             _ => Ok(None),
         }
     }
 
     /// Reads a list of at most `max` strings, in index order.
-    pub(crate) fn list(&mut self, name: &str, max: usize) -> Result<Option<Vec<String>>, ApiError> {
+    pub(crate) fn take_list(&mut self, name: &str, max: usize) -> Result<Option<Vec<String>>, ApiError> {
         let Some(object) =
-            self.object(name).map_err(|error| ApiError { message: "Invalid array".into(), ..error })?
+            self.take_object(name).map_err(|error| ApiError { message: "Invalid array".into(), ..error })?
         else {
             return Ok(None);
         };
@@ -178,12 +184,13 @@ impl Fields {
         }
         let mut items = Vec::with_capacity(object.unread.len());
         for (key, entry) in object.unread {
-            let index: usize =
-                key.parse().map_err(|_| ApiError::invalid("Invalid array").param(self.full_name(name)))?;
+            let index: usize = key
+                .parse()
+                .map_err(|_| ApiError::invalid_request("Invalid array").with_param(self.full_name(name)))?;
             match entry {
                 FormValue::Text(text) => items.push((index, text)),
                 FormValue::Object(_) => {
-                    return Err(ApiError::invalid("Invalid string").param(self.full_name(name)));
+                    return Err(ApiError::invalid_request("Invalid string").with_param(self.full_name(name)));
                 }
             }
         }
@@ -192,31 +199,32 @@ impl Fields {
     }
 
     /// Reads `metadata`. If it is absent, the update changes nothing.
-    pub(crate) fn metadata(&mut self) -> Result<MetadataUpdate, ApiError> {
+    pub(crate) fn take_metadata(&mut self) -> Result<MetadataUpdate, ApiError> {
         if matches!(self.unread.get("metadata"), Some(FormValue::Text(text)) if text.is_empty()) {
             self.unread.remove("metadata");
             return Ok(MetadataUpdate::Clear);
         }
-        let Some(object) = self.object("metadata")? else { return Ok(MetadataUpdate::default()) };
+        let Some(object) = self.take_object("metadata")? else { return Ok(MetadataUpdate::default()) };
         let mut metadata = Metadata::new();
         for (key, entry) in &object.unread {
             let FormValue::Text(value) = entry else {
-                return Err(ApiError::invalid("Metadata values must be strings").param(object.full_name(key)));
+                return Err(ApiError::invalid_request("Metadata values must be strings")
+                    .with_param(object.full_name(key)));
             };
-            if key.chars().count() > METADATA_KEY_MAX {
-                return Err(ApiError::invalid(format!(
-                    "Metadata keys can have up to {METADATA_KEY_MAX} characters, but you passed in a key of {}.",
+            if key.chars().count() > METADATA_KEY_CHARS_MAX {
+                return Err(ApiError::invalid_request(format!(
+                    "Metadata keys can have up to {METADATA_KEY_CHARS_MAX} characters, but you passed in a key of {}.",
                     key.chars().count()
                 ))
-                .param(object.full_name(key)));
+                .with_param(object.full_name(key)));
             }
-            if value.chars().count() > METADATA_VALUE_MAX {
-                return Err(ApiError::invalid(format!(
-                    "Metadata values can have up to {METADATA_VALUE_MAX} characters, but you passed in a value that \
+            if value.chars().count() > METADATA_VALUE_CHARS_MAX {
+                return Err(ApiError::invalid_request(format!(
+                    "Metadata values can have up to {METADATA_VALUE_CHARS_MAX} characters, but you passed in a value that \
                      is {} characters.",
                     value.chars().count()
                 ))
-                .param(object.full_name(key)));
+                .with_param(object.full_name(key)));
             }
             metadata.insert(key.clone(), value.clone());
         }
@@ -225,33 +233,33 @@ impl Fields {
     }
 
     /// Rejects any field that has not been read.
-    pub(crate) fn finish(self) -> Result<(), ApiError> {
+    pub(crate) fn reject_unknown(self) -> Result<(), ApiError> {
         let unknown: Vec<String> = self.unread.keys().map(|name| self.full_name(name)).collect();
         let Some(first) = unknown.first() else { return Ok(()) };
         let noun = if unknown.len() == 1 { "parameter" } else { "parameters" };
         let message = format!("Received unknown {noun}: {}", unknown.join(", "));
-        Err(ApiError::invalid(message).code("parameter_unknown").param(first))
+        Err(ApiError::invalid_request(message).with_code("parameter_unknown").with_param(first))
     }
 
     pub(crate) fn missing_error(&self, name: &str) -> ApiError {
-        ApiError::invalid(format!("Missing required param: {}.", self.full_name(name)))
-            .code("parameter_missing")
-            .param(self.full_name(name))
+        ApiError::invalid_request(format!("Missing required param: {}.", self.full_name(name)))
+            .with_code("parameter_missing")
+            .with_param(self.full_name(name))
     }
 
     fn empty_error(&self, name: &str) -> ApiError {
         let name = self.full_name(name);
-        ApiError::invalid(format!(
+        ApiError::invalid_request(format!(
             "You passed an empty string for '{name}'. We assume empty values are an attempt to unset a parameter; \
              however '{name}' cannot be unset. You should remove '{name}' from your request or supply a non-empty value."
         ))
-        .code("parameter_invalid_empty")
-        .param(name)
+        .with_code("parameter_invalid_empty")
+        .with_param(name)
     }
 
     fn too_long_error(&self, name: &str, max: usize) -> ApiError {
-        ApiError::invalid(format!("Invalid {name}: it may be at most {max} long."))
-            .param(self.full_name(name))
+        ApiError::invalid_request(format!("Invalid {name}: it may be at most {max} long."))
+            .with_param(self.full_name(name))
     }
 }
 
@@ -282,8 +290,10 @@ impl MetadataUpdate {
 
 fn check_key_count(metadata: &Metadata) -> Result<(), ApiError> {
     if metadata.len() > METADATA_ENTRIES_MAX {
-        return Err(ApiError::invalid(format!("You can have up to {METADATA_ENTRIES_MAX} metadata keys."))
-            .param("metadata"));
+        return Err(ApiError::invalid_request(format!(
+            "You can have up to {METADATA_ENTRIES_MAX} metadata keys."
+        ))
+        .with_param("metadata"));
     }
     Ok(())
 }

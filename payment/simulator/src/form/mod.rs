@@ -5,5 +5,5 @@
 mod decode;
 mod fields;
 
-pub(crate) use decode::Form;
-pub(crate) use fields::{Fields, MetadataUpdate};
+pub(crate) use decode::DecodedForm;
+pub(crate) use fields::{FormFields, MetadataUpdate};

@@ -6,7 +6,7 @@ use crate::store::LedgerEntry;
 /// Name and version of the file format.
 pub(super) const FILE_HEADER: &[u8; 8] = b"FSSIML01";
 pub(super) const FRAME_HEADER_LEN: usize = 20;
-pub(super) const PAYLOAD_MAX: usize = 64 << 20;
+pub(super) const PAYLOAD_BYTES_MAX: usize = 64 << 20;
 const FRAME_MAGIC: [u8; 4] = [0xf1, 0xa5, 0x5a, 0x1e];
 
 pub(super) fn encode(number: u64, payload: &[u8], out: &mut Vec<u8>) {
@@ -40,7 +40,7 @@ fn parse_frame(bytes: &[u8]) -> Option<(u64, &[u8])> {
     let (number, header) = header.split_first_chunk::<8>()?;
     let (crc, _) = header.split_first_chunk::<4>()?;
     let (length, number) = (u32::from_le_bytes(*length), u64::from_le_bytes(*number));
-    let size = usize::try_from(length).ok().filter(|size| *size <= PAYLOAD_MAX)?;
+    let size = usize::try_from(length).ok().filter(|size| *size <= PAYLOAD_BYTES_MAX)?;
     let payload = rest.get(..size)?;
     let is_valid = magic == FRAME_MAGIC && u32::from_le_bytes(*crc) == checksum(length, number, payload);
     is_valid.then_some((number, payload))

@@ -12,7 +12,7 @@ use super::frame;
 use crate::store::LedgerEntry;
 
 /// Target payload size of a frame. A larger batch is split at the first line break past this size.
-const PAYLOAD_TARGET: usize = 4 << 20;
+const PAYLOAD_TARGET_BYTES: usize = 4 << 20;
 
 /// A ledger write failed, so it is unknown which recent changes are on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,7 +24,7 @@ pub(crate) struct WriteFailed;
 struct PendingEntries {
     lines: Vec<u8>,
     /// Number of entries appended since the ledger was opened.
-    appended: u64,
+    appended_count: u64,
     is_closed: bool,
 }
 
@@ -46,24 +46,24 @@ pub(crate) struct Ledger {
     /// `None` if the ledger discards its entries.
     queue: Option<Arc<WriteQueue>>,
     /// Number of appended entries that are on disk, or `None` after a write failure.
-    durable: watch::Receiver<Option<u64>>,
+    durable_count: watch::Receiver<Option<u64>>,
     thread: Mutex<Option<JoinHandle<()>>>,
 }
 
 impl Ledger {
     pub(super) fn start(file: File, next_frame: u64, path: PathBuf) -> io::Result<Ledger> {
         let queue = Arc::new(WriteQueue::default());
-        let (durable_tx, durable) = watch::channel(Some(0));
+        let (durable_tx, durable_count) = watch::channel(Some(0));
         let writer = Writer { file, next_frame, path, queue: Arc::clone(&queue), durable_tx };
         let thread =
             std::thread::Builder::new().name("simulator-ledger".into()).spawn(move || writer.run())?;
-        Ok(Ledger { queue: Some(queue), durable, thread: Mutex::new(Some(thread)) })
+        Ok(Ledger { queue: Some(queue), durable_count, thread: Mutex::new(Some(thread)) })
     }
 
     /// Creates a ledger that discards its entries and reports them as durable immediately.
     pub(crate) fn discarding() -> Ledger {
-        let (_, durable) = watch::channel(Some(u64::MAX));
-        Ledger { queue: None, durable, thread: Mutex::default() }
+        let (_, durable_count) = watch::channel(Some(u64::MAX));
+        Ledger { queue: None, durable_count, thread: Mutex::default() }
     }
 
     /// Queues an entry. Use [`Ledger::wait_durable`] to wait until it is on disk.
@@ -73,19 +73,19 @@ impl Ledger {
         let mut pending = queue.lock();
         pending.lines.extend_from_slice(&line);
         pending.lines.push(b'\n');
-        pending.appended += 1;
+        pending.appended_count += 1;
         queue.ready.notify_one();
     }
 
     /// Returns the number of the last appended entry. Once that entry is durable, so is all state read before
     /// this call.
     pub(crate) fn last_appended(&self) -> u64 {
-        self.queue.as_ref().map_or(0, |queue| queue.lock().appended)
+        self.queue.as_ref().map_or(0, |queue| queue.lock().appended_count)
     }
 
     /// Waits until the entry with this number is on disk.
     pub(crate) async fn wait_durable(&self, number: u64) -> Result<(), WriteFailed> {
-        let mut durable = self.durable.clone();
+        let mut durable = self.durable_count.clone();
         let reached = durable.wait_for(|durable| durable.is_none_or(|durable| durable >= number)).await;
         reached.ok().and_then(|durable| *durable).map(|_| ()).ok_or(WriteFailed)
     }
@@ -145,7 +145,7 @@ impl Writer {
             self.queue.ready.wait_while(pending, |pending| pending.lines.is_empty() && !pending.is_closed);
         let mut pending = wait_result.unwrap_or_else(PoisonError::into_inner);
         let lines = std::mem::take(&mut pending.lines);
-        (!lines.is_empty()).then_some((lines, pending.appended))
+        (!lines.is_empty()).then_some((lines, pending.appended_count))
     }
 }
 
@@ -153,12 +153,12 @@ impl Writer {
 fn split_payloads(lines: &[u8]) -> impl Iterator<Item = &[u8]> {
     let mut rest = lines;
     std::iter::from_fn(move || {
-        let end = match rest.get(PAYLOAD_TARGET..) {
+        let end = match rest.get(PAYLOAD_TARGET_BYTES..) {
             None => rest.len(),
             Some(beyond) => beyond
                 .iter()
                 .position(|byte| *byte == b'\n')
-                .map_or(rest.len(), |offset| PAYLOAD_TARGET + offset + 1),
+                .map_or(rest.len(), |offset| PAYLOAD_TARGET_BYTES + offset + 1),
         };
         let (payload, tail) = rest.split_at(end);
         rest = tail;
@@ -172,7 +172,7 @@ mod tests {
 
     #[test]
     fn splits_only_at_line_boundaries() {
-        let line = [vec![b'x'; PAYLOAD_TARGET / 2], vec![b'\n']].concat();
+        let line = [vec![b'x'; PAYLOAD_TARGET_BYTES / 2], vec![b'\n']].concat();
         let lines = line.repeat(5);
         let payloads: Vec<&[u8]> = split_payloads(&lines).collect();
         assert_eq!(payloads.concat(), lines);

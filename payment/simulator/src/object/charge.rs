@@ -49,7 +49,7 @@ pub(crate) struct Charge {
 
 impl Charge {
     /// Returns the captured amount that has not been refunded.
-    pub(crate) fn refundable(&self) -> i64 {
+    pub(crate) fn refundable_amount(&self) -> i64 {
         if self.captured { self.amount_captured - self.amount_refunded } else { 0 }
     }
 }

@@ -13,7 +13,7 @@ pub(crate) struct SigningSecret(pub(crate) String);
 
 impl SigningSecret {
     pub(crate) fn generate() -> SigningSecret {
-        SigningSecret(format!("whsec_{}", id::secret()))
+        SigningSecret(format!("whsec_{}", id::random_secret()))
     }
 }
 
@@ -50,15 +50,15 @@ pub(crate) struct WebhookEndpoint {
 
 impl WebhookEndpoint {
     /// Returns whether the endpoint is active and subscribed to this event type.
-    pub(crate) fn is_subscribed(&self, kind: &str) -> bool {
+    pub(crate) fn is_subscribed(&self, event_type: &str) -> bool {
         !self.disabled
             && !self.deleted
-            && self.enabled_events.iter().any(|event| event == "*" || event == kind)
+            && self.enabled_events.iter().any(|event| event == "*" || event == event_type)
     }
 
-    /// Returns the secrets that are valid at `now`, newest first.
-    pub(crate) fn secrets(&self, now: i64) -> Vec<&SigningSecret> {
-        let retiring = self.retiring.as_ref().filter(|retiring| now < retiring.until);
+    /// Returns the secrets that are valid at `now_ms`, newest first.
+    pub(crate) fn valid_secrets(&self, now_ms: i64) -> Vec<&SigningSecret> {
+        let retiring = self.retiring.as_ref().filter(|retiring| now_ms < retiring.until);
         std::iter::once(&self.secret).chain(retiring.map(|retiring| &retiring.secret)).collect()
     }
 }

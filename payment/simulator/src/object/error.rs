@@ -63,7 +63,7 @@ impl ApiError {
     }
 
     /// Returns a 400 `invalid_request_error`.
-    pub(crate) fn invalid(message: impl Into<String>) -> ApiError {
+    pub(crate) fn invalid_request(message: impl Into<String>) -> ApiError {
         ApiError::new(400, ErrorType::InvalidRequest, message)
     }
 
@@ -71,13 +71,13 @@ impl ApiError {
     /// in a parameter.
     pub(crate) fn resource_missing(status: u16, object_name: &str, id: &str, param: &str) -> ApiError {
         ApiError::new(status, ErrorType::InvalidRequest, format!("No such {object_name}: '{id}'"))
-            .code("resource_missing")
-            .param(param)
+            .with_code("resource_missing")
+            .with_param(param)
     }
 
     /// Returns the error for two parameters that must not be combined.
-    pub(crate) fn exclusive(one: &str, other: &str) -> ApiError {
-        ApiError::invalid(format!("You may only specify one of these parameters: {one}, {other}."))
+    pub(crate) fn mutually_exclusive_params(one: &str, other: &str) -> ApiError {
+        ApiError::invalid_request(format!("You may only specify one of these parameters: {one}, {other}."))
     }
 
     pub(crate) fn secret_key_required() -> ApiError {
@@ -87,30 +87,30 @@ impl ApiError {
             "This API call cannot be made with a publishable API key. Please use a secret API key. You can find a list \
              of your API keys at https://dashboard.stripe.com/account/apikeys.",
         )
-        .code("secret_key_required")
+        .with_code("secret_key_required")
     }
 
     pub(crate) fn ledger_full() -> ApiError {
         let message = "The simulator's ledger is full; restart it with a new data directory.";
-        ApiError::new(500, ErrorType::Api, message).should_retry(false)
+        ApiError::new(500, ErrorType::Api, message).with_should_retry(false)
     }
 
-    pub(crate) fn code(mut self, code: impl Into<String>) -> ApiError {
+    pub(crate) fn with_code(mut self, code: impl Into<String>) -> ApiError {
         self.code = Some(code.into());
         self
     }
 
-    pub(crate) fn param(mut self, param: impl Into<String>) -> ApiError {
+    pub(crate) fn with_param(mut self, param: impl Into<String>) -> ApiError {
         self.param = Some(param.into());
         self
     }
 
-    pub(crate) fn details(mut self, details: PaymentErrorDetails) -> ApiError {
+    pub(crate) fn with_details(mut self, details: PaymentErrorDetails) -> ApiError {
         self.details = Some(Box::new(details));
         self
     }
 
-    pub(crate) fn should_retry(mut self, retry: bool) -> ApiError {
+    pub(crate) fn with_should_retry(mut self, retry: bool) -> ApiError {
         self.should_retry = Some(retry);
         self
     }

@@ -32,8 +32,8 @@ pub(crate) const EVENT_TYPES: &[&str] = &[
 ];
 
 /// Returns whether an event type equals `pattern`, in which a trailing `*` matches any suffix.
-pub(crate) fn matches_event_type(pattern: &str, kind: &str) -> bool {
-    pattern.strip_suffix('*').map_or(kind == pattern, |prefix| kind.starts_with(prefix))
+pub(crate) fn matches_event_type(pattern: &str, event_type: &str) -> bool {
+    pattern.strip_suffix('*').map_or(event_type == pattern, |prefix| event_type.starts_with(prefix))
 }
 
 /// A snapshot of an object at the time of an event.
@@ -52,7 +52,7 @@ pub(crate) struct Event {
     pub(crate) serial: u64,
     pub(crate) created: i64,
     #[serde(rename = "type")]
-    pub(crate) kind: String,
+    pub(crate) event_type: String,
     /// The account's API version when the event was created. It applies in API responses, and to webhook
     /// endpoints that have no version of their own.
     pub(crate) api_version: String,

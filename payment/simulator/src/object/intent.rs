@@ -117,7 +117,7 @@ pub(crate) struct Intent {
 
 impl Intent {
     /// Returns the full amount while the intent awaits capture, and 0 otherwise.
-    pub(crate) fn capturable(&self) -> i64 {
+    pub(crate) fn capturable_amount(&self) -> i64 {
         if self.status == IntentStatus::RequiresCapture { self.amount } else { 0 }
     }
 

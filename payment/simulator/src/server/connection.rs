@@ -19,7 +19,7 @@ use tokio::task::JoinSet;
 use super::handler::handle;
 use crate::message::{ApiResponse, IncomingRequest, Reply};
 use crate::object::ApiError;
-use crate::provider::Provider;
+use crate::provider::SimulatedProvider;
 
 /// Maximum number of open connections. Further connections wait in the listen backlog.
 const CONNECTIONS_MAX: usize = 1_024;
@@ -28,9 +28,9 @@ const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 /// Time allowed for connections to finish at shutdown.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum size of a request body.
-const BODY_MAX: usize = 64 << 10;
+const BODY_BYTES_MAX: usize = 64 << 10;
 /// Maximum size of a request head.
-const HEAD_MAX: usize = 32 << 10;
+const HEAD_BYTES_MAX: usize = 32 << 10;
 /// Timeout for reading a request head, including idle time between requests.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(75);
 /// Time that an unused connection gets at shutdown to send its first request.
@@ -38,7 +38,7 @@ const FIRST_REQUEST_GRACE: Duration = Duration::from_millis(200);
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Serves until the provider stops. All connections are closed when it returns.
-pub(crate) async fn serve(listener: TcpListener, provider: Arc<Provider>) {
+pub(crate) async fn serve(listener: TcpListener, provider: Arc<SimulatedProvider>) {
     let mut connections = JoinSet::new();
     loop {
         while connections.try_join_next().is_some() {}
@@ -69,7 +69,7 @@ async fn handle_accept_error(error: io::Error) {
 }
 
 /// Serves a connection until it closes, or until the provider stops and the in-flight request completes.
-async fn serve_connection(mut stream: TcpStream, provider: Arc<Provider>) {
+async fn serve_connection(mut stream: TcpStream, provider: Arc<SimulatedProvider>) {
     if let Err(error) = stream.set_nodelay(true) {
         tracing::debug!(%error, "connection closed before setup");
         return;
@@ -86,12 +86,12 @@ async fn serve_connection(mut stream: TcpStream, provider: Arc<Provider>) {
     }
 }
 
-/// The service error that stands for [`Reply::Reset`].
+/// The service error that stands for [`Reply::ResetConnection`].
 #[derive(Debug, thiserror::Error)]
 #[error("connection reset by a fault")]
 struct ResetRequested;
 
-async fn serve_requests(stream: &mut TcpStream, provider: &Arc<Provider>) -> hyper::Result<()> {
+async fn serve_requests(stream: &mut TcpStream, provider: &Arc<SimulatedProvider>) -> hyper::Result<()> {
     let has_request = AtomicBool::new(false);
     let service = service_fn(|request: Request<Incoming>| {
         has_request.store(true, Ordering::Relaxed);
@@ -99,7 +99,7 @@ async fn serve_requests(stream: &mut TcpStream, provider: &Arc<Provider>) -> hyp
         async move {
             match respond(provider, request).await {
                 Reply::Respond(response) => Ok(response.into_http().map(Full::new)),
-                Reply::Reset => Err(ResetRequested),
+                Reply::ResetConnection => Err(ResetRequested),
             }
         }
     });
@@ -107,7 +107,7 @@ async fn serve_requests(stream: &mut TcpStream, provider: &Arc<Provider>) -> hyp
     builder
         .timer(TokioTimer::new())
         .header_read_timeout(HEAD_TIMEOUT)
-        .max_buf_size(HEAD_MAX)
+        .max_buf_size(HEAD_BYTES_MAX)
         .half_close(true);
     let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
     tokio::select! {
@@ -126,30 +126,30 @@ async fn serve_requests(stream: &mut TcpStream, provider: &Arc<Provider>) -> hyp
 
 /// Reads the body and handles the request in a separate task, so that the request completes even if the
 /// client disconnects.
-async fn respond(provider: Arc<Provider>, request: Request<Incoming>) -> Reply {
+async fn respond(provider: Arc<SimulatedProvider>, request: Request<Incoming>) -> Reply {
     let (head, body) = request.into_parts();
-    let collected = tokio::time::timeout(BODY_TIMEOUT, Limited::new(body, BODY_MAX).collect()).await;
+    let collected = tokio::time::timeout(BODY_TIMEOUT, Limited::new(body, BODY_BYTES_MAX).collect()).await;
     let body = match collected {
         Ok(Ok(body)) => body.to_bytes(),
         Ok(Err(_)) => {
             return error_reply(
                 413,
-                format!("The request body is incomplete or larger than {BODY_MAX} bytes."),
+                format!("The request body is incomplete or larger than {BODY_BYTES_MAX} bytes."),
             );
         }
         Err(_) => return error_reply(408, "Timed out reading the request body.".into()),
     };
     let request = IncomingRequest::from(Request::from_parts(head, body));
-    let tracker = provider.requests.clone();
+    let tracker = provider.request_tasks.clone();
     match tracker.spawn(handle(provider, request)).await {
         Ok(reply) => reply,
         Err(error) => {
             tracing::error!(%error, "request task failed without a response");
-            Reply::Reset
+            Reply::ResetConnection
         }
     }
 }
 
 fn error_reply(status: u16, message: String) -> Reply {
-    Reply::Respond(ApiResponse::error(&ApiError { status, ..ApiError::invalid(message) }))
+    Reply::Respond(ApiResponse::error(&ApiError { status, ..ApiError::invalid_request(message) }))
 }

@@ -12,7 +12,7 @@ use crate::faults::{RequestFault, RequestInfo};
 use crate::idempotency::StoredResponse;
 use crate::message::RequestMeta;
 use crate::object::{ApiError, ErrorType};
-use crate::provider::{Provider, ProviderState};
+use crate::provider::{ProviderState, SimulatedProvider};
 use crate::store::{AccountStore, Change, Transaction, TransactionContext};
 
 /// A request that is ready to be executed or replayed.
@@ -21,25 +21,25 @@ pub(super) struct AdmittedRequest {
     in_flight: InFlightGuard,
     path: String,
     /// Digest of the request's parameters, to detect the reuse of an idempotency key for a different request.
-    digest: String,
+    params_digest: String,
     /// The stored response, if this request is a replay.
-    pub(super) replay: Option<StoredResponse>,
+    pub(super) response_to_replay: Option<StoredResponse>,
     pub(super) fault: Option<RequestFault>,
 }
 
 /// A guard that releases the request's idempotency key and reserved order number on drop.
 struct InFlightGuard {
-    provider: Arc<Provider>,
-    account: usize,
-    key: Option<String>,
-    order: Option<u64>,
+    provider: Arc<SimulatedProvider>,
+    account_index: usize,
+    idempotency_key: Option<String>,
+    intent_number: Option<u64>,
 }
 
 impl Drop for InFlightGuard {
     fn drop(&mut self) {
-        let mut state = self.provider.lock();
-        self.order.iter().for_each(|&order| state.counters.order_numbers.release(order));
-        if let (Some(key), Some(store)) = (&self.key, state.stores.get_mut(self.account)) {
+        let mut state = self.provider.lock_state();
+        self.intent_number.iter().for_each(|&order| state.counters.intent_numbers.release(order));
+        if let (Some(key), Some(store)) = (&self.idempotency_key, state.stores.get_mut(self.account_index)) {
             store.idempotency_keys.release(key);
         }
     }
@@ -47,34 +47,41 @@ impl Drop for InFlightGuard {
 
 /// Checks the idempotency key, reserves the order number of a new intent and selects the fault to inject.
 pub(super) fn admit(
-    provider: &Arc<Provider>,
+    provider: &Arc<SimulatedProvider>,
     parsed: ParsedRequest,
     path: &str,
     meta: &RequestMeta,
 ) -> Result<AdmittedRequest, ApiError> {
     let now = provider.clock.now_ms();
-    let account = parsed.caller.account;
-    let mut state = provider.lock();
+    let account_index = parsed.caller.account_index;
+    let mut state = provider.lock_state();
     provider.fire_due_timers(&mut state, now);
-    let mut replay = None;
-    if let (Some(key), Some(store)) = (&parsed.idempotency_key, state.stores.get_mut(account)) {
-        replay = store.idempotency_keys.acquire(key, path, &parsed.digest, now)?;
+    let mut response_to_replay = None;
+    if let (Some(key), Some(store)) = (&parsed.idempotency_key, state.stores.get_mut(account_index)) {
+        response_to_replay = store.idempotency_keys.acquire(key, path, &parsed.params_digest, now)?;
     }
-    let creates_intent = replay.is_none() && matches!(parsed.operation.target, TargetIntent::New { .. });
-    let reserved_order = creates_intent.then(|| state.counters.order_numbers.reserve());
-    let fault = select_fault(&mut state, account, &parsed, reserved_order, replay.as_ref());
+    let creates_intent =
+        response_to_replay.is_none() && matches!(parsed.operation.target, TargetIntent::New { .. });
+    let reserved_intent_number = creates_intent.then(|| state.counters.intent_numbers.reserve());
+    let fault =
+        select_fault(&mut state, account_index, &parsed, reserved_intent_number, response_to_replay.as_ref());
     drop(state);
     if let Some(fault) = &fault {
         tracing::info!(request = meta.request_id, path, ?fault, "injecting fault");
     }
-    let key = parsed.idempotency_key.filter(|_| replay.is_none());
-    let in_flight = InFlightGuard { provider: Arc::clone(provider), account, key, order: reserved_order };
+    let idempotency_key = parsed.idempotency_key.filter(|_| response_to_replay.is_none());
+    let in_flight = InFlightGuard {
+        provider: Arc::clone(provider),
+        account_index,
+        idempotency_key,
+        intent_number: reserved_intent_number,
+    };
     Ok(AdmittedRequest {
         operation: parsed.operation,
         in_flight,
         path: path.to_owned(),
-        digest: parsed.digest,
-        replay,
+        params_digest: parsed.params_digest,
+        response_to_replay,
         fault,
     })
 }
@@ -83,24 +90,24 @@ fn select_fault(
     state: &mut ProviderState,
     account: usize,
     parsed: &ParsedRequest,
-    reserved_order: Option<u64>,
+    reserved_intent_number: Option<u64>,
     replay: Option<&StoredResponse>,
 ) -> Option<RequestFault> {
     let store = state.stores.get(account)?;
     let target = &parsed.operation.target;
-    let order = reserved_order.or_else(|| order_number_of(store, target, replay));
-    let confirms = *target == TargetIntent::New { confirms: true };
+    let intent_number = reserved_intent_number.or_else(|| find_intent_number(store, target, replay));
+    let also_confirms = *target == TargetIntent::New { also_confirms: true };
     let request_info = RequestInfo {
         account: store.id.clone(),
-        step: parsed.route.step,
-        confirms,
-        order,
+        call_kind: parsed.route.call_kind,
+        also_confirms,
+        intent_number,
         is_replay: replay.is_some(),
     };
     state.faults.request_fault(&request_info)
 }
 
-fn order_number_of(
+fn find_intent_number(
     store: &AccountStore,
     target: &TargetIntent,
     replay: Option<&StoredResponse>,
@@ -118,8 +125,8 @@ fn order_number_of(
 
 /// Returns the intent id in the stored response to a create request, whether the request succeeded or was
 /// declined.
-fn created_intent_id(record: &StoredResponse) -> Option<String> {
-    let body: Value = serde_json::from_str(&record.body).ok()?;
+fn created_intent_id(stored: &StoredResponse) -> Option<String> {
+    let body: Value = serde_json::from_str(&stored.body).ok()?;
     let id = body.get("id").or_else(|| body.pointer("/error/payment_intent/id"))?;
     id.as_str().map(str::to_owned)
 }
@@ -127,43 +134,43 @@ fn created_intent_id(record: &StoredResponse) -> Option<String> {
 /// Executes a request or returns its stored response. Also returns the number of the write-ahead log entry
 /// that must be durable before responding.
 pub(super) fn execute(
-    provider: &Provider,
+    provider: &SimulatedProvider,
     admitted: AdmittedRequest,
     meta: &RequestMeta,
 ) -> (StoredResponse, u64) {
-    if let Some(record) = admitted.replay {
+    if let Some(record) = admitted.response_to_replay {
         return (record, provider.ledger.last_appended());
     }
-    let AdmittedRequest { operation, in_flight, path, digest, fault, .. } = admitted;
+    let AdmittedRequest { operation, in_flight, path, params_digest, fault, .. } = admitted;
     let now = provider.clock.now_ms();
     let context = TransactionContext {
         request_id: Some(meta.request_id.clone()),
         idempotency_key: meta.idempotency_key.clone(),
-        order: in_flight.order,
+        intent_number: in_flight.intent_number,
         outcome_override: match &fault {
             Some(RequestFault::Override(outcome)) => Some(outcome.clone()),
             _ => None,
         },
         ..provider.internal_context(now)
     };
-    let mut state = provider.lock();
+    let mut state = provider.lock_state();
     provider.fire_due_timers(&mut state, now);
-    let record = provider.transact(&mut state, in_flight.account, &context, |txn| {
+    let record = provider.transact(&mut state, in_flight.account_index, &context, |txn| {
         let (status, body, should_retry) = match run_operation(txn, operation, fault.as_ref()) {
             Ok(value) => (200, value, None),
             Err(error) => (error.status, error.body(), error.should_retry),
         };
         let record = StoredResponse {
-            key: in_flight.key.clone().unwrap_or_default(),
+            key: in_flight.idempotency_key.clone().unwrap_or_default(),
             path,
-            digest,
+            digest: params_digest,
             status,
             body: serde_json::to_string_pretty(&body).expect("JSON values serialize"),
             should_retry,
             request: meta.request_id.clone(),
             at: now,
         };
-        if in_flight.key.is_some() {
+        if in_flight.idempotency_key.is_some() {
             txn.put(Change::Key(Box::new(record.clone())));
         }
         record
@@ -185,7 +192,7 @@ fn run_operation(
     if let Some(RequestFault::ErrorBefore(should_retry)) = fault {
         return Err(internal_error(*should_retry));
     }
-    let result = if txn.is_full() { Err(ApiError::ledger_full()) } else { (operation.execute)(txn) };
+    let result = if txn.is_ledger_full() { Err(ApiError::ledger_full()) } else { (operation.execute)(txn) };
     match fault {
         Some(RequestFault::ErrorAfter(should_retry)) => Err(internal_error(*should_retry)),
         _ => result,

@@ -8,13 +8,13 @@ use super::execute::{AdmittedRequest, admit, execute};
 use super::parse::{parse_request, requested_version};
 use crate::faults::RequestFault;
 use crate::idempotency::key_in_use_error;
-use crate::limits::too_many_requests_error;
 use crate::message::{ApiResponse, IncomingRequest, Reply, RequestMeta};
 use crate::object::ApiError;
-use crate::provider::Provider;
+use crate::provider::SimulatedProvider;
+use crate::rate_limit::too_many_requests_error;
 use crate::{control, id};
 
-pub(crate) async fn handle(provider: Arc<Provider>, request: IncomingRequest) -> Reply {
+pub(crate) async fn handle(provider: Arc<SimulatedProvider>, request: IncomingRequest) -> Reply {
     if let Some(reply) = control::handle(&provider, &request).await {
         return reply;
     }
@@ -25,7 +25,7 @@ pub(crate) async fn handle(provider: Arc<Provider>, request: IncomingRequest) ->
     let meta = RequestMeta {
         version,
         idempotency_key: request.header("idempotency-key").map(str::to_owned),
-        request_id: id::request(),
+        request_id: id::random_request_id(),
     };
     let parsed = parse_request(&provider, &request, version);
     match parsed.and_then(|parsed| admit(&provider, parsed, &request.path, &meta)) {
@@ -36,26 +36,26 @@ pub(crate) async fn handle(provider: Arc<Provider>, request: IncomingRequest) ->
 
 /// Executes a request, applying its fault before or after execution.
 async fn execute_with_fault(
-    provider: &Arc<Provider>,
+    provider: &Arc<SimulatedProvider>,
     admitted: AdmittedRequest,
     meta: &RequestMeta,
 ) -> Reply {
     let fault = admitted.fault.clone();
     match &fault {
-        Some(RequestFault::ResetBefore) => return Reply::Reset,
+        Some(RequestFault::ResetBefore) => return Reply::ResetConnection,
         Some(RequestFault::StallBefore(duration)) => {
             sleep_unless_stopped(provider, *duration).await;
-            return Reply::Reset;
+            return Reply::ResetConnection;
         }
         Some(RequestFault::DelayBefore(duration)) if !sleep_unless_stopped(provider, *duration).await => {
-            return Reply::Reset;
+            return Reply::ResetConnection;
         }
         Some(RequestFault::Conflict) => {
             return meta.error_reply(&key_in_use_error(meta.idempotency_key.as_deref().unwrap_or("none")));
         }
         Some(RequestFault::Refused { code, param }) => {
             // Stands in for Stripe rejecting the account or the request.
-            let error = ApiError::invalid("This request was rejected by the fault script.");
+            let error = ApiError::invalid_request("This request was rejected by the fault script.");
             return meta.error_reply(&ApiError { code: code.clone(), param: param.clone(), ..error });
         }
         Some(RequestFault::TooManyRequests(reason)) => {
@@ -63,28 +63,28 @@ async fn execute_with_fault(
         }
         _ => {}
     }
-    let is_replay = admitted.replay.is_some();
+    let is_replay = admitted.response_to_replay.is_some();
     let (record, entry_number) = execute(provider, admitted, meta);
     // After a write failure the change may or may not be on disk, so give the client no definite result.
     if provider.ledger.wait_durable(entry_number).await.is_err() {
-        return Reply::Reset;
+        return Reply::ResetConnection;
     }
     match fault {
-        Some(RequestFault::ResetAfter) => return Reply::Reset,
+        Some(RequestFault::ResetAfter) => return Reply::ResetConnection,
         Some(RequestFault::StallAfter(duration)) => {
             sleep_unless_stopped(provider, duration).await;
-            return Reply::Reset;
+            return Reply::ResetConnection;
         }
         Some(RequestFault::DelayAfter(duration)) if !sleep_unless_stopped(provider, duration).await => {
-            return Reply::Reset;
+            return Reply::ResetConnection;
         }
         _ => {}
     }
-    meta.reply_from_record(&record, is_replay)
+    meta.reply_from_stored_response(&record, is_replay)
 }
 
 /// Sleeps for `duration`. Returns `false` if the provider stops first.
-async fn sleep_unless_stopped(provider: &Provider, duration: Duration) -> bool {
+async fn sleep_unless_stopped(provider: &SimulatedProvider, duration: Duration) -> bool {
     tokio::select! {
         () = tokio::time::sleep(duration) => true,
         () = provider.stop.cancelled() => false,

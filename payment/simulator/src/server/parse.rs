@@ -5,11 +5,11 @@ use tokio::time::Instant;
 
 use crate::account::{ApiKeyKind, Caller, authenticate};
 use crate::api::{self, Operation, Route};
-use crate::form::{Fields, Form};
+use crate::form::{DecodedForm, FormFields};
 use crate::idempotency::KEY_LENGTH_MAX;
 use crate::message::IncomingRequest;
 use crate::object::ApiError;
-use crate::provider::Provider;
+use crate::provider::SimulatedProvider;
 use crate::version::ApiVersion;
 
 /// An authenticated request with valid parameters.
@@ -20,26 +20,26 @@ pub(super) struct ParsedRequest {
     /// The idempotency key. Only POST requests have one.
     pub(super) idempotency_key: Option<String>,
     /// Digest of the request's parameters, to detect the reuse of an idempotency key for a different request.
-    pub(super) digest: String,
+    pub(super) params_digest: String,
 }
 
 /// Parses a request, running the checks in the same order as Stripe.
 pub(super) fn parse_request(
-    provider: &Provider,
+    provider: &SimulatedProvider,
     request: &IncomingRequest,
     version: ApiVersion,
 ) -> Result<ParsedRequest, ApiError> {
     let caller = authenticate(&provider.accounts, &request.headers)?;
-    let (route, id) = api::find(&request.method, &request.path)?;
+    let (route, id) = api::find_route(&request.method, &request.path)?;
     let parse = match caller.key_kind {
         ApiKeyKind::Secret => route.parse,
         ApiKeyKind::Publishable => route.parse_publishable.ok_or_else(ApiError::secret_key_required)?,
     };
-    provider.lock().rate_limiter.admit(caller.account, route.name, Instant::now())?;
+    provider.lock_state().rate_limiter.admit(caller.account_index, route.method_and_path, Instant::now())?;
     let idempotency_key = read_idempotency_key(request)?;
     let form = decode_form(request)?;
-    let operation = parse(id.to_owned(), Fields::with_version(version, form.root))?;
-    Ok(ParsedRequest { caller, route, operation, idempotency_key, digest: form.digest })
+    let operation = parse(id.to_owned(), FormFields::with_version(version, form.params))?;
+    Ok(ParsedRequest { caller, route, operation, idempotency_key, params_digest: form.digest })
 }
 
 /// Returns the version in the `Stripe-Version` header, or the account's default.
@@ -58,24 +58,26 @@ fn read_idempotency_key(request: &IncomingRequest) -> Result<Option<String>, Api
     match request.headers.get("idempotency-key").map(|value| value.to_str()) {
         None | Some(Ok("")) => Ok(None),
         Some(Ok(key)) if key.len() <= KEY_LENGTH_MAX => Ok(Some(key.to_owned())),
-        Some(_) => Err(ApiError::invalid(format!(
+        Some(_) => Err(ApiError::invalid_request(format!(
             "The Idempotency-Key header takes at most {KEY_LENGTH_MAX} visible ASCII characters."
         ))),
     }
 }
 
-fn decode_form(request: &IncomingRequest) -> Result<Form, ApiError> {
+fn decode_form(request: &IncomingRequest) -> Result<DecodedForm, ApiError> {
     if request.method != Method::POST {
-        return Form::decode(request.query.as_bytes());
+        return DecodedForm::decode(request.query.as_bytes());
     }
-    if !request.is_form() {
-        return Err(ApiError::invalid(
+    if !request.has_form_body() {
+        return Err(ApiError::invalid_request(
             "Invalid request (check that your POST content type is application/x-www-form-urlencoded). If you have \
              any questions, we can help at https://support.stripe.com/.",
         ));
     }
     if !request.query.is_empty() {
-        return Err(ApiError::invalid("POST parameters must be sent in the body, not in the query string."));
+        return Err(ApiError::invalid_request(
+            "POST parameters must be sent in the body, not in the query string.",
+        ));
     }
-    Form::decode(&request.body)
+    DecodedForm::decode(&request.body)
 }

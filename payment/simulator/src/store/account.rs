@@ -14,7 +14,7 @@ use crate::object::{
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Timer {
     /// Expires the authorization of this intent.
-    HoldExpiry(String),
+    AuthorizationExpiry(String),
     /// Applies the scheduled status change of this refund.
     RefundTransition(String),
 }
@@ -30,10 +30,10 @@ pub(crate) struct AccountStore {
     pub(crate) customers: ObjectTable<Customer>,
     pub(crate) confirmation_tokens: ObjectTable<ConfirmationToken>,
     pub(crate) events: ObjectTable<Event>,
-    pub(crate) endpoints: ObjectTable<WebhookEndpoint>,
+    pub(crate) webhook_endpoints: ObjectTable<WebhookEndpoint>,
     pub(crate) payment_methods: ObjectTable<PaymentMethod>,
     pub(crate) idempotency_keys: IdempotencyKeys,
-    pub(crate) deliveries: HashMap<u64, PendingDelivery>,
+    pub(crate) pending_deliveries: HashMap<u64, PendingDelivery>,
     /// Number of pending deliveries per event id.
     pending_by_event: HashMap<String, u64>,
     /// Timers, ordered by due time. An entry is ignored if its object no longer has that due time.
@@ -58,7 +58,7 @@ impl AccountStore {
                 {
                     self.timers.insert((
                         capture_before.saturating_mul(1_000),
-                        Timer::HoldExpiry(charge.intent.clone()),
+                        Timer::AuthorizationExpiry(charge.intent.clone()),
                     ));
                 }
                 self.charges.put(*charge);
@@ -73,7 +73,7 @@ impl AccountStore {
             Change::Customer(customer) => self.customers.put(*customer),
             Change::ConfirmationToken(token) => self.confirmation_tokens.put(*token),
             Change::Event(event) => self.events.put(*event),
-            Change::Endpoint(endpoint) => self.endpoints.put(*endpoint),
+            Change::Endpoint(endpoint) => self.webhook_endpoints.put(*endpoint),
             Change::Method(method) => self.payment_methods.put(*method),
             Change::Key(record) => self.idempotency_keys.insert(*record),
             Change::Delivery(delivery) => self.schedule_delivery(delivery),
@@ -83,7 +83,7 @@ impl AccountStore {
 
     /// Returns the test card behind a payment method id: either a card that this account tokenized or a
     /// built-in test card.
-    pub(crate) fn card(&self, method: &str) -> Option<&'static TestCard> {
+    pub(crate) fn find_test_card(&self, method: &str) -> Option<&'static TestCard> {
         TestCard::by_name(self.payment_methods.get(method).map_or(method, |stored| &stored.card))
     }
 
@@ -92,7 +92,7 @@ impl AccountStore {
     }
 
     /// Returns the disputes of a charge, oldest first.
-    pub(crate) fn disputes_of(&self, charge: &Charge) -> impl Iterator<Item = &Dispute> {
+    pub(crate) fn charge_disputes(&self, charge: &Charge) -> impl Iterator<Item = &Dispute> {
         charge.disputes.iter().filter_map(|id| self.disputes.get(id))
     }
 
@@ -101,7 +101,7 @@ impl AccountStore {
     }
 
     /// Returns when the intent's authorization expires, in milliseconds, if it is awaiting capture.
-    pub(crate) fn hold_expiry(&self, intent: &str) -> Option<i64> {
+    pub(crate) fn authorization_expiry_ms(&self, intent: &str) -> Option<i64> {
         let intent =
             self.intents.get(intent).filter(|intent| intent.status == IntentStatus::RequiresCapture)?;
         Some(self.latest_charge(intent)?.capture_before?.saturating_mul(1_000))
@@ -110,13 +110,13 @@ impl AccountStore {
     fn schedule_delivery(&mut self, delivery: PendingDelivery) {
         self.delivery_queue.insert((delivery.due, delivery.serial));
         let event = delivery.event.clone();
-        if self.deliveries.insert(delivery.serial, delivery).is_none() {
+        if self.pending_deliveries.insert(delivery.serial, delivery).is_none() {
             *self.pending_by_event.entry(event).or_default() += 1;
         }
     }
 
     fn remove_delivery(&mut self, serial: u64) {
-        let Some(delivery) = self.deliveries.remove(&serial) else { return };
+        let Some(delivery) = self.pending_deliveries.remove(&serial) else { return };
         if let Some(pending) = self.pending_by_event.get_mut(&delivery.event) {
             *pending -= 1;
             if *pending == 0 {

@@ -5,14 +5,14 @@
 
 mod account;
 mod change;
-mod order_numbers;
+mod intent_numbers;
 mod table;
 mod timer;
 mod transaction;
 
 pub(crate) use account::{AccountStore, Timer};
 pub(crate) use change::{Change, LedgerEntry, PendingDelivery};
-pub(crate) use order_numbers::OrderNumbers;
+pub(crate) use intent_numbers::IntentNumberAllocator;
 pub(crate) use table::{ObjectTable, StoredObject};
 pub(crate) use timer::fire_timer;
-pub(crate) use transaction::{Counters, Transaction, TransactionContext};
+pub(crate) use transaction::{IdCounters, Transaction, TransactionContext};

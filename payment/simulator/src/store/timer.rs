@@ -7,27 +7,27 @@ use crate::object::{EventObject, IntentStatus, RefundStatus};
 /// Fires a timer. Does nothing if the timer is stale, meaning that its object is no longer due at `due_at`.
 pub(crate) fn fire_timer(txn: &mut Transaction<'_>, due_at: i64, timer: &Timer) {
     match timer {
-        Timer::HoldExpiry(intent) if txn.store.hold_expiry(intent) == Some(due_at) => {
-            expire_hold(txn, intent)
+        Timer::AuthorizationExpiry(intent) if txn.store.authorization_expiry_ms(intent) == Some(due_at) => {
+            expire_authorization(txn, intent)
         }
         Timer::RefundTransition(refund) => transition_refund(txn, due_at, refund),
-        Timer::HoldExpiry(_) => {}
+        Timer::AuthorizationExpiry(_) => {}
     }
 }
 
 /// Expires the authorization and cancels the intent, as Stripe does.
-fn expire_hold(txn: &mut Transaction<'_>, id: &str) {
+fn expire_authorization(txn: &mut Transaction<'_>, id: &str) {
     let Some(mut intent) = txn.store.intents.get(id).cloned() else { return };
     if let Some(mut charge) = txn.store.latest_charge(&intent).cloned() {
         charge.expired = true;
         txn.put_charge(charge.clone());
-        txn.emit("charge.expired", EventObject::Charge(Box::new(charge)));
+        txn.emit_event("charge.expired", EventObject::Charge(Box::new(charge)));
     }
     intent.status = IntentStatus::Canceled;
     intent.canceled_at = Some(txn.now_secs());
     intent.cancellation_reason = Some("expired".to_owned());
     txn.put_intent(intent.clone());
-    txn.emit("payment_intent.canceled", EventObject::Intent(Box::new(intent)));
+    txn.emit_event("payment_intent.canceled", EventObject::Intent(Box::new(intent)));
 }
 
 /// Moves a pending refund to succeeded or failed, or a succeeded refund to failed.
@@ -46,9 +46,9 @@ fn transition_refund(txn: &mut Transaction<'_>, due_at: i64, id: &str) {
     }
     txn.put_refund(refund.clone());
     let snapshot = || EventObject::Refund(Box::new(refund.clone()));
-    txn.emit("charge.refund.updated", snapshot());
-    txn.emit("refund.updated", snapshot());
+    txn.emit_event("charge.refund.updated", snapshot());
+    txn.emit_event("refund.updated", snapshot());
     if has_failed {
-        txn.emit("refund.failed", snapshot());
+        txn.emit_event("refund.failed", snapshot());
     }
 }

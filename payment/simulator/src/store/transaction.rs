@@ -2,7 +2,7 @@
 
 use super::account::AccountStore;
 use super::change::{Change, LedgerEntry, PendingDelivery};
-use super::order_numbers::OrderNumbers;
+use super::intent_numbers::IntentNumberAllocator;
 use crate::card::PaymentMethod;
 use crate::faults::{FaultInjector, OutcomeOverride, WebhookFault};
 use crate::id;
@@ -17,24 +17,24 @@ const SERIAL_MAX: u64 = 20_000_000;
 
 /// Counters shared by all accounts.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Counters {
+pub(crate) struct IdCounters {
     /// Last serial number issued. Every object and webhook delivery gets a serial number.
-    pub(crate) serial: u64,
-    pub(crate) order_numbers: OrderNumbers,
+    pub(crate) last_serial: u64,
+    pub(crate) intent_numbers: IntentNumberAllocator,
 }
 
 /// The inputs of a transaction: its time, originating request and injected fault.
 #[derive(Clone, Debug)]
 pub(crate) struct TransactionContext {
     /// Milliseconds on the simulator's clock.
-    pub(crate) now: i64,
+    pub(crate) now_ms: i64,
     pub(crate) seed: u64,
     /// Request id, if an API request started the transaction.
     pub(crate) request_id: Option<String>,
     pub(crate) idempotency_key: Option<String>,
     /// If the request creates an intent, the sequence number reserved for that intent (its order number; see
-    /// [`OrderNumbers`]).
-    pub(crate) order: Option<u64>,
+    /// [`IntentNumberAllocator`]).
+    pub(crate) intent_number: Option<u64>,
     /// Outcome forced by an injected fault.
     pub(crate) outcome_override: Option<OutcomeOverride>,
     /// Prefix of the URLs that the simulator generates.
@@ -45,7 +45,7 @@ pub(crate) struct TransactionContext {
 pub(crate) struct Transaction<'a> {
     pub(crate) store: &'a mut AccountStore,
     pub(crate) context: &'a TransactionContext,
-    counters: &'a mut Counters,
+    counters: &'a mut IdCounters,
     faults: &'a mut FaultInjector,
     changes: Vec<Change>,
 }
@@ -53,7 +53,7 @@ pub(crate) struct Transaction<'a> {
 impl<'a> Transaction<'a> {
     pub(crate) fn new(
         store: &'a mut AccountStore,
-        counters: &'a mut Counters,
+        counters: &'a mut IdCounters,
         faults: &'a mut FaultInjector,
         context: &'a TransactionContext,
     ) -> Transaction<'a> {
@@ -62,24 +62,24 @@ impl<'a> Transaction<'a> {
 
     /// Returns the transaction's time in seconds since the Unix epoch.
     pub(crate) fn now_secs(&self) -> i64 {
-        self.context.now.div_euclid(1_000)
+        self.context.now_ms.div_euclid(1_000)
     }
 
     /// Issues the next serial number and returns it with its object id.
     pub(crate) fn next_id(&mut self, prefix: &str) -> (String, u64) {
-        self.counters.serial += 1;
-        (id::object(prefix, self.context.seed, self.counters.serial), self.counters.serial)
+        self.counters.last_serial += 1;
+        (id::object_id(prefix, self.context.seed, self.counters.last_serial), self.counters.last_serial)
     }
 
     /// Returns whether the ledger has reached its maximum number of objects.
-    pub(crate) fn is_full(&self) -> bool {
-        self.counters.serial >= SERIAL_MAX
+    pub(crate) fn is_ledger_full(&self) -> bool {
+        self.counters.last_serial >= SERIAL_MAX
     }
 
     /// Assigns and returns the order number reserved for the new intent.
-    pub(crate) fn assign_order_number(&mut self) -> u64 {
-        let number = self.context.order.expect("create request has a reserved order number");
-        self.counters.order_numbers.assign(number);
+    pub(crate) fn assign_intent_number(&mut self) -> u64 {
+        let number = self.context.intent_number.expect("create request has a reserved order number");
+        self.counters.intent_numbers.assign(number);
         number
     }
 
@@ -109,43 +109,44 @@ impl<'a> Transaction<'a> {
     }
 
     /// Creates an event and schedules its delivery to every subscribed endpoint.
-    pub(crate) fn emit(&mut self, kind: &str, object: EventObject) {
-        let order = self.order_number_of(&object);
+    pub(crate) fn emit_event(&mut self, event_type: &str, object: EventObject) {
+        let intent_number = self.find_intent_number(&object);
         let (id, serial) = self.next_id("evt");
         let event = Event {
             id: id.clone(),
             serial,
             created: self.now_secs(),
-            kind: kind.to_owned(),
+            event_type: event_type.to_owned(),
             api_version: API_VERSION.to_owned(),
             request: self.context.request_id.clone(),
             idempotency_key: self.context.idempotency_key.clone(),
             object,
         };
         self.put(Change::Event(Box::new(event)));
-        let subscribed = self.store.endpoints.rows().iter().filter(|endpoint| endpoint.is_subscribed(kind));
+        let subscribed =
+            self.store.webhook_endpoints.rows().iter().filter(|endpoint| endpoint.is_subscribed(event_type));
         let endpoints: Vec<String> = subscribed.map(|endpoint| endpoint.id.clone()).collect();
         for endpoint in endpoints {
-            self.schedule_delivery(kind, &id, &endpoint, order);
+            self.schedule_delivery(event_type, &id, &endpoint, intent_number);
         }
     }
 
-    fn schedule_delivery(&mut self, kind: &str, event: &str, endpoint: &str, order: u64) {
-        let (copies, delay_ms) = match self.faults.webhook_fault(&self.store.id, kind, order) {
+    fn schedule_delivery(&mut self, event_type: &str, event: &str, endpoint: &str, intent_number: u64) {
+        let (copies, delay_ms) = match self.faults.webhook_fault(&self.store.id, event_type, intent_number) {
             None => (1, 0),
             Some(WebhookFault::Drop) => (0, 0),
             Some(WebhookFault::Duplicate { copies }) => (copies, 0),
             Some(WebhookFault::Delay { ms }) => (1, ms),
         };
         for _ in 0..copies {
-            if self.store.deliveries.len() >= PENDING_DELIVERIES_MAX {
+            if self.store.pending_deliveries.len() >= PENDING_DELIVERIES_MAX {
                 tracing::warn!(event, endpoint, "too many pending webhook deliveries; dropping this one");
                 return;
             }
-            self.counters.serial += 1;
-            let due = self.context.now.saturating_add(delay_ms);
+            self.counters.last_serial += 1;
+            let due = self.context.now_ms.saturating_add(delay_ms);
             self.put(Change::Delivery(PendingDelivery {
-                serial: self.counters.serial,
+                serial: self.counters.last_serial,
                 event: event.to_owned(),
                 endpoint: endpoint.to_owned(),
                 failures: 0,
@@ -155,7 +156,7 @@ impl<'a> Transaction<'a> {
         }
     }
 
-    fn order_number_of(&self, object: &EventObject) -> u64 {
+    fn find_intent_number(&self, object: &EventObject) -> u64 {
         let intent = match object {
             EventObject::Intent(intent) => return intent.order,
             EventObject::Charge(charge) => &charge.intent,
@@ -169,9 +170,9 @@ impl<'a> Transaction<'a> {
     pub(crate) fn commit(self) -> Option<LedgerEntry> {
         (!self.changes.is_empty()).then(|| LedgerEntry {
             account: self.store.id.clone(),
-            at: self.context.now,
-            serial: self.counters.serial,
-            orders: self.counters.order_numbers.last(),
+            at: self.context.now_ms,
+            serial: self.counters.last_serial,
+            orders: self.counters.intent_numbers.last(),
             changes: self.changes,
         })
     }

@@ -5,19 +5,20 @@ use std::sync::Arc;
 use tokio::task::JoinSet;
 
 use super::send::WebhookRequest;
-use crate::clock::millis;
+use crate::clock::capped_millis;
 use crate::options::WebhookOptions;
-use crate::provider::{Provider, ProviderState};
+use crate::provider::{ProviderState, SimulatedProvider};
 use crate::store::{Change, PendingDelivery};
 
 /// Maximum number of concurrent deliveries. Because it exceeds 1, delivery order is not guaranteed.
-const IN_FLIGHT_MAX: usize = 16;
+const DELIVERIES_IN_FLIGHT_MAX: usize = 16;
 
 /// Runs until the provider stops. Deliveries in flight at that point are sent again after a restart.
-pub(crate) async fn run(provider: Arc<Provider>, client: reqwest::Client) {
+pub(crate) async fn run(provider: Arc<SimulatedProvider>, client: reqwest::Client) {
     let mut in_flight = JoinSet::new();
     loop {
-        let (requests, wake_at) = collect_due(&provider, IN_FLIGHT_MAX - in_flight.len());
+        let (requests, wake_at) =
+            collect_due_deliveries(&provider, DELIVERIES_IN_FLIGHT_MAX - in_flight.len());
         if !requests.is_empty() {
             // Never send an event that a crash could still lose.
             if provider.ledger.wait_durable(provider.ledger.last_appended()).await.is_err() {
@@ -30,7 +31,7 @@ pub(crate) async fn run(provider: Arc<Provider>, client: reqwest::Client) {
         }
         tokio::select! {
             () = provider.stop.cancelled() => return,
-            () = provider.wakeup.notified() => {}
+            () = provider.dispatcher_wakeup.notified() => {}
             () = provider.clock.sleep_until(wake_at) => {}
             Some(result) = in_flight.join_next() => match result {
                 Ok((is_acknowledged, request)) => record_attempt(&provider, request, is_acknowledged),
@@ -41,9 +42,12 @@ pub(crate) async fn run(provider: Arc<Provider>, client: reqwest::Client) {
 }
 
 /// Fires due timers and prepares up to `capacity` due deliveries. Also returns the next time to wake up.
-fn collect_due(provider: &Provider, capacity: usize) -> (Vec<WebhookRequest>, Option<i64>) {
+fn collect_due_deliveries(
+    provider: &SimulatedProvider,
+    capacity: usize,
+) -> (Vec<WebhookRequest>, Option<i64>) {
     let now = provider.clock.now_ms();
-    let mut state = provider.lock();
+    let mut state = provider.lock_state();
     provider.fire_due_timers(&mut state, now);
     let mut requests = Vec::new();
     for account in 0..state.stores.len() {
@@ -68,7 +72,9 @@ fn pop_due_delivery(state: &mut ProviderState, account: usize, now: i64) -> Opti
     let store = state.stores.get_mut(account)?;
     while store.delivery_queue.first().is_some_and(|(due_at, _)| *due_at <= now) {
         let (due_at, serial) = store.delivery_queue.pop_first()?;
-        if let Some(delivery) = store.deliveries.get(&serial).filter(|delivery| delivery.due == due_at) {
+        if let Some(delivery) =
+            store.pending_deliveries.get(&serial).filter(|delivery| delivery.due == due_at)
+        {
             return Some(delivery.clone());
         }
     }
@@ -82,10 +88,10 @@ fn next_due_time(state: &ProviderState) -> Option<i64> {
     timers.chain(deliveries).min()
 }
 
-fn record_attempt(provider: &Provider, request: WebhookRequest, is_acknowledged: bool) {
+fn record_attempt(provider: &SimulatedProvider, request: WebhookRequest, is_acknowledged: bool) {
     let WebhookRequest { account, mut delivery, .. } = request;
     let now = provider.clock.now_ms();
-    let mut state = provider.lock();
+    let mut state = provider.lock_state();
     delivery.failures += 1;
     let retry_at =
         next_attempt_at(&provider.webhook_options, delivery.first_attempt_at, delivery.failures, now)
@@ -100,7 +106,13 @@ fn record_attempt(provider: &Provider, request: WebhookRequest, is_acknowledged:
     }
 }
 
-fn remove_delivery(provider: &Provider, state: &mut ProviderState, account: usize, serial: u64, now: i64) {
+fn remove_delivery(
+    provider: &SimulatedProvider,
+    state: &mut ProviderState,
+    account: usize,
+    serial: u64,
+    now: i64,
+) {
     let context = provider.internal_context(now);
     provider.transact(state, account, &context, |txn| txn.put(Change::Delivered(serial)));
 }
@@ -109,8 +121,8 @@ fn remove_delivery(provider: &Provider, state: &mut ProviderState, account: usiz
 /// failure.
 fn next_attempt_at(options: &WebhookOptions, first_attempt_at: i64, failures: u32, now: i64) -> Option<i64> {
     let delay = options.first_retry_delay.saturating_mul(2_u32.saturating_pow(failures.saturating_sub(1)));
-    let retry_at = now.saturating_add(millis(delay));
-    (retry_at - first_attempt_at <= millis(options.give_up_after)).then_some(retry_at)
+    let retry_at = now.saturating_add(capped_millis(delay));
+    (retry_at - first_attempt_at <= capped_millis(options.give_up_after)).then_some(retry_at)
 }
 
 #[cfg(test)]

@@ -19,13 +19,13 @@ use crate::object::SigningSecret;
 use crate::render::Renderer;
 use crate::store::{AccountStore, PendingDelivery};
 
-/// Creates a client that trusts the system root certificates, if any, and those in the file `ca`. It does not
+/// Creates a client that trusts the system root certificates, if any, and those in the file `ca_file`. It does not
 /// follow redirects, so a 3xx counts as a failed delivery. Retries are left to the dispatcher.
-pub(crate) fn new_client(ca: Option<&Path>, timeout: Duration) -> Result<Client, Error> {
+pub(crate) fn new_client(ca_file: Option<&Path>, timeout: Duration) -> Result<Client, Error> {
     let tls = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
         .expect("ring supports the default protocol versions")
-        .with_root_certificates(root_certificates(ca)?)
+        .with_root_certificates(root_certificates(ca_file)?)
         .with_no_client_auth();
     Ok(Client::builder()
         .tls_backend_preconfigured(tls)
@@ -37,10 +37,10 @@ pub(crate) fn new_client(ca: Option<&Path>, timeout: Duration) -> Result<Client,
         .expect("reqwest accepts the rustls configuration"))
 }
 
-fn root_certificates(ca: Option<&Path>) -> Result<RootCertStore, Error> {
+fn root_certificates(ca_file: Option<&Path>) -> Result<RootCertStore, Error> {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-    let Some(path) = ca else { return Ok(roots) };
+    let Some(path) = ca_file else { return Ok(roots) };
     let ca_error = |reason: String| Error::Ca { path: path.to_owned(), reason };
     for certificate in CertificateDer::pem_file_iter(path).map_err(|error| ca_error(error.to_string()))? {
         let certificate = certificate.map_err(|error| ca_error(error.to_string()))?;
@@ -70,15 +70,18 @@ impl WebhookRequest {
         now: i64,
     ) -> Option<WebhookRequest> {
         let event = store.events.get(&delivery.event)?;
-        let endpoint =
-            store.endpoints.get(&delivery.endpoint).filter(|endpoint| endpoint.is_subscribed(&event.kind))?;
+        let endpoint = store
+            .webhook_endpoints
+            .get(&delivery.endpoint)
+            .filter(|endpoint| endpoint.is_subscribed(&event.event_type))?;
         let version = endpoint.api_version.as_deref().unwrap_or(&event.api_version);
         let body =
             serde_json::to_string_pretty(&Renderer { store, base_url }.event_for_version(version, event))
                 .ok()?;
         // Sign with the system time: receivers check the timestamp against their own clock, not the
         // simulator's virtual clock.
-        let signature = signature_header(&endpoint.secrets(now), system_time_ms().div_euclid(1_000), &body);
+        let signature =
+            signature_header(&endpoint.valid_secrets(now), system_time_ms().div_euclid(1_000), &body);
         Some(WebhookRequest {
             account,
             delivery: delivery.clone(),

@@ -1,10 +1,10 @@
 //! Accounts and API keys.
 
-use crate::fixture::{Fixture, INTENT_PARAMS, authorize};
+use crate::fixture::{INTENT_PARAMS, SimulatorFixture, authorize};
 
 #[tokio::test]
 async fn rejects_missing_or_invalid_key() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let anonymous = fixture.client_with_key("").get("/v1/events").await.assert_status(401);
     assert_eq!(anonymous.str_at("/error/type"), "invalid_request_error");
     assert!(anonymous.header("www-authenticate").is_some());
@@ -15,7 +15,7 @@ async fn rejects_missing_or_invalid_key() {
 
 #[tokio::test]
 async fn platform_acts_for_connected_account() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let platform = fixture.client().with_header("stripe-account", "acct_1flashsale0003");
     let created = platform.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
     let path = format!("/v1/payment_intents/{}", created.str_at("/id"));
@@ -29,7 +29,7 @@ async fn platform_acts_for_connected_account() {
 
 #[tokio::test]
 async fn tokenized_card_is_scoped_to_its_account() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let card = [
         ("type", "card"),
         ("card[number]", "4000 0000 0000 9995"),

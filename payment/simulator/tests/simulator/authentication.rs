@@ -1,22 +1,22 @@
 //! 3-D Secure.
 
-use crate::fixture::{Fixture, authorize, create};
+use crate::fixture::{SimulatorFixture, authorize, create_intent};
 
 #[tokio::test]
 async fn cardholder_authenticates_via_redirect() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     let params = [
         ("payment_method", "pm_card_threeDSecure2Required"),
         ("confirm", "true"),
         ("return_url", "http://shop.test/back?cart=7"),
     ];
-    let waiting = create(&client, &params).await.assert_status(200);
+    let pending_intent = create_intent(&client, &params).await.assert_status(200);
     assert_eq!(
-        (waiting.str_at("/status"), waiting.str_at("/next_action/type")),
+        (pending_intent.str_at("/status"), pending_intent.str_at("/next_action/type")),
         ("requires_action", "redirect_to_url")
     );
-    let url = waiting.str_at("/next_action/redirect_to_url/url");
+    let url = pending_intent.str_at("/next_action/redirect_to_url/url");
     let browser = fixture.client_with_key("");
     let page = browser.get_ok(url).await;
     assert!(
@@ -25,40 +25,44 @@ async fn cardholder_authenticates_via_redirect() {
     let redirect = browser.post(url, &[("outcome", "succeed")]).await.assert_status(303);
     let location = redirect.header("location").expect("Location header");
     assert!(location.starts_with("http://shop.test/back?cart=7&payment_intent=pi_"), "{location}");
-    let paid = client.get_ok(&format!("/v1/payment_intents/{}", waiting.str_at("/id"))).await;
-    assert_eq!(paid.str_at("/status"), "requires_capture");
-    assert!(paid.body["next_action"].is_null());
+    let authorized_intent =
+        client.get_ok(&format!("/v1/payment_intents/{}", pending_intent.str_at("/id"))).await;
+    assert_eq!(authorized_intent.str_at("/status"), "requires_capture");
+    assert!(authorized_intent.body["next_action"].is_null());
     browser.post(url, &[("outcome", "succeed")]).await.assert_status(404);
 }
 
 #[tokio::test]
 async fn failed_authentication_requires_new_payment_method() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
-    let waiting = authorize(&client, "pm_card_authenticationRequired").await.assert_status(200);
-    assert_eq!(waiting.str_at("/next_action/type"), "use_stripe_sdk");
-    let url = waiting.str_at("/next_action/use_stripe_sdk/stripe_js");
-    let guessed = format!("{}0", url.trim_end_matches(|c: char| c.is_ascii_hexdigit()));
-    fixture.client_with_key("").post(&guessed, &[("outcome", "succeed")]).await.assert_status(404);
+    let pending_intent = authorize(&client, "pm_card_authenticationRequired").await.assert_status(200);
+    assert_eq!(pending_intent.str_at("/next_action/type"), "use_stripe_sdk");
+    let url = pending_intent.str_at("/next_action/use_stripe_sdk/stripe_js");
+    let guessed_url = format!("{}0", url.trim_end_matches(|c: char| c.is_ascii_hexdigit()));
+    fixture.client_with_key("").post(&guessed_url, &[("outcome", "succeed")]).await.assert_status(404);
     fixture.client_with_key("").post(url, &[("outcome", "perhaps")]).await.assert_status(400);
     fixture.client_with_key("").post_ok(url, &[("outcome", "fail")]).await;
-    let intent = client.get_ok(&format!("/v1/payment_intents/{}", waiting.str_at("/id"))).await;
+    let intent = client.get_ok(&format!("/v1/payment_intents/{}", pending_intent.str_at("/id"))).await;
     assert_eq!(intent.str_at("/status"), "requires_payment_method");
     assert_eq!(intent.str_at("/last_payment_error/code"), "payment_intent_authentication_failure");
 }
 
 #[tokio::test]
 async fn publishable_key_retrieves_intent_by_client_secret() {
-    let fixture = Fixture::new().await;
-    let waiting = authorize(&fixture.client(), "pm_card_authenticationRequired").await.assert_status(200);
-    let (path, secret) =
-        (format!("/v1/payment_intents/{}", waiting.str_at("/id")), waiting.str_at("/client_secret"));
+    let fixture = SimulatorFixture::new().await;
+    let pending_intent =
+        authorize(&fixture.client(), "pm_card_authenticationRequired").await.assert_status(200);
+    let (path, secret) = (
+        format!("/v1/payment_intents/{}", pending_intent.str_at("/id")),
+        pending_intent.str_at("/client_secret"),
+    );
     let browser = fixture.client_with_key("pk_test_flashsale_0001");
     browser.get(&path).await.assert_error(403, "secret_key_required");
-    let guessed = format!("{path}?client_secret={}_secret_0", waiting.str_at("/id"));
-    browser.get(&guessed).await.assert_error(400, "payment_intent_client_secret_mismatch");
+    let guessed_url = format!("{path}?client_secret={}_secret_0", pending_intent.str_at("/id"));
+    browser.get(&guessed_url).await.assert_error(400, "payment_intent_client_secret_mismatch");
     let retrieved = browser.get_ok(&format!("{path}?client_secret={secret}")).await;
-    assert_eq!(retrieved.body["next_action"], waiting.body["next_action"]);
+    assert_eq!(retrieved.body["next_action"], pending_intent.body["next_action"]);
     assert!(
         retrieved.body.get("metadata").is_none() && retrieved.body.get("latest_charge").is_none(),
         "{}",
@@ -70,42 +74,46 @@ async fn publishable_key_retrieves_intent_by_client_secret() {
 
 #[tokio::test]
 async fn card_declines_after_authentication() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
-    let waiting = authorize(&client, "pm_card_threeDSecureRequiredChargeDeclined").await.assert_status(200);
-    let url = waiting.str_at("/next_action/use_stripe_sdk/stripe_js");
+    let pending_intent =
+        authorize(&client, "pm_card_threeDSecureRequiredChargeDeclined").await.assert_status(200);
+    let url = pending_intent.str_at("/next_action/use_stripe_sdk/stripe_js");
     fixture.client_with_key("").post_ok(url, &[("outcome", "succeed")]).await;
-    let intent = client.get_ok(&format!("/v1/payment_intents/{}", waiting.str_at("/id"))).await;
+    let intent = client.get_ok(&format!("/v1/payment_intents/{}", pending_intent.str_at("/id"))).await;
     assert_eq!(intent.str_at("/last_payment_error/code"), "card_declined");
 }
 
 #[tokio::test]
 async fn declines_when_authentication_is_not_possible() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     for name in ["off_session", "error_on_requires_action"] {
-        let card =
+        let params =
             [("payment_method", "pm_card_authenticationRequired"), ("confirm", "true"), (name, "true")];
-        let declined = create(&client, &card).await.assert_error(402, "authentication_required");
+        let declined = create_intent(&client, &params).await.assert_error(402, "authentication_required");
         assert_eq!(declined.str_at("/error/payment_intent/status"), "requires_payment_method");
     }
 }
 
 #[tokio::test]
 async fn merchant_or_fault_can_require_authentication() {
-    let fixture = Fixture::with_faults(
+    let fixture = SimulatorFixture::with_faults(
         "[[fault]]\nkind = 'authenticate'\norder = 3\n[[fault]]\nkind = 'authenticate'\norder = 4",
     )
     .await;
     let client = fixture.client();
-    let optional = "pm_card_threeDSecureOptional";
-    assert_eq!(authorize(&client, optional).await.assert_status(200).str_at("/status"), "requires_capture");
+    let optional_3ds_card = "pm_card_threeDSecureOptional";
+    assert_eq!(
+        authorize(&client, optional_3ds_card).await.assert_status(200).str_at("/status"),
+        "requires_capture"
+    );
     let params = [
-        ("payment_method", optional),
+        ("payment_method", optional_3ds_card),
         ("confirm", "true"),
         ("payment_method_options[card][request_three_d_secure]", "any"),
     ];
-    let requested = create(&client, &params).await.assert_status(200);
+    let requested = create_intent(&client, &params).await.assert_status(200);
     assert_eq!(requested.str_at("/status"), "requires_action");
     assert_eq!(
         authorize(&client, "pm_card_visa").await.assert_status(200).str_at("/status"),

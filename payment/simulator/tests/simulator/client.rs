@@ -55,14 +55,14 @@ impl TestResponse {
 pub(crate) struct TestClient {
     http: reqwest::Client,
     url: String,
-    key: String,
+    api_key: String,
     extra_headers: Vec<(String, String)>,
 }
 
 impl TestClient {
     pub(crate) fn new(url: &str, key: &str) -> TestClient {
         let http = http_builder().pool_max_idle_per_host(0).build().expect("build HTTP client");
-        TestClient { http, url: url.to_owned(), key: key.to_owned(), extra_headers: Vec::new() }
+        TestClient { http, url: url.to_owned(), api_key: key.to_owned(), extra_headers: Vec::new() }
     }
 
     pub(crate) fn with_keep_alive(&self) -> TestClient {
@@ -122,8 +122,8 @@ impl TestClient {
     }
 
     async fn send(&self, mut request: reqwest::RequestBuilder) -> reqwest::Result<TestResponse> {
-        if !self.key.is_empty() {
-            request = request.bearer_auth(&self.key);
+        if !self.api_key.is_empty() {
+            request = request.bearer_auth(&self.api_key);
         }
         for (name, value) in &self.extra_headers {
             request = request.header(name, value);

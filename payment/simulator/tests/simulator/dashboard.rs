@@ -4,16 +4,16 @@
 use serde_json::{Value, json};
 use simulator::Account;
 
-use crate::fixture::{Fixture, START_MS, authorize, authorize_and_capture, event_types};
+use crate::fixture::{START_MS, SimulatorFixture, authorize, authorize_and_capture, event_types};
 
 #[tokio::test]
 async fn refund_events_name_the_intent() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     let id = authorize_and_capture(&client, "pm_card_refundFail").await;
-    fixture.advance(1);
+    fixture.advance_secs(1);
     client.post_ok("/v1/refunds", &[("payment_intent", &id), ("amount", "500")]).await;
-    fixture.advance(5);
+    fixture.advance_secs(5);
     let since = format!("created[gte]={}", START_MS / 1_000 + 1);
     assert_eq!(
         event_types(&client, &since).await,
@@ -32,11 +32,11 @@ async fn refund_events_name_the_intent() {
 
 #[tokio::test]
 async fn partial_capture_and_cancel_create_no_refund() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     let captured = authorize(&client, "pm_card_visa").await.id();
     let canceled = authorize(&client, "pm_card_visa").await.id();
-    fixture.advance(1);
+    fixture.advance_secs(1);
     client
         .post_ok(&format!("/v1/payment_intents/{captured}/capture"), &[("amount_to_capture", "1500")])
         .await;
@@ -58,15 +58,18 @@ async fn partial_capture_and_cancel_create_no_refund() {
 
 #[tokio::test]
 async fn dropped_events_are_listed_for_thirty_days() {
-    let fixture = Fixture::with_faults("[[fault]]\nkind = 'webhook_drop'").await;
-    fixture.simulator.subscribe(&Account::numbered(1), fixture.simulator.url()).expect("account exists");
+    let fixture = SimulatorFixture::with_faults("[[fault]]\nkind = 'webhook_drop'").await;
+    fixture
+        .simulator
+        .set_webhook_endpoint(&Account::numbered(1), fixture.simulator.url())
+        .expect("account exists");
     let client = fixture.client();
     let id = authorize_and_capture(&client, "pm_card_visa").await;
     client.post_ok("/v1/refunds", &[("payment_intent", &id)]).await;
     client.post_ok(&format!("/_simulator/payment_intents/{id}/dispute"), &[]).await;
     assert_eq!(fixture.simulator.fault_counts(), [fixture.simulator.audit().accounts[0].totals.events]);
     let types = "types[0]=refund.created&types[1]=charge.dispute.created";
-    fixture.advance(30 * 24 * 60 * 60);
+    fixture.advance_secs(30 * 24 * 60 * 60);
     let newest = client.get_ok(&format!("/v1/events?{types}&limit=1")).await;
     assert_eq!(
         (newest.str_at("/data/0/type"), &newest.body["has_more"]),
@@ -74,7 +77,7 @@ async fn dropped_events_are_listed_for_thirty_days() {
     );
     let newest = newest.str_at("/data/0/id");
     assert_eq!(event_types(&client, &format!("{types}&starting_after={newest}")).await, ["refund.created"]);
-    fixture.advance(1);
+    fixture.advance_secs(1);
     assert!(event_types(&client, types).await.is_empty());
     client.get(&format!("/v1/events/{newest}")).await.assert_error(404, "resource_missing");
 }

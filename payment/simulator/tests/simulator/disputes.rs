@@ -4,20 +4,20 @@ use serde_json::json;
 use simulator::DisputeStatus;
 
 use crate::client::{TestClient, TestResponse};
-use crate::fixture::{Fixture, START_MS, authorize, authorize_and_capture, event_types};
+use crate::fixture::{START_MS, SimulatorFixture, authorize, authorize_and_capture, event_types};
 
 /// Opens a dispute of the intent's charge, as the buyer's bank would.
-async fn open(client: &TestClient, intent: &str, form: &[(&str, &str)]) -> TestResponse {
+async fn open_dispute(client: &TestClient, intent: &str, form: &[(&str, &str)]) -> TestResponse {
     client.post(&format!("/_simulator/payment_intents/{intent}/dispute"), form).await
 }
 
-async fn refund(client: &TestClient, intent: &str) -> TestResponse {
+async fn create_refund(client: &TestClient, intent: &str) -> TestResponse {
     client.post("/v1/refunds", &[("payment_intent", intent), ("amount", "100")]).await
 }
 
 #[tokio::test]
 async fn test_cards_are_disputed_on_capture() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     for (card, count, status, reason) in [
         ("pm_card_createDispute", 1, "needs_response", "fraudulent"),
@@ -55,10 +55,10 @@ async fn evidence_decides_status_events_and_refunds() {
             "created updated updated funds_withdrawn",
         ),
     ] {
-        let fixture = Fixture::new().await;
+        let fixture = SimulatorFixture::new().await;
         let client = fixture.client();
         let id = authorize_and_capture(&client, "pm_card_visa").await;
-        let path = format!("/v1/disputes/{}", open(&client, &id, &[("inquiry", inquiry)]).await.id());
+        let path = format!("/v1/disputes/{}", open_dispute(&client, &id, &[("inquiry", inquiry)]).await.id());
         let submitted = client.post_ok(&path, &[("evidence[uncategorized_text]", evidence)]).await;
         assert!(submitted.str_at("/status").ends_with("under_review"), "{}", submitted.text);
         let decided = client.get_ok(&path).await;
@@ -66,7 +66,7 @@ async fn evidence_decides_status_events_and_refunds() {
         assert_eq!(decided.body["is_charge_refundable"], is_refundable, "{status}");
         let emitted = event_types(&client, "type=charge.dispute.*").await.join(" ");
         assert_eq!(emitted.replace("charge.dispute.", ""), events);
-        let refunded = refund(&client, &id).await;
+        let refunded = create_refund(&client, &id).await;
         if is_refundable {
             refunded.assert_status(200);
         } else {
@@ -76,35 +76,39 @@ async fn evidence_decides_status_events_and_refunds() {
 }
 
 #[tokio::test]
-async fn staged_evidence_decides_nothing_and_closing_is_final() {
-    let fixture = Fixture::new().await;
+async fn unsubmitted_evidence_keeps_status_and_closing_is_final() {
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     let id = authorize_and_capture(&client, "pm_card_visa").await;
-    let path = format!("/v1/disputes/{}", open(&client, &id, &[]).await.id());
-    let winning = ("evidence[uncategorized_text]", "winning_evidence");
-    client.post_ok(&path, &[winning, ("submit", "false")]).await;
+    let path = format!("/v1/disputes/{}", open_dispute(&client, &id, &[]).await.id());
+    let winning_evidence = ("evidence[uncategorized_text]", "winning_evidence");
+    client.post_ok(&path, &[winning_evidence, ("submit", "false")]).await;
     let staged = client.get_ok(&path).await;
     assert_eq!(staged.str_at("/status"), "needs_response");
     assert_eq!(staged.str_at("/evidence/uncategorized_text"), "winning_evidence");
     client.post(&path, &[("evidence[color]", "red")]).await.assert_error(400, "parameter_unknown");
     assert_eq!(client.post_ok(&format!("{path}/close"), &[]).await.str_at("/status"), "lost");
     client.post(&format!("{path}/close"), &[]).await.assert_status(400);
-    client.post(&path, &[winning]).await.assert_status(400);
+    client.post(&path, &[winning_evidence]).await.assert_status(400);
     assert_eq!(fixture.simulator.audit().accounts[0].intents[0].disputes[0].status, DisputeStatus::Lost);
 }
 
 #[tokio::test]
 async fn bank_disputes_only_captured_amounts() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
-    open(&client, &authorize(&client, "pm_card_visa").await.id(), &[]).await.assert_status(400);
+    open_dispute(&client, &authorize(&client, "pm_card_visa").await.id(), &[]).await.assert_status(400);
     let id = authorize_and_capture(&client, "pm_card_visa").await;
-    open(&fixture.client_with_key("sk_test_flashsale_0002"), &id, &[]).await.assert_status(404);
+    open_dispute(&fixture.client_with_key("sk_test_flashsale_0002"), &id, &[]).await.assert_status(404);
     for invalid in [("amount", "2001"), ("amount", "0"), ("reason", "none")] {
-        assert_eq!(open(&client, &id, &[invalid]).await.assert_status(400).str_at("/error/param"), invalid.0);
+        assert_eq!(
+            open_dispute(&client, &id, &[invalid]).await.assert_status(400).str_at("/error/param"),
+            invalid.0
+        );
     }
     assert_eq!(client.get_ok("/v1/disputes").await.body["data"], json!([]));
-    let opened = open(&client, &id, &[("amount", "700"), ("reason", "duplicate")]).await.assert_status(200);
+    let opened =
+        open_dispute(&client, &id, &[("amount", "700"), ("reason", "duplicate")]).await.assert_status(200);
     assert_eq!((opened.int_at("/amount"), opened.str_at("/reason")), (700, "duplicate"));
     client.get("/v1/disputes/du_none").await.assert_error(404, "resource_missing");
 }

@@ -7,7 +7,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use crate::client::TestClient;
-use crate::fixture::{Fixture, INTENT_PARAMS, authorize, create, status};
+use crate::fixture::{INTENT_PARAMS, SimulatorFixture, authorize, create_intent, intent_status};
 
 async fn capture(client: &TestClient, id: &str) -> Result<u16, ()> {
     let response = client
@@ -19,40 +19,45 @@ async fn capture(client: &TestClient, id: &str) -> Result<u16, ()> {
 
 /// Captures twice with one idempotency key. Returns each result, followed by the intent's status after it.
 async fn capture_twice(fault: &str) -> (Result<u16, ()>, String, Result<u16, ()>, String) {
-    let fixture = Fixture::with_faults(&format!("[[fault]]\nstep = 'capture'\ntimes = 1\n{fault}")).await;
+    let fixture =
+        SimulatorFixture::with_faults(&format!("[[fault]]\nstep = 'capture'\ntimes = 1\n{fault}")).await;
     let client = fixture.client();
     let id = authorize(&client, "pm_card_visa").await.assert_status(200).id();
     let first = capture(&client, &id).await;
-    let between = status(&client, &id).await;
+    let status_after_first = intent_status(&client, &id).await;
     let second = capture(&client, &id).await;
-    let end = status(&client, &id).await;
+    let status_after_second = intent_status(&client, &id).await;
     assert_eq!(fixture.simulator.fault_counts(), [1], "{fault}");
-    (first, between, second, end)
+    (first, status_after_first, second, status_after_second)
 }
 
 #[tokio::test]
 async fn faults_apply_before_or_after_execution() {
-    let (held, captured) = ("requires_capture", "succeeded");
-    for (fault, first, between, second, end) in [
-        ("kind = 'reset_before'", Err(()), held, Ok(200), captured),
+    let (authorized, captured) = ("requires_capture", "succeeded");
+    for (fault, first, status_after_first, second, status_after_second) in [
+        ("kind = 'reset_before'", Err(()), authorized, Ok(200), captured),
         ("kind = 'reset_after'", Err(()), captured, Ok(200), captured),
-        ("kind = 'stall_before'\nmilliseconds = 20", Err(()), held, Ok(200), captured),
+        ("kind = 'stall_before'\nmilliseconds = 20", Err(()), authorized, Ok(200), captured),
         ("kind = 'stall_after'\nmilliseconds = 20", Err(()), captured, Ok(200), captured),
-        ("kind = 'conflict'", Ok(409), held, Ok(200), captured),
-        ("kind = 'rate_limit'", Ok(429), held, Ok(200), captured),
-        ("kind = 'lock_timeout'", Ok(429), held, Ok(200), captured),
+        ("kind = 'conflict'", Ok(409), authorized, Ok(200), captured),
+        ("kind = 'rate_limit'", Ok(429), authorized, Ok(200), captured),
+        ("kind = 'lock_timeout'", Ok(429), authorized, Ok(200), captured),
         // The 500 is stored, so a retry with the same key can never capture this intent.
-        ("kind = 'error_before'", Ok(500), held, Ok(500), held),
+        ("kind = 'error_before'", Ok(500), authorized, Ok(500), authorized),
         ("kind = 'error_after'", Ok(500), captured, Ok(500), captured),
     ] {
         let actual = capture_twice(fault).await;
-        assert_eq!(actual, (first, between.to_owned(), second, end.to_owned()), "{fault}");
+        assert_eq!(
+            actual,
+            (first, status_after_first.to_owned(), second, status_after_second.to_owned()),
+            "{fault}"
+        );
     }
 }
 
 #[tokio::test]
 async fn reset_fault_sends_rst_without_fin() {
-    let fixture = Fixture::with_faults("[[fault]]\nkind = 'reset_before'").await;
+    let fixture = SimulatorFixture::with_faults("[[fault]]\nkind = 'reset_before'").await;
     let mut stream = TcpStream::connect(fixture.simulator.address).await.expect("connect to simulator");
     let request = b"GET /v1/events HTTP/1.1\r\nauthorization: Bearer sk_test_flashsale_0001\r\n\r\n";
     stream.write_all(request).await.expect("send request");
@@ -62,7 +67,8 @@ async fn reset_fault_sends_rst_without_fin() {
 #[tokio::test]
 async fn delay_faults_delay_the_response() {
     for kind in ["delay_before", "delay_after"] {
-        let fixture = Fixture::with_faults(&format!("[[fault]]\nkind = '{kind}'\nmilliseconds = 100")).await;
+        let fixture =
+            SimulatorFixture::with_faults(&format!("[[fault]]\nkind = '{kind}'\nmilliseconds = 100")).await;
         let started_at = Instant::now();
         fixture.client().post_ok("/v1/payment_intents", INTENT_PARAMS).await;
         assert!(started_at.elapsed() >= Duration::from_millis(100), "{kind}");
@@ -87,7 +93,7 @@ async fn faults_set_retry_headers() {
         should_retry = 'absent'
         nth = 1
     ";
-    let fixture = Fixture::with_faults(script).await;
+    let fixture = SimulatorFixture::with_faults(script).await;
     let client = fixture.client();
     let lock_timeout = client.get("/v1/events").await.assert_error(429, "lock_timeout");
     assert_eq!(lock_timeout.header("stripe-should-retry"), Some("true"));
@@ -106,7 +112,7 @@ async fn faults_set_retry_headers() {
 #[tokio::test]
 async fn refused_request_stores_nothing() {
     let script = "[[fault]]\nkind = 'refuse'\nnth = 1\n[[fault]]\nkind = 'refuse'\ncode = 'amount_too_small'\nparam = 'amount'\nnth = 1";
-    let fixture = Fixture::with_faults(script).await;
+    let fixture = SimulatorFixture::with_faults(script).await;
     let client = fixture.client().with_idempotency_key("one");
     let refused = client.post("/v1/payment_intents", INTENT_PARAMS).await.assert_status(400);
     assert!(refused.body["error"].get("code").is_none(), "{}", refused.text);
@@ -118,7 +124,7 @@ async fn refused_request_stores_nothing() {
 }
 
 #[tokio::test]
-async fn orders_decline_and_expire_as_scripted() {
+async fn intents_decline_and_expire_as_scripted() {
     let script = "
         [[fault]]
         kind = 'decline'
@@ -130,7 +136,7 @@ async fn orders_decline_and_expire_as_scripted() {
         seconds = 30
         order = 3
     ";
-    let fixture = Fixture::with_faults(script).await;
+    let fixture = SimulatorFixture::with_faults(script).await;
     let client = fixture.client();
     let mut ids = Vec::new();
     for declined in [false, true, false, true] {
@@ -144,9 +150,9 @@ async fn orders_decline_and_expire_as_scripted() {
         }
         ids.push(id);
     }
-    fixture.advance(30);
-    assert_eq!(status(&client, &ids[2]).await, "canceled");
-    assert_eq!(status(&client, &ids[0]).await, "requires_capture");
+    fixture.advance_secs(30);
+    assert_eq!(intent_status(&client, &ids[2]).await, "canceled");
+    assert_eq!(intent_status(&client, &ids[0]).await, "requires_capture");
 }
 
 #[tokio::test]
@@ -168,9 +174,10 @@ async fn concurrent_creates_get_their_own_faults() {
         order = 3
         times = 2
     ";
-    let fixture = Fixture::with_faults(script).await;
+    let fixture = SimulatorFixture::with_faults(script).await;
     let client = fixture.client();
-    let slow = tokio::spawn(async move { create(&client, &[]).await.assert_status(200).id() });
+    let delayed_create =
+        tokio::spawn(async move { create_intent(&client, &[]).await.assert_status(200).id() });
     let first_fault_fired = async {
         while fixture.simulator.fault_counts() != [1, 0, 0] {
             tokio::task::yield_now().await;
@@ -182,13 +189,13 @@ async fn concurrent_creates_get_their_own_faults() {
     fixture.client().post("/v1/payment_intents", INTENT_PARAMS).await.assert_status(400);
     fixture.client().post_ok("/v1/payment_intents", INTENT_PARAMS).await;
     // A retry after a lost response keeps order number 3 and does not create a fourth intent.
-    let keyed = fixture.client().with_idempotency_key("third");
+    let keyed_client = fixture.client().with_idempotency_key("third");
     for response in ["first", "replayed"] {
-        let result = keyed.try_post("/v1/payment_intents", INTENT_PARAMS).await;
+        let result = keyed_client.try_post("/v1/payment_intents", INTENT_PARAMS).await;
         assert!(result.is_err(), "{response} response should be lost");
     }
     assert_eq!(fixture.simulator.fault_counts(), [1, 1, 2]);
-    let first = slow.await.expect("delayed request panicked");
+    let first = delayed_create.await.expect("delayed request panicked");
     let intents = fixture.simulator.audit().accounts.remove(0).intents;
     let mut numbered: Vec<_> = intents.into_iter().map(|intent| (intent.order, intent.id)).collect();
     numbered.sort_unstable();
@@ -198,8 +205,10 @@ async fn concurrent_creates_get_their_own_faults() {
 
 /// Returns which of 50 payments are declined with this seed.
 async fn declines_for_seed(seed: u64) -> Vec<bool> {
-    let fixture =
-        Fixture::with_faults(&format!("seed = {seed}\n[[fault]]\nkind = 'decline'\nprobability = 0.3")).await;
+    let fixture = SimulatorFixture::with_faults(&format!(
+        "seed = {seed}\n[[fault]]\nkind = 'decline'\nprobability = 0.3"
+    ))
+    .await;
     let client = fixture.client();
     let mut declined = Vec::new();
     for _ in 0..50 {
@@ -219,8 +228,10 @@ async fn seed_determines_faults() {
 
 #[tokio::test]
 async fn request_completes_after_client_disconnects() {
-    let fixture =
-        Fixture::with_faults("[[fault]]\nkind = 'delay_before'\nmilliseconds = 200\nstep = 'create'").await;
+    let fixture = SimulatorFixture::with_faults(
+        "[[fault]]\nkind = 'delay_before'\nmilliseconds = 200\nstep = 'create'",
+    )
+    .await;
     let client = fixture.client();
     let request = client.post("/v1/payment_intents", INTENT_PARAMS);
     assert!(tokio::time::timeout(Duration::from_millis(50), request).await.is_err());

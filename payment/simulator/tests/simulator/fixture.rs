@@ -12,48 +12,48 @@ use crate::client::{TestClient, TestResponse};
 pub(crate) const START_MS: i64 = 1_793_491_200_000;
 
 /// A running simulator and its directory.
-pub(crate) struct Fixture {
+pub(crate) struct SimulatorFixture {
     pub(crate) simulator: RunningSimulator,
     pub(crate) directory: TempDir,
 }
 
 /// Returns options with a free port, no rate limits and a virtual clock.
-pub(crate) fn options(directory: &TempDir) -> Options {
+pub(crate) fn test_options(directory: &TempDir) -> Options {
     let connected = Account { platform: Some(Account::numbered(1).id), ..Account::numbered(3) };
     Options {
         listen: SocketAddr::from((Ipv4Addr::LOCALHOST, 0)),
-        rates: ApiRateLimits { account: None, endpoint: None },
+        rate_limits: ApiRateLimits { per_account: None, per_endpoint: None },
         clock: ClockMode::Virtual(Some(START_MS)),
         accounts: vec![Account::numbered(1), Account::numbered(2), connected],
         ..Options::new(directory.path())
     }
 }
 
-impl Fixture {
-    pub(crate) async fn new() -> Fixture {
-        Fixture::with_options(|_| {}).await
+impl SimulatorFixture {
+    pub(crate) async fn new() -> SimulatorFixture {
+        SimulatorFixture::with_options(|_| {}).await
     }
 
-    pub(crate) async fn with_faults(script: &str) -> Fixture {
+    pub(crate) async fn with_faults(script: &str) -> SimulatorFixture {
         let faults = FaultScript::parse(script).expect("valid fault script");
-        Fixture::with_options(|options| options.faults = faults).await
+        SimulatorFixture::with_options(|options| options.faults = faults).await
     }
 
-    pub(crate) async fn with_options(configure: impl FnOnce(&mut Options)) -> Fixture {
+    pub(crate) async fn with_options(configure: impl FnOnce(&mut Options)) -> SimulatorFixture {
         let directory = tempfile::tempdir().expect("create temp dir");
-        let mut options = options(&directory);
+        let mut options = test_options(&directory);
         configure(&mut options);
         let simulator = Simulator::start(options).await.expect("start simulator");
-        Fixture { simulator, directory }
+        SimulatorFixture { simulator, directory }
     }
 
     /// Shuts down cleanly and restarts from the ledger at the same address.
-    pub(crate) async fn restart(self) -> Fixture {
+    pub(crate) async fn restart(self) -> SimulatorFixture {
         let listen = self.simulator.address;
         self.simulator.shutdown().await;
-        let options = Options { listen, ..options(&self.directory) };
+        let options = Options { listen, ..test_options(&self.directory) };
         let simulator = Simulator::start(options).await.expect("restart simulator");
-        Fixture { simulator, directory: self.directory }
+        SimulatorFixture { simulator, directory: self.directory }
     }
 
     /// Returns a client with the first account's secret key.
@@ -65,8 +65,8 @@ impl Fixture {
         TestClient::new(self.simulator.url(), key)
     }
 
-    pub(crate) fn advance(&self, seconds: u64) {
-        self.simulator.advance(Duration::from_secs(seconds)).expect("clock is virtual");
+    pub(crate) fn advance_secs(&self, seconds: u64) {
+        self.simulator.advance_clock(Duration::from_secs(seconds)).expect("clock is virtual");
     }
 }
 
@@ -79,17 +79,17 @@ pub(crate) const INTENT_PARAMS: &[(&str, &str)] = &[
 ];
 
 /// Creates an intent from [`INTENT_PARAMS`] and the `extra` parameters.
-pub(crate) async fn create(client: &TestClient, extra: &[(&str, &str)]) -> TestResponse {
+pub(crate) async fn create_intent(client: &TestClient, extra: &[(&str, &str)]) -> TestResponse {
     client.post("/v1/payment_intents", &[INTENT_PARAMS, extra].concat()).await
 }
 
-pub(crate) async fn status(client: &TestClient, id: &str) -> String {
+pub(crate) async fn intent_status(client: &TestClient, id: &str) -> String {
     client.get_ok(&format!("/v1/payment_intents/{id}")).await.str_at("/status").to_owned()
 }
 
 /// Creates and confirms a manual-capture intent with this card.
 pub(crate) async fn authorize(client: &TestClient, card: &str) -> TestResponse {
-    create(client, &[("payment_method", card), ("confirm", "true")]).await
+    create_intent(client, &[("payment_method", card), ("confirm", "true")]).await
 }
 
 /// Authorizes and captures a payment with this card. Returns the intent id.

@@ -2,11 +2,11 @@
 
 use std::time::{Duration, Instant};
 
-use crate::fixture::{Fixture, INTENT_PARAMS, create};
+use crate::fixture::{INTENT_PARAMS, SimulatorFixture, create_intent};
 
 #[tokio::test]
 async fn same_key_replays_response() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client().with_idempotency_key("order-1");
     let first = client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
     assert_eq!(first.header("idempotent-replayed"), None);
@@ -23,7 +23,7 @@ async fn same_key_replays_response() {
 
 #[tokio::test]
 async fn key_reuse_with_different_request_fails() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client().with_idempotency_key("order-1");
     let first = client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
     let other_params = [INTENT_PARAMS, &[("description", "more")]].concat();
@@ -38,7 +38,7 @@ async fn key_reuse_with_different_request_fails() {
 
 #[tokio::test]
 async fn execution_errors_are_replayed() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client().with_idempotency_key("order-1");
     let form = [INTENT_PARAMS, &[("payment_method", "pm_card_chargeDeclined"), ("confirm", "true")]].concat();
     let first = client.post("/v1/payment_intents", &form).await.assert_error(402, "card_declined");
@@ -49,21 +49,23 @@ async fn execution_errors_are_replayed() {
 
 #[tokio::test]
 async fn key_expires_after_a_day() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client().with_idempotency_key("order-1");
     let first = client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
-    fixture.advance(24 * 60 * 60 - 1);
+    fixture.advance_secs(24 * 60 * 60 - 1);
     let replayed = client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
     assert_eq!(replayed.str_at("/id"), first.str_at("/id"));
-    fixture.advance(1);
+    fixture.advance_secs(1);
     let fresh = client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
     assert_ne!(fresh.str_at("/id"), first.str_at("/id"));
 }
 
 #[tokio::test]
 async fn concurrent_duplicate_gets_conflict() {
-    let fixture =
-        Fixture::with_faults("[[fault]]\nkind = \"delay_before\"\nmilliseconds = 3600000\ntimes = 1").await;
+    let fixture = SimulatorFixture::with_faults(
+        "[[fault]]\nkind = \"delay_before\"\nmilliseconds = 3600000\ntimes = 1",
+    )
+    .await;
     let client = fixture.client().with_idempotency_key("order-1");
     let first = {
         let client = client.clone();
@@ -87,10 +89,10 @@ async fn concurrent_duplicate_gets_conflict() {
 
 #[tokio::test]
 async fn key_length_is_limited_and_get_ignores_keys() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
-    create(&client.with_idempotency_key(&"k".repeat(256)), &[]).await.assert_status(400);
-    create(&client.with_idempotency_key(&"k".repeat(255)), &[]).await.assert_status(200);
+    create_intent(&client.with_idempotency_key(&"k".repeat(256)), &[]).await.assert_status(400);
+    create_intent(&client.with_idempotency_key(&"k".repeat(255)), &[]).await.assert_status(200);
     let reader = client.with_idempotency_key("read");
     let first = reader.get_ok("/v1/payment_intents").await;
     client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;

@@ -1,11 +1,11 @@
 //! The payment intent lifecycle.
 
 use crate::client::TestClient;
-use crate::fixture::{Fixture, INTENT_PARAMS, START_MS, authorize, authorize_and_capture};
+use crate::fixture::{INTENT_PARAMS, START_MS, SimulatorFixture, authorize, authorize_and_capture};
 
 #[tokio::test]
 async fn create_confirm_and_partial_capture() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     let created = client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
     assert_eq!(created.str_at("/status"), "requires_payment_method");
@@ -13,10 +13,13 @@ async fn create_confirm_and_partial_capture() {
     assert_eq!(created.int_at("/created"), START_MS / 1_000);
     let path = format!("/v1/payment_intents/{}", created.str_at("/id"));
     let confirm = [("payment_method", "pm_card_visa"), ("expand[]", "latest_charge")];
-    let held = client.post_ok(&format!("{path}/confirm"), &confirm).await;
-    assert_eq!((held.str_at("/status"), held.int_at("/amount_capturable")), ("requires_capture", 2000));
-    assert_eq!(held.body.pointer("/latest_charge/captured"), Some(&false.into()));
-    let capture_before = held.int_at("/latest_charge/payment_method_details/card/capture_before");
+    let authorized = client.post_ok(&format!("{path}/confirm"), &confirm).await;
+    assert_eq!(
+        (authorized.str_at("/status"), authorized.int_at("/amount_capturable")),
+        ("requires_capture", 2000)
+    );
+    assert_eq!(authorized.body.pointer("/latest_charge/captured"), Some(&false.into()));
+    let capture_before = authorized.int_at("/latest_charge/payment_method_details/card/capture_before");
     assert_eq!(capture_before, START_MS / 1_000 + 7 * 24 * 60 * 60);
     client
         .post(&format!("{path}/capture"), &[("amount_to_capture", "2001")])
@@ -25,18 +28,18 @@ async fn create_confirm_and_partial_capture() {
     let capture = client.post_ok(&format!("{path}/capture"), &[("amount_to_capture", "1500")]).await;
     assert_eq!((capture.str_at("/status"), capture.int_at("/amount_received")), ("succeeded", 1500));
     assert_eq!(capture.int_at("/amount_capturable"), 0);
-    let again = client
+    let second_capture = client
         .post(&format!("{path}/capture"), &[])
         .await
         .assert_error(400, "payment_intent_unexpected_state");
-    assert_eq!(again.str_at("/error/payment_intent/status"), "succeeded");
+    assert_eq!(second_capture.str_at("/error/payment_intent/status"), "succeeded");
     client.post(&format!("{path}/cancel"), &[]).await.assert_error(400, "payment_intent_unexpected_state");
     client.post(&format!("{path}/confirm"), &[]).await.assert_error(400, "payment_intent_unexpected_state");
 }
 
 #[tokio::test]
 async fn automatic_capture_succeeds_immediately() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let form = [
         ("amount", "500"),
         ("currency", "EUR"),
@@ -52,7 +55,7 @@ async fn automatic_capture_succeeds_immediately() {
 
 #[tokio::test]
 async fn automatic_payment_methods_require_return_url() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     let form =
         [("amount", "500"), ("currency", "usd"), ("payment_method", "pm_card_visa"), ("confirm", "true")];
@@ -69,7 +72,7 @@ async fn automatic_payment_methods_require_return_url() {
 
 #[tokio::test]
 async fn decline_reports_code_and_allows_retry() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     for (card, code, decline_code) in [
         ("pm_card_visa_chargeDeclined", "card_declined", "generic_decline"),
@@ -97,16 +100,16 @@ async fn decline_reports_code_and_allows_retry() {
 
 #[tokio::test]
 async fn cancels_from_every_non_final_status() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     let with_card = [INTENT_PARAMS, &[("payment_method", "pm_card_visa")]].concat();
-    let bare = client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
+    let without_card = client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
     let unconfirmed = client.post_ok("/v1/payment_intents", &with_card).await;
-    let action = authorize(&client, "pm_card_authenticationRequired").await.assert_status(200);
-    let held = authorize(&client, "pm_card_visa").await.assert_status(200);
+    let requires_action = authorize(&client, "pm_card_authenticationRequired").await.assert_status(200);
+    let authorized = authorize(&client, "pm_card_visa").await.assert_status(200);
     let expected =
         ["requires_payment_method", "requires_confirmation", "requires_action", "requires_capture"];
-    for (intent, status) in [bare, unconfirmed, action, held].iter().zip(expected) {
+    for (intent, status) in [without_card, unconfirmed, requires_action, authorized].iter().zip(expected) {
         assert_eq!(intent.str_at("/status"), status);
         let path = format!("/v1/payment_intents/{}/cancel", intent.str_at("/id"));
         let reason = [("cancellation_reason", "abandoned"), ("expand[]", "latest_charge")];
@@ -128,13 +131,13 @@ async fn cancels_from_every_non_final_status() {
 
 #[tokio::test]
 async fn authorization_expires_after_a_week() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     let id = authorize(&client, "pm_card_visa").await.assert_status(200).id();
     let path = format!("/v1/payment_intents/{id}");
-    fixture.advance(7 * 24 * 60 * 60 - 1);
+    fixture.advance_secs(7 * 24 * 60 * 60 - 1);
     assert_eq!(client.get_ok(&path).await.str_at("/status"), "requires_capture");
-    fixture.advance(1);
+    fixture.advance_secs(1);
     let expired = client.get_ok(&path).await;
     assert_eq!((expired.str_at("/status"), expired.str_at("/cancellation_reason")), ("canceled", "expired"));
     client.post(&format!("{path}/capture"), &[]).await.assert_error(400, "charge_expired_for_capture");
@@ -142,7 +145,7 @@ async fn authorization_expires_after_a_week() {
 
 #[tokio::test]
 async fn amount_is_updatable_only_before_authorization() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     let form = [INTENT_PARAMS, &[("metadata[a]", "1"), ("metadata[b]", "2")]].concat();
     let created = client.post_ok("/v1/payment_intents", &form).await;
@@ -164,7 +167,7 @@ async fn assert_not_found(client: &TestClient, path: &str, param: &str) {
 
 #[tokio::test]
 async fn unknown_objects_and_routes_are_not_found() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     assert_not_found(&client, "/v1/payment_intents/pi_none", "intent").await;
     assert_not_found(&client, "/v1/charges/ch_none", "id").await;

@@ -1,7 +1,7 @@
 //! List pagination and filters.
 
 use crate::client::TestClient;
-use crate::fixture::{Fixture, INTENT_PARAMS, START_MS, authorize_and_capture};
+use crate::fixture::{INTENT_PARAMS, START_MS, SimulatorFixture, authorize_and_capture};
 
 async fn list_ids(client: &TestClient, query: &str) -> (Vec<String>, bool) {
     let page = client.get_ok(&format!("/v1/payment_intents?{query}")).await;
@@ -12,12 +12,12 @@ async fn list_ids(client: &TestClient, query: &str) -> (Vec<String>, bool) {
 
 #[tokio::test]
 async fn paginates_in_both_directions() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     let mut newest_first = Vec::new();
     for _ in 0..7 {
         newest_first.insert(0, client.post_ok("/v1/payment_intents", INTENT_PARAMS).await.id());
-        fixture.advance(1);
+        fixture.advance_secs(1);
     }
     let all = newest_first.as_slice();
     for (query, expected, has_more) in [
@@ -40,7 +40,7 @@ async fn paginates_in_both_directions() {
 
 #[tokio::test]
 async fn rejects_invalid_list_parameters() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     client.get("/v1/payment_intents?limit=101").await.assert_error(400, "parameter_invalid_integer");
     client.get("/v1/payment_intents?limit=0").await.assert_error(400, "parameter_invalid_integer");
@@ -51,7 +51,7 @@ async fn rejects_invalid_list_parameters() {
 
 #[tokio::test]
 async fn lists_expand_and_filter() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     let id = authorize_and_capture(&client, "pm_card_visa").await;
     authorize_and_capture(&client, "pm_card_visa").await;

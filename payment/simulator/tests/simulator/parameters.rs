@@ -2,14 +2,14 @@
 
 use serde_json::json;
 
-use crate::fixture::{Fixture, INTENT_PARAMS, authorize_and_capture, create};
-use crate::receiver::WebhookReceiver;
+use crate::fixture::{INTENT_PARAMS, SimulatorFixture, authorize_and_capture, create_intent};
+use crate::webhook_receiver::WebhookReceiver;
 
 #[tokio::test]
 async fn errors_name_the_invalid_parameter() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
-    let keyed = client.with_idempotency_key("same");
+    let keyed_client = client.with_idempotency_key("same");
     for (form, code, param) in [
         (&[("currency", "usd")][..], "parameter_missing", "amount"),
         (&[("amount", "100")], "parameter_missing", "currency"),
@@ -39,7 +39,7 @@ async fn errors_name_the_invalid_parameter() {
             "payment_method_options[card][color]",
         ),
     ] {
-        let refused = keyed.post("/v1/payment_intents", form).await.assert_error(400, code);
+        let refused = keyed_client.post("/v1/payment_intents", form).await.assert_error(400, code);
         assert_eq!(refused.str_at("/error/param"), param, "{form:?}");
         assert_eq!(refused.str_at("/error/type"), "invalid_request_error");
     }
@@ -65,12 +65,12 @@ async fn errors_name_the_invalid_parameter() {
         assert_eq!(refused.str_at("/error/param"), "amount", "{}", refused.text);
     }
     // None of the errors was stored under the key.
-    keyed.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
+    keyed_client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
 }
 
 #[tokio::test]
 async fn rejects_non_form_and_oversized_bodies() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     let json = client
         .post_body("/v1/payment_intents", "application/json", "{}".into())
@@ -84,15 +84,17 @@ async fn rejects_non_form_and_oversized_bodies() {
         .await
         .expect("POST request failed")
         .assert_status(413);
-    let many: Vec<(String, String)> = (0..51).map(|n| (format!("metadata[k{n}]"), "v".to_owned())).collect();
-    let many: Vec<(&str, &str)> = many.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
-    let refused = create(&client, &many).await.assert_status(400);
+    let too_many_keys: Vec<(String, String)> =
+        (0..51).map(|n| (format!("metadata[k{n}]"), "v".to_owned())).collect();
+    let too_many_keys: Vec<(&str, &str)> =
+        too_many_keys.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
+    let refused = create_intent(&client, &too_many_keys).await.assert_status(400);
     assert_eq!(refused.str_at("/error/param"), "metadata");
 }
 
 #[tokio::test]
 async fn empty_metadata_unsets_all_keys() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     let intent = authorize_and_capture(&client, "pm_card_visa").await;
     let refund = client.post_ok("/v1/refunds", &[("payment_intent", &intent)]).await;
@@ -114,7 +116,7 @@ async fn empty_metadata_unsets_all_keys() {
 
 #[tokio::test]
 async fn maximum_amount_depends_on_card_brand() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     for (card, amount, status) in [
         ("pm_card_visa", "999999999999", 200),
@@ -134,7 +136,7 @@ async fn maximum_amount_depends_on_card_brand() {
 
 #[tokio::test]
 async fn every_response_has_its_own_request_id() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     let responses = [
         client.get_ok("/v1/events").await,

@@ -1,19 +1,23 @@
 //! Refunds.
 
-use crate::fixture::{Fixture, authorize, authorize_and_capture};
+use crate::fixture::{SimulatorFixture, authorize, authorize_and_capture};
 
 #[tokio::test]
 async fn partial_refunds_up_to_captured_amount() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     let id = authorize_and_capture(&client, "pm_card_visa").await;
-    let part = |amount: &'static str| [("payment_intent", id.as_str()), ("amount", amount)];
-    let over = client.post("/v1/refunds", &part("2001")).await.assert_status(400);
-    assert!(over.str_at("/error/message").contains("greater than charge amount ($20.00)"), "{}", over.text);
-    let first = client.post_ok("/v1/refunds", &part("1500")).await;
+    let partial_refund_params = |amount: &'static str| [("payment_intent", id.as_str()), ("amount", amount)];
+    let too_large = client.post("/v1/refunds", &partial_refund_params("2001")).await.assert_status(400);
+    assert!(
+        too_large.str_at("/error/message").contains("greater than charge amount ($20.00)"),
+        "{}",
+        too_large.text
+    );
+    let first = client.post_ok("/v1/refunds", &partial_refund_params("1500")).await;
     assert_eq!((first.str_at("/status"), first.int_at("/amount")), ("succeeded", 1500));
-    let over = client.post("/v1/refunds", &part("501")).await.assert_status(400);
-    assert!(over.str_at("/error/message").contains("greater than unrefunded amount on charge ($5.00)"));
+    let too_large = client.post("/v1/refunds", &partial_refund_params("501")).await.assert_status(400);
+    assert!(too_large.str_at("/error/message").contains("greater than unrefunded amount on charge ($5.00)"));
     let rest = client.post_ok("/v1/refunds", &[("charge", first.str_at("/charge"))]).await;
     assert_eq!(rest.int_at("/amount"), 500);
     client
@@ -29,18 +33,18 @@ async fn partial_refunds_up_to_captured_amount() {
 
 #[tokio::test]
 async fn rejects_refund_without_captured_charge() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
-    let held = authorize(&client, "pm_card_visa").await.assert_status(200);
-    client.post("/v1/refunds", &[("payment_intent", held.str_at("/id"))]).await.assert_status(400);
-    client.post("/v1/refunds", &[("charge", held.str_at("/latest_charge"))]).await.assert_status(400);
+    let authorized = authorize(&client, "pm_card_visa").await.assert_status(200);
+    client.post("/v1/refunds", &[("payment_intent", authorized.str_at("/id"))]).await.assert_status(400);
+    client.post("/v1/refunds", &[("charge", authorized.str_at("/latest_charge"))]).await.assert_status(400);
     client.post("/v1/refunds", &[("payment_intent", "pi_none")]).await.assert_error(404, "resource_missing");
     client.post("/v1/refunds", &[("amount", "1")]).await.assert_error(400, "parameter_missing");
 }
 
 #[tokio::test]
 async fn test_cards_fail_or_delay_refunds() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     for (card, initial, eventual, refunded) in [
         ("pm_card_refundFail", "succeeded", "failed", 0),
@@ -49,7 +53,7 @@ async fn test_cards_fail_or_delay_refunds() {
         let id = authorize_and_capture(&client, card).await;
         let refund = client.post_ok("/v1/refunds", &[("payment_intent", id.as_str())]).await;
         assert_eq!(refund.str_at("/status"), initial);
-        fixture.advance(5);
+        fixture.advance_secs(5);
         let path = format!("/v1/refunds/{}?expand[]=charge", refund.str_at("/id"));
         let settled = client.get_ok(&path).await;
         assert_eq!(settled.str_at("/status"), eventual);
@@ -70,13 +74,13 @@ async fn faults_override_refund_outcome() {
         seconds = 60
         order = 2
     ";
-    let fixture = Fixture::with_faults(script).await;
+    let fixture = SimulatorFixture::with_faults(script).await;
     let client = fixture.client();
     for initial in ["succeeded", "pending"] {
         let id = authorize_and_capture(&client, "pm_card_visa").await;
         let refund = client.post_ok("/v1/refunds", &[("payment_intent", id.as_str())]).await;
         assert_eq!(refund.str_at("/status"), initial);
-        fixture.advance(60);
+        fixture.advance_secs(60);
         let settled = client.get_ok(&format!("/v1/refunds/{}", refund.str_at("/id"))).await;
         assert_eq!(settled.str_at("/status"), "failed");
         client.post_ok("/v1/refunds", &[("payment_intent", id.as_str())]).await;

@@ -5,7 +5,9 @@ use std::fs;
 use simulator::{Account, Error, Options, Simulator};
 
 use crate::client::TestClient;
-use crate::fixture::{Fixture, INTENT_PARAMS, authorize, authorize_and_capture, options, status};
+use crate::fixture::{
+    INTENT_PARAMS, SimulatorFixture, authorize, authorize_and_capture, intent_status, test_options,
+};
 
 async fn start_error(options: Options) -> String {
     Simulator::start(options).await.err().expect("start should fail").to_string()
@@ -13,13 +15,13 @@ async fn start_error(options: Options) -> String {
 
 #[tokio::test]
 async fn acknowledged_state_survives_restart() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     let id = authorize_and_capture(&client, "pm_card_visa").await;
     let refund = client.post_ok("/v1/refunds", &[("payment_intent", &id)]).await;
     let keyed = client.with_idempotency_key("order-1").post_ok("/v1/payment_intents", INTENT_PARAMS).await;
-    let waiting = authorize(&client, "pm_card_authenticationRequired").await.assert_status(200);
-    let held = authorize(&client, "pm_card_visa").await.assert_status(200);
+    let pending_intent = authorize(&client, "pm_card_authenticationRequired").await.assert_status(200);
+    let authorized = authorize(&client, "pm_card_visa").await.assert_status(200);
     let before = serde_json::to_value(fixture.simulator.audit()).expect("serialize audit");
     let events = client.get_ok("/v1/events?limit=100").await.text;
 
@@ -38,22 +40,22 @@ async fn acknowledged_state_survives_restart() {
     );
     let fresh = client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
     assert!(!before.to_string().contains(fresh.str_at("/id")), "ids must not be reused after a restart");
-    let old_url = waiting.str_at("/next_action/use_stripe_sdk/stripe_js");
+    let old_url = pending_intent.str_at("/next_action/use_stripe_sdk/stripe_js");
     let path = old_url.split_once("/redirect").expect("URL contains /redirect").1;
     fixture.client_with_key("").post_ok(&format!("/redirect{path}"), &[("outcome", "succeed")]).await;
-    fixture.advance(8 * 24 * 60 * 60);
-    let expired = client.get_ok(&format!("/v1/payment_intents/{}", held.str_at("/id"))).await;
+    fixture.advance_secs(8 * 24 * 60 * 60);
+    let expired = client.get_ok(&format!("/v1/payment_intents/{}", authorized.str_at("/id"))).await;
     assert_eq!(expired.str_at("/status"), "canceled", "timers should be rebuilt on replay");
 }
 
 /// `released.ledger` was written by an earlier release, which had no disputes or customers. It has a
 /// tokenized card, a payment of 2000 with that card and a refund of 500.
 #[tokio::test]
-async fn released_ledger_opens_and_accepts_new_objects() {
+async fn ledger_of_earlier_release_opens_and_accepts_new_objects() {
     let directory = tempfile::tempdir().expect("create temp dir");
     fs::write(directory.path().join("ledger"), include_bytes!("released.ledger")).expect("write ledger");
-    let simulator = Simulator::start(options(&directory)).await.expect("start simulator");
-    let fixture = Fixture { simulator, directory };
+    let simulator = Simulator::start(test_options(&directory)).await.expect("start simulator");
+    let fixture = SimulatorFixture { simulator, directory };
     let client = fixture.client();
     let charges = client.get_ok("/v1/charges").await;
     assert_eq!(charges.int_at("/data/0/amount_refunded"), 500);
@@ -75,34 +77,34 @@ async fn released_ledger_opens_and_accepts_new_objects() {
 
 #[tokio::test]
 async fn torn_tail_is_truncated() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let id = authorize_and_capture(&fixture.client(), "pm_card_visa").await;
-    let Fixture { simulator, directory } = fixture;
+    let SimulatorFixture { simulator, directory } = fixture;
     simulator.shutdown().await;
     let path = directory.path().join("ledger");
     let original = fs::read(&path).expect("read ledger");
     // Append bytes that are not a valid frame: a fragment from the start of the ledger, then unrelated text.
     for torn in [&original[7..19], b"half a frame"] {
         fs::write(&path, [&original[..], torn].concat()).expect("write ledger");
-        let simulator = Simulator::start(options(&directory)).await.expect("start simulator");
+        let simulator = Simulator::start(test_options(&directory)).await.expect("start simulator");
         let client = TestClient::new(simulator.url(), "sk_test_flashsale_0001");
-        assert_eq!(status(&client, &id).await, "succeeded");
+        assert_eq!(intent_status(&client, &id).await, "succeeded");
         simulator.shutdown().await;
         assert_eq!(fs::read(&path).expect("read ledger"), original, "torn tail should be truncated");
     }
     fs::write(&path, &original[..original.len() - 1]).expect("write ledger");
-    let simulator = Simulator::start(options(&directory)).await.expect("start simulator");
+    let simulator = Simulator::start(test_options(&directory)).await.expect("start simulator");
     let client = TestClient::new(simulator.url(), "sk_test_flashsale_0001");
-    assert_eq!(status(&client, &id).await, "requires_capture");
+    assert_eq!(intent_status(&client, &id).await, "requires_capture");
     client.post_ok(&format!("/v1/payment_intents/{id}/capture"), &[]).await;
     simulator.shutdown().await;
 }
 
 #[tokio::test]
 async fn corruption_before_tail_prevents_start() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     authorize_and_capture(&fixture.client(), "pm_card_visa").await;
-    let Fixture { simulator, directory } = fixture;
+    let SimulatorFixture { simulator, directory } = fixture;
     simulator.shutdown().await;
     let path = directory.path().join("ledger");
     let original = fs::read(&path).expect("read ledger");
@@ -110,33 +112,33 @@ async fn corruption_before_tail_prevents_start() {
         let mut corrupted = original.clone();
         corrupted[offset] ^= 1;
         fs::write(&path, corrupted).expect("write ledger");
-        let error = start_error(options(&directory)).await;
+        let error = start_error(test_options(&directory)).await;
         assert!(error.contains("ledger is corrupt at byte 8"), "byte {offset}: {error}");
     }
     fs::write(&path, b"something else").expect("write ledger");
-    let error = start_error(options(&directory)).await;
+    let error = start_error(test_options(&directory)).await;
     assert!(error.contains("is not a ledger in a supported format"), "{error}");
 }
 
 #[tokio::test]
 async fn startup_errors_name_the_cause() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     authorize_and_capture(&fixture.client(), "pm_card_visa").await;
-    let in_use = start_error(options(&fixture.directory)).await;
+    let in_use = start_error(test_options(&fixture.directory)).await;
     assert!(in_use.contains("in use by another simulator"), "{in_use}");
     let bound_address = fixture.simulator.address;
     let directory = tempfile::tempdir().expect("create temp dir");
-    let mut same_port = options(&directory);
+    let mut same_port = test_options(&directory);
     same_port.listen = bound_address;
     assert!(
         matches!(Simulator::start(same_port).await.err(), Some(Error::Listen { address, .. }) if address == bound_address)
     );
-    let mut duplicate_accounts = options(&directory);
+    let mut duplicate_accounts = test_options(&directory);
     duplicate_accounts.accounts = vec![Account::numbered(1), Account::numbered(1)];
     assert!(matches!(Simulator::start(duplicate_accounts).await.err(), Some(Error::Options(_))));
-    let Fixture { simulator, directory } = fixture;
+    let SimulatorFixture { simulator, directory } = fixture;
     simulator.shutdown().await;
-    let mut missing_account = options(&directory);
+    let mut missing_account = test_options(&directory);
     missing_account.accounts = vec![Account::numbered(2)];
     let error = start_error(missing_account).await;
     assert!(error.contains("acct_1flashsale0001"), "{error}");

@@ -10,9 +10,9 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
 use crate::client::TestClient;
-use crate::fixture::{Fixture, INTENT_PARAMS};
+use crate::fixture::{INTENT_PARAMS, SimulatorFixture};
 
-const PAYMENTS: usize = 240;
+const PAYMENT_COUNT: usize = 240;
 const CONCURRENCY: usize = 80;
 /// Timeout for one request. It is shorter than an injected stall, so that the client disconnects while the
 /// simulator is still handling its request.
@@ -20,7 +20,7 @@ const CLIENT_TIMEOUT: Duration = Duration::from_millis(60);
 /// Time limit for all retries of one request. It is far longer than any likely sequence of faults.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 
-const SCRIPT: &str = r#"
+const FAULT_SCRIPT: &str = r#"
     seed = 7
     [[fault]]
     kind = "reset_before"
@@ -44,10 +44,10 @@ const SCRIPT: &str = r#"
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn retries_under_faults_execute_exactly_once() {
-    let fixture = Fixture::with_faults(SCRIPT).await;
+    let fixture = SimulatorFixture::with_faults(FAULT_SCRIPT).await;
     let client = fixture.client().with_keep_alive();
     let (permits, mut payments) = (Arc::new(Semaphore::new(CONCURRENCY)), JoinSet::new());
-    for number in 0..PAYMENTS {
+    for number in 0..PAYMENT_COUNT {
         let permit = Arc::clone(&permits).acquire_owned().await.expect("semaphore is never closed");
         let client = client.clone();
         payments.spawn(async move {
@@ -92,7 +92,7 @@ async fn retry_until_done(client: &TestClient, key: &str, path: &str, form: &[(&
 fn assert_executed_once(simulator: &RunningSimulator) {
     let audit = simulator.audit();
     let account = &audit.accounts[0];
-    assert_eq!((account.intents.len(), account.keys.len()), (PAYMENTS, 3 * PAYMENTS));
+    assert_eq!((account.intents.len(), account.keys.len()), (PAYMENT_COUNT, 3 * PAYMENT_COUNT));
     for intent in &account.intents {
         let charges: Vec<i64> = intent.charges.iter().map(|charge| charge.amount_captured).collect();
         assert_eq!((intent.status, charges), (IntentStatus::Succeeded, vec![2_000]), "{intent:?}");

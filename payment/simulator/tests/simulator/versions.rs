@@ -3,39 +3,44 @@
 use simulator::API_VERSION;
 
 use crate::client::TestClient;
-use crate::fixture::{Fixture, INTENT_PARAMS};
-use crate::receiver::WebhookReceiver;
+use crate::fixture::{INTENT_PARAMS, SimulatorFixture};
+use crate::webhook_receiver::WebhookReceiver;
 
-const DAHLIA: &str = "2026-08-26.dahlia";
-const ENDIVE: &str = "2026-10-28.endive";
+const DAHLIA_VERSION: &str = "2026-08-26.dahlia";
+const ENDIVE_VERSION: &str = "2026-10-28.endive";
 const MINIMAL_PARAMS: &[(&str, &str)] = &[("amount", "2000"), ("currency", "usd")];
-const METHOD_TYPES: (&str, &str) = ("payment_method_types[]", "card");
-const ALLOWED_TYPES: (&str, &str) = ("allowed_payment_method_types[]", "card");
+const METHOD_TYPES_PARAM: (&str, &str) = ("payment_method_types[]", "card");
+const ALLOWED_TYPES_PARAM: (&str, &str) = ("allowed_payment_method_types[]", "card");
 
-fn with_version(client: &TestClient, version: &str) -> TestClient {
+fn client_with_version(client: &TestClient, version: &str) -> TestClient {
     client.with_header("stripe-version", version)
 }
 
 #[tokio::test]
 async fn response_echoes_requested_or_default_version() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
-    for version in [API_VERSION, ENDIVE] {
-        let response = with_version(&client, version).get_ok("/v1/events").await;
+    for version in [API_VERSION, ENDIVE_VERSION] {
+        let response = client_with_version(&client, version).get_ok("/v1/events").await;
         assert_eq!(response.header("stripe-version"), Some(version));
     }
     let response = client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
     assert_eq!(response.header("stripe-version"), Some(API_VERSION));
-    let refused = with_version(&client, ENDIVE).get("/v1/events/evt_none").await.assert_status(404);
-    assert_eq!(refused.header("stripe-version"), Some(ENDIVE), "error responses also carry the version");
+    let refused =
+        client_with_version(&client, ENDIVE_VERSION).get("/v1/events/evt_none").await.assert_status(404);
+    assert_eq!(
+        refused.header("stripe-version"),
+        Some(ENDIVE_VERSION),
+        "error responses also carry the version"
+    );
 }
 
 #[tokio::test]
 async fn unsupported_version_is_rejected_without_effect() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client().with_idempotency_key("same");
     for version in ["yesterday", "2025-09-30.acacia", "2024-06-20", "2025-9-30.clover", "\u{e4}"] {
-        let refused = with_version(&client, version)
+        let refused = client_with_version(&client, version)
             .post("/v1/payment_intents", INTENT_PARAMS)
             .await
             .assert_status(400);
@@ -52,29 +57,36 @@ async fn unsupported_version_is_rejected_without_effect() {
 
 #[tokio::test]
 async fn payment_method_parameters_depend_on_version() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     let create = async |version, extra: &[(&str, &str)]| {
-        with_version(&client, version).post("/v1/payment_intents", &[MINIMAL_PARAMS, extra].concat()).await
+        client_with_version(&client, version)
+            .post("/v1/payment_intents", &[MINIMAL_PARAMS, extra].concat())
+            .await
     };
-    for version in [API_VERSION, DAHLIA] {
-        let explicit = create(version, &[METHOD_TYPES]).await.assert_status(200);
+    for version in [API_VERSION, DAHLIA_VERSION] {
+        let explicit = create(version, &[METHOD_TYPES_PARAM]).await.assert_status(200);
         assert!(explicit.body["allowed_payment_method_types"].is_null());
     }
-    let removed = "payment_method_types_no_longer_supported";
-    let refused = create(ENDIVE, &[METHOD_TYPES]).await.assert_error(400, removed);
+    let removed_error_code = "payment_method_types_no_longer_supported";
+    let refused = create(ENDIVE_VERSION, &[METHOD_TYPES_PARAM]).await.assert_error(400, removed_error_code);
     assert_eq!(refused.str_at("/error/param"), "payment_method_types");
-    let id = create(ENDIVE, &[]).await.assert_status(200).id();
+    let id = create(ENDIVE_VERSION, &[]).await.assert_status(200).id();
     let path = format!("/v1/payment_intents/{id}");
-    with_version(&client, ENDIVE).post(&path, &[METHOD_TYPES]).await.assert_error(400, removed);
-    with_version(&client, DAHLIA).post_ok(&path, &[METHOD_TYPES]).await;
+    client_with_version(&client, ENDIVE_VERSION)
+        .post(&path, &[METHOD_TYPES_PARAM])
+        .await
+        .assert_error(400, removed_error_code);
+    client_with_version(&client, DAHLIA_VERSION).post_ok(&path, &[METHOD_TYPES_PARAM]).await;
 
-    create(API_VERSION, &[ALLOWED_TYPES]).await.assert_error(400, "parameter_unknown");
-    create(DAHLIA, &[ALLOWED_TYPES, METHOD_TYPES]).await.assert_status(400);
-    create(DAHLIA, &[ALLOWED_TYPES, ("automatic_payment_methods[enabled]", "true")]).await.assert_status(400);
-    create(ENDIVE, &[("allowed_payment_method_types[]", "sepa_debit")]).await.assert_status(400);
-    for version in [DAHLIA, ENDIVE] {
-        let filtered = [("allowed_payment_method_types[]", "sepa_debit"), ALLOWED_TYPES];
+    create(API_VERSION, &[ALLOWED_TYPES_PARAM]).await.assert_error(400, "parameter_unknown");
+    create(DAHLIA_VERSION, &[ALLOWED_TYPES_PARAM, METHOD_TYPES_PARAM]).await.assert_status(400);
+    create(DAHLIA_VERSION, &[ALLOWED_TYPES_PARAM, ("automatic_payment_methods[enabled]", "true")])
+        .await
+        .assert_status(400);
+    create(ENDIVE_VERSION, &[("allowed_payment_method_types[]", "sepa_debit")]).await.assert_status(400);
+    for version in [DAHLIA_VERSION, ENDIVE_VERSION] {
+        let filtered = [("allowed_payment_method_types[]", "sepa_debit"), ALLOWED_TYPES_PARAM];
         let paid = [&filtered[..], &[("payment_method", "pm_card_visa"), ("confirm", "true")]].concat();
         let paid = create(version, &paid).await.assert_status(200);
         assert_eq!(
@@ -86,7 +98,7 @@ async fn payment_method_parameters_depend_on_version() {
 
 #[tokio::test]
 async fn events_use_endpoint_or_account_version() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     let (mut unpinned, mut pinned) = (WebhookReceiver::new().await, WebhookReceiver::new().await);
     let subscribe = async |url: &str, extra: &[(&str, &str)]| {
@@ -94,17 +106,19 @@ async fn events_use_endpoint_or_account_version() {
         client.post("/v1/webhook_endpoints", &form).await
     };
     subscribe(&unpinned.url, &[]).await.assert_status(200);
-    let endpoint = subscribe(&pinned.url, &[("api_version", DAHLIA)]).await.assert_status(200);
-    assert_eq!(endpoint.str_at("/api_version"), DAHLIA);
+    let endpoint = subscribe(&pinned.url, &[("api_version", DAHLIA_VERSION)]).await.assert_status(200);
+    assert_eq!(endpoint.str_at("/api_version"), DAHLIA_VERSION);
     let refused = subscribe(&pinned.url, &[("api_version", "2025-09-30.acacia")]).await.assert_status(400);
     assert_eq!(refused.str_at("/error/param"), "api_version");
 
     // The version of the request that caused an event does not affect the event's version.
-    with_version(&client, ENDIVE).post_ok("/v1/payment_intents", MINIMAL_PARAMS).await;
+    client_with_version(&client, ENDIVE_VERSION).post_ok("/v1/payment_intents", MINIMAL_PARAMS).await;
     let (delivery, pinned_delivery) = (unpinned.next().await, pinned.next().await);
-    assert_eq!(delivery.id(), pinned_delivery.id());
+    assert_eq!(delivery.event_id(), pinned_delivery.event_id());
     assert_eq!(delivery.event["api_version"], API_VERSION);
-    assert_eq!(pinned_delivery.event["api_version"], DAHLIA);
-    let retrieved = with_version(&client, ENDIVE).get_ok(&format!("/v1/events/{}", delivery.id())).await;
+    assert_eq!(pinned_delivery.event["api_version"], DAHLIA_VERSION);
+    let retrieved = client_with_version(&client, ENDIVE_VERSION)
+        .get_ok(&format!("/v1/events/{}", delivery.event_id()))
+        .await;
     assert_eq!(retrieved.str_at("/api_version"), API_VERSION, "event keeps its original version");
 }

@@ -6,8 +6,8 @@ use hmac::{Hmac, Mac};
 use sha2::Sha256;
 
 use crate::client::{TestClient, TestResponse};
-use crate::fixture::{Fixture, INTENT_PARAMS, authorize, authorize_and_capture};
-use crate::receiver::{ReceivedWebhook, WebhookReceiver};
+use crate::fixture::{INTENT_PARAMS, SimulatorFixture, authorize, authorize_and_capture};
+use crate::webhook_receiver::{ReceivedWebhook, WebhookReceiver};
 
 async fn subscribe(client: &TestClient, url: &str, events: &str) -> TestResponse {
     client.post_ok("/v1/webhook_endpoints", &[("url", url), ("enabled_events[]", events)]).await
@@ -27,15 +27,15 @@ fn is_signed_with(delivery: &ReceivedWebhook, secret: &str) -> bool {
 
 #[tokio::test]
 async fn deliveries_are_signed() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     let mut receiver = WebhookReceiver::new().await;
     let endpoint = subscribe(&client, &receiver.url, "*").await;
     let id = authorize_and_capture(&client, "pm_card_visa").await;
     let deliveries = receiver.take(5).await;
-    let kinds: Vec<&str> = deliveries.iter().map(ReceivedWebhook::kind).collect();
+    let event_types: Vec<&str> = deliveries.iter().map(ReceivedWebhook::event_type).collect();
     assert_eq!(
-        kinds,
+        event_types,
         [
             "payment_intent.created",
             "charge.succeeded",
@@ -47,7 +47,7 @@ async fn deliveries_are_signed() {
     assert!(deliveries.iter().all(|delivery| is_signed_with(delivery, endpoint.str_at("/secret"))));
     assert!(!is_signed_with(&deliveries[0], "whsec_other"));
     assert_eq!(deliveries[4].event["data"]["object"]["id"], id);
-    let stored = client.get_ok(&format!("/v1/events/{}", deliveries[4].id())).await;
+    let stored = client.get_ok(&format!("/v1/events/{}", deliveries[4].event_id())).await;
     assert_eq!(stored.body["data"], deliveries[4].event["data"]);
     let retrieved = client.get_ok(&format!("/v1/webhook_endpoints/{}", endpoint.str_at("/id"))).await;
     assert!(retrieved.body.get("secret").is_none(), "secret should be returned only on creation");
@@ -55,7 +55,7 @@ async fn deliveries_are_signed() {
 
 #[tokio::test]
 async fn failing_delivery_is_retried_then_abandoned() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     let mut receiver = WebhookReceiver::new().await;
     receiver.respond_with(&[500; 100]);
@@ -66,7 +66,7 @@ async fn failing_delivery_is_retried_then_abandoned() {
     let mut attempts = 1;
     let mut hours = 0;
     while client.get_ok("/_simulator/audit").await.int_at("/totals/deliveries_owed") > 0 {
-        fixture.advance(60 * 60);
+        fixture.advance_secs(60 * 60);
         hours += 1;
         assert!(hours < 1_000, "delivery was never abandoned");
         attempts += u32::from(receiver.try_next().await.is_some());
@@ -76,7 +76,7 @@ async fn failing_delivery_is_retried_then_abandoned() {
 
 #[tokio::test]
 async fn failed_delivery_is_retried_until_acknowledged() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     let mut receiver = WebhookReceiver::new().await;
     receiver.respond_with(&[500, 302]);
@@ -84,20 +84,20 @@ async fn failed_delivery_is_retried_until_acknowledged() {
     client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
     let first = receiver.next().await;
     for _ in 0..2 {
-        assert_eq!(advance_until_delivery(&fixture, &mut receiver).await.id(), first.id());
+        assert_eq!(advance_until_delivery(&fixture, &mut receiver).await.event_id(), first.event_id());
     }
     let mut polls = 0;
     while client.get_ok("/_simulator/audit").await.int_at("/totals/deliveries_owed") > 0 {
         polls += 1;
         assert!(polls < 5_000, "delivery was never acknowledged");
     }
-    fixture.advance(4 * 24 * 60 * 60);
+    fixture.advance_secs(4 * 24 * 60 * 60);
     assert!(receiver.is_empty(), "acknowledged delivery should not be retried");
 }
 
 #[tokio::test]
 async fn redirect_is_not_followed() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     let mut receiver = WebhookReceiver::new().await;
     receiver.respond_with(&[307]);
@@ -105,14 +105,17 @@ async fn redirect_is_not_followed() {
     client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
     let first = receiver.next().await;
     assert!(receiver.try_next().await.is_none(), "no retry is due until the clock advances");
-    assert_eq!(advance_until_delivery(&fixture, &mut receiver).await.id(), first.id());
+    assert_eq!(advance_until_delivery(&fixture, &mut receiver).await.event_id(), first.event_id());
 }
 
 /// Advances the clock until a delivery arrives. One advance may not be enough, because the simulator records
 /// the previous failure asynchronously.
-async fn advance_until_delivery(fixture: &Fixture, receiver: &mut WebhookReceiver) -> ReceivedWebhook {
+async fn advance_until_delivery(
+    fixture: &SimulatorFixture,
+    receiver: &mut WebhookReceiver,
+) -> ReceivedWebhook {
     for _ in 0..500 {
-        fixture.advance(10);
+        fixture.advance_secs(10);
         if let Some(delivery) = receiver.try_next().await {
             return delivery;
         }
@@ -121,19 +124,19 @@ async fn advance_until_delivery(fixture: &Fixture, receiver: &mut WebhookReceive
 }
 
 #[tokio::test]
-async fn endpoints_filter_update_and_delete() {
-    let fixture = Fixture::new().await;
+async fn endpoint_filters_events_and_can_be_updated_or_deleted() {
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     let mut receiver = WebhookReceiver::new().await;
     let endpoint = subscribe(&client, &receiver.url, "payment_intent.created").await;
     let path = format!("/v1/webhook_endpoints/{}", endpoint.str_at("/id"));
     authorize_and_capture(&client, "pm_card_visa").await;
-    assert_eq!(receiver.next().await.kind(), "payment_intent.created");
+    assert_eq!(receiver.next().await.event_type(), "payment_intent.created");
     let changed = client.post_ok(&path, &[("enabled_events[]", "payment_intent.canceled")]).await;
     assert_eq!(changed.str_at("/enabled_events/0"), "payment_intent.canceled");
-    let held = authorize(&client, "pm_card_visa").await.assert_status(200);
-    client.post_ok(&format!("/v1/payment_intents/{}/cancel", held.str_at("/id")), &[]).await;
-    assert_eq!(receiver.next().await.kind(), "payment_intent.canceled");
+    let authorized = authorize(&client, "pm_card_visa").await.assert_status(200);
+    client.post_ok(&format!("/v1/payment_intents/{}/cancel", authorized.str_at("/id")), &[]).await;
+    assert_eq!(receiver.next().await.event_type(), "payment_intent.canceled");
     assert_eq!(client.post_ok(&path, &[("disabled", "true")]).await.str_at("/status"), "disabled");
     assert_eq!(client.delete(&path).await.assert_status(200).body["deleted"], true);
     client.get(&path).await.assert_error(404, "resource_missing");
@@ -146,7 +149,7 @@ async fn endpoints_filter_update_and_delete() {
 
 #[tokio::test]
 async fn rolled_secret_signs_during_overlap() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     let mut receiver = WebhookReceiver::new().await;
     let endpoint = subscribe(&client, &receiver.url, "payment_intent.created").await;
@@ -158,7 +161,7 @@ async fn rolled_secret_signs_during_overlap() {
         is_signed_with(&during_overlap, endpoint.str_at("/secret"))
             && is_signed_with(&during_overlap, rolled.str_at("/secret"))
     );
-    fixture.advance(3600);
+    fixture.advance_secs(3600);
     client.post_ok("/v1/payment_intents", INTENT_PARAMS).await;
     let after_overlap = receiver.next().await;
     assert!(
@@ -182,24 +185,24 @@ async fn faults_drop_duplicate_and_delay_deliveries() {
         event = 'payment_intent.amount_capturable_updated'
         seconds = 259200
     ";
-    let fixture = Fixture::with_faults(script).await;
+    let fixture = SimulatorFixture::with_faults(script).await;
     let client = fixture.client();
     let mut receiver = WebhookReceiver::new().await;
     subscribe(&client, &receiver.url, "*").await;
     authorize_and_capture(&client, "pm_card_visa").await;
     let immediate = receiver.take(4).await;
-    let kinds: Vec<&str> = immediate.iter().map(ReceivedWebhook::kind).collect();
+    let event_types: Vec<&str> = immediate.iter().map(ReceivedWebhook::event_type).collect();
     let created = "payment_intent.created";
-    assert_eq!(kinds, [created, created, created, "payment_intent.succeeded"]);
-    assert_eq!(immediate[0].id(), immediate[2].id());
-    fixture.advance(259_200);
-    assert_eq!(receiver.next().await.kind(), "payment_intent.amount_capturable_updated");
+    assert_eq!(event_types, [created, created, created, "payment_intent.succeeded"]);
+    assert_eq!(immediate[0].event_id(), immediate[2].event_id());
+    fixture.advance_secs(259_200);
+    assert_eq!(receiver.next().await.event_type(), "payment_intent.amount_capturable_updated");
     assert_eq!(fixture.simulator.fault_counts(), [2, 1, 1]);
 }
 
 #[tokio::test]
 async fn pending_delivery_survives_restart() {
-    let fixture = Fixture::new().await;
+    let fixture = SimulatorFixture::new().await;
     let client = fixture.client();
     let mut receiver = WebhookReceiver::new().await;
     receiver.respond_with(&[500]);
@@ -208,6 +211,6 @@ async fn pending_delivery_survives_restart() {
     let first = receiver.next().await;
     let fixture = fixture.restart().await;
     let retry = advance_until_delivery(&fixture, &mut receiver).await;
-    assert_eq!(retry.id(), first.id());
+    assert_eq!(retry.event_id(), first.event_id());
     assert!(is_signed_with(&retry, endpoint.str_at("/secret")));
 }

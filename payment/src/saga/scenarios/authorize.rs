@@ -1,49 +1,49 @@
 //! Authorization scenarios: wait for the rate limiter's permit, then create, confirm and poll the intent.
 
 use engine::LogTime;
-use engine::types::saga::{ProviderResult, TaskStep};
+use engine::types::saga::{PaymentTaskStep, ProviderResult};
 use serde_json::json;
 
 use super::fixtures::*;
-use super::harness::CoreHarness;
-use crate::client::{CallOutcome, Decline, Endpoint, Object, RefusedRequest, RetryReason};
+use super::harness::SagaCoreHarness;
+use crate::client::{CallOutcome, Decline, Endpoint, ProviderObject, RefusedRequest, RetryReason};
 use crate::saga::AlarmCause;
-use crate::saga::core::Action;
+use crate::saga::core::SagaAction;
 
 #[test]
 fn nothing_is_sent_before_start_is_recorded() {
-    let mut harness = CoreHarness::with_step(TaskStep::Start);
-    harness.resolve_start(false);
+    let mut harness = SagaCoreHarness::with_step(PaymentTaskStep::Start);
+    harness.resolve_start_permit(false);
     harness.advance_to_timer();
-    harness.resolve_start(true);
+    harness.resolve_start_permit(true);
     let started = ProviderResult::StartedWithWindow(engine::limits::PAYMENT_WINDOW);
     assert_eq!(harness.fail_report(), started);
     harness.advance_to_timer();
     assert_eq!(harness.take_results(), [started]);
-    harness.set_tasks(vec![task(create())]);
+    harness.set_tasks(vec![task_at_step(create_step())]);
     let call = harness.expect_call();
-    assert_eq!(call.key(), Some(format!("eu:{}:create:1", reservation()).as_str()));
-    assert_eq!(call.target(), "/v1/payment_intents");
+    assert_eq!(call.idempotency_key(), Some(format!("eu:{}:create:1", reservation_id()).as_str()));
+    assert_eq!(call.path_and_query(), "/v1/payment_intents");
     assert_eq!(
         call.body(),
         format!(
             "amount=99900&currency=usd&capture_method=manual&payment_method=pm_card_visa\
              &payment_method_types%5B0%5D=card&metadata%5Breservation%5D={}\
              &metadata%5Bproduct%5D=iphone-17&metadata%5Btry%5D=1&metadata%5Bbody%5D=2",
-            reservation()
+            reservation_id()
         )
     );
 }
 
 #[test]
 fn abandoned_payment_stops_waiting_for_start_permit() {
-    let mut harness = CoreHarness::with_step(TaskStep::Start);
-    let Some(Action::AwaitStart(op_id, account, deadline)) = harness.next_action() else {
+    let mut harness = SagaCoreHarness::with_step(PaymentTaskStep::Start);
+    let Some(SagaAction::AwaitStart(op_id, account, deadline)) = harness.next_action() else {
         panic!("expected a start permit request")
     };
-    assert_eq!((&*account, deadline), ("eu", DEADLINE));
+    assert_eq!((&*account, deadline), ("eu", AUTHORIZATION_DEADLINE));
     harness.set_tasks(Vec::new());
-    assert!(matches!(harness.next_action(), Some(Action::Cancel(cancelled)) if cancelled == op_id));
+    assert!(matches!(harness.next_action(), Some(SagaAction::Cancel(cancelled)) if cancelled == op_id));
     harness.core.on_start_permit(harness.now, op_id, true);
     assert!(harness.is_idle());
 }
@@ -51,17 +51,20 @@ fn abandoned_payment_stops_waiting_for_start_permit() {
 #[test]
 fn create_outcomes_map_to_results() {
     for (outcome, expected) in [
-        (intent("requires_confirmation"), ProviderResult::Created(intent_id("pi_1"))),
-        (intent("pondering"), ProviderResult::Created(intent_id("pi_1"))),
-        (declined("expired_card"), ProviderResult::Rejected(code("expired_card"))),
-        (refused("amount_too_small"), ProviderResult::RequestFailed(code("amount_too_small"))),
+        (intent_outcome("requires_confirmation"), ProviderResult::Created(intent_id("pi_1"))),
+        (intent_outcome("pondering"), ProviderResult::Created(intent_id("pi_1"))),
+        (declined_outcome("expired_card"), ProviderResult::Rejected(decline_code("expired_card"))),
         (
-            intent_with("requires_confirmation", json!({"amount": 1})),
-            ProviderResult::Rejected(code("intent_mismatch")),
+            refused_outcome("amount_too_small"),
+            ProviderResult::RequestFailed(decline_code("amount_too_small")),
+        ),
+        (
+            intent_outcome_with_fields("requires_confirmation", json!({"amount": 1})),
+            ProviderResult::Rejected(decline_code("intent_mismatch")),
         ),
     ] {
-        let mut harness = CoreHarness::with_step(create());
-        harness.respond(Endpoint::CreateIntent, outcome.clone());
+        let mut harness = SagaCoreHarness::with_step(create_step());
+        harness.respond_to_call(Endpoint::CreateIntent, outcome.clone());
         assert_eq!(harness.take_results(), [expected], "{outcome:?}");
     }
 }
@@ -92,19 +95,21 @@ fn confirm_and_poll_statuses_map_to_results() {
         (
             "requires_payment_method",
             json!({"last_payment_error": {"code": "card_declined", "decline_code": "lost_card"}}),
-            ProviderResult::Declined(code("lost_card")),
+            ProviderResult::Declined(decline_code("lost_card")),
         ),
         (
             "requires_payment_method",
             json!({"last_payment_error": {"code": "payment_intent_authentication_failure"}}),
-            ProviderResult::Declined(code("payment_intent_authentication_failure")),
+            ProviderResult::Declined(decline_code("payment_intent_authentication_failure")),
         ),
-        ("requires_payment_method", json!({}), ProviderResult::Declined(code("payment_failed"))),
+        ("requires_payment_method", json!({}), ProviderResult::Declined(decline_code("payment_failed"))),
     ];
     for (status, extra, expected) in cases {
-        for (step, endpoint) in [(confirm(), Endpoint::ConfirmIntent), (poll(), Endpoint::GetIntent)] {
-            let mut harness = CoreHarness::with_step(step);
-            harness.respond(endpoint, intent_with(status, extra.clone()));
+        for (step, endpoint) in
+            [(confirm_step(), Endpoint::ConfirmIntent), (poll_step(), Endpoint::GetIntent)]
+        {
+            let mut harness = SagaCoreHarness::with_step(step);
+            harness.respond_to_call(endpoint, intent_outcome_with_fields(status, extra.clone()));
             assert_eq!(harness.take_results(), std::slice::from_ref(&expected), "{status} at {endpoint:?}");
         }
     }
@@ -112,13 +117,13 @@ fn confirm_and_poll_statuses_map_to_results() {
 
 #[test]
 fn unknown_status_raises_alarm_and_is_polled() {
-    for (step, endpoint) in [(confirm(), Endpoint::ConfirmIntent), (poll(), Endpoint::GetIntent)] {
-        let mut harness = CoreHarness::with_step(step);
-        harness.respond(endpoint, intent("pondering"));
+    for (step, endpoint) in [(confirm_step(), Endpoint::ConfirmIntent), (poll_step(), Endpoint::GetIntent)] {
+        let mut harness = SagaCoreHarness::with_step(step);
+        harness.respond_to_call(endpoint, intent_outcome("pondering"));
         assert!(harness.is_idle());
         assert_eq!(harness.alarms, [AlarmCause::UnknownStatus("pondering".to_owned())]);
         harness.advance_to_timer();
-        harness.respond(Endpoint::GetIntent, intent("requires_capture"));
+        harness.respond_to_call(Endpoint::GetIntent, intent_outcome("requires_capture"));
         assert_eq!(harness.take_results(), [ProviderResult::Authorized { capture_before: None }]);
     }
 }
@@ -126,16 +131,21 @@ fn unknown_status_raises_alarm_and_is_polled() {
 #[test]
 fn decline_is_reported_unless_intent_has_advanced() {
     let decline = |status: &str| {
-        let CallOutcome::Success(Object::Intent(intent)) = intent(status) else { panic!("an intent") };
+        let CallOutcome::Success(ProviderObject::Intent(intent)) = intent_outcome(status) else {
+            panic!("an intent")
+        };
         CallOutcome::Declined(Decline { code: "card_declined".to_owned(), intent: Some(intent) })
     };
     for (outcome, expected) in [
-        (declined("insufficient_funds"), ProviderResult::Declined(code("insufficient_funds"))),
-        (decline("requires_payment_method"), ProviderResult::Declined(code("card_declined"))),
+        (
+            declined_outcome("insufficient_funds"),
+            ProviderResult::Declined(decline_code("insufficient_funds")),
+        ),
+        (decline("requires_payment_method"), ProviderResult::Declined(decline_code("card_declined"))),
         (decline("canceled"), ProviderResult::Cancelled),
     ] {
-        let mut harness = CoreHarness::with_step(confirm());
-        harness.respond(Endpoint::ConfirmIntent, outcome);
+        let mut harness = SagaCoreHarness::with_step(confirm_step());
+        harness.respond_to_call(Endpoint::ConfirmIntent, outcome);
         assert_eq!(harness.take_results(), [expected]);
     }
 }
@@ -143,14 +153,14 @@ fn decline_is_reported_unless_intent_has_advanced() {
 #[test]
 fn refused_confirm_fetches_intent() {
     for (status, expected) in [
-        ("requires_confirmation", ProviderResult::Rejected(code("payment_intent_unexpected_state"))),
+        ("requires_confirmation", ProviderResult::Rejected(decline_code("payment_intent_unexpected_state"))),
         ("requires_capture", ProviderResult::Authorized { capture_before: None }),
         ("canceled", ProviderResult::Cancelled),
         ("processing", ProviderResult::Processing),
     ] {
-        let mut harness = CoreHarness::with_step(confirm());
-        harness.respond(Endpoint::ConfirmIntent, refused("payment_intent_unexpected_state"));
-        harness.respond(Endpoint::GetIntent, intent(status));
+        let mut harness = SagaCoreHarness::with_step(confirm_step());
+        harness.respond_to_call(Endpoint::ConfirmIntent, refused_outcome("payment_intent_unexpected_state"));
+        harness.respond_to_call(Endpoint::GetIntent, intent_outcome(status));
         assert_eq!(harness.take_results(), [expected], "{status}");
     }
 }
@@ -164,8 +174,8 @@ fn indefinite_outcome_retries_with_same_key() {
         RetryReason::KeyInUse,
         RetryReason::InvalidResponse,
     ] {
-        for step in [create(), confirm(), capture(), cancel(), refund(None)] {
-            let mut harness = CoreHarness::with_step(step);
+        for step in [create_step(), confirm_step(), capture_step(), cancel_step(), refund_step(None)] {
+            let mut harness = SagaCoreHarness::with_step(step);
             let first_call = harness.expect_call();
             harness.complete_call(CallOutcome::retry(reason.clone()));
             let waited = harness.advance_to_timer();
@@ -177,31 +187,35 @@ fn indefinite_outcome_retries_with_same_key() {
 
 #[test]
 fn exhausted_key_fetches_then_uses_next_key() {
-    let mut harness = CoreHarness::with_step(confirm());
-    let first_call = harness.respond(Endpoint::ConfirmIntent, CallOutcome::KeyExhausted { status: 500 });
-    harness.respond(Endpoint::GetIntent, intent("requires_confirmation"));
+    let mut harness = SagaCoreHarness::with_step(confirm_step());
+    let first_call =
+        harness.respond_to_call(Endpoint::ConfirmIntent, CallOutcome::KeyExhausted { status: 500 });
+    harness.respond_to_call(Endpoint::GetIntent, intent_outcome("requires_confirmation"));
     harness.advance_to_timer();
-    let second_call = harness.respond(Endpoint::ConfirmIntent, intent("requires_capture"));
-    assert_eq!(second_call.key().map(str::to_owned), first_call.key().map(|key| format!("{key}:1")));
+    let second_call = harness.respond_to_call(Endpoint::ConfirmIntent, intent_outcome("requires_capture"));
+    assert_eq!(
+        second_call.idempotency_key().map(str::to_owned),
+        first_call.idempotency_key().map(|key| format!("{key}:1"))
+    );
     assert_eq!(second_call.body(), first_call.body());
     assert_eq!(harness.take_results(), [ProviderResult::Authorized { capture_before: None }]);
 
-    let mut harness = CoreHarness::with_step(confirm());
-    harness.respond(Endpoint::ConfirmIntent, CallOutcome::KeyExhausted { status: 500 });
-    harness.respond(Endpoint::GetIntent, intent("requires_capture"));
+    let mut harness = SagaCoreHarness::with_step(confirm_step());
+    harness.respond_to_call(Endpoint::ConfirmIntent, CallOutcome::KeyExhausted { status: 500 });
+    harness.respond_to_call(Endpoint::GetIntent, intent_outcome("requires_capture"));
     assert_eq!(harness.take_results(), [ProviderResult::Authorized { capture_before: None }]);
 }
 
 #[test]
 fn only_reads_are_sent_after_deadline() {
-    for step in [TaskStep::Start, create()] {
-        assert!(CoreHarness::with_task(task(step), DEADLINE).is_idle());
+    for step in [PaymentTaskStep::Start, create_step()] {
+        assert!(SagaCoreHarness::with_task(task_at_step(step), AUTHORIZATION_DEADLINE).is_idle());
     }
-    let mut harness = CoreHarness::with_task(task(confirm()), DEADLINE);
-    harness.respond(Endpoint::GetIntent, intent("requires_confirmation"));
+    let mut harness = SagaCoreHarness::with_task(task_at_step(confirm_step()), AUTHORIZATION_DEADLINE);
+    harness.respond_to_call(Endpoint::GetIntent, intent_outcome("requires_confirmation"));
     assert_eq!(harness.take_results(), [ProviderResult::TimedOut]);
     harness.advance_to_timer();
-    harness.respond(Endpoint::GetIntent, intent("requires_capture"));
+    harness.respond_to_call(Endpoint::GetIntent, intent_outcome("requires_capture"));
     assert_eq!(harness.take_results(), [ProviderResult::Authorized { capture_before: None }]);
 }
 
@@ -212,48 +226,51 @@ fn intent_is_read_once_more_at_the_deadline() {
         ("requires_action", ProviderResult::TimedOut),
         ("processing", ProviderResult::TimedOut),
     ] {
-        let mut harness = CoreHarness::with_step(poll());
-        while harness.now < DEADLINE {
-            harness.respond(Endpoint::GetIntent, intent("processing"));
+        let mut harness = SagaCoreHarness::with_step(poll_step());
+        while harness.now < AUTHORIZATION_DEADLINE {
+            harness.respond_to_call(Endpoint::GetIntent, intent_outcome("processing"));
             assert!(!harness.take_results().contains(&ProviderResult::TimedOut));
             harness.advance_to_timer();
         }
-        assert_eq!(harness.now, DEADLINE);
-        harness.respond(Endpoint::GetIntent, intent(status));
+        assert_eq!(harness.now, AUTHORIZATION_DEADLINE);
+        harness.respond_to_call(Endpoint::GetIntent, intent_outcome(status));
         assert_eq!(harness.take_results(), [expected]);
     }
 }
 
 #[test]
 fn read_that_started_before_the_deadline_is_repeated() {
-    let mut harness = CoreHarness::with_task(task(poll()), LogTime(DEADLINE.0 - 1));
+    let mut harness =
+        SagaCoreHarness::with_task(task_at_step(poll_step()), LogTime(AUTHORIZATION_DEADLINE.0 - 1));
     harness.expect_call();
-    harness.now = LogTime(DEADLINE.0 + 500);
-    harness.complete_call(intent("processing"));
+    harness.now = LogTime(AUTHORIZATION_DEADLINE.0 + 500);
+    harness.complete_call(intent_outcome("processing"));
     assert_eq!(harness.take_results(), [ProviderResult::Processing]);
     assert_eq!(harness.advance_to_timer().0, 0);
-    harness.respond(Endpoint::GetIntent, timed_out());
+    harness.respond_to_call(Endpoint::GetIntent, timed_out_outcome());
     assert!(harness.advance_to_timer().0 > 0, "a failed final check backs off");
-    harness.respond(Endpoint::GetIntent, intent("requires_capture"));
+    harness.respond_to_call(Endpoint::GetIntent, intent_outcome("requires_capture"));
     assert_eq!(harness.take_results(), [ProviderResult::Authorized { capture_before: None }]);
 }
 
 #[test]
 fn refusal_is_blamed_on_the_buyer_only_for_the_buyers_input() {
-    let missing = |param: &str| {
-        let CallOutcome::Refused(refusal) = refused("resource_missing") else { unreachable!() };
+    let missing_resource_outcome = |param: &str| {
+        let CallOutcome::Refused(refusal) = refused_outcome("resource_missing") else { unreachable!() };
         let (message, request_id) = (Some("No such\nthing".to_owned()), Some("req_1".to_owned()));
         CallOutcome::Refused(RefusedRequest { param: Some(param.to_owned()), message, request_id, ..refusal })
     };
-    for (step, endpoint) in [(create(), Endpoint::CreateIntent), (confirm(), Endpoint::ConfirmIntent)] {
+    for (step, endpoint) in
+        [(create_step(), Endpoint::CreateIntent), (confirm_step(), Endpoint::ConfirmIntent)]
+    {
         for (param, expected, alarm_count) in [
-            ("payment_method", ProviderResult::Rejected(code("resource_missing")), 0),
-            ("customer", ProviderResult::RequestFailed(code("resource_missing")), 1),
+            ("payment_method", ProviderResult::Rejected(decline_code("resource_missing")), 0),
+            ("customer", ProviderResult::RequestFailed(decline_code("resource_missing")), 1),
         ] {
-            let mut harness = CoreHarness::with_step(step.clone());
-            harness.respond(endpoint, missing(param));
+            let mut harness = SagaCoreHarness::with_step(step.clone());
+            harness.respond_to_call(endpoint, missing_resource_outcome(param));
             if endpoint == Endpoint::ConfirmIntent {
-                harness.respond(Endpoint::GetIntent, intent("requires_confirmation"));
+                harness.respond_to_call(Endpoint::GetIntent, intent_outcome("requires_confirmation"));
             }
             assert_eq!(harness.take_results(), [expected]);
             assert_eq!(harness.alarms.len(), alarm_count);
@@ -269,26 +286,28 @@ fn refusal_is_blamed_on_the_buyer_only_for_the_buyers_input() {
 
 #[test]
 fn attempt_is_rejected_when_idempotency_key_may_have_expired() {
-    let mut harness = CoreHarness::with_task(task(create()), LogTime(START.0 + 23 * 3_600_000));
-    assert_eq!(harness.take_results(), [ProviderResult::Rejected(code("try_too_old"))]);
+    let mut harness =
+        SagaCoreHarness::with_task(task_at_step(create_step()), LogTime(START_TIME.0 + 23 * 3_600_000));
+    assert_eq!(harness.take_results(), [ProviderResult::Rejected(decline_code("try_too_old"))]);
 }
 
 #[test]
 fn invalid_api_key_raises_alarm_and_retries() {
-    let mut harness = CoreHarness::with_step(create());
-    harness.respond(Endpoint::CreateIntent, CallOutcome::retry(RetryReason::Unauthorized(401)));
+    let mut harness = SagaCoreHarness::with_step(create_step());
+    harness.respond_to_call(Endpoint::CreateIntent, CallOutcome::retry(RetryReason::Unauthorized(401)));
     assert!(harness.is_idle());
     assert_eq!(harness.alarms, [AlarmCause::Misconfigured("unauthorized")]);
     harness.advance_to_timer();
-    harness.respond(Endpoint::CreateIntent, intent("requires_confirmation"));
+    harness.respond_to_call(Endpoint::CreateIntent, intent_outcome("requires_confirmation"));
     assert_eq!(harness.take_results(), [ProviderResult::Created(intent_id("pi_1"))]);
 }
 
 #[test]
 fn mismatched_intent_is_not_reported() {
     for mismatch in [json!({"id": "pi_2"}), json!({"amount": 1}), json!({"currency": "eur"})] {
-        let mut harness = CoreHarness::with_step(poll());
-        harness.respond(Endpoint::GetIntent, intent_with("requires_capture", mismatch));
+        let mut harness = SagaCoreHarness::with_step(poll_step());
+        harness
+            .respond_to_call(Endpoint::GetIntent, intent_outcome_with_fields("requires_capture", mismatch));
         assert!(harness.is_idle() && matches!(harness.alarms[..], [AlarmCause::ObjectMismatch(_)]));
     }
 }

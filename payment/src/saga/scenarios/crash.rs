@@ -1,14 +1,14 @@
 //! Injects crashes, faults and concurrent leaders at every step. The payment saga must finish and leave at
 //! most one unrefunded charge.
 
-use engine::types::saga::TaskStep;
+use engine::types::saga::PaymentTaskStep;
 use engine::{LogTime, ShardId};
 
 use super::fake_provider::{FakeProvider, Fault};
-use super::fixtures::{SHARD, START, intent_id, reservation, saga_tasks};
+use super::fixtures::{SHARD, START_TIME, intent_id, reservation_id, saga_tasks};
 use super::reservation_model::ReservationModel;
-use crate::saga::core::{Action, SagaCore};
-use crate::saga::retry_policy::Jitter;
+use crate::saga::core::{SagaAction, SagaCore};
+use crate::saga::retry_policy::JitterRng;
 use crate::saga::{ReportError, ReportStatus, RetryPolicy};
 
 const STEPS_MAX: usize = 2_000;
@@ -16,29 +16,29 @@ const FAULTS: [Fault; 4] = [Fault::RequestLost, Fault::ResponseLost, Fault::Fail
 
 /// A reservation, a fake provider and the leaders that run the saga. The last leader is the current one; the
 /// others have been deposed but do not know it yet.
-struct Scenario {
+struct CrashScenario {
     model: ReservationModel,
     provider: FakeProvider,
-    leaders: Vec<(SagaCore, Vec<Action>)>,
+    leaders: Vec<(SagaCore, Vec<SagaAction>)>,
     now: LogTime,
     trace: Vec<String>,
 }
 
-impl Scenario {
-    fn new(model: ReservationModel) -> Scenario {
-        let mut scenario = Scenario {
+impl CrashScenario {
+    fn new(model: ReservationModel) -> CrashScenario {
+        let mut scenario = CrashScenario {
             model,
             provider: FakeProvider::default(),
             leaders: Vec::new(),
-            now: START,
+            now: START_TIME,
             trace: Vec::new(),
         };
-        scenario.elect();
+        scenario.elect_leader();
         scenario
     }
 
     /// Adds a leader that starts from the replicated state.
-    fn elect(&mut self) {
+    fn elect_leader(&mut self) {
         let seed = u64::try_from(self.trace.len()).expect("fits in u64");
         let mut core = SagaCore::new(RetryPolicy::default(), seed);
         core.on_leader_elected(self.now, SHARD, self.model.task().into_iter().collect());
@@ -54,7 +54,7 @@ impl Scenario {
 
     /// Runs one action of the leader at index `leader`, or advances time if it has none. Unless
     /// `delivers_result` is set, the leader never learns the result of a call or report.
-    fn step(&mut self, leader: usize, fault: Fault, delivers_result: bool) {
+    fn run_next_action(&mut self, leader: usize, fault: Fault, delivers_result: bool) {
         let (core, actions) = &mut self.leaders[leader];
         actions.extend(core.take_actions());
         if actions.is_empty() {
@@ -65,19 +65,19 @@ impl Scenario {
             return;
         }
         match actions.remove(0) {
-            Action::AwaitStart(op_id, ..) => core.on_start_permit(self.now, op_id, fault == Fault::None),
-            Action::Call(op_id, call, _) => {
+            SagaAction::AwaitStart(op_id, ..) => core.on_start_permit(self.now, op_id, fault == Fault::None),
+            SagaAction::Call(op_id, call, _) => {
                 let outcome = self.provider.handle(&call, fault);
                 self.trace.push(format!(
                     "{leader}: {:?} {:?}: {fault:?}, {outcome:?}",
                     call.endpoint,
-                    call.key()
+                    call.idempotency_key()
                 ));
                 if delivers_result {
                     core.on_call_outcome(self.now, op_id, outcome);
                 }
             }
-            Action::Report(op_id, report) => {
+            SagaAction::Report(op_id, report) => {
                 let is_lost = matches!(fault, Fault::RequestLost | Fault::FailedBefore);
                 let status = if is_lost { ReportStatus::Stale } else { self.model.apply(&report) };
                 self.trace.push(format!("{leader}: {:?}: {fault:?}, {status:?}", report.result));
@@ -87,7 +87,7 @@ impl Scenario {
                 }
                 self.sync_tasks();
             }
-            Action::Cancel(_) | Action::Alarm(_) => {}
+            SagaAction::Cancel(_) | SagaAction::Alarm(_) => {}
         }
     }
 
@@ -98,8 +98,8 @@ impl Scenario {
         core.update_tasks(self.now, SHARD, saga_tasks(task.into_iter().collect()));
     }
 
-    fn abandon(&mut self) {
-        self.model.abandon();
+    fn abandon_payment(&mut self) {
+        self.model.abandon_payment();
         self.trace.push("abandoned".to_owned());
         self.sync_tasks();
     }
@@ -114,15 +114,15 @@ impl Scenario {
             if self.is_finished() {
                 break;
             }
-            self.step(self.leaders.len() - 1, Fault::None, true);
+            self.run_next_action(self.leaders.len() - 1, Fault::None, true);
         }
         // Let deposed leaders run their remaining actions, which must have no effect.
         for leader in 0..self.leaders.len() {
-            (0..10).for_each(|_| self.step(leader, Fault::None, true));
+            (0..10).for_each(|_| self.run_next_action(leader, Fault::None, true));
         }
         let expected_charges = usize::from(!self.model.is_abandoned);
         let is_correct = self.is_finished()
-            && (self.provider.unrefunded_charges(), self.provider.uncaptured_intents())
+            && (self.provider.unrefunded_charge_count(), self.provider.uncaptured_intent_count())
                 == (expected_charges, 0);
         assert!(is_correct, "seed {seed}: {:?}, {:?}\n{}", self.model, self.provider, self.trace.join("\n"));
     }
@@ -133,12 +133,12 @@ fn next_leader_recovers_from_crash_at_any_step() {
     for crash_step in 0..12 {
         for delivers_result in [false, true] {
             for deposed_survives in [false, true] {
-                let mut scenario = Scenario::new(ReservationModel::new());
+                let mut scenario = CrashScenario::new(ReservationModel::new());
                 for _ in 0..crash_step {
-                    scenario.step(0, Fault::None, true);
+                    scenario.run_next_action(0, Fault::None, true);
                 }
-                scenario.step(0, Fault::None, delivers_result);
-                scenario.elect();
+                scenario.run_next_action(0, Fault::None, delivers_result);
+                scenario.elect_leader();
                 if !deposed_survives {
                     scenario.crash_deposed_leaders();
                 }
@@ -152,9 +152,9 @@ fn next_leader_recovers_from_crash_at_any_step() {
 fn recovers_from_fault_at_any_step() {
     for fault in FAULTS {
         for fault_step in 0..12 {
-            let mut scenario = Scenario::new(ReservationModel::new());
-            (0..fault_step).for_each(|_| scenario.step(0, Fault::None, true));
-            scenario.step(0, fault, true);
+            let mut scenario = CrashScenario::new(ReservationModel::new());
+            (0..fault_step).for_each(|_| scenario.run_next_action(0, Fault::None, true));
+            scenario.run_next_action(0, fault, true);
             scenario.finish_and_verify(fault_step);
         }
     }
@@ -163,29 +163,29 @@ fn recovers_from_fault_at_any_step() {
 #[test]
 fn recovers_from_random_faults() {
     for seed in 0..2_000 {
-        let mut rng = Jitter::new(seed);
+        let mut rng = JitterRng::new(seed);
         let mut random_below = |bound: usize| usize::try_from(rng.next_u64()).expect("64 bits") % bound;
-        let mut scenario = Scenario::new(ReservationModel::new());
+        let mut scenario = CrashScenario::new(ReservationModel::new());
         for _ in 0..random_below(60) {
             let fault = match random_below(3) {
                 0 => FAULTS[random_below(4)],
                 _ => Fault::None,
             };
             let leader = random_below(scenario.leaders.len());
-            scenario.step(leader, fault, random_below(20) != 0);
+            scenario.run_next_action(leader, fault, random_below(20) != 0);
             match random_below(40) {
-                0 | 1 => scenario.elect(),
+                0 | 1 => scenario.elect_leader(),
                 2 => {
-                    scenario.elect();
+                    scenario.elect_leader();
                     scenario.crash_deposed_leaders();
                 }
-                3 => scenario.abandon(),
+                3 => scenario.abandon_payment(),
                 _ => {}
             }
         }
         // A leader that missed a result would wait forever. A missed result models a crash, so elect a
         // successor.
-        scenario.elect();
+        scenario.elect_leader();
         scenario.finish_and_verify(seed);
     }
 }
@@ -193,20 +193,20 @@ fn recovers_from_random_faults() {
 #[test]
 fn unwanted_capture_is_refunded_once_despite_failures() {
     for seed in 0..200 {
-        let mut rng = Jitter::new(seed);
+        let mut rng = JitterRng::new(seed);
         let model = ReservationModel {
-            step: Some(TaskStep::Cancel { intent: intent_id("pi_0") }),
+            step: Some(PaymentTaskStep::Cancel { intent: intent_id("pi_0") }),
             is_abandoned: true,
         };
-        let mut scenario = Scenario::new(model);
-        scenario.provider.intents.push("succeeded");
-        scenario.provider.failing_refunds = 2;
+        let mut scenario = CrashScenario::new(model);
+        scenario.provider.intent_statuses.push("succeeded");
+        scenario.provider.failing_refund_count = 2;
         for _ in 0..rng.next_u64() % 40 {
             let leader = usize::try_from(rng.next_u64()).expect("64 bits") % scenario.leaders.len();
             let fault = if rng.next_u64().is_multiple_of(3) { Fault::ResponseLost } else { Fault::None };
-            scenario.step(leader, fault, true);
+            scenario.run_next_action(leader, fault, true);
             if rng.next_u64().is_multiple_of(10) {
-                scenario.elect();
+                scenario.elect_leader();
             }
         }
         scenario.finish_and_verify(seed);
@@ -216,5 +216,5 @@ fn unwanted_capture_is_refunded_once_despite_failures() {
 
 #[test]
 fn fixture_ids_belong_to_fixture_shard() {
-    assert_eq!((reservation().shard(), SHARD), (SHARD, ShardId(3)));
+    assert_eq!((reservation_id().shard(), SHARD), (SHARD, ShardId(3)));
 }

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::fixtures::{PRICE, intent_with, refused};
-use crate::client::{Call, CallOutcome, Endpoint, Object, RetryReason};
+use super::fixtures::{PRICE, intent_outcome_with_fields, refused_outcome};
+use crate::client::{CallOutcome, Endpoint, ProviderCall, ProviderObject, RetryReason};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fault {
@@ -23,30 +23,30 @@ pub(super) enum Fault {
 #[derive(Debug, Default)]
 pub(super) struct FakeProvider {
     /// Status of each intent.
-    pub(super) intents: Vec<&'static str>,
+    pub(super) intent_statuses: Vec<&'static str>,
     /// Intent index and status of each refund.
     pub(super) refunds: Vec<(usize, &'static str)>,
     /// The first request and its outcome, by idempotency key.
     stored_responses: BTreeMap<String, (String, CallOutcome)>,
     /// Number of refunds that fail before the first one succeeds.
-    pub(super) failing_refunds: usize,
+    pub(super) failing_refund_count: usize,
 }
 
 impl FakeProvider {
     /// Handles `call` with `fault` injected. A lost message appears as a connection reset.
-    pub(super) fn handle(&mut self, call: &Call, fault: Fault) -> CallOutcome {
+    pub(super) fn handle(&mut self, call: &ProviderCall, fault: Fault) -> CallOutcome {
         if fault == Fault::RequestLost {
             return CallOutcome::retry(RetryReason::Reset);
         }
-        let outcome = match call.key() {
+        let outcome = match call.idempotency_key() {
             Some(key) => self.handle_idempotent(key.to_owned(), call, fault),
             None => self.execute(call),
         };
         if fault == Fault::ResponseLost { CallOutcome::retry(RetryReason::Reset) } else { outcome }
     }
 
-    fn handle_idempotent(&mut self, key: String, call: &Call, fault: Fault) -> CallOutcome {
-        let request = format!("{} {}", call.target(), call.body());
+    fn handle_idempotent(&mut self, key: String, call: &ProviderCall, fault: Fault) -> CallOutcome {
+        let request = format!("{} {}", call.path_and_query(), call.body());
         if let Some((first_request, outcome)) = self.stored_responses.get(&key) {
             assert_eq!(*first_request, request, "the key {key} was reused with a different body");
             return outcome.clone();
@@ -67,15 +67,15 @@ impl FakeProvider {
         }
     }
 
-    fn execute(&mut self, call: &Call) -> CallOutcome {
-        let segments: Vec<_> = call.target().split(['/', '?']).map(str::to_owned).collect();
+    fn execute(&mut self, call: &ProviderCall) -> CallOutcome {
+        let segments: Vec<_> = call.path_and_query().split(['/', '?']).map(str::to_owned).collect();
         let index = segments.get(3).and_then(|id| id.strip_prefix("pi_")?.parse::<usize>().ok()).unwrap_or(0);
         match call.endpoint {
             Endpoint::CreateIntent => {
-                self.intents.push("requires_confirmation");
-                self.intent(self.intents.len() - 1)
+                self.intent_statuses.push("requires_confirmation");
+                self.intent_response(self.intent_statuses.len() - 1)
             }
-            Endpoint::GetIntent => self.intent(index),
+            Endpoint::GetIntent => self.intent_response(index),
             Endpoint::ConfirmIntent => self.transition(index, &["requires_confirmation"], "requires_capture"),
             Endpoint::CaptureIntent => self.transition(index, &["requires_capture"], "succeeded"),
             Endpoint::CancelIntent => {
@@ -91,26 +91,29 @@ impl FakeProvider {
     }
 
     fn transition(&mut self, index: usize, from: &[&str], to: &'static str) -> CallOutcome {
-        if !from.contains(&self.intents[index]) {
-            return refused("payment_intent_unexpected_state");
+        if !from.contains(&self.intent_statuses[index]) {
+            return refused_outcome("payment_intent_unexpected_state");
         }
-        self.intents[index] = to;
-        self.intent(index)
+        self.intent_statuses[index] = to;
+        self.intent_response(index)
     }
 
-    fn intent(&self, index: usize) -> CallOutcome {
-        let received = if self.intents[index] == "succeeded" { PRICE } else { 0 };
-        intent_with(self.intents[index], json!({"id": format!("pi_{index}"), "amount_received": received}))
+    fn intent_response(&self, index: usize) -> CallOutcome {
+        let received = if self.intent_statuses[index] == "succeeded" { PRICE } else { 0 };
+        intent_outcome_with_fields(
+            self.intent_statuses[index],
+            json!({"id": format!("pi_{index}"), "amount_received": received}),
+        )
     }
 
-    fn create_refund(&mut self, call: &Call) -> CallOutcome {
+    fn create_refund(&mut self, call: &ProviderCall) -> CallOutcome {
         let body = call.body();
         let index =
             body.strip_prefix("payment_intent=pi_").and_then(|rest| rest.split('&').next()?.parse().ok());
         let index = index.expect("a refund's intent");
         let is_refunded = self.refunds.iter().any(|(intent, status)| *intent == index && *status != "failed");
-        if self.intents[index] != "succeeded" || is_refunded {
-            return refused("charge_already_refunded");
+        if self.intent_statuses[index] != "succeeded" || is_refunded {
+            return refused_outcome("charge_already_refunded");
         }
         self.refunds.push((index, "pending"));
         self.get_refund(self.refunds.len() - 1)
@@ -120,31 +123,31 @@ impl FakeProvider {
     fn get_refund(&mut self, index: usize) -> CallOutcome {
         let value = self.refund_json(index);
         if self.refunds[index].1 == "pending" {
-            self.refunds[index].1 = if index < self.failing_refunds { "failed" } else { "succeeded" };
+            self.refunds[index].1 = if index < self.failing_refund_count { "failed" } else { "succeeded" };
         }
-        CallOutcome::Success(Object::Refund(serde_json::from_value(value).expect("a refund")))
+        CallOutcome::Success(ProviderObject::Refund(serde_json::from_value(value).expect("a refund")))
     }
 
     fn list_refunds(&self) -> CallOutcome {
         let newest_first: Vec<_> =
             (0..self.refunds.len()).rev().map(|index| self.refund_json(index)).collect();
-        super::fixtures::refund_page(&newest_first, false)
+        super::fixtures::refund_page_outcome(&newest_first, false)
     }
 
     fn refund_json(&self, index: usize) -> Value {
         json!({"id": format!("re_{index}"), "status": self.refunds[index].1, "amount": PRICE})
     }
 
-    pub(super) fn unrefunded_charges(&self) -> usize {
+    pub(super) fn unrefunded_charge_count(&self) -> usize {
         let is_refunded = |index: usize| {
             self.refunds.iter().any(|(intent, status)| *intent == index && *status == "succeeded")
         };
-        (0..self.intents.len())
-            .filter(|index| self.intents[*index] == "succeeded" && !is_refunded(*index))
+        (0..self.intent_statuses.len())
+            .filter(|index| self.intent_statuses[*index] == "succeeded" && !is_refunded(*index))
             .count()
     }
 
-    pub(super) fn uncaptured_intents(&self) -> usize {
-        self.intents.iter().filter(|status| **status == "requires_capture").count()
+    pub(super) fn uncaptured_intent_count(&self) -> usize {
+        self.intent_statuses.iter().filter(|status| **status == "requires_capture").count()
     }
 }

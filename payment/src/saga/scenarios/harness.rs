@@ -2,40 +2,40 @@
 
 use std::collections::VecDeque;
 
-use engine::types::saga::{ProviderResult, Task, TaskReport, TaskStep};
+use engine::types::saga::{PaymentTask, PaymentTaskReport, PaymentTaskStep, ProviderResult};
 use engine::{LogDuration, LogTime};
 use serde_json::Value;
 
-use super::fixtures::{SHARD, START, refund_page, saga_tasks, task};
-use crate::client::{Call, CallOutcome, Endpoint};
-use crate::saga::core::{Action, OperationId, SagaCore};
+use super::fixtures::{SHARD, START_TIME, refund_page_outcome, saga_tasks, task_at_step};
+use crate::client::{CallOutcome, Endpoint, ProviderCall};
+use crate::saga::core::{OperationId, SagaAction, SagaCore};
 use crate::saga::{AlarmCause, ReportError, ReportStatus, RetryPolicy};
 
-pub(super) struct CoreHarness {
+pub(super) struct SagaCoreHarness {
     pub(super) core: SagaCore,
     pub(super) now: LogTime,
-    actions: VecDeque<Action>,
+    actions: VecDeque<SagaAction>,
     pub(super) alarms: Vec<AlarmCause>,
     /// Number of alarms that were marked as repeats.
-    pub(super) repeated_alarms: usize,
+    pub(super) repeated_alarm_count: usize,
     pending_call: Option<OperationId>,
 }
 
-impl CoreHarness {
-    /// Creates a core that has just become leader of a shard at time `START`. The shard's only task is at
+impl SagaCoreHarness {
+    /// Creates a core that has just become leader of a shard at time `START_TIME`. The shard's only task is at
     /// `step`.
-    pub(super) fn with_step(step: TaskStep) -> CoreHarness {
-        CoreHarness::with_task(task(step), START)
+    pub(super) fn with_step(step: PaymentTaskStep) -> SagaCoreHarness {
+        SagaCoreHarness::with_task(task_at_step(step), START_TIME)
     }
 
-    pub(super) fn with_task(task: Task, now: LogTime) -> CoreHarness {
+    pub(super) fn with_task(task: PaymentTask, now: LogTime) -> SagaCoreHarness {
         let core = SagaCore::new(RetryPolicy::default(), 42);
-        let mut harness = CoreHarness {
+        let mut harness = SagaCoreHarness {
             core,
             now,
             actions: VecDeque::new(),
             alarms: Vec::new(),
-            repeated_alarms: 0,
+            repeated_alarm_count: 0,
             pending_call: None,
         };
         harness.core.on_leader_elected(now, SHARD, vec![task]);
@@ -43,12 +43,12 @@ impl CoreHarness {
     }
 
     /// Returns the next action, collecting any alarms before it.
-    pub(super) fn next_action(&mut self) -> Option<Action> {
+    pub(super) fn next_action(&mut self) -> Option<SagaAction> {
         loop {
             self.actions.extend(self.core.take_actions());
             match self.actions.pop_front()? {
-                Action::Alarm(alarm) => {
-                    self.repeated_alarms += usize::from(alarm.is_repeat);
+                SagaAction::Alarm(alarm) => {
+                    self.repeated_alarm_count += usize::from(alarm.is_repeat);
                     self.alarms.push(alarm.cause);
                 }
                 action => return Some(action),
@@ -56,9 +56,9 @@ impl CoreHarness {
         }
     }
 
-    pub(super) fn expect_call(&mut self) -> Call {
+    pub(super) fn expect_call(&mut self) -> ProviderCall {
         match self.next_action() {
-            Some(Action::Call(op_id, call, _)) => {
+            Some(SagaAction::Call(op_id, call, _)) => {
                 self.pending_call = Some(op_id);
                 *call
             }
@@ -67,7 +67,7 @@ impl CoreHarness {
     }
 
     /// Expects a call to `endpoint` and completes it with `outcome`.
-    pub(super) fn respond(&mut self, endpoint: Endpoint, outcome: CallOutcome) -> Call {
+    pub(super) fn respond_to_call(&mut self, endpoint: Endpoint, outcome: CallOutcome) -> ProviderCall {
         let call = self.expect_call();
         assert_eq!(call.endpoint, endpoint);
         self.complete_call(outcome);
@@ -80,25 +80,25 @@ impl CoreHarness {
     }
 
     /// Expects a start permit request and grants or denies it.
-    pub(super) fn resolve_start(&mut self, is_granted: bool) {
+    pub(super) fn resolve_start_permit(&mut self, is_granted: bool) {
         match self.next_action() {
-            Some(Action::AwaitStart(op_id, ..)) => self.core.on_start_permit(self.now, op_id, is_granted),
+            Some(SagaAction::AwaitStart(op_id, ..)) => self.core.on_start_permit(self.now, op_id, is_granted),
             other => panic!("expected a start permit request, got {other:?}"),
         }
     }
 
-    pub(super) fn set_tasks(&mut self, tasks: Vec<Task>) {
+    pub(super) fn set_tasks(&mut self, tasks: Vec<PaymentTask>) {
         self.core.update_tasks(self.now, SHARD, saga_tasks(tasks));
     }
 
     /// Expects a call that lists refunds and completes it with `refunds` as the last page.
-    pub(super) fn respond_with_refunds(&mut self, refunds: &[Value]) -> Call {
-        self.respond(Endpoint::ListRefunds, refund_page(refunds, false))
+    pub(super) fn respond_with_refunds(&mut self, refunds: &[Value]) -> ProviderCall {
+        self.respond_to_call(Endpoint::ListRefunds, refund_page_outcome(refunds, false))
     }
 
     /// Delivers webhook event `number` for the otherwise unchanged task.
-    pub(super) fn deliver_event(&mut self, step: TaskStep, number: u64) {
-        self.set_tasks(vec![Task { pending_event: Some(number), ..task(step) }]);
+    pub(super) fn deliver_webhook_event(&mut self, step: PaymentTaskStep, number: u64) {
+        self.set_tasks(vec![PaymentTask { pending_event: Some(number), ..task_at_step(step) }]);
     }
 
     /// Accepts all pending reports and returns their results.
@@ -111,7 +111,7 @@ impl CoreHarness {
     pub(super) fn take_reports(&mut self) -> Vec<(u64, ProviderResult)> {
         let mut reports = Vec::new();
         while let Some(action) = self.next_action() {
-            let Action::Report(op_id, report) = action else {
+            let SagaAction::Report(op_id, report) = action else {
                 self.actions.push_front(action);
                 break;
             };
@@ -122,9 +122,9 @@ impl CoreHarness {
     }
 
     /// Returns the next action, if any, which must be a report.
-    pub(super) fn next_report(&mut self) -> Option<(OperationId, TaskReport)> {
+    pub(super) fn next_report(&mut self) -> Option<(OperationId, PaymentTaskReport)> {
         match self.next_action()? {
-            Action::Report(op_id, report) => Some((op_id, report)),
+            SagaAction::Report(op_id, report) => Some((op_id, report)),
             other => panic!("expected a report, got {other:?}"),
         }
     }

@@ -3,13 +3,13 @@
 
 mod authorize;
 mod crash;
+mod external_changes;
 mod fake_provider;
 mod fixtures;
 mod harness;
-mod outside;
 mod partial_refund;
 mod payment_options;
 mod recheck;
 mod reservation_model;
 mod scheduling;
-mod settle;
+mod settlement;

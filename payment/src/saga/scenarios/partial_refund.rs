@@ -5,7 +5,7 @@ use engine::types::saga::ProviderResult;
 use serde_json::Value;
 
 use super::fixtures::*;
-use super::harness::CoreHarness;
+use super::harness::SagaCoreHarness;
 use crate::client::Endpoint;
 use crate::saga::AlarmCause;
 
@@ -14,58 +14,62 @@ const PARTIAL_AMOUNT: u64 = 600;
 
 /// Runs a compensation whose recorded refund succeeded for `PARTIAL_AMOUNT`. `refunds` holds all refunds of
 /// the intent, and `captured` is the captured amount.
-fn after_partial_refund(refunds: &[Value], captured: u64) -> CoreHarness {
-    let mut harness = CoreHarness::with_step(compensate(Some("re_1")));
-    harness.respond(Endpoint::GetRefund, refund_with_amount("re_1", "succeeded", PARTIAL_AMOUNT));
+fn harness_after_partial_refund(refunds: &[Value], captured: u64) -> SagaCoreHarness {
+    let mut harness = SagaCoreHarness::with_step(compensate_step(Some("re_1")));
+    harness.respond_to_call(Endpoint::GetRefund, refund_outcome("re_1", "succeeded", PARTIAL_AMOUNT));
     harness.respond_with_refunds(refunds);
-    harness.respond(Endpoint::GetIntent, captured_intent(captured));
+    harness.respond_to_call(Endpoint::GetIntent, captured_intent_outcome(captured));
     harness
 }
 
 #[test]
 fn partial_capture_refunds_only_captured_amount() {
-    let mut harness = CoreHarness::with_step(compensate(None));
+    let mut harness = SagaCoreHarness::with_step(compensate_step(None));
     harness.respond_with_refunds(&[]);
-    harness.respond(Endpoint::CreateRefund, refund_with_amount("re_1", "succeeded", PARTIAL_AMOUNT));
+    harness.respond_to_call(Endpoint::CreateRefund, refund_outcome("re_1", "succeeded", PARTIAL_AMOUNT));
     assert_eq!(
         harness.take_results(),
         [compensation_created("re_1")],
         "the refund may not cover the captured amount"
     );
     let mut harness =
-        after_partial_refund(&[refund_json("re_1", "succeeded", PARTIAL_AMOUNT)], PARTIAL_AMOUNT);
+        harness_after_partial_refund(&[refund_json("re_1", "succeeded", PARTIAL_AMOUNT)], PARTIAL_AMOUNT);
     assert_eq!(harness.take_results(), [ProviderResult::Compensated]);
     assert!(harness.alarms.is_empty());
 }
 
 #[test]
 fn dashboard_refund_is_not_repeated() {
-    let mut harness = CoreHarness::with_step(compensate(None));
+    let mut harness = SagaCoreHarness::with_step(compensate_step(None));
     harness.respond_with_refunds(&[]);
-    harness.respond(Endpoint::CreateRefund, refused("charge_already_refunded"));
+    harness.respond_to_call(Endpoint::CreateRefund, refused_outcome("charge_already_refunded"));
     harness.advance_to_timer();
     harness.respond_with_refunds(&[refund_json("re_1", "succeeded", PARTIAL_AMOUNT)]);
-    harness.respond(Endpoint::GetIntent, captured_intent(PARTIAL_AMOUNT));
+    harness.respond_to_call(Endpoint::GetIntent, captured_intent_outcome(PARTIAL_AMOUNT));
     assert_eq!(harness.take_results(), [compensation_created("re_1"), ProviderResult::Compensated]);
 }
 
 #[test]
 fn already_refunded_error_is_verified_against_refund_list() {
-    let mut harness = CoreHarness::with_step(compensate(None));
+    let mut harness = SagaCoreHarness::with_step(compensate_step(None));
     harness.respond_with_refunds(&[]);
-    harness.respond(Endpoint::CreateRefund, refused("charge_already_refunded"));
+    harness.respond_to_call(Endpoint::CreateRefund, refused_outcome("charge_already_refunded"));
     harness.advance_to_timer();
     let refunds = [
         refund_json("re_2", "failed", PRICE - PARTIAL_AMOUNT),
         refund_json("re_1", "succeeded", PARTIAL_AMOUNT),
     ];
     harness.respond_with_refunds(&refunds);
-    harness.respond(Endpoint::GetIntent, captured_intent(PRICE));
+    harness.respond_to_call(Endpoint::GetIntent, captured_intent_outcome(PRICE));
     assert!(harness.is_idle());
     harness.advance_to_timer();
     let call = harness
-        .respond(Endpoint::CreateRefund, refund_with_amount("re_3", "pending", PRICE - PARTIAL_AMOUNT));
-    assert!(call.key().is_some_and(|key| key.contains("compensate-2")), "{:?}", call.key());
+        .respond_to_call(Endpoint::CreateRefund, refund_outcome("re_3", "pending", PRICE - PARTIAL_AMOUNT));
+    assert!(
+        call.idempotency_key().is_some_and(|key| key.contains("compensate-2")),
+        "{:?}",
+        call.idempotency_key()
+    );
     assert_eq!(harness.take_results(), [compensation_created("re_3")]);
 }
 
@@ -77,15 +81,18 @@ fn compensation_waits_for_all_partial_refunds() {
             refund_json("re_1", "succeeded", PARTIAL_AMOUNT),
         ]
     };
-    let mut harness = after_partial_refund(&refunds_with("pending"), PRICE);
+    let mut harness = harness_after_partial_refund(&refunds_with("pending"), PRICE);
     assert!(harness.is_idle());
     harness.advance_to_timer();
-    harness.respond(Endpoint::GetRefund, refund_with_amount("re_1", "succeeded", PARTIAL_AMOUNT));
+    harness.respond_to_call(Endpoint::GetRefund, refund_outcome("re_1", "succeeded", PARTIAL_AMOUNT));
     harness.respond_with_refunds(&refunds_with("succeeded"));
-    harness.respond(Endpoint::GetIntent, captured_intent(PRICE));
+    harness.respond_to_call(Endpoint::GetIntent, captured_intent_outcome(PRICE));
     assert_eq!(harness.take_results(), [ProviderResult::Compensated]);
 
-    let mut harness = after_partial_refund(&refunds_with("failed"), PRICE);
-    assert_eq!(harness.take_results(), [ProviderResult::CompensationFailed(code("refund_incomplete"))]);
+    let mut harness = harness_after_partial_refund(&refunds_with("failed"), PRICE);
+    assert_eq!(
+        harness.take_results(),
+        [ProviderResult::CompensationFailed(decline_code("refund_incomplete"))]
+    );
     assert_eq!(harness.alarms, [AlarmCause::RefundFailed("refund_incomplete".to_owned())]);
 }

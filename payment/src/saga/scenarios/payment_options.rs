@@ -1,14 +1,17 @@
 //! Request bodies for confirmation tokens, saved cards, receipts and the shop's reference.
 
-use engine::saga::{IntentOptions, PaymentOptions, ProviderResult, Task, TaskStep};
+use engine::saga::{IntentOptions, PaymentOptions, PaymentTask, PaymentTaskStep, ProviderResult};
 use serde_json::json;
 
 use super::fixtures::*;
-use super::harness::CoreHarness;
+use super::harness::SagaCoreHarness;
 use crate::client::{CallOutcome, Endpoint};
 
-fn harness(step: TaskStep, options: IntentOptions) -> CoreHarness {
-    CoreHarness::with_task(Task { intent_options: Some(Box::new(options)), ..task(step) }, START)
+fn harness_with_options(step: PaymentTaskStep, options: IntentOptions) -> SagaCoreHarness {
+    SagaCoreHarness::with_task(
+        PaymentTask { intent_options: Some(Box::new(options)), ..task_at_step(step) },
+        START_TIME,
+    )
 }
 
 fn token_options(has_return_url: bool) -> IntentOptions {
@@ -24,7 +27,7 @@ fn intent_carries_reference_customer_and_email() {
         ..PaymentOptions::default()
     };
     let options = IntentOptions { payment, reference: "cart 7&x".parse().ok(), has_return_url: false };
-    let call = harness(create(), options).expect_call();
+    let call = harness_with_options(create_step(), options).expect_call();
     let expected = "&metadata%5Bbody%5D=3&metadata%5Breference%5D=cart+7%26x&customer=cus_1&receipt_email=a%2Bb%40shop.example";
     assert!(call.body().ends_with(expected), "{}", call.body());
 }
@@ -32,15 +35,15 @@ fn intent_carries_reference_customer_and_email() {
 #[test]
 fn confirmation_token_is_sent_only_to_confirm() {
     for has_return_url in [false, true] {
-        let call = harness(create(), token_options(has_return_url)).expect_call();
+        let call = harness_with_options(create_step(), token_options(has_return_url)).expect_call();
         assert!(call.body().contains("automatic_payment_methods%5Benabled%5D=true"));
         assert_eq!(call.body().contains("allow_redirects%5D=never"), !has_return_url);
         assert!(!call.body().contains("&payment_method"), "{}", call.body());
     }
-    let call = harness(confirm(), token_options(true)).expect_call();
+    let call = harness_with_options(confirm_step(), token_options(true)).expect_call();
     assert!(call.body().contains("use_stripe_sdk=false"), "{}", call.body());
     assert!(
-        call.body().starts_with(&format!("confirmation_token={}&return_url=", card())),
+        call.body().starts_with(&format!("confirmation_token={}&return_url=", visa_card())),
         "{}",
         call.body()
     );
@@ -48,12 +51,13 @@ fn confirmation_token_is_sent_only_to_confirm() {
 
 #[test]
 fn intent_that_waits_for_its_token_is_not_declined() {
-    let mut harness = harness(confirm(), token_options(true));
-    harness.respond(Endpoint::ConfirmIntent, CallOutcome::KeyExhausted { status: 500 });
-    harness.respond(Endpoint::GetIntent, intent("requires_payment_method"));
+    let mut harness = harness_with_options(confirm_step(), token_options(true));
+    harness.respond_to_call(Endpoint::ConfirmIntent, CallOutcome::KeyExhausted { status: 500 });
+    harness.respond_to_call(Endpoint::GetIntent, intent_outcome("requires_payment_method"));
     harness.advance_to_timer();
-    harness.respond(Endpoint::ConfirmIntent, CallOutcome::KeyExhausted { status: 500 });
+    harness.respond_to_call(Endpoint::ConfirmIntent, CallOutcome::KeyExhausted { status: 500 });
     let error = json!({"last_payment_error": {"decline_code": "lost_card"}});
-    harness.respond(Endpoint::GetIntent, intent_with("requires_payment_method", error));
-    assert_eq!(harness.take_results(), [ProviderResult::Declined(code("lost_card"))]);
+    harness
+        .respond_to_call(Endpoint::GetIntent, intent_outcome_with_fields("requires_payment_method", error));
+    assert_eq!(harness.take_results(), [ProviderResult::Declined(decline_code("lost_card"))]);
 }

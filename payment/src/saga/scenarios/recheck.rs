@@ -1,30 +1,33 @@
 //! Recheck scenarios: a succeeded refund is polled periodically, because it can still fail at the bank and
 //! the webhook event may be lost.
 
-use engine::types::saga::{ProviderResult, Task};
+use engine::types::saga::{PaymentTask, ProviderResult};
 use engine::{LogDuration, LogTime};
 
 use super::fixtures::*;
-use super::harness::CoreHarness;
+use super::harness::SagaCoreHarness;
 use crate::client::Endpoint;
 use crate::saga::AlarmCause;
 
 const DAY: LogDuration = LogDuration::from_secs(24 * 3_600);
 const RECHECK_PERIOD: LogDuration = LogDuration::from_secs(30 * 24 * 3_600);
 
-fn recheck_harness(is_operator_refund: bool) -> CoreHarness {
-    let step = recheck(is_operator_refund.then(refund_id));
-    CoreHarness::with_task(Task { due: START.after(RECHECK_PERIOD), ..task(step) }, START)
+fn recheck_harness(is_operator_refund: bool) -> SagaCoreHarness {
+    let step = recheck_step(is_operator_refund.then(refund_id));
+    SagaCoreHarness::with_task(
+        PaymentTask { deadline: START_TIME.after(RECHECK_PERIOD), ..task_at_step(step) },
+        START_TIME,
+    )
 }
 
 #[test]
 fn succeeded_refund_is_polled_daily_without_reports() {
     let mut harness = recheck_harness(true);
-    let (mut polls, period_end) = (0, START.after(RECHECK_PERIOD));
+    let (mut polls, period_end) = (0, START_TIME.after(RECHECK_PERIOD));
     while harness.core.wake_at(SHARD).is_some_and(|at| at < period_end) {
         assert!(harness.advance_to_timer() <= DAY);
-        let call = harness.respond(Endpoint::GetRefund, full_refund("re_1", "succeeded"));
-        assert!(call.target().ends_with("/refunds/re_1"), "{}", call.target());
+        let call = harness.respond_to_call(Endpoint::GetRefund, full_refund_outcome("re_1", "succeeded"));
+        assert!(call.path_and_query().ends_with("/refunds/re_1"), "{}", call.path_and_query());
         polls += 1;
     }
     assert!((30..=61).contains(&polls), "{polls} polls in 30 days");
@@ -36,15 +39,15 @@ fn succeeded_refund_is_polled_daily_without_reports() {
 #[test]
 fn returned_refund_is_detected_without_webhook() {
     for (is_operator_refund, expected) in [
-        (true, ProviderResult::RefundFailed(refund_id(), code("expired_or_canceled_card"))),
-        (false, ProviderResult::CompensationFailed(code("expired_or_canceled_card"))),
+        (true, ProviderResult::RefundFailed(refund_id(), decline_code("expired_or_canceled_card"))),
+        (false, ProviderResult::CompensationFailed(decline_code("expired_or_canceled_card"))),
     ] {
         let mut harness = recheck_harness(is_operator_refund);
         harness.advance_to_timer();
-        harness.respond(Endpoint::GetRefund, full_refund("re_1", "succeeded"));
+        harness.respond_to_call(Endpoint::GetRefund, full_refund_outcome("re_1", "succeeded"));
         assert!(harness.is_idle());
         harness.advance_to_timer();
-        harness.respond(Endpoint::GetRefund, full_refund("re_1", "failed"));
+        harness.respond_to_call(Endpoint::GetRefund, full_refund_outcome("re_1", "failed"));
         assert_eq!(harness.take_results(), [expected]);
         assert_eq!(harness.alarms, [AlarmCause::RefundFailed("expired_or_canceled_card".to_owned())]);
     }
@@ -54,9 +57,9 @@ fn returned_refund_is_detected_without_webhook() {
 fn failed_poll_is_retried_within_seconds() {
     let mut harness = recheck_harness(true);
     harness.advance_to_timer();
-    harness.respond(Endpoint::GetRefund, timed_out());
+    harness.respond_to_call(Endpoint::GetRefund, timed_out_outcome());
     assert!(harness.advance_to_timer() < LogDuration::from_secs(1));
-    harness.respond(Endpoint::GetRefund, refused("resource_missing"));
+    harness.respond_to_call(Endpoint::GetRefund, refused_outcome("resource_missing"));
     assert!(
         harness.advance_to_timer() < LogDuration::from_secs(2),
         "the API key may be wrong, so the refusal says nothing about the refund"
@@ -69,13 +72,15 @@ fn failed_poll_is_retried_within_seconds() {
 fn rechecks_spread_over_a_day_and_are_counted_separately() {
     let mut harness = recheck_harness(true);
     let nth_refund_id = |number: u64| engine::RefundId::new(SHARD, 0, number);
-    let recheck_task =
-        |number| Task { due: START.after(RECHECK_PERIOD), ..task(recheck(Some(nth_refund_id(number)))) };
-    harness.core.on_leader_elected(START, SHARD, (0..1_000).map(recheck_task).collect());
+    let recheck_task = |number| PaymentTask {
+        deadline: START_TIME.after(RECHECK_PERIOD),
+        ..task_at_step(recheck_step(Some(nth_refund_id(number))))
+    };
+    harness.core.on_leader_elected(START_TIME, SHARD, (0..1_000).map(recheck_task).collect());
     assert!(harness.is_idle());
     assert_eq!((harness.core.task_count(), harness.core.recheck_count()), (0, 1_000));
     let by_hour = (1..=24).map(|hour| {
-        harness.core.on_timer(LogTime(START.0 + hour * 3_600_000), SHARD);
+        harness.core.on_timer(LogTime(START_TIME.0 + hour * 3_600_000), SHARD);
         std::iter::from_fn(|| harness.next_action()).count()
     });
     let by_hour: Vec<_> = by_hour.collect();

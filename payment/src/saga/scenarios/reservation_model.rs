@@ -1,66 +1,68 @@
 //! In-memory model of a reservation's saga state: the current step and its transitions.
 
-use engine::types::saga::{ProviderResult, Task, TaskReport, TaskStep};
+use engine::types::saga::{PaymentTask, PaymentTaskReport, PaymentTaskStep, ProviderResult};
 use engine::types::text::IntentId;
 
-use super::fixtures::{card, create, order, task};
+use super::fixtures::{create_step, order_id, task_at_step, visa_card};
 use crate::saga::ReportStatus;
 
 #[derive(Debug)]
 pub(super) struct ReservationModel {
-    pub(super) step: Option<TaskStep>,
+    pub(super) step: Option<PaymentTaskStep>,
     /// Whether the payment was abandoned, so that the buyer must end up uncharged.
     pub(super) is_abandoned: bool,
 }
 
 impl ReservationModel {
     pub(super) fn new() -> ReservationModel {
-        ReservationModel { step: Some(TaskStep::Start), is_abandoned: false }
+        ReservationModel { step: Some(PaymentTaskStep::Start), is_abandoned: false }
     }
 
-    pub(super) fn task(&self) -> Option<Task> {
-        self.step.clone().map(task)
+    pub(super) fn task(&self) -> Option<PaymentTask> {
+        self.step.clone().map(task_at_step)
     }
 
     /// Applies `report` if it matches the current step.
-    pub(super) fn apply(&mut self, report: &TaskReport) -> ReportStatus {
+    pub(super) fn apply(&mut self, report: &PaymentTaskReport) -> ReportStatus {
         let Some(step) = self.step.clone() else { return ReportStatus::Stale };
         let next_step = match (step, report.result.clone()) {
-            (TaskStep::Start, ProviderResult::StartedWithWindow(_)) => Some(create()),
-            (TaskStep::Create { .. }, ProviderResult::Created(intent)) => {
-                Some(TaskStep::Confirm { intent, method: card(), return_url: None })
+            (PaymentTaskStep::Start, ProviderResult::StartedWithWindow(_)) => Some(create_step()),
+            (PaymentTaskStep::Create { .. }, ProviderResult::Created(intent)) => {
+                Some(PaymentTaskStep::Confirm { intent, method: visa_card(), return_url: None })
             }
             (
-                TaskStep::Confirm { .. } | TaskStep::Poll { .. },
+                PaymentTaskStep::Confirm { .. } | PaymentTaskStep::Poll { .. },
                 ProviderResult::StartedWithWindow(_) | ProviderResult::Created(_),
             ) => {
                 return ReportStatus::Stale;
             }
-            (TaskStep::Confirm { .. } | TaskStep::Poll { .. }, ProviderResult::TimedOut) => {
-                self.abandon();
+            (PaymentTaskStep::Confirm { .. } | PaymentTaskStep::Poll { .. }, ProviderResult::TimedOut) => {
+                self.abandon_payment();
                 return ReportStatus::Accepted;
             }
-            (TaskStep::Confirm { intent, .. } | TaskStep::Poll { intent }, result) => {
+            (PaymentTaskStep::Confirm { intent, .. } | PaymentTaskStep::Poll { intent }, result) => {
                 step_after_confirmation(intent, &result)
             }
-            (TaskStep::Capture { .. }, ProviderResult::Captured) => None,
-            (TaskStep::Cancel { .. }, ProviderResult::Cancelled) => None,
-            (TaskStep::Cancel { intent }, ProviderResult::Captured) => {
-                Some(TaskStep::Compensate { intent, provider_refund: None })
+            (PaymentTaskStep::Capture { .. }, ProviderResult::Captured) => None,
+            (PaymentTaskStep::Cancel { .. }, ProviderResult::Cancelled) => None,
+            (PaymentTaskStep::Cancel { intent }, ProviderResult::Captured) => {
+                Some(PaymentTaskStep::Compensate { intent, provider_refund: None })
             }
             (
-                TaskStep::Compensate { intent, provider_refund: None },
+                PaymentTaskStep::Compensate { intent, provider_refund: None },
                 ProviderResult::CompensationCreated(provider_id),
-            ) => Some(TaskStep::Compensate { intent, provider_refund: Some(provider_id) }),
-            (TaskStep::Compensate { provider_refund: Some(_), .. }, ProviderResult::Compensated) => None,
+            ) => Some(PaymentTaskStep::Compensate { intent, provider_refund: Some(provider_id) }),
+            (PaymentTaskStep::Compensate { provider_refund: Some(_), .. }, ProviderResult::Compensated) => {
+                None
+            }
             (
-                TaskStep::Compensate { intent, provider_refund: Some(_) },
+                PaymentTaskStep::Compensate { intent, provider_refund: Some(_) },
                 ProviderResult::CompensationFailed(_),
-            ) => Some(TaskStep::Compensate { intent, provider_refund: None }),
-            (TaskStep::Capture { .. }, ProviderResult::CaptureFailed(code)) => {
+            ) => Some(PaymentTaskStep::Compensate { intent, provider_refund: None }),
+            (PaymentTaskStep::Capture { .. }, ProviderResult::CaptureFailed(code)) => {
                 panic!("the capture failed: {code}")
             }
-            (TaskStep::Create { .. }, ProviderResult::Rejected(code)) => {
+            (PaymentTaskStep::Create { .. }, ProviderResult::Rejected(code)) => {
                 panic!("the attempt was rejected: {code}")
             }
             _ => return ReportStatus::Stale,
@@ -70,11 +72,11 @@ impl ReservationModel {
     }
 
     /// Expires the payment. An intent that may be authorized is cancelled; an existing order is unaffected.
-    pub(super) fn abandon(&mut self) {
+    pub(super) fn abandon_payment(&mut self) {
         let next_step = match self.step.take() {
-            Some(TaskStep::Start | TaskStep::Create { .. }) => None,
-            Some(TaskStep::Confirm { intent, .. } | TaskStep::Poll { intent }) => {
-                Some(TaskStep::Cancel { intent })
+            Some(PaymentTaskStep::Start | PaymentTaskStep::Create { .. }) => None,
+            Some(PaymentTaskStep::Confirm { intent, .. } | PaymentTaskStep::Poll { intent }) => {
+                Some(PaymentTaskStep::Cancel { intent })
             }
             other => {
                 self.step = other;
@@ -86,10 +88,12 @@ impl ReservationModel {
     }
 }
 
-fn step_after_confirmation(intent: IntentId, result: &ProviderResult) -> Option<TaskStep> {
+fn step_after_confirmation(intent: IntentId, result: &ProviderResult) -> Option<PaymentTaskStep> {
     match result {
-        ProviderResult::Authorized { .. } => Some(TaskStep::Capture { intent, order: order() }),
-        ProviderResult::Processing | ProviderResult::ActionRequired(_) => Some(TaskStep::Poll { intent }),
+        ProviderResult::Authorized { .. } => Some(PaymentTaskStep::Capture { intent, order: order_id() }),
+        ProviderResult::Processing | ProviderResult::ActionRequired(_) => {
+            Some(PaymentTaskStep::Poll { intent })
+        }
         other => panic!("unexpected result for a valid card: {other:?}"),
     }
 }

@@ -5,7 +5,7 @@ use std::sync::MutexGuard;
 
 use super::SimDisk;
 use super::inode::{Inode, SplitMix64};
-use super::state::State;
+use super::state::DiskState;
 
 impl SimDisk {
     /// Simulates a power loss and reboot.
@@ -20,10 +20,10 @@ impl SimDisk {
         }
         for change in std::mem::take(&mut state.unsynced_changes) {
             if rng.next_bool() {
-                change.apply(&mut state.durable_names);
+                change.apply(&mut state.durable_dir_entries);
             }
         }
-        state.names = state.durable_names.clone();
+        state.dir_entries = state.durable_dir_entries.clone();
         self.reboot(state);
     }
 
@@ -33,8 +33,8 @@ impl SimDisk {
         self.reboot(self.shared.state());
     }
 
-    fn reboot(&self, mut state: MutexGuard<'_, State>) {
-        state.boot += 1;
+    fn reboot(&self, mut state: MutexGuard<'_, DiskState>) {
+        state.boot_count += 1;
         state.locks.clear();
         state.faults.power_on();
         state.handle_counts.clear();
@@ -46,7 +46,7 @@ impl SimDisk {
     /// Cuts the power after `operations` more mutating operations (create, write, sync, rename, remove).
     /// Every call then fails until [`SimDisk::crash`] or [`SimDisk::kill`].
     pub fn cut_power_after(&self, operations: u64) {
-        self.shared.state().faults.operations_left = Some(operations);
+        self.shared.state().faults.operations_until_power_cut = Some(operations);
     }
 
     pub fn is_powered_off(&self) -> bool {
@@ -58,7 +58,7 @@ impl SimDisk {
     /// As on Linux, the affected pages are then marked clean: reads still return them, but a later sync does
     /// not write them.
     pub fn fail_sync_after(&self, syncs: u64) {
-        self.shared.state().faults.syncs_left = Some(syncs);
+        self.shared.state().faults.syncs_until_failure = Some(syncs);
     }
 
     /// Fails the next sync of the file at `path`, with the same effects as [`SimDisk::fail_sync_after`].
@@ -67,7 +67,7 @@ impl SimDisk {
     /// Panics if the file does not exist.
     pub fn fail_next_sync_of(&self, path: &Path) {
         let mut state = self.shared.state();
-        let id = *state.names.get(path).expect("file must exist");
+        let id = *state.dir_entries.get(path).expect("file must exist");
         state.faults.failing_inode = Some(id);
     }
 
@@ -112,7 +112,7 @@ impl SimDisk {
     /// # Panics
     /// Panics if the file does not exist.
     pub fn flip_bit(&self, path: &Path, offset: usize, bit: u8) {
-        self.visit(path, |inode| inode.flip_bit(offset, bit));
+        self.with_inode(path, |inode| inode.flip_bit(offset, bit));
     }
 
     /// Durably truncates a file to `len` bytes.
@@ -120,7 +120,7 @@ impl SimDisk {
     /// # Panics
     /// Panics if the file does not exist.
     pub fn truncate(&self, path: &Path, len: usize) {
-        self.visit(path, |inode| inode.truncate(len));
+        self.with_inode(path, |inode| inode.truncate(len));
     }
 
     /// Returns a file's contents, including unsynced writes.
@@ -129,18 +129,18 @@ impl SimDisk {
     /// Panics if the file does not exist.
     pub fn contents(&self, path: &Path) -> Vec<u8> {
         let mut bytes = Vec::new();
-        self.visit(path, |inode| bytes.clone_from(&inode.visible));
+        self.with_inode(path, |inode| bytes.clone_from(&inode.visible_bytes));
         bytes
     }
 
     /// Returns the sorted paths of all visible files.
     pub fn files(&self) -> Vec<PathBuf> {
-        self.shared.state().names.keys().cloned().collect()
+        self.shared.state().dir_entries.keys().cloned().collect()
     }
 
-    fn visit(&self, path: &Path, visit: impl FnOnce(&mut Inode)) {
+    fn with_inode(&self, path: &Path, visit: impl FnOnce(&mut Inode)) {
         let mut state = self.shared.state();
-        let id = *state.names.get(path).expect("file must exist");
+        let id = *state.dir_entries.get(path).expect("file must exist");
         visit(state.inodes.get_mut(&id).expect("directory entry refers to an inode"));
     }
 }

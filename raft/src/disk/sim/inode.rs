@@ -10,14 +10,14 @@ pub(super) type InodeId = u64;
 #[derive(Default)]
 pub(super) struct Inode {
     /// Contents as returned by reads (the page cache).
-    pub(super) visible: Vec<u8>,
+    pub(super) visible_bytes: Vec<u8>,
     /// Contents on the device.
-    durable: Vec<u8>,
+    durable_bytes: Vec<u8>,
     /// Writes since the last sync, oldest first.
-    unsynced: Vec<Write>,
+    unsynced_writes: Vec<UnsyncedWrite>,
 }
 
-struct Write {
+struct UnsyncedWrite {
     offset: usize,
     bytes: Vec<u8>,
 }
@@ -25,38 +25,38 @@ struct Write {
 impl Inode {
     pub(super) fn read(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
         let start = usize::try_from(offset).map_err(|_| io::ErrorKind::UnexpectedEof)?;
-        let end = start.checked_add(buffer.len()).filter(|&end| end <= self.visible.len());
+        let end = start.checked_add(buffer.len()).filter(|&end| end <= self.visible_bytes.len());
         let end = end.ok_or(io::ErrorKind::UnexpectedEof)?;
-        buffer.copy_from_slice(&self.visible[start..end]);
+        buffer.copy_from_slice(&self.visible_bytes[start..end]);
         Ok(())
     }
 
     pub(super) fn write(&mut self, offset: usize, bytes: &[u8]) {
-        copy_into(&mut self.visible, offset, bytes);
-        self.unsynced.push(Write { offset, bytes: bytes.to_vec() });
+        copy_into(&mut self.visible_bytes, offset, bytes);
+        self.unsynced_writes.push(UnsyncedWrite { offset, bytes: bytes.to_vec() });
     }
 
     pub(super) fn sync(&mut self) {
-        for write in self.unsynced.drain(..) {
-            copy_into(&mut self.durable, write.offset, &write.bytes);
+        for write in self.unsynced_writes.drain(..) {
+            copy_into(&mut self.durable_bytes, write.offset, &write.bytes);
         }
     }
 
     /// Models a failed sync: unsynced pages stay readable but are marked clean and never reach the device.
     pub(super) fn discard_unsynced(&mut self) {
-        self.unsynced.clear();
+        self.unsynced_writes.clear();
     }
 
     /// Resets the visible contents to the durable contents plus the unsynced writes.
     pub(super) fn drop_cache(&mut self) {
-        self.visible.clone_from(&self.durable);
-        for write in &self.unsynced {
-            copy_into(&mut self.visible, write.offset, &write.bytes);
+        self.visible_bytes.clone_from(&self.durable_bytes);
+        for write in &self.unsynced_writes {
+            copy_into(&mut self.visible_bytes, write.offset, &write.bytes);
         }
     }
 
     pub(super) fn flip_bit(&mut self, offset: usize, bit: u8) {
-        for bytes in [&mut self.visible, &mut self.durable] {
+        for bytes in [&mut self.visible_bytes, &mut self.durable_bytes] {
             if let Some(byte) = bytes.get_mut(offset) {
                 *byte ^= 1 << (bit % 8);
             }
@@ -65,20 +65,20 @@ impl Inode {
 
     /// Truncates both the visible and the durable contents to `len` bytes.
     pub(super) fn truncate(&mut self, len: usize) {
-        self.visible.truncate(len);
-        self.durable.truncate(len);
-        self.unsynced.clear();
+        self.visible_bytes.truncate(len);
+        self.durable_bytes.truncate(len);
+        self.unsynced_writes.clear();
     }
 
     /// Picks an outcome for each unsynced write: lost, complete, a prefix only, some sectors only, or
     /// garbled.
     pub(super) fn crash(&mut self, rng: &mut SplitMix64) {
-        for write in std::mem::take(&mut self.unsynced) {
+        for write in std::mem::take(&mut self.unsynced_writes) {
             match rng.next_below(5) {
                 0 => {}
-                1 => copy_into(&mut self.durable, write.offset, &write.bytes),
+                1 => copy_into(&mut self.durable_bytes, write.offset, &write.bytes),
                 2 => copy_into(
-                    &mut self.durable,
+                    &mut self.durable_bytes,
                     write.offset,
                     &write.bytes[..rng.next_below(write.bytes.len() + 1)],
                 ),
@@ -86,24 +86,24 @@ impl Inode {
                 _ => self.garble(&write, rng),
             }
         }
-        self.visible.clone_from(&self.durable);
+        self.visible_bytes.clone_from(&self.durable_bytes);
     }
 
-    fn keep_some_sectors(&mut self, write: &Write, rng: &mut SplitMix64) {
+    fn keep_some_sectors(&mut self, write: &UnsyncedWrite, rng: &mut SplitMix64) {
         for (number, sector) in write.bytes.chunks(SECTOR_BYTES).enumerate() {
             if rng.next_bool() {
-                copy_into(&mut self.durable, write.offset + number * SECTOR_BYTES, sector);
+                copy_into(&mut self.durable_bytes, write.offset + number * SECTOR_BYTES, sector);
             }
         }
     }
 
-    fn garble(&mut self, write: &Write, rng: &mut SplitMix64) {
+    fn garble(&mut self, write: &UnsyncedWrite, rng: &mut SplitMix64) {
         let mut bytes = write.bytes.clone();
         let garbled_from = rng.next_below(bytes.len() + 1);
         for byte in &mut bytes[garbled_from..] {
             *byte = rng.next_u64().to_le_bytes()[0];
         }
-        copy_into(&mut self.durable, write.offset, &bytes);
+        copy_into(&mut self.durable_bytes, write.offset, &bytes);
     }
 }
 

@@ -10,33 +10,33 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 
 use inode::InodeId;
-use state::State;
+use state::DiskState;
 
-use super::{Disk, File, Lock};
+use super::{Disk, File, FileLockGuard};
 use crate::blocking::lock;
 
 /// A simulated disk. Clones share the same files, as processes on one machine do.
 #[derive(Clone, Default)]
 pub struct SimDisk {
-    shared: Arc<Shared>,
+    shared: Arc<SharedDiskState>,
     /// Value of the boot counter when this handle was created. Each crash or kill increments the counter,
     /// which invalidates the handle. `None` if the handle is always valid.
-    boot: Option<u64>,
+    boot_count: Option<u64>,
 }
 
 #[derive(Default)]
-struct Shared {
-    state: Mutex<State>,
+struct SharedDiskState {
+    state: Mutex<DiskState>,
     syncs_resumed: Condvar,
 }
 
-impl Shared {
-    fn state(&self) -> MutexGuard<'_, State> {
+impl SharedDiskState {
+    fn state(&self) -> MutexGuard<'_, DiskState> {
         lock(&self.state)
     }
 
     /// Locks the state, blocking while syncs are stalled by [`SimDisk::stall_syncs`].
-    fn state_for_sync(&self) -> MutexGuard<'_, State> {
+    fn state_for_sync(&self) -> MutexGuard<'_, DiskState> {
         let state = self.state();
         self.syncs_resumed
             .wait_while(state, |state| state.faults.is_sync_stalled)
@@ -53,18 +53,18 @@ impl SimDisk {
     /// Returns a handle for a newly started process. All operations on it fail after the next
     /// [`SimDisk::crash`] or [`SimDisk::kill`], even if the process's threads keep running.
     pub fn process_handle(&self) -> Arc<dyn Disk> {
-        let boot = Some(self.shared.state().boot);
-        Arc::new(SimDisk { shared: Arc::clone(&self.shared), boot })
+        let boot_count = Some(self.shared.state().boot_count);
+        Arc::new(SimDisk { shared: Arc::clone(&self.shared), boot_count })
     }
 
-    fn state(&self) -> io::Result<MutexGuard<'_, State>> {
+    fn state(&self) -> io::Result<MutexGuard<'_, DiskState>> {
         let state = self.shared.state();
-        state.check_alive(self.boot)?;
+        state.check_alive(self.boot_count)?;
         Ok(state)
     }
 
-    fn file(&self, inode: InodeId, boot: u64) -> Arc<dyn File> {
-        Arc::new(SimFile { shared: Arc::clone(&self.shared), inode, boot })
+    fn file_handle(&self, inode: InodeId, boot_count: u64) -> Arc<dyn File> {
+        Arc::new(SimFile { shared: Arc::clone(&self.shared), inode, boot_count })
     }
 }
 
@@ -76,14 +76,14 @@ impl Disk for SimDisk {
     fn create(&self, path: &Path) -> io::Result<Arc<dyn File>> {
         let mut state = self.state()?;
         let inode = state.create(path)?;
-        Ok(self.file(inode, state.boot))
+        Ok(self.file_handle(inode, state.boot_count))
     }
 
     fn open(&self, path: &Path) -> io::Result<Arc<dyn File>> {
         let mut state = self.state()?;
-        let inode = state.find(path)?;
+        let inode = state.find_inode(path)?;
         state.add_handle(inode);
-        Ok(self.file(inode, state.boot))
+        Ok(self.file_handle(inode, state.boot_count))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -100,66 +100,70 @@ impl Disk for SimDisk {
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
         let mut state = self.shared.state_for_sync();
-        state.check_alive(self.boot)?;
+        state.check_alive(self.boot_count)?;
         state.sync_dir(dir)
     }
 
-    fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>> {
+    fn lock(&self, path: &Path) -> io::Result<Box<dyn FileLockGuard>> {
         let mut state = self.state()?;
         if !state.locks.insert(path.to_owned()) {
             return Err(io::ErrorKind::WouldBlock.into());
         }
-        Ok(Box::new(SimLock { shared: Arc::clone(&self.shared), path: path.to_owned(), boot: state.boot }))
+        Ok(Box::new(SimLock {
+            shared: Arc::clone(&self.shared),
+            path: path.to_owned(),
+            boot_count: state.boot_count,
+        }))
     }
 }
 
 /// An open file. All operations on it fail after a crash or kill.
 struct SimFile {
-    shared: Arc<Shared>,
+    shared: Arc<SharedDiskState>,
     inode: InodeId,
-    boot: u64,
+    boot_count: u64,
 }
 
 impl Drop for SimFile {
     fn drop(&mut self) {
-        self.shared.state().close(self.inode, self.boot);
+        self.shared.state().close(self.inode, self.boot_count);
     }
 }
 
 impl File for SimFile {
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<()> {
-        self.shared.state().inode(self.inode, self.boot)?.read(offset, buffer)
+        self.shared.state().inode(self.inode, self.boot_count)?.read(offset, buffer)
     }
 
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        self.shared.state().write(self.inode, self.boot, offset, bytes)
+        self.shared.state().write(self.inode, self.boot_count, offset, bytes)
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.shared.state_for_sync().sync(self.inode, self.boot)
+        self.shared.state_for_sync().sync(self.inode, self.boot_count)
     }
 
     fn drop_cache(&self) -> io::Result<()> {
-        self.shared.state().drop_cache(self.inode, self.boot)
+        self.shared.state().drop_cache(self.inode, self.boot_count)
     }
 
     fn len(&self) -> io::Result<u64> {
-        Ok(self.shared.state().inode(self.inode, self.boot)?.visible.len() as u64)
+        Ok(self.shared.state().inode(self.inode, self.boot_count)?.visible_bytes.len() as u64)
     }
 }
 
 struct SimLock {
-    shared: Arc<Shared>,
+    shared: Arc<SharedDiskState>,
     path: PathBuf,
-    boot: u64,
+    boot_count: u64,
 }
 
-impl Lock for SimLock {}
+impl FileLockGuard for SimLock {}
 
 impl Drop for SimLock {
     fn drop(&mut self) {
         let mut state = self.shared.state();
-        if state.boot == self.boot {
+        if state.boot_count == self.boot_count {
             state.locks.remove(&self.path);
         }
     }

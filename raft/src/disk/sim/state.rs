@@ -7,14 +7,14 @@ use std::path::{Path, PathBuf};
 use super::inode::{Inode, InodeId};
 
 #[derive(Default)]
-pub(super) struct State {
+pub(super) struct DiskState {
     /// Boot counter. Each crash or kill increments it, which invalidates files opened earlier.
-    pub(super) boot: u64,
+    pub(super) boot_count: u64,
     pub(super) dirs: BTreeSet<PathBuf>,
     /// Directory entries as seen by the running process, including unsynced changes.
-    pub(super) names: BTreeMap<PathBuf, InodeId>,
+    pub(super) dir_entries: BTreeMap<PathBuf, InodeId>,
     /// Directory entries on the device.
-    pub(super) durable_names: BTreeMap<PathBuf, InodeId>,
+    pub(super) durable_dir_entries: BTreeMap<PathBuf, InodeId>,
     /// Directory changes since the last sync of their directory, oldest first.
     pub(super) unsynced_changes: Vec<DirChange>,
     pub(super) inodes: BTreeMap<InodeId, Inode>,
@@ -31,13 +31,13 @@ pub(super) struct DirChange {
     pub(super) added: Option<(PathBuf, InodeId)>,
 }
 
-impl State {
+impl DiskState {
     /// Fails if the power is off or if `boot` is not the current boot.
     pub(super) fn check_alive(&self, boot: Option<u64>) -> io::Result<()> {
         if self.faults.is_powered_off() {
             return Err(io::Error::other("simulated power failure"));
         }
-        if boot.is_some_and(|boot| boot != self.boot) {
+        if boot.is_some_and(|boot| boot != self.boot_count) {
             return Err(io::Error::other("simulated process has terminated"));
         }
         Ok(())
@@ -64,14 +64,14 @@ impl State {
         self.next_inode += 1;
         self.inodes.insert(id, Inode::default());
         self.add_handle(id);
-        self.names.insert(path.to_owned(), id);
+        self.dir_entries.insert(path.to_owned(), id);
         self.unsynced_changes.push(DirChange { dir, removed: None, added: Some((path.to_owned(), id)) });
         self.drop_orphans();
         Ok(id)
     }
 
-    pub(super) fn find(&self, path: &Path) -> io::Result<InodeId> {
-        self.names.get(path).copied().ok_or_else(|| io::ErrorKind::NotFound.into())
+    pub(super) fn find_inode(&self, path: &Path) -> io::Result<InodeId> {
+        self.dir_entries.get(path).copied().ok_or_else(|| io::ErrorKind::NotFound.into())
     }
 
     pub(super) fn add_handle(&mut self, id: InodeId) {
@@ -79,7 +79,7 @@ impl State {
     }
 
     pub(super) fn close(&mut self, id: InodeId, boot: u64) {
-        if boot == self.boot
+        if boot == self.boot_count
             && let Some(count) = self.handle_counts.get_mut(&id)
         {
             *count -= 1;
@@ -92,8 +92,8 @@ impl State {
 
     pub(super) fn rename(&mut self, from: &Path, to: &Path) -> io::Result<()> {
         self.faults.count_operation()?;
-        let id = self.names.remove(from).ok_or(io::ErrorKind::NotFound)?;
-        self.names.insert(to.to_owned(), id);
+        let id = self.dir_entries.remove(from).ok_or(io::ErrorKind::NotFound)?;
+        self.dir_entries.insert(to.to_owned(), id);
         let (removed, added) = (Some(from.to_owned()), Some((to.to_owned(), id)));
         self.unsynced_changes.push(DirChange { dir: dir_of(to), removed, added });
         Ok(())
@@ -101,7 +101,7 @@ impl State {
 
     pub(super) fn remove(&mut self, path: &Path) -> io::Result<()> {
         self.faults.count_operation()?;
-        self.names.remove(path).ok_or(io::ErrorKind::NotFound)?;
+        self.dir_entries.remove(path).ok_or(io::ErrorKind::NotFound)?;
         self.unsynced_changes.push(DirChange {
             dir: dir_of(path),
             removed: Some(path.to_owned()),
@@ -114,7 +114,7 @@ impl State {
         if !self.dirs.contains(dir) {
             return Err(io::ErrorKind::NotFound.into());
         }
-        let children = self.names.keys().filter(|path| path.parent() == Some(dir));
+        let children = self.dir_entries.keys().filter(|path| path.parent() == Some(dir));
         Ok(children.filter_map(|path| Some(path.file_name()?.to_str()?.to_owned())).collect())
     }
 
@@ -122,7 +122,7 @@ impl State {
         self.faults.count_operation()?;
         self.faults.count_sync()?;
         for change in self.unsynced_changes.extract_if(.., |change| change.dir == dir) {
-            change.apply(&mut self.durable_names);
+            change.apply(&mut self.durable_dir_entries);
         }
         self.drop_orphans();
         Ok(())
@@ -160,9 +160,12 @@ impl State {
     }
 
     fn check_capacity(&mut self, id: InodeId, write_end: usize) -> io::Result<()> {
-        let other_lens =
-            self.inodes.iter().filter(|(other_id, _)| **other_id != id).map(|(_, inode)| inode.visible.len());
-        let current_len = self.inodes[&id].visible.len();
+        let other_lens = self
+            .inodes
+            .iter()
+            .filter(|(other_id, _)| **other_id != id)
+            .map(|(_, inode)| inode.visible_bytes.len());
+        let current_len = self.inodes[&id].visible_bytes.len();
         match self.faults.capacity_bytes {
             Some(capacity) if write_end > current_len && other_lens.sum::<usize>() + write_end > capacity => {
                 self.faults.refused_writes += 1;
@@ -174,9 +177,10 @@ impl State {
 
     /// Frees inodes that have no open handle and no visible, durable or unsynced directory entry.
     pub(super) fn drop_orphans(&mut self) {
-        let State { inodes, names, durable_names, unsynced_changes, handle_counts, .. } = self;
+        let DiskState { inodes, dir_entries, durable_dir_entries, unsynced_changes, handle_counts, .. } =
+            self;
         let mut reachable: BTreeSet<InodeId> =
-            names.values().chain(durable_names.values()).copied().collect();
+            dir_entries.values().chain(durable_dir_entries.values()).copied().collect();
         reachable
             .extend(unsynced_changes.iter().filter_map(|change| change.added.as_ref()).map(|(_, id)| *id));
         reachable.extend(handle_counts.keys());
@@ -203,9 +207,9 @@ fn dir_of(path: &Path) -> PathBuf {
 #[derive(Default)]
 pub(super) struct Faults {
     /// Number of operations that succeed before the power fails.
-    pub(super) operations_left: Option<u64>,
+    pub(super) operations_until_power_cut: Option<u64>,
     /// Number of syncs that succeed before one fails.
-    pub(super) syncs_left: Option<u64>,
+    pub(super) syncs_until_failure: Option<u64>,
     /// The file whose next sync fails.
     pub(super) failing_inode: Option<InodeId>,
     pub(super) is_sync_stalled: bool,
@@ -220,7 +224,7 @@ pub(super) struct Faults {
 impl Faults {
     /// Counts one mutating operation. Fails once the power is off.
     fn count_operation(&mut self) -> io::Result<()> {
-        match &mut self.operations_left {
+        match &mut self.operations_until_power_cut {
             Some(0) => Err(io::Error::other("simulated power failure")),
             Some(remaining) => {
                 *remaining -= 1;
@@ -231,14 +235,14 @@ impl Faults {
     }
 
     pub(super) fn is_powered_off(&self) -> bool {
-        self.operations_left == Some(0)
+        self.operations_until_power_cut == Some(0)
     }
 
     fn count_sync(&mut self) -> io::Result<()> {
         self.syncs += 1;
-        match &mut self.syncs_left {
+        match &mut self.syncs_until_failure {
             Some(0) => {
-                self.syncs_left = None;
+                self.syncs_until_failure = None;
                 self.failed_syncs += 1;
                 Err(device_error())
             }

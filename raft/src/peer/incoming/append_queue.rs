@@ -12,19 +12,19 @@ use futures_util::{Stream, StreamExt};
 use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
 use tokio::sync::mpsc;
 
-use super::Handler;
+use super::PeerRequestHandler;
 use super::responder::Responder;
 use crate::peer::{Refusal, wire};
-use crate::types::Types;
+use crate::types::RaftTypes;
 
 /// Maximum number of queued appends. The same limit applies to appends submitted to openraft. It is twice the
 /// default of `Options::appends_in_flight_max`.
-const QUEUE_MAX: usize = 128;
+const QUEUED_APPENDS_MAX: usize = 128;
 
 #[derive(Debug)]
 pub(super) struct IncomingAppend {
     pub(super) stream_id: u64,
-    pub(super) append: AppendEntriesRequest<Types>,
+    pub(super) append: AppendEntriesRequest<RaftTypes>,
     pub(super) responder: Responder,
 }
 
@@ -35,9 +35,12 @@ pub(super) struct AppendQueue {
 
 impl AppendQueue {
     /// Returns the queue and the future that serves it until the queue is dropped.
-    pub(super) fn new<H: Handler>(handler: Arc<H>, shard: u16) -> (Self, impl Future<Output = ()> + Send) {
-        let (appends, queued) = mpsc::channel(QUEUE_MAX);
-        (Self { appends }, serve(handler, shard, queued))
+    pub(super) fn new<H: PeerRequestHandler>(
+        handler: Arc<H>,
+        shard: u16,
+    ) -> (Self, impl Future<Output = ()> + Send) {
+        let (appends, queued) = mpsc::channel(QUEUED_APPENDS_MAX);
+        (Self { appends }, serve_appends(handler, shard, queued))
     }
 
     /// Queues an append or refuses it. Never blocks the connection's reader.
@@ -52,7 +55,11 @@ impl AppendQueue {
     }
 }
 
-async fn serve<H: Handler>(handler: Arc<H>, shard: u16, mut queued: mpsc::Receiver<IncomingAppend>) {
+async fn serve_appends<H: PeerRequestHandler>(
+    handler: Arc<H>,
+    shard: u16,
+    mut queued: mpsc::Receiver<IncomingAppend>,
+) {
     let mut next_append = queued.recv().await;
     let mut failed_stream_id = None;
     while let Some(incoming) = next_append {
@@ -68,9 +75,9 @@ async fn serve<H: Handler>(handler: Arc<H>, shard: u16, mut queued: mpsc::Receiv
             continue;
         };
         let stream_id = incoming.stream_id;
-        let (input, appends) = mpsc::channel(QUEUE_MAX);
+        let (input, appends) = mpsc::channel(QUEUED_APPENDS_MAX);
         let results = raft.stream_append(receiver_stream(appends));
-        let mut pipeline = Pipeline { stream_id, input, in_flight: VecDeque::new() };
+        let mut pipeline = AppendPipeline { stream_id, input, in_flight: VecDeque::new() };
         pipeline.submit(incoming);
         match pipeline.run(pin!(results), &mut queued).await {
             PipelineExit::Failed => {
@@ -84,9 +91,9 @@ async fn serve<H: Handler>(handler: Arc<H>, shard: u16, mut queued: mpsc::Receiv
 }
 
 /// Connects one replication stream to openraft's append stream.
-struct Pipeline {
+struct AppendPipeline {
     stream_id: u64,
-    input: mpsc::Sender<AppendEntriesRequest<Types>>,
+    input: mpsc::Sender<AppendEntriesRequest<RaftTypes>>,
     /// Responders of the appends submitted to openraft, oldest first.
     in_flight: VecDeque<Responder>,
 }
@@ -100,8 +107,8 @@ enum PipelineExit {
     Closed,
 }
 
-impl Pipeline {
-    /// Submits an append to openraft. The channel is never full, because at most `QUEUE_MAX` are in flight.
+impl AppendPipeline {
+    /// Submits an append to openraft. The channel is never full, because at most `QUEUED_APPENDS_MAX` are in flight.
     fn submit(&mut self, incoming: IncomingAppend) {
         let IncomingAppend { append, responder, .. } = incoming;
         match self.input.try_send(append) {
@@ -116,7 +123,7 @@ impl Pipeline {
         queued: &mut mpsc::Receiver<IncomingAppend>,
     ) -> PipelineExit
     where
-        R: Stream<Item = Result<StreamAppendResult<Types>, openraft::errors::Fatal<Types>>>,
+        R: Stream<Item = Result<StreamAppendResult<RaftTypes>, openraft::errors::Fatal<RaftTypes>>>,
     {
         loop {
             tokio::select! {
@@ -127,7 +134,7 @@ impl Pipeline {
                         return PipelineExit::Failed;
                     }
                 }
-                next = queued.recv(), if self.in_flight.len() < QUEUE_MAX => match next {
+                next = queued.recv(), if self.in_flight.len() < QUEUED_APPENDS_MAX => match next {
                     Some(next) if next.stream_id == self.stream_id => self.submit(next),
                     Some(next) => {
                         self.drain(results).await;
@@ -142,7 +149,7 @@ impl Pipeline {
     /// Responds to the oldest append. Returns `false` if it failed, which ends openraft's stream.
     async fn respond<E: std::fmt::Display>(
         &mut self,
-        result: Option<Result<StreamAppendResult<Types>, E>>,
+        result: Option<Result<StreamAppendResult<RaftTypes>, E>>,
     ) -> bool {
         let Some(responder) = self.in_flight.pop_front() else {
             return false;
@@ -174,7 +181,7 @@ impl Pipeline {
     /// Responds to the in-flight appends without accepting new ones.
     async fn drain<R>(mut self, mut results: Pin<&mut R>)
     where
-        R: Stream<Item = Result<StreamAppendResult<Types>, openraft::errors::Fatal<Types>>>,
+        R: Stream<Item = Result<StreamAppendResult<RaftTypes>, openraft::errors::Fatal<RaftTypes>>>,
     {
         while !self.in_flight.is_empty() {
             let result = results.next().await;
@@ -186,8 +193,8 @@ impl Pipeline {
 }
 
 fn receiver_stream(
-    appends: mpsc::Receiver<AppendEntriesRequest<Types>>,
-) -> impl Stream<Item = AppendEntriesRequest<Types>> {
+    appends: mpsc::Receiver<AppendEntriesRequest<RaftTypes>>,
+) -> impl Stream<Item = AppendEntriesRequest<RaftTypes>> {
     futures_util::stream::unfold(appends, |mut appends| async move {
         let append = appends.recv().await?;
         Some((append, appends))

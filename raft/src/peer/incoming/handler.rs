@@ -9,7 +9,7 @@ use openraft::storage::RaftStateMachine;
 
 use super::responder::CallResponder;
 use crate::peer::{CallKind, Refusal, SnapshotSink};
-use crate::types::{LogId, NodeId, SnapshotMeta, Types, Vote};
+use crate::types::{LogId, NodeId, RaftTypes, SnapshotMeta, Vote};
 
 /// An application-level RPC (a *call*) from a peer.
 #[derive(Debug)]
@@ -23,14 +23,14 @@ pub struct IncomingCall {
 }
 
 /// Handles requests from peers. Methods are called concurrently from many tasks.
-pub trait Handler: Send + Sync + 'static {
+pub trait PeerRequestHandler: Send + Sync + 'static {
     /// State machine of a shard.
-    type Machine: RaftStateMachine<Types>;
+    type StateMachine: RaftStateMachine<RaftTypes>;
     /// Assembles a received snapshot for the state machine.
-    type Sink: SnapshotSink<Snapshot = <Self::Machine as RaftStateMachine<Types>>::SnapshotData>;
+    type Sink: SnapshotSink<Snapshot = <Self::StateMachine as RaftStateMachine<RaftTypes>>::SnapshotData>;
 
     /// Returns the Raft group of `shard`, if hosted here. Must be cheap: it runs for every Raft request.
-    fn raft(&self, shard: u16) -> Option<Raft<Types, Self::Machine>>;
+    fn raft(&self, shard: u16) -> Option<Raft<RaftTypes, Self::StateMachine>>;
 
     /// Returns this node's latest vote in `shard`, even if no peer has seen it yet. The outer `None` means
     /// that the shard is not hosted here. Must be cheap: it runs in the connection's read loop.
@@ -60,7 +60,7 @@ pub trait Handler: Send + Sync + 'static {
         meta: &SnapshotMeta,
     ) -> impl Future<Output = io::Result<Self::Sink>> + Send;
 
-    /// Handles a call without spawning a task and returns `None`, or hands it back for [`Handler::call`].
+    /// Handles a call without spawning a task and returns `None`, or hands it back for [`PeerRequestHandler::call`].
     ///
     /// Must be fast: it runs in the connection's read loop. An implementation that keeps the responder must
     /// enforce the caller's deadline.

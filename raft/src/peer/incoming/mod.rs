@@ -9,6 +9,6 @@ mod responder;
 mod server;
 mod session;
 
-pub use handler::{Handler, IncomingCall};
+pub use handler::{IncomingCall, PeerRequestHandler};
 pub use responder::CallResponder;
 pub use server::Server;

@@ -30,7 +30,7 @@ impl PendingHandshakes {
 
     /// Returns `None` if the source is at its limit.
     pub(super) fn try_acquire(&self, address: IpAddr) -> Option<HandshakePermit> {
-        let source = source_of(address);
+        let source = source_key(address);
         let mut counts = lock(&self.counts);
         let count = counts.entry(source).or_default();
         if *count >= self.per_source_max {
@@ -55,7 +55,7 @@ impl Drop for HandshakePermit {
 
 /// Returns the key under which `address` is counted. IPv6 addresses are grouped by /64, which one host
 /// typically controls.
-fn source_of(address: IpAddr) -> IpAddr {
+fn source_key(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
         address => address,

@@ -10,17 +10,17 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use super::Handler;
+use super::PeerRequestHandler;
 use super::responder::Responder;
 use crate::peer::{Refusal, SnapshotSink, wire};
-use crate::types::{SnapshotMeta, Types, Vote};
+use crate::types::{RaftTypes, SnapshotMeta, Vote};
 
-/// Maximum number of queued `TransferPart`s. The sender waits for each response before sending the next.
-const QUEUE_MAX: usize = 2;
+/// Maximum number of queued `SnapshotMessage`s. The sender waits for each response before sending the next.
+const QUEUED_PARTS_MAX: usize = 2;
 
 /// Metadata from the first message of a snapshot transfer.
 #[derive(Debug)]
-pub(super) struct TransferInfo {
+pub(super) struct SnapshotTransferInfo {
     pub(super) shard: u16,
     pub(super) vote: Vote,
     pub(super) meta: SnapshotMeta,
@@ -28,14 +28,14 @@ pub(super) struct TransferInfo {
 
 /// A message that follows the start of a transfer.
 #[derive(Debug)]
-pub(super) enum TransferPart {
+pub(super) enum SnapshotMessage {
     Chunk { offset: u64, bytes: Bytes },
     End,
 }
 
 /// Conditions that abort a transfer.
 #[derive(Debug, Clone)]
-pub(super) struct TransferLimits {
+pub(super) struct SnapshotTransferLimits {
     /// Timeout for the next part.
     pub(super) idle_timeout: Duration,
     /// Timeout for openraft to install the snapshot.
@@ -48,20 +48,20 @@ pub(super) struct TransferLimits {
 #[derive(Debug)]
 pub(super) struct IncomingSnapshot {
     pub(super) shard: u16,
-    parts: mpsc::Sender<(TransferPart, Responder)>,
+    parts: mpsc::Sender<(SnapshotMessage, Responder)>,
 }
 
 impl IncomingSnapshot {
     /// Returns the transfer and the future that runs it. `responder` belongs to the initial request.
-    pub(super) fn new<H: Handler>(
+    pub(super) fn new<H: PeerRequestHandler>(
         handler: Arc<H>,
-        info: TransferInfo,
+        info: SnapshotTransferInfo,
         responder: Responder,
-        limits: TransferLimits,
+        limits: SnapshotTransferLimits,
     ) -> (Self, impl Future<Output = ()> + Send) {
-        let (parts, queued) = mpsc::channel(QUEUE_MAX);
+        let (parts, queued) = mpsc::channel(QUEUED_PARTS_MAX);
         let shard = info.shard;
-        (Self { shard, parts }, receive(handler, info, responder, queued, limits))
+        (Self { shard, parts }, receive_and_install(handler, info, responder, queued, limits))
     }
 
     /// Returns whether the transfer still accepts parts.
@@ -70,7 +70,7 @@ impl IncomingSnapshot {
     }
 
     /// Queues a part or refuses it. Never blocks the connection's reader.
-    pub(super) fn push(&self, part: TransferPart, responder: Responder) {
+    pub(super) fn push(&self, part: SnapshotMessage, responder: Responder) {
         if let Err(error) = self.parts.try_send((part, responder)) {
             let (mpsc::error::TrySendError::Full((_, responder))
             | mpsc::error::TrySendError::Closed((_, responder))) = error;
@@ -79,12 +79,12 @@ impl IncomingSnapshot {
     }
 }
 
-async fn receive<H: Handler>(
+async fn receive_and_install<H: PeerRequestHandler>(
     handler: Arc<H>,
-    info: TransferInfo,
+    info: SnapshotTransferInfo,
     responder: Responder,
-    mut parts: mpsc::Receiver<(TransferPart, Responder)>,
-    limits: TransferLimits,
+    mut parts: mpsc::Receiver<(SnapshotMessage, Responder)>,
+    limits: SnapshotTransferLimits,
 ) {
     let Some(raft) = handler.raft(info.shard) else {
         handler.on_unknown_shard(info.shard, true);
@@ -98,12 +98,12 @@ async fn receive<H: Handler>(
     let mut received_bytes = 0;
     while let Ok(Some((part, responder))) = timeout(limits.idle_timeout, parts.recv()).await {
         match part {
-            TransferPart::End => return install(&raft, info, sink, responder, limits).await,
-            TransferPart::Chunk { offset, .. } if offset != received_bytes => {
+            SnapshotMessage::End => return install(&raft, info, sink, responder, limits).await,
+            SnapshotMessage::Chunk { offset, .. } if offset != received_bytes => {
                 let reason = format!("snapshot chunk has offset {offset}, expected {received_bytes}");
                 return responder.refuse(&Refusal::failed(reason)).await;
             }
-            TransferPart::Chunk { bytes, .. } => {
+            SnapshotMessage::Chunk { bytes, .. } => {
                 received_bytes += bytes.len() as u64;
                 sink = match sink.write(bytes).await {
                     Ok(sink) => sink,
@@ -116,16 +116,16 @@ async fn receive<H: Handler>(
 }
 
 async fn install<M, S>(
-    raft: &Raft<Types, M>,
-    info: TransferInfo,
+    raft: &Raft<RaftTypes, M>,
+    info: SnapshotTransferInfo,
     sink: S,
     responder: Responder,
-    limits: TransferLimits,
+    limits: SnapshotTransferLimits,
 ) where
-    M: RaftStateMachine<Types>,
+    M: RaftStateMachine<RaftTypes>,
     S: SnapshotSink<Snapshot = M::SnapshotData>,
 {
-    let TransferInfo { vote, meta, .. } = info;
+    let SnapshotTransferInfo { vote, meta, .. } = info;
     let snapshot = match sink.finish().await {
         Ok(snapshot) => snapshot,
         Err(error) => return responder.refuse(&Refusal::failed(error)).await,

@@ -11,23 +11,23 @@ use openraft::storage::RaftStateMachine;
 use primitives::codec;
 use tokio::time::timeout;
 
-use super::handler::{Handler, IncomingCall};
+use super::handler::{IncomingCall, PeerRequestHandler};
 use super::responder::{CallResponder, Responder};
 use crate::peer::{Refusal, wire};
-use crate::types::Types;
+use crate::types::RaftTypes;
 
 /// A request that openraft handles directly.
 #[derive(Debug)]
 pub(super) enum RaftRequest {
-    Heartbeat(AppendEntriesRequest<Types>),
+    Heartbeat(AppendEntriesRequest<RaftTypes>),
     Vote(wire::VoteRequest),
     PreVote(wire::VoteRequest),
     TransferLeader(wire::TransferLeader),
 }
 
 /// Passes a request to openraft and sends its response.
-pub(super) async fn handle_raft_request<M: RaftStateMachine<Types>>(
-    raft: Raft<Types, M>,
+pub(super) async fn handle_raft_request<M: RaftStateMachine<RaftTypes>>(
+    raft: Raft<RaftTypes, M>,
     raft_request: RaftRequest,
     responder: Responder,
     time_left: Duration,
@@ -53,9 +53,9 @@ pub(super) async fn handle_raft_request<M: RaftStateMachine<Types>>(
     responder.respond_or_refuse(timeout(time_left, handling).await.unwrap_or(Err(Refusal::Expired))).await;
 }
 
-async fn handle_heartbeat<M: RaftStateMachine<Types>>(
-    raft: &Raft<Types, M>,
-    append: AppendEntriesRequest<Types>,
+async fn handle_heartbeat<M: RaftStateMachine<RaftTypes>>(
+    raft: &Raft<RaftTypes, M>,
+    append: AppendEntriesRequest<RaftTypes>,
 ) -> Result<wire::AppendResponse, Refusal> {
     let prev = append.prev_log_id;
     let response = raft.append_entries(append).await.map_err(Refusal::failed)?;
@@ -70,7 +70,7 @@ async fn handle_heartbeat<M: RaftStateMachine<Types>>(
     }
 }
 
-pub(super) async fn handle_call<H: Handler>(
+pub(super) async fn handle_call<H: PeerRequestHandler>(
     handler: Arc<H>,
     incoming: IncomingCall,
     responder: CallResponder,

@@ -7,7 +7,9 @@ use bytes::Bytes;
 use smallvec::smallvec;
 
 use crate::peer::counters::increment;
-use crate::peer::stream::{Body, BudgetPermit, FrameKind, Header, OutgoingFrame, Priority, SendQueue};
+use crate::peer::stream::{
+    BudgetPermit, FrameBody, FrameHeader, FrameKind, OutgoingFrame, Priority, SendQueue,
+};
 use crate::peer::{Counters, Refusal, wire};
 
 /// State shared by all responders of a connection.
@@ -60,7 +62,7 @@ impl Responder {
     }
 
     /// Responds without waiting. If the send queue is full, the response is dropped and the caller times out.
-    pub(super) fn respond_now(mut self, body: Body) {
+    pub(super) fn respond_now(mut self, body: FrameBody) {
         let frame = self.finish(FrameKind::Response, body);
         self.sink.send_queue.send_or_drop(self.priority, frame);
     }
@@ -70,7 +72,7 @@ impl Responder {
         self.try_send_refusal(refusal);
     }
 
-    async fn send(mut self, kind: FrameKind, body: Body) {
+    async fn send(mut self, kind: FrameKind, body: FrameBody) {
         let frame = self.finish(kind, body);
         if self.sink.send_queue.send(self.priority, frame).await.is_err() {
             tracing::trace!(request = self.request_id, "connection closed before the response was sent");
@@ -84,10 +86,10 @@ impl Responder {
     }
 
     /// Marks the request as answered, releases its permit and returns the frame to send.
-    fn finish(&mut self, kind: FrameKind, body: Body) -> OutgoingFrame {
+    fn finish(&mut self, kind: FrameKind, body: FrameBody) -> OutgoingFrame {
         self.has_responded = true;
         self.permit = None;
-        OutgoingFrame::new(Header::bare(kind, self.request_id), body)
+        OutgoingFrame::new(FrameHeader::without_shard_or_deadline(kind, self.request_id), body)
     }
 }
 

@@ -12,13 +12,13 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::Handler;
+use super::PeerRequestHandler;
 use super::pending_handshakes::{HandshakePermit, PendingHandshakes};
-use super::session::{CloseReason, serve};
+use super::session::{CloseReason, serve_connection};
 use crate::peer::counters::increment;
 use crate::peer::log_limiter::LogLimiter;
-use crate::peer::stream::{Established, FrameReader, HelloError, accept_hello};
-use crate::peer::{Counters, Listener, Options, Stream};
+use crate::peer::stream::{EstablishedConnection, FrameReader, HelloError, accept_hello};
+use crate::peer::{Counters, Listener, Options, SplitStream};
 
 /// Delay after an accept error. Such errors, like too many open files, are unlikely to clear immediately.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
@@ -33,7 +33,8 @@ pub struct Server {
 }
 
 /// An incoming connection that has completed the hello exchange, in which both nodes identify themselves.
-type Accepted = Established<Box<dyn AsyncRead + Send + Unpin>, Box<dyn AsyncWrite + Send + Unpin>>;
+type AcceptedConnection =
+    EstablishedConnection<Box<dyn AsyncRead + Send + Unpin>, Box<dyn AsyncWrite + Send + Unpin>>;
 
 /// State shared by the accept loop and its connections.
 struct Acceptor<H> {
@@ -53,7 +54,7 @@ impl Server {
     ///
     /// # Errors
     /// Fails if the listener is not bound.
-    pub fn start<H: Handler>(
+    pub fn start<H: PeerRequestHandler>(
         listener: Box<dyn Listener>,
         handler: Arc<H>,
         options: Options,
@@ -84,7 +85,7 @@ impl Server {
     }
 
     /// Closes the listener and all connections, and waits for their tasks. In-flight requests are dropped and
-    /// later responses from [`Handler::call_inline`] are discarded, so callers see a lost connection.
+    /// later responses from [`PeerRequestHandler::call_inline`] are discarded, so callers see a lost connection.
     pub async fn shutdown(self) {
         self.stop.cancel();
         if let Err(error) = self.accept_task.await {
@@ -93,7 +94,7 @@ impl Server {
     }
 }
 
-impl<H: Handler> Acceptor<H> {
+impl<H: PeerRequestHandler> Acceptor<H> {
     async fn run(self: Arc<Self>, mut listener: Box<dyn Listener>) {
         loop {
             let accepted = tokio::select! {
@@ -103,7 +104,7 @@ impl<H: Handler> Acceptor<H> {
             match accepted {
                 Ok((stream, address)) => self.accept(stream, address),
                 Err(error) => {
-                    self.warn_limited(&format!("failed to accept a connection: {error}"));
+                    self.warn_rate_limited(&format!("failed to accept a connection: {error}"));
                     tokio::select! {
                         () = sleep(ACCEPT_BACKOFF) => {}
                         () = self.stop.cancelled() => break,
@@ -116,24 +117,24 @@ impl<H: Handler> Acceptor<H> {
         self.tasks.wait().await;
     }
 
-    fn warn_limited(&self, message: &str) {
-        if let Some(suppressed) = self.log_limiter.allow() {
+    fn warn_rate_limited(&self, message: &str) {
+        if let Some(suppressed) = self.log_limiter.try_acquire() {
             tracing::warn!(suppressed, "{message}");
         }
     }
 
-    fn accept(self: &Arc<Self>, stream: Stream, address: SocketAddr) {
+    fn accept(self: &Arc<Self>, stream: SplitStream, address: SocketAddr) {
         let Ok(permit) = self.connection_permits.clone().try_acquire_owned() else {
             increment(&self.counters.connect_failures);
             let limit = self.options.connections_max;
-            return self.warn_limited(&format!(
+            return self.warn_rate_limited(&format!(
                 "closed a connection from {address}: the limit of {limit} connections is reached"
             ));
         };
         let Some(handshake_permit) = self.pending_handshakes.try_acquire(address.ip()) else {
             increment(&self.counters.connect_failures);
             let limit = self.options.pending_handshakes_max;
-            return self.warn_limited(&format!(
+            return self.warn_rate_limited(&format!(
                 "closed a connection from {address}: {limit} connections from this source have not completed \
                  the handshake"
             ));
@@ -144,7 +145,7 @@ impl<H: Handler> Acceptor<H> {
     /// Performs the handshake and serves the connection until it closes.
     async fn run_connection(
         self: Arc<Self>,
-        stream: Stream,
+        stream: SplitStream,
         address: SocketAddr,
         _permit: OwnedSemaphorePermit,
         handshake_permit: HandshakePermit,
@@ -155,28 +156,28 @@ impl<H: Handler> Acceptor<H> {
             Ok(established) => established,
             Err(error) => {
                 increment(&self.counters.connect_failures);
-                return self.warn_limited(&format!("rejected a connection from {address}: {error}"));
+                return self.warn_rate_limited(&format!("rejected a connection from {address}: {error}"));
             }
         };
         increment(&self.counters.connects);
         let node = established.node;
         tracing::debug!(node, %address, "accepted");
         let (handler, options) = (self.handler.clone(), self.options.clone());
-        let reason = serve(handler, established, options, self.counters.clone(), &self.stop).await;
+        let reason = serve_connection(handler, established, options, self.counters.clone(), &self.stop).await;
         increment(&self.counters.disconnects);
         if reason.is_protocol_violation() {
             increment(&self.counters.protocol_violations);
         }
-        // A normal close needs no warning. `Peers::call_once` closes its connection after every call, and if
+        // A normal close needs no warning. `PeerPool::call_once` closes its connection after every call, and if
         // a member is down, this node's outgoing connection to it logs the outage.
         if matches!(reason, CloseReason::Closed | CloseReason::Stopping) {
             tracing::debug!(node, %address, %reason, "closed");
             return;
         }
-        self.warn_limited(&format!("the connection from node {node} at {address} closed: {reason}"));
+        self.warn_rate_limited(&format!("the connection from node {node} at {address} closed: {reason}"));
     }
 
-    async fn handshake_with_timeout(&self, stream: Stream) -> Result<Accepted, HelloError> {
+    async fn handshake_with_timeout(&self, stream: SplitStream) -> Result<AcceptedConnection, HelloError> {
         let connect_timeout = self.options.connect_timeout;
         tokio::select! {
             result = timeout(connect_timeout, self.handshake(stream)) => result.unwrap_or(Err(HelloError::Timeout(connect_timeout))),
@@ -184,8 +185,8 @@ impl<H: Handler> Acceptor<H> {
         }
     }
 
-    async fn handshake(&self, stream: Stream) -> Result<Accepted, HelloError> {
-        let (Stream { reader, writer }, certificate) = match &self.options.tls {
+    async fn handshake(&self, stream: SplitStream) -> Result<AcceptedConnection, HelloError> {
+        let (SplitStream { reader, writer }, certificate) = match &self.options.tls {
             Some(tls) => tls.accept(stream).await.map(|(stream, certificate)| (stream, Some(certificate)))?,
             None => (stream, None),
         };

@@ -13,14 +13,16 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::append_queue::{AppendQueue, IncomingAppend};
-use super::handler::{Handler, IncomingCall};
-use super::receive_snapshot::{IncomingSnapshot, TransferInfo, TransferLimits, TransferPart};
+use super::handler::{IncomingCall, PeerRequestHandler};
+use super::receive_snapshot::{
+    IncomingSnapshot, SnapshotMessage, SnapshotTransferInfo, SnapshotTransferLimits,
+};
 use super::requests::{RaftRequest, handle_call, handle_raft_request};
 use super::responder::{CallResponder, Responder, ResponseSink};
 use crate::peer::registry::RegisterError;
 use crate::peer::stream::{
-    Body, Established, Frame, FrameKind, FrameReader, Header, InflightBudget, OutgoingFrame, Priority,
-    ReadError, Unregistered, body_bytes_max, send_queue, write_frames,
+    EstablishedConnection, Frame, FrameBody, FrameHeader, FrameKind, FrameReader, InflightBudget,
+    OutgoingFrame, Priority, ReadError, UnregisteredPeer, body_bytes_max, send_queue, write_frames,
 };
 use crate::peer::wire::{self, DecodeError, check_sender};
 use crate::peer::{CallKind, Counters, Options, Refusal};
@@ -68,7 +70,7 @@ struct Session<H> {
     handler: Arc<H>,
     from: NodeId,
     /// `None` once the peer's instance id (the id of its data directory) is recorded in the peer registry.
-    unregistered: Option<Unregistered>,
+    unregistered_peer: Option<UnregisteredPeer>,
     options: Arc<Options>,
     response_sink: Arc<ResponseSink>,
     raft_budget: InflightBudget,
@@ -85,28 +87,29 @@ struct Session<H> {
 }
 
 /// Serves a connection until it closes and all of its tasks have finished.
-pub(super) async fn serve<H, R, W>(
+pub(super) async fn serve_connection<H, R, W>(
     handler: Arc<H>,
-    established: Established<R, W>,
+    established: EstablishedConnection<R, W>,
     options: Arc<Options>,
     counters: Arc<Counters>,
     stop: &CancellationToken,
 ) -> CloseReason
 where
-    H: Handler,
+    H: PeerRequestHandler,
     R: AsyncRead + Unpin,
     W: AsyncWrite + Unpin,
 {
-    let (send_queue, queued) = send_queue(options.urgent_max, options.raft_requests_max + options.calls_max);
+    let (send_queue, queued) =
+        send_queue(options.urgent_requests_max, options.raft_requests_max + options.calls_max);
     let writing = write_frames(established.writer, queued, options.write_timeout, counters.clone());
     let mut session = Session {
         handler,
         from: established.node,
-        unregistered: established.unregistered,
+        unregistered_peer: established.unregistered_peer,
         response_sink: Arc::new(ResponseSink { send_queue, counters }),
         raft_budget: InflightBudget::new(options.raft_requests_max, options.raft_bytes_max),
         call_budget: InflightBudget::new(options.calls_max, options.call_bytes_max),
-        urgent_budget: InflightBudget::new(options.urgent_max, usize::MAX),
+        urgent_budget: InflightBudget::new(options.urgent_requests_max, usize::MAX),
         append_queues: HashMap::new(),
         snapshots: HashMap::new(),
         tasks: JoinSet::new(),
@@ -129,10 +132,10 @@ where
     reason
 }
 
-impl<H: Handler> Session<H> {
+impl<H: PeerRequestHandler> Session<H> {
     /// Logs the failures of `finished` and of all other completed tasks. Tasks are spawned in bursts, so
     /// reaping one at a time would fall behind.
-    fn reap(&mut self, finished: Result<(), JoinError>) {
+    fn reap_finished_tasks(&mut self, finished: Result<(), JoinError>) {
         let others = iter::from_fn(|| self.tasks.try_join_next());
         for error in iter::once(finished).chain(others).filter_map(Result::err) {
             tracing::error!(from = self.from, "request task failed: {error}");
@@ -154,11 +157,15 @@ impl<H: Handler> Session<H> {
     /// the frame is a Raft message, or if the peer belongs to the cluster and is not merely probing this
     /// node. Every ping repeats this check, so a node that is waiting to join is registered soon after it is
     /// added to the cluster.
-    async fn dispatch_unregistered(&mut self, peer: Unregistered, frame: Frame) -> Result<(), CloseReason> {
+    async fn dispatch_unregistered(
+        &mut self,
+        peer: UnregisteredPeer,
+        frame: Frame,
+    ) -> Result<(), CloseReason> {
         let is_raft = !matches!(frame.header.kind, FrameKind::Ping | FrameKind::Call);
         if is_raft || (!peer.is_probe && self.handler.knows_node(self.from)) {
-            self.options.registry.register(self.from, peer.instance).await?;
-            self.unregistered = None;
+            self.options.registry.register(self.from, peer.instance_id).await?;
+            self.unregistered_peer = None;
         }
         self.dispatch(frame)
     }
@@ -172,7 +179,7 @@ impl<H: Handler> Session<H> {
                 frame = reader.next() => match frame {
                     Ok(Some(frame)) => {
                         silent_intervals = 0;
-                        let dispatched = match self.unregistered {
+                        let dispatched = match self.unregistered_peer {
                             None => self.dispatch(frame).and_then(|()| self.dispatch_buffered(&mut reader)),
                             Some(peer) => self.dispatch_unregistered(peer, frame).await,
                         };
@@ -185,7 +192,7 @@ impl<H: Handler> Session<H> {
                     Err(ReadError::Io(error)) if error.kind() == ErrorKind::UnexpectedEof => return CloseReason::Closed,
                     Err(error) => return error.into(),
                 },
-                Some(finished) = self.tasks.join_next() => self.reap(finished),
+                Some(finished) = self.tasks.join_next() => self.reap_finished_tasks(finished),
                 _ = ticks.tick() => {
                     // Wait twice as long as the peer does: it sends the pings, so it should notice first.
                     if silent_intervals > 2 * self.options.silent_intervals_max {
@@ -204,7 +211,10 @@ impl<H: Handler> Session<H> {
         let malformed = |error| CloseReason::Malformed { kind, error };
         match kind {
             FrameKind::Ping => {
-                let pong = OutgoingFrame::new(Header::bare(FrameKind::Pong, header.request_id), Body::new());
+                let pong = OutgoingFrame::new(
+                    FrameHeader::without_shard_or_deadline(FrameKind::Pong, header.request_id),
+                    FrameBody::new(),
+                );
                 self.response_sink.send_queue.send_or_drop(Priority::Urgent, pong);
                 Ok(())
             }
@@ -237,9 +247,9 @@ impl<H: Handler> Session<H> {
     }
 
     /// Counts a request against the in-flight limit `budget`. Returns its responder, or refuses it as busy.
-    fn admit(
+    fn admit_request(
         &self,
-        header: Header,
+        header: FrameHeader,
         budget: &InflightBudget,
         priority: Priority,
         bytes: usize,
@@ -254,10 +264,10 @@ impl<H: Handler> Session<H> {
         None
     }
 
-    fn dispatch_append(&mut self, header: Header, body: Bytes) -> Result<(), DecodeError> {
+    fn dispatch_append(&mut self, header: FrameHeader, body: Bytes) -> Result<(), DecodeError> {
         let bytes = body.len();
         let (stream_id, append) = wire::decode_append(body, self.from)?;
-        let Some(responder) = self.admit(header, &self.raft_budget, Priority::Urgent, bytes) else {
+        let Some(responder) = self.admit_request(header, &self.raft_budget, Priority::Urgent, bytes) else {
             return Ok(());
         };
         let shard = header.shard;
@@ -303,8 +313,8 @@ impl<H: Handler> Session<H> {
         })
     }
 
-    fn spawn_raft_request(&mut self, header: Header, request: RaftRequest) {
-        let Some(responder) = self.admit(header, &self.urgent_budget, Priority::Urgent, 0) else {
+    fn spawn_raft_request(&mut self, header: FrameHeader, request: RaftRequest) {
+        let Some(responder) = self.admit_request(header, &self.urgent_budget, Priority::Urgent, 0) else {
             return;
         };
         let Some(raft) = self.handler.raft(header.shard) else {
@@ -320,8 +330,8 @@ impl<H: Handler> Session<H> {
         self.tasks.spawn(handle_raft_request(raft, request, responder, header.time_left()));
     }
 
-    fn respond_with_vote(&self, header: Header) {
-        let Some(responder) = self.admit(header, &self.urgent_budget, Priority::Urgent, 0) else {
+    fn respond_with_vote(&self, header: FrameHeader) {
+        let Some(responder) = self.admit_request(header, &self.urgent_budget, Priority::Urgent, 0) else {
             return;
         };
         match self.handler.vote(header.shard) {
@@ -330,11 +340,12 @@ impl<H: Handler> Session<H> {
         }
     }
 
-    fn begin_snapshot(&mut self, header: Header, body: &[u8]) -> Result<(), DecodeError> {
+    fn begin_snapshot(&mut self, header: FrameHeader, body: &[u8]) -> Result<(), DecodeError> {
         let begin: wire::SnapshotBegin = wire::decode(body)?;
         let (vote, meta) = begin.validate(self.from)?;
         let shard = header.shard;
-        let Some(responder) = self.admit(header, &self.raft_budget, Priority::Urgent, body.len()) else {
+        let Some(responder) = self.admit_request(header, &self.raft_budget, Priority::Urgent, body.len())
+        else {
             return Ok(());
         };
         // A new transfer replaces any earlier transfer of the same shard, because the sender has abandoned
@@ -345,8 +356,8 @@ impl<H: Handler> Session<H> {
             return Ok(());
         }
         let transfer_id = responder.request_id();
-        let info = TransferInfo { shard, vote, meta };
-        let limits = TransferLimits {
+        let info = SnapshotTransferInfo { shard, vote, meta };
+        let limits = SnapshotTransferLimits {
             idle_timeout: self.options.snapshot_chunk_timeout * 2,
             install_timeout: self.options.snapshot_install_timeout,
             closed: self.closed.clone(),
@@ -357,15 +368,15 @@ impl<H: Handler> Session<H> {
         Ok(())
     }
 
-    fn continue_snapshot(&mut self, header: Header, body: Bytes) -> Result<(), DecodeError> {
+    fn continue_snapshot(&mut self, header: FrameHeader, body: Bytes) -> Result<(), DecodeError> {
         let bytes = body.len();
         let (transfer_id, part) = if header.kind == FrameKind::SnapshotEnd {
-            (wire::decode(&body)?, TransferPart::End)
+            (wire::decode(&body)?, SnapshotMessage::End)
         } else {
             let wire::SnapshotChunk { transfer_id, offset, bytes } = wire::decode_chunk(body)?;
-            (transfer_id, TransferPart::Chunk { offset, bytes })
+            (transfer_id, SnapshotMessage::Chunk { offset, bytes })
         };
-        let Some(responder) = self.admit(header, &self.raft_budget, Priority::Urgent, bytes) else {
+        let Some(responder) = self.admit_request(header, &self.raft_budget, Priority::Urgent, bytes) else {
             return Ok(());
         };
         match self.snapshots.get(&transfer_id) {
@@ -375,11 +386,11 @@ impl<H: Handler> Session<H> {
         Ok(())
     }
 
-    fn dispatch_call(&mut self, header: Header, mut body: Bytes) -> Result<(), DecodeError> {
+    fn dispatch_call(&mut self, header: FrameHeader, mut body: Bytes) -> Result<(), DecodeError> {
         let bytes = body.len();
         let kind = CallKind(body.try_get_u8().map_err(|_| DecodeError::Truncated { bytes })?);
         self.response_sink.counters.count_call(kind);
-        if let Some(responder) = self.admit(header, &self.call_budget, Priority::Bulk, bytes) {
+        if let Some(responder) = self.admit_request(header, &self.call_budget, Priority::Bulk, bytes) {
             let incoming = IncomingCall {
                 from: self.from,
                 shard: header.shard,

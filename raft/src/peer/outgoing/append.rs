@@ -4,22 +4,22 @@ use std::sync::Arc;
 
 use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult};
 
-use super::link::decode_response;
+use super::connection::decode_response;
 use super::match_index::MatchIndex;
 use crate::members::SharedMembership;
 use crate::peer::stream::body_bytes_max;
 use crate::peer::{Error, Options, wire};
-use crate::types::{LeaderId, LogId, NodeId, Types};
+use crate::types::{LeaderId, LogId, NodeId, RaftTypes};
 
 /// The parts of a sent append that are needed to validate its response.
 #[derive(Debug)]
 pub(super) struct SentAppend {
     follower: Follower,
     leader: LeaderId,
-    prev: Option<LogId>,
-    pub(super) last: Option<LogId>,
+    prev_log_id: Option<LogId>,
+    pub(super) last_log_id: Option<LogId>,
     /// The highest index that the follower had acknowledged when the append was sent.
-    acked_before: Option<u64>,
+    match_index_at_send: Option<u64>,
 }
 
 /// A follower of one shard, with its match index.
@@ -37,8 +37,8 @@ impl SentAppend {
     ///
     /// # Errors
     /// Returns [`Error::TooLarge`] if the first entry does not fit.
-    pub(super) fn trim(
-        append: &mut AppendEntriesRequest<Types>,
+    pub(super) fn trim_to_frame(
+        append: &mut AppendEntriesRequest<RaftTypes>,
         follower: &Follower,
         options: &Options,
     ) -> Result<(Self, bool), Error> {
@@ -51,30 +51,35 @@ impl SentAppend {
         }
         append.entries.truncate(fitting_count);
         let leader = append.vote.leader_id;
-        let acked_before = follower.match_index.get(leader);
-        let (prev, last) = (append.prev_log_id, last_log_id(append));
-        Ok((Self { follower: follower.clone(), leader, prev, last, acked_before }, is_complete))
+        let match_index_at_send = follower.match_index.get(leader);
+        let (prev_log_id, last) = (append.prev_log_id, last_log_id(append));
+        Ok((
+            Self { follower: follower.clone(), leader, prev_log_id, last_log_id: last, match_index_at_send },
+            is_complete,
+        ))
     }
 
     /// Decodes the response and checks that it refers to this append, which openraft assumes.
-    pub(super) fn check_response(&self, body: &[u8]) -> Result<StreamAppendResult<Types>, Error> {
+    pub(super) fn check_response(&self, body: &[u8]) -> Result<StreamAppendResult<RaftTypes>, Error> {
         let Follower { node, shard, match_index, .. } = &self.follower;
-        let response: StreamAppendResult<Types> =
+        let response: StreamAppendResult<RaftTypes> =
             decode_response::<wire::AppendResponse>(*node, body)?.into();
         let is_mismatch = match &response {
-            Ok(matching) => *matching != self.last,
-            Err(StreamAppendError::Conflict(conflict_id)) => Some(*conflict_id) != self.prev,
+            Ok(matching) => *matching != self.last_log_id,
+            Err(StreamAppendError::Conflict(conflict_id)) => Some(*conflict_id) != self.prev_log_id,
             Err(StreamAppendError::HigherVote(_)) => false,
         };
         if is_mismatch {
-            let reason =
-                format!("{response:?} does not match an append from {:?} to {:?}", self.prev, self.last);
+            let reason = format!(
+                "{response:?} does not match an append from {:?} to {:?}",
+                self.prev_log_id, self.last_log_id
+            );
             return Err(Error::InvalidResponse { node: *node, reason: reason.into() });
         }
         match &response {
             Ok(Some(matching)) => match_index.record(self.leader, *matching),
             Err(StreamAppendError::Conflict(conflict_id)) => {
-                match_index.check_conflict((*node, *shard), self.acked_before, *conflict_id)?
+                match_index.check_conflict((*node, *shard), self.match_index_at_send, *conflict_id)?
             }
             _ => {}
         }
@@ -83,7 +88,7 @@ impl SentAppend {
 }
 
 /// Returns the last log id that a follower shares with the leader after accepting all of `append`.
-pub(super) fn last_log_id(append: &AppendEntriesRequest<Types>) -> Option<LogId> {
+pub(super) fn last_log_id(append: &AppendEntriesRequest<RaftTypes>) -> Option<LogId> {
     append.entries.last().map(|entry| entry.log_id).or(append.prev_log_id)
 }
 

@@ -6,7 +6,7 @@ use openraft::raft::AppendEntriesRequest;
 use tokio::time::Instant;
 
 use super::append::{Follower, last_log_id};
-use crate::types::{LogId, NodeId, Types};
+use crate::types::{LogId, NodeId, RaftTypes};
 
 /// Delay for messages that no client waits for. Coalescing pays off because a message costs both sides about
 /// the same regardless of size.
@@ -24,7 +24,7 @@ pub(super) const COALESCE_DELAY: Duration = Duration::from_millis(5);
 /// follower confirmed the leadership more recently than it really did. To bound that error, the previous
 /// append must be less than `COALESCE_DELAY` old.
 pub(super) fn can_defer_commit(
-    append: &AppendEntriesRequest<Types>,
+    append: &AppendEntriesRequest<RaftTypes>,
     sent_up_to: Option<LogId>,
     last_sent_at: Option<Instant>,
 ) -> bool {
@@ -41,7 +41,7 @@ pub(super) fn can_defer_commit(
 /// Entries are never delayed for the first followers in `Members::failover_order`, as many as the leader
 /// needs for a quorum. These followers are the leader's preferred successors, and a node that lacks entries
 /// cannot be elected.
-pub(super) fn can_delay_entries(append: &AppendEntriesRequest<Types>, follower: &Follower) -> bool {
+pub(super) fn can_delay_entries(append: &AppendEntriesRequest<RaftTypes>, follower: &Follower) -> bool {
     let leader = append.vote.leader_id;
     let Some((acked, committed)) = follower.match_index.get(leader).zip(append.leader_commit) else {
         return false;

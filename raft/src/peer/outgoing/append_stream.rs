@@ -12,38 +12,38 @@ use tokio::time::{Instant, sleep_until};
 
 use super::append::{Follower, SentAppend, last_log_id};
 use super::append_coalescing::{COALESCE_DELAY, can_defer_commit, can_delay_entries};
-use super::link::{Link, Request, SentRequest};
+use super::connection::{OutgoingRequest, PeerConnection, SentRequest};
 use crate::peer::stream::body_bytes;
-use crate::peer::{Error, FrameKind, Options, Peers, wire};
-use crate::types::{LogId, Types};
+use crate::peer::{Error, FrameKind, Options, PeerPool, wire};
+use crate::types::{LogId, RaftTypes};
 
 /// Opens a replication stream. If the follower is down, waits up to `backoff_max` before failing, because
 /// openraft retries immediately.
 pub(super) async fn open<'s, I, E>(
-    peers: &Peers,
+    peers: &PeerPool,
     follower: Follower,
     input: I,
     map_error: E,
-) -> Result<BoxStream<'s, Result<StreamAppendResult<Types>, RPCError<Types>>>, Error>
+) -> Result<BoxStream<'s, Result<StreamAppendResult<RaftTypes>, RPCError<RaftTypes>>>, Error>
 where
-    I: Stream<Item = AppendEntriesRequest<Types>> + Send + Unpin + 'static,
-    E: Fn(&Error) -> RPCError<Types> + Send + 's,
+    I: Stream<Item = AppendEntriesRequest<RaftTypes>> + Send + Unpin + 'static,
+    E: Fn(&Error) -> RPCError<RaftTypes> + Send + 's,
 {
     let options = peers.options().clone();
-    let (peer, deadline) = (peers.peer(follower.node), Instant::now() + options.backoff_max);
+    let (peer, deadline) = (peers.get_or_start_peer(follower.node), Instant::now() + options.backoff_max);
     // A stale leader can still replicate to a follower that has left the cluster and has no address. openraft
     // backs off only when `input` is polled, so without this sleep it would retry in a busy loop.
     if matches!(peer, Err(Error::NoAddress { .. })) {
         tokio::time::sleep_until(deadline).await;
     }
-    let link = peer?.wait_for_link(deadline).await?;
+    let connection = peer?.wait_until_connected(deadline).await?;
     let stream = AppendStream {
-        link,
+        connection,
         input: Some(input),
         in_flight: VecDeque::new(),
         in_flight_bytes: 0,
         sent_up_to: None,
-        deferred: None,
+        deferred_append: None,
         follower,
         stream_id: peers.next_stream_id(),
         batch_until: None,
@@ -56,16 +56,16 @@ where
 }
 
 struct AppendStream<I> {
-    link: Arc<Link>,
+    connection: Arc<PeerConnection>,
     /// `None` once nothing more will be sent.
     input: Option<I>,
-    in_flight: VecDeque<InFlight>,
+    in_flight: VecDeque<InFlightAppend>,
     in_flight_bytes: usize,
     /// Last log id of the most recently sent append.
     sent_up_to: Option<LogId>,
     /// An append that only carries a commit index, and the time at which to send it. It is dropped if another
     /// append is sent first.
-    deferred: Option<(AppendEntriesRequest<Types>, Instant)>,
+    deferred_append: Option<(AppendEntriesRequest<RaftTypes>, Instant)>,
     follower: Follower,
     /// Id sent with every append of this stream. After an append fails, the follower refuses the later
     /// appends with the same id.
@@ -79,7 +79,7 @@ struct AppendStream<I> {
 }
 
 #[derive(Debug)]
-struct InFlight {
+struct InFlightAppend {
     request: SentRequest,
     sent_at: Instant,
     bytes: usize,
@@ -90,10 +90,10 @@ struct InFlight {
 #[derive(Debug)]
 struct SendFailure {
     error: Error,
-    last: Option<LogId>,
+    last_log_id: Option<LogId>,
 }
 
-async fn batch_delay(until: Option<Instant>) {
+async fn wait_for_batch_delay(until: Option<Instant>) {
     if let Some(until) = until {
         sleep_until(until).await;
     }
@@ -101,20 +101,20 @@ async fn batch_delay(until: Option<Instant>) {
 
 /// Returns the deferred append when its delay expires, or immediately if the input has ended.
 async fn take_deferred(
-    deferred: &mut Option<(AppendEntriesRequest<Types>, Instant)>,
+    deferred: &mut Option<(AppendEntriesRequest<RaftTypes>, Instant)>,
     has_input: bool,
-) -> AppendEntriesRequest<Types> {
+) -> AppendEntriesRequest<RaftTypes> {
     if let Some((_, until)) = deferred.as_ref().filter(|_| has_input) {
         sleep_until(*until).await;
     }
     deferred.take().expect("polled only while an append is deferred").0
 }
 
-type AppendResult = Result<StreamAppendResult<Types>, Error>;
+type AppendResult = Result<StreamAppendResult<RaftTypes>, Error>;
 
 impl<I> AppendStream<I>
 where
-    I: Stream<Item = AppendEntriesRequest<Types>> + Unpin,
+    I: Stream<Item = AppendEntriesRequest<RaftTypes>> + Unpin,
 {
     /// Sends pending appends until the next response arrives. Also returns the stream, unless it has ended.
     async fn next(mut self) -> Option<(AppendResult, Option<Self>)> {
@@ -126,7 +126,7 @@ where
             let is_batching = has_input && self.batch_until.is_some();
             tokio::select! {
                 biased;
-                body = oldest_response(&mut self.in_flight, deadline, &self.options), if !self.in_flight.is_empty() => {
+                body = wait_for_oldest_response(&mut self.in_flight, deadline, &self.options), if !self.in_flight.is_empty() => {
                     let response = self.complete_oldest(body);
                     if self.would_also_ack_next(&response) {
                         continue;
@@ -137,13 +137,13 @@ where
                 append = next_append(&mut self.input), if has_capacity && has_input && !is_batching => match append {
                     Some(append) if can_defer_commit(&append, self.sent_up_to, self.last_sent_at()) => self.defer(append),
                     Some(append) => {
-                        self.deferred = None;
+                        self.deferred_append = None;
                         self.send(append).await;
                     }
                     None => self.input = None,
                 },
-                () = batch_delay(self.batch_until), if is_batching => self.batch_until = None,
-                append = take_deferred(&mut self.deferred, has_input), if has_capacity && self.deferred.is_some() => self.send(append).await,
+                () = wait_for_batch_delay(self.batch_until), if is_batching => self.batch_until = None,
+                append = take_deferred(&mut self.deferred_append, has_input), if has_capacity && self.deferred_append.is_some() => self.send(append).await,
                 else => return self.send_failure.take().map(|send_failure| (Err(send_failure.error), None)),
             }
         }
@@ -166,8 +166,8 @@ where
     /// [`can_defer_commit`].
     fn would_also_ack_next(&self, response: &AppendResult) -> bool {
         let Ok(Ok(matching)) = response else { return false };
-        let next = self.in_flight.front().map(|next| next.append.last);
-        next.or(self.send_failure.as_ref().map(|send_failure| send_failure.last))
+        let next = self.in_flight.front().map(|next| next.append.last_log_id);
+        next.or(self.send_failure.as_ref().map(|send_failure| send_failure.last_log_id))
             .is_some_and(|last| last <= *matching)
     }
 
@@ -176,24 +176,26 @@ where
         self.in_flight.back().map(|last| last.sent_at)
     }
 
-    fn defer(&mut self, append: AppendEntriesRequest<Types>) {
-        let until = self.deferred.take().map_or_else(|| Instant::now() + COALESCE_DELAY, |(_, until)| until);
-        self.deferred = Some((append, until));
+    fn defer(&mut self, append: AppendEntriesRequest<RaftTypes>) {
+        let until =
+            self.deferred_append.take().map_or_else(|| Instant::now() + COALESCE_DELAY, |(_, until)| until);
+        self.deferred_append = Some((append, until));
     }
 
-    async fn send(&mut self, append: AppendEntriesRequest<Types>) {
+    async fn send(&mut self, append: AppendEntriesRequest<RaftTypes>) {
         let last = last_log_id(&append);
         self.sent_up_to = last;
         self.batch_until =
             can_delay_entries(&append, &self.follower).then(|| Instant::now() + COALESCE_DELAY);
         if let Err(error) = self.try_send(append).await {
-            self.send_failure = Some(SendFailure { error, last });
+            self.send_failure = Some(SendFailure { error, last_log_id: last });
             self.input = None;
         }
     }
 
-    async fn try_send(&mut self, mut append: AppendEntriesRequest<Types>) -> Result<(), Error> {
-        let (sent_append, is_complete) = SentAppend::trim(&mut append, &self.follower, &self.options)?;
+    async fn try_send(&mut self, mut append: AppendEntriesRequest<RaftTypes>) -> Result<(), Error> {
+        let (sent_append, is_complete) =
+            SentAppend::trim_to_frame(&mut append, &self.follower, &self.options)?;
         if !is_complete {
             // Later appends would leave a gap after the trimmed one. openraft restarts the stream from there.
             self.input = None;
@@ -202,33 +204,33 @@ where
         let bytes = body_bytes(&body);
         let sent_at = Instant::now();
         let deadline = sent_at + self.options.append_timeout;
-        let request = Request { kind: FrameKind::Append, shard: self.follower.shard, body, deadline };
-        let sent = self.link.send(request).await?;
+        let request = OutgoingRequest { kind: FrameKind::Append, shard: self.follower.shard, body, deadline };
+        let sent = self.connection.send(request).await?;
         self.in_flight_bytes += bytes;
-        self.in_flight.push_back(InFlight { request: sent, sent_at, bytes, append: sent_append });
+        self.in_flight.push_back(InFlightAppend { request: sent, sent_at, bytes, append: sent_append });
         Ok(())
     }
 }
 
 /// Waits for the response to the oldest append. Its timeout starts when it was sent or when the previous
 /// response arrived, whichever is later.
-async fn oldest_response(
-    in_flight: &mut VecDeque<InFlight>,
+async fn wait_for_oldest_response(
+    in_flight: &mut VecDeque<InFlightAppend>,
     progress_deadline: Instant,
     options: &Options,
 ) -> Result<Bytes, Error> {
     match in_flight.front_mut() {
         Some(oldest) => {
             let deadline = progress_deadline.max(oldest.sent_at + options.append_timeout);
-            oldest.request.response(deadline).await
+            oldest.request.wait_for_response(deadline).await
         }
         None => std::future::pending().await,
     }
 }
 
-async fn next_append<I>(input: &mut Option<I>) -> Option<AppendEntriesRequest<Types>>
+async fn next_append<I>(input: &mut Option<I>) -> Option<AppendEntriesRequest<RaftTypes>>
 where
-    I: Stream<Item = AppendEntriesRequest<Types>> + Unpin,
+    I: Stream<Item = AppendEntriesRequest<RaftTypes>> + Unpin,
 {
     input.as_mut()?.next().await
 }

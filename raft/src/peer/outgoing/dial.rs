@@ -5,9 +5,9 @@ use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 
-use crate::peer::stream::{Established, FrameReader, HelloError, ReadError, send_hello};
+use crate::peer::stream::{EstablishedConnection, FrameReader, HelloError, ReadError, send_hello};
 use crate::peer::tls::HandshakeError;
-use crate::peer::{Counters, Options, Stream};
+use crate::peer::{Counters, Options, SplitStream};
 use crate::types::NodeId;
 
 #[derive(Debug, thiserror::Error)]
@@ -30,7 +30,8 @@ impl DialError {
 }
 
 /// An outgoing connection that has completed the hello exchange.
-pub(super) type Dialled = Established<Box<dyn AsyncRead + Send + Unpin>, Box<dyn AsyncWrite + Send + Unpin>>;
+pub(super) type DialledConnection =
+    EstablishedConnection<Box<dyn AsyncRead + Send + Unpin>, Box<dyn AsyncWrite + Send + Unpin>>;
 
 /// Connects to `node` at `address` within `Options::connect_timeout`.
 pub(super) async fn dial(
@@ -38,13 +39,13 @@ pub(super) async fn dial(
     node: NodeId,
     address: &Arc<str>,
     counters: Arc<Counters>,
-) -> Result<Dialled, DialError> {
+) -> Result<DialledConnection, DialError> {
     let connect_timeout = options.connect_timeout;
     let dialling = async {
         let connect_error = |error| DialError::Connect { address: address.clone(), error };
         let tls_error = |error| DialError::Tls { address: address.clone(), error };
         let raw_stream = options.transport.dial(address).await.map_err(connect_error)?;
-        let Stream { reader, writer } = match &options.tls {
+        let SplitStream { reader, writer } = match &options.tls {
             Some(tls) => tls.connect(raw_stream, &options.cluster, node).await.map_err(tls_error)?,
             None => raw_stream,
         };

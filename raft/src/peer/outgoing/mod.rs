@@ -3,8 +3,8 @@
 mod append;
 mod append_coalescing;
 mod append_stream;
+mod connection;
 mod dial;
-mod link;
 mod match_index;
 mod network;
 mod outage;
@@ -14,6 +14,6 @@ mod pending;
 mod send_snapshot;
 
 pub use match_index::MatchIndex;
-pub use network::{Network, NetworkFactory};
+pub use network::{NetworkFactory, RaftClient};
 pub use peer::RefusedDialTimes;
-pub use peers::Peers;
+pub use peers::PeerPool;

@@ -18,19 +18,19 @@ use tokio::time::Instant;
 
 use super::append::{Follower, SentAppend};
 use super::append_stream;
-use super::link::{Request, decode_response};
+use super::connection::{OutgoingRequest, decode_response};
 use super::send_snapshot::{Snapshot, send_snapshot};
 use crate::members::SharedMembership;
-use crate::peer::stream::Body;
-use crate::peer::{Error, FrameKind, Peers, SnapshotSource, wire};
-use crate::types::{NodeId, Types, Vote};
+use crate::peer::stream::FrameBody;
+use crate::peer::{Error, FrameKind, PeerPool, SnapshotSource, wire};
+use crate::types::{NodeId, RaftTypes, Vote};
 
-type RpcResult<T> = Result<T, RPCError<Types>>;
+type RpcResult<T> = Result<T, RPCError<RaftTypes>>;
 
 /// Creates openraft's network clients for one shard. `S` is the state machine's snapshot data type.
 #[derive(Debug)]
 pub struct NetworkFactory<S> {
-    peers: Peers,
+    peers: PeerPool,
     shard: u16,
     membership: SharedMembership,
     snapshot_type: PhantomData<fn(S)>,
@@ -38,54 +38,54 @@ pub struct NetworkFactory<S> {
 
 impl<S: SnapshotSource> NetworkFactory<S> {
     /// Creates a factory for `shard` that uses the connections of `peers`.
-    pub fn new(peers: Peers, shard: u16, membership: SharedMembership) -> Self {
+    pub fn new(peers: PeerPool, shard: u16, membership: SharedMembership) -> Self {
         Self { peers, shard, membership, snapshot_type: PhantomData }
     }
 
-    fn client(&self, target: NodeId, node: &BasicNode, purpose: Purpose) -> Network<S> {
+    fn client(&self, target: NodeId, node: &BasicNode, purpose: ClientPurpose) -> RaftClient<S> {
         self.peers.set_address_if_unknown(target, &node.addr);
         let (peers, membership) = (self.peers.clone(), self.membership.clone());
-        Network { peers, shard: self.shard, membership, target, purpose, snapshot_type: PhantomData }
+        RaftClient { peers, shard: self.shard, membership, target, purpose, snapshot_type: PhantomData }
     }
 }
 
 /// openraft client for one shard and target node. All clients of a target share one connection.
 #[derive(Debug)]
-pub struct Network<S> {
-    peers: Peers,
+pub struct RaftClient<S> {
+    peers: PeerPool,
     shard: u16,
     membership: SharedMembership,
     target: NodeId,
-    purpose: Purpose,
+    purpose: ClientPurpose,
     snapshot_type: PhantomData<fn(S)>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Purpose {
+enum ClientPurpose {
     /// Appends are pipelined and ordered.
     Replicate,
     /// Each append is independent and overtakes queued appends.
     Heartbeat,
 }
 
-impl<S: SnapshotSource> RaftNetworkFactory<Types> for NetworkFactory<S> {
-    type Network = Network<S>;
+impl<S: SnapshotSource> RaftNetworkFactory<RaftTypes> for NetworkFactory<S> {
+    type Network = RaftClient<S>;
 
-    async fn new_client(&mut self, target: NodeId, node: &BasicNode) -> Network<S> {
-        self.client(target, node, Purpose::Replicate)
+    async fn new_client(&mut self, target: NodeId, node: &BasicNode) -> RaftClient<S> {
+        self.client(target, node, ClientPurpose::Replicate)
     }
 
-    async fn new_heartbeat_client(&mut self, target: NodeId, node: &BasicNode) -> Network<S> {
+    async fn new_heartbeat_client(&mut self, target: NodeId, node: &BasicNode) -> RaftClient<S> {
         // openraft creates a heartbeat client for a follower when this node becomes the leader or the
         // follower joins the group. Reset the match index, because a follower that rejoins in the same term
         // has deleted the entries that it acknowledged before.
         self.peers.reset_match_index(target, self.shard);
-        self.client(target, node, Purpose::Heartbeat)
+        self.client(target, node, ClientPurpose::Heartbeat)
     }
 }
 
-impl<S: SnapshotSource> Network<S> {
-    fn rpc_error(&self, action: RPCTypes, error: &Error) -> RPCError<Types> {
+impl<S: SnapshotSource> RaftClient<S> {
+    fn rpc_error(&self, action: RPCTypes, error: &Error) -> RPCError<RaftTypes> {
         error.to_rpc_error(self.peers.options().node, self.target, action)
     }
 
@@ -94,10 +94,10 @@ impl<S: SnapshotSource> Network<S> {
         Follower { node: self.target, shard: self.shard, membership: self.membership.clone(), match_index }
     }
 
-    async fn request(&self, kind: FrameKind, body: Body, timeout: Duration) -> Result<Bytes, Error> {
+    async fn request(&self, kind: FrameKind, body: FrameBody, timeout: Duration) -> Result<Bytes, Error> {
         let deadline = Instant::now() + timeout;
-        let request = Request { kind, shard: self.shard, body, deadline };
-        self.peers.send(self.target, request).await?.response(deadline).await
+        let request = OutgoingRequest { kind, shard: self.shard, body, deadline };
+        self.peers.send(self.target, request).await?.wait_for_response(deadline).await
     }
 
     /// Sends an encoded request and decodes its response.
@@ -114,13 +114,13 @@ impl<S: SnapshotSource> Network<S> {
     }
 
     /// Sends one append outside a replication stream.
-    async fn append_once(
+    async fn send_single_append(
         &self,
-        mut append: AppendEntriesRequest<Types>,
+        mut append: AppendEntriesRequest<RaftTypes>,
         timeout: Duration,
-    ) -> Result<AppendEntriesResponse<Types>, Error> {
+    ) -> Result<AppendEntriesResponse<RaftTypes>, Error> {
         let options = self.peers.options();
-        let (sent_append, is_complete) = SentAppend::trim(&mut append, &self.follower(), options)?;
+        let (sent_append, is_complete) = SentAppend::trim_to_frame(&mut append, &self.follower(), options)?;
         let kind = if append.entries.is_empty() { FrameKind::Heartbeat } else { FrameKind::Append };
         let stream_id = self.peers.next_stream_id();
         let body = self.request(kind, wire::encode_append(stream_id, append), timeout).await?;
@@ -133,15 +133,15 @@ impl<S: SnapshotSource> Network<S> {
     }
 }
 
-impl<S: SnapshotSource> RaftNetworkV2<Types> for Network<S> {
+impl<S: SnapshotSource> RaftNetworkV2<RaftTypes> for RaftClient<S> {
     type SnapshotData = S;
 
     async fn append_entries(
         &mut self,
-        append: AppendEntriesRequest<Types>,
+        append: AppendEntriesRequest<RaftTypes>,
         option: RPCOption,
-    ) -> RpcResult<AppendEntriesResponse<Types>> {
-        let response = self.append_once(append, option.soft_ttl()).await;
+    ) -> RpcResult<AppendEntriesResponse<RaftTypes>> {
+        let response = self.send_single_append(append, option.soft_ttl()).await;
         response.map_err(|error| self.rpc_error(RPCTypes::AppendEntries, &error))
     }
 
@@ -149,11 +149,11 @@ impl<S: SnapshotSource> RaftNetworkV2<Types> for Network<S> {
         &'s mut self,
         input: I,
         option: RPCOption,
-    ) -> BoxFuture<'s, RpcResult<BoxStream<'s, RpcResult<StreamAppendResult<Types>>>>>
+    ) -> BoxFuture<'s, RpcResult<BoxStream<'s, RpcResult<StreamAppendResult<RaftTypes>>>>>
     where
-        I: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
+        I: Stream<Item = AppendEntriesRequest<RaftTypes>> + OptionalSend + Unpin + 'static,
     {
-        if self.purpose == Purpose::Heartbeat {
+        if self.purpose == ClientPurpose::Heartbeat {
             return stream_append_sequential(self, input, option);
         }
         Box::pin(async move {
@@ -168,9 +168,9 @@ impl<S: SnapshotSource> RaftNetworkV2<Types> for Network<S> {
 
     async fn vote(
         &mut self,
-        request: VoteRequest<Types>,
+        request: VoteRequest<RaftTypes>,
         option: RPCOption,
-    ) -> RpcResult<VoteResponse<Types>> {
+    ) -> RpcResult<VoteResponse<RaftTypes>> {
         let request = wire::VoteRequest::from(request);
         let response: wire::VoteResponse =
             self.rpc(FrameKind::Vote, RPCTypes::Vote, request, &option).await?;
@@ -179,9 +179,9 @@ impl<S: SnapshotSource> RaftNetworkV2<Types> for Network<S> {
 
     async fn pre_vote(
         &mut self,
-        request: VoteRequest<Types>,
+        request: VoteRequest<RaftTypes>,
         option: RPCOption,
-    ) -> RpcResult<VoteResponse<Types>> {
+    ) -> RpcResult<VoteResponse<RaftTypes>> {
         let request = wire::VoteRequest::from(request);
         let response: wire::VoteResponse =
             self.rpc(FrameKind::PreVote, RPCTypes::Vote, request, &option).await?;
@@ -194,7 +194,7 @@ impl<S: SnapshotSource> RaftNetworkV2<Types> for Network<S> {
         snapshot: Snapshot<S>,
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         option: RPCOption,
-    ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
+    ) -> Result<SnapshotResponse<RaftTypes>, StreamingError<RaftTypes>> {
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
             sent = send_snapshot(&self.peers, self.target, self.shard, vote, snapshot, option.soft_ttl()) => sent,
@@ -203,9 +203,9 @@ impl<S: SnapshotSource> RaftNetworkV2<Types> for Network<S> {
 
     async fn transfer_leader(
         &mut self,
-        request: TransferLeaderRequest<Types>,
+        request: TransferLeaderRequest<RaftTypes>,
         option: RPCOption,
-    ) -> RpcResult<TransferLeaderResponse<Types>> {
+    ) -> RpcResult<TransferLeaderResponse<RaftTypes>> {
         let request = wire::TransferLeader::from(request);
         let response: wire::TransferResponse =
             self.rpc(FrameKind::TransferLeader, RPCTypes::TransferLeader, request, &option).await?;

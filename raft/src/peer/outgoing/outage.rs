@@ -36,12 +36,12 @@ impl OutageLog {
         match &mut self.current {
             None => {
                 self.limiter.reset();
-                self.limiter.allow();
+                self.limiter.try_acquire();
                 tracing::warn!(node, "peer is unreachable, retrying until it responds: {reason}");
                 self.current = Some(PeerOutage { started_at: Instant::now(), reason: reason.to_owned() });
             }
             Some(outage) if outage.reason != reason => {
-                let Some(suppressed) = self.limiter.allow() else { return false };
+                let Some(suppressed) = self.limiter.try_acquire() else { return false };
                 let seconds = outage.started_at.elapsed().as_secs();
                 tracing::warn!(
                     node,

@@ -9,8 +9,8 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout_at};
 use tokio_util::sync::CancellationToken;
 
+use super::connection::PeerConnection;
 use super::dial::dial;
-use super::link::Link;
 use super::outage::OutageLog;
 use crate::peer::counters::increment;
 use crate::peer::{Counters, Error, Options};
@@ -30,10 +30,10 @@ pub type RefusedDialTimes = BTreeMap<NodeId, Instant>;
 
 /// Connection state.
 #[derive(Debug, Clone)]
-enum Status {
+enum ConnectionStatus {
     /// Before or during the first dial, or redialling after a stable connection closed. Requests wait.
     Connecting,
-    Up(Arc<Link>),
+    Up(Arc<PeerConnection>),
     /// The last dial or connection failed. Requests fail immediately while reconnection continues.
     Down(Arc<str>),
 }
@@ -43,7 +43,7 @@ enum Status {
 pub(super) struct Peer {
     node: NodeId,
     address: watch::Sender<Arc<str>>,
-    status: watch::Sender<Status>,
+    status: watch::Sender<ConnectionStatus>,
     is_started: AtomicBool,
     removed: CancellationToken,
 }
@@ -53,7 +53,7 @@ impl Peer {
         Self {
             node,
             address: watch::Sender::new(address.into()),
-            status: watch::Sender::new(Status::Connecting),
+            status: watch::Sender::new(ConnectionStatus::Connecting),
             is_started: AtomicBool::new(false),
             removed: CancellationToken::new(),
         }
@@ -89,29 +89,29 @@ impl Peer {
     }
 
     pub(super) fn is_up(&self) -> bool {
-        matches!(&*self.status.borrow(), Status::Up(link) if link.is_open())
+        matches!(&*self.status.borrow(), ConnectionStatus::Up(link) if link.is_open())
     }
 
     /// Returns the connection, waiting until `deadline` while the status is `Connecting`.
     ///
     /// # Errors
     /// Fails immediately if the peer is known to be down.
-    pub(super) async fn link(&self, deadline: Instant) -> Result<Arc<Link>, Error> {
-        if let Status::Up(link) = &*self.status.borrow() {
+    pub(super) async fn connection(&self, deadline: Instant) -> Result<Arc<PeerConnection>, Error> {
+        if let ConnectionStatus::Up(link) = &*self.status.borrow() {
             return Ok(link.clone());
         }
         // Box the rare slow path to keep the future of every request small.
-        Box::pin(self.link_slow(deadline)).await
+        Box::pin(self.wait_while_connecting(deadline)).await
     }
 
-    async fn link_slow(&self, deadline: Instant) -> Result<Arc<Link>, Error> {
+    async fn wait_while_connecting(&self, deadline: Instant) -> Result<Arc<PeerConnection>, Error> {
         let mut status = self.status.subscribe();
-        let settled = status.wait_for(|status| !matches!(status, Status::Connecting));
-        let reason = match timeout_at(deadline, settled).await {
-            Ok(Ok(settled)) => match &*settled {
-                Status::Up(link) => return Ok(link.clone()),
-                Status::Down(reason) => reason.clone(),
-                Status::Connecting => "connecting".into(),
+        let connect_outcome = status.wait_for(|status| !matches!(status, ConnectionStatus::Connecting));
+        let reason = match timeout_at(deadline, connect_outcome).await {
+            Ok(Ok(new_status)) => match &*new_status {
+                ConnectionStatus::Up(link) => return Ok(link.clone()),
+                ConnectionStatus::Down(reason) => reason.clone(),
+                ConnectionStatus::Connecting => "connecting".into(),
             },
             Ok(Err(_)) => "shutting down".into(),
             Err(_) => "the request deadline expired while connecting".into(),
@@ -121,15 +121,15 @@ impl Peer {
 
     /// Like [`Peer::link`], but waits until `deadline` for a peer that is down. Use it where the caller would
     /// otherwise retry immediately.
-    pub(super) async fn wait_for_link(&self, deadline: Instant) -> Result<Arc<Link>, Error> {
+    pub(super) async fn wait_until_connected(&self, deadline: Instant) -> Result<Arc<PeerConnection>, Error> {
         let mut status = self.status.subscribe();
-        let up = status.wait_for(|status| matches!(status, Status::Up(link) if link.is_open()));
+        let up = status.wait_for(|status| matches!(status, ConnectionStatus::Up(link) if link.is_open()));
         if let Ok(Ok(up)) = timeout_at(deadline, up).await
-            && let Status::Up(link) = &*up
+            && let ConnectionStatus::Up(link) = &*up
         {
             return Ok(link.clone());
         }
-        self.link(deadline).await
+        self.connection(deadline).await
     }
 
     /// Reconnects indefinitely and records refused connections in `refused_dials`. Drop the future to stop.
@@ -149,12 +149,12 @@ impl Peer {
                 reason = self.connect_and_serve(options, &address, counters, refused_dials, &mut outage_log) => reason,
                 _ = address_updates.changed() => "the peer's address changed".into(),
             };
-            if let Status::Up(link) = self.status.send_replace(Status::Down(reason)) {
+            if let ConnectionStatus::Up(link) = self.status.send_replace(ConnectionStatus::Down(reason)) {
                 increment(&counters.disconnects);
                 link.close("the connection was closed by this node");
                 if started_at.elapsed() >= STABLE_AFTER {
                     backoff = BACKOFF_MIN;
-                    self.status.send_replace(Status::Connecting);
+                    self.status.send_replace(ConnectionStatus::Connecting);
                     continue;
                 }
             }
@@ -192,16 +192,16 @@ impl Peer {
         increment(&counters.connects);
         outage_log.on_connect(address);
         let on_ready = |link| {
-            self.status.send_replace(Status::Up(link));
+            self.status.send_replace(ConnectionStatus::Up(link));
         };
-        let reason = Link::run(established, options, counters.clone(), on_ready).await;
+        let reason = PeerConnection::run(established, options, counters.clone(), on_ready).await;
         outage_log.on_failure(&reason);
         reason
     }
 
     /// Marks the peer as permanently down and fails its pending requests.
     pub(super) fn stop(&self, reason: &str) {
-        if let Status::Up(link) = self.status.send_replace(Status::Down(reason.into())) {
+        if let ConnectionStatus::Up(link) = self.status.send_replace(ConnectionStatus::Down(reason.into())) {
             link.close(reason);
         }
     }

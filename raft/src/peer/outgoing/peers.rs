@@ -11,18 +11,18 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::link::{Request, SentRequest, call_body, decode_response};
+use super::connection::{OutgoingRequest, SentRequest, decode_response, encode_call_body};
 use super::match_index::MatchIndex;
 use super::peer::{Peer, RefusedDialTimes};
 use crate::blocking::lock;
-use crate::peer::stream::Body;
+use crate::peer::stream::FrameBody;
 use crate::peer::{CallKind, Counters, Error, FrameKind, Options, wire};
 use crate::process::abort_on_panic;
 use crate::types::{NodeId, Vote};
 
 /// Shared pool with one connection per peer, opened on first use and maintained from then on.
 #[derive(Debug, Clone)]
-pub struct Peers {
+pub struct PeerPool {
     inner: Arc<Inner>,
 }
 
@@ -42,7 +42,7 @@ struct Inner {
     runtime: Handle,
 }
 
-impl Peers {
+impl PeerPool {
     /// Creates a pool without connecting. Addresses are `host:port` and are resolved on each dial.
     ///
     /// # Panics
@@ -114,7 +114,7 @@ impl Peers {
     ///
     /// # Errors
     /// Fails if the address is unreachable, the handshake fails, or the node refuses the call.
-    pub async fn call_once(
+    pub async fn call_via_temporary_connection(
         &self,
         node: NodeId,
         address: &str,
@@ -122,8 +122,8 @@ impl Peers {
         body: Bytes,
         deadline: Instant,
     ) -> Result<Bytes, Error> {
-        let options = Options { registry: self.options().registry.detached(), ..self.options().clone() };
-        let peers = Peers::new(options, [(node, address.to_owned())]);
+        let options = Options { registry: self.options().registry.detached_copy(), ..self.options().clone() };
+        let peers = PeerPool::new(options, [(node, address.to_owned())]);
         let _disconnect = peers.inner.stop.clone().drop_guard();
         let response = peers.call(node, 0, kind, body, deadline).await;
         // Replace the peer's rejection message, which would wrongly blame this node's data directory.
@@ -136,7 +136,7 @@ impl Peers {
     }
 
     /// Subscribes to refused connections, which indicate that a peer's process is gone.
-    pub fn refused_dials(&self) -> watch::Receiver<RefusedDialTimes> {
+    pub fn watch_refused_dials(&self) -> watch::Receiver<RefusedDialTimes> {
         self.inner.refused_dials.subscribe()
     }
 
@@ -146,7 +146,7 @@ impl Peers {
     /// Fails if this node is shutting down.
     pub fn connect_all(&self) -> Result<(), Error> {
         let nodes: Vec<NodeId> = lock(&self.inner.peers).keys().copied().collect();
-        nodes.into_iter().try_for_each(|node| self.peer(node).map(drop))
+        nodes.into_iter().try_for_each(|node| self.get_or_start_peer(node).map(drop))
     }
 
     /// Sends an application-level RPC (a call) for `shard` to `node` and waits for the response.
@@ -166,9 +166,10 @@ impl Peers {
         deadline: Instant,
     ) -> Result<Bytes, Error> {
         self.inner.counters.count_call(kind);
-        let request = Request { kind: FrameKind::Call, shard, body: call_body(kind, body), deadline };
+        let request =
+            OutgoingRequest { kind: FrameKind::Call, shard, body: encode_call_body(kind, body), deadline };
         let mut sent = self.send(node, request).await?;
-        sent.response(deadline).await
+        sent.wait_for_response(deadline).await
     }
 
     /// Returns the current vote of `node` in `shard`, or `None` if it has never voted.
@@ -178,18 +179,18 @@ impl Peers {
         shard: u16,
         deadline: Instant,
     ) -> Result<Option<Vote>, Error> {
-        let request = Request { kind: FrameKind::GetVote, shard, body: Body::new(), deadline };
-        let body = self.send(node, request).await?.response(deadline).await?;
+        let request = OutgoingRequest { kind: FrameKind::GetVote, shard, body: FrameBody::new(), deadline };
+        let body = self.send(node, request).await?.wait_for_response(deadline).await?;
         decode_response::<wire::CurrentVote>(node, &body).map(|response| response.0.map(Vote::from))
     }
 
-    pub(super) async fn send(&self, node: NodeId, request: Request) -> Result<SentRequest, Error> {
-        let link = self.peer(node)?.link(request.deadline).await?;
-        link.send(request).await
+    pub(super) async fn send(&self, node: NodeId, request: OutgoingRequest) -> Result<SentRequest, Error> {
+        let connection = self.get_or_start_peer(node)?.connection(request.deadline).await?;
+        connection.send(request).await
     }
 
     /// Returns the peer, starting its connection task on first use.
-    pub(super) fn peer(&self, node: NodeId) -> Result<Arc<Peer>, Error> {
+    pub(super) fn get_or_start_peer(&self, node: NodeId) -> Result<Arc<Peer>, Error> {
         let peer = lock(&self.inner.peers).get(&node).cloned().ok_or(Error::NoAddress { node })?;
         if self.inner.stop.is_cancelled() {
             return Err(Error::Unreachable { node, reason: "this node is shutting down".into() });

@@ -9,22 +9,22 @@ use openraft::raft::SnapshotResponse;
 use openraft::{ErrorSubject, ErrorVerb, RPCTypes, StorageError};
 use tokio::time::Instant;
 
-use super::link::{Link, Request, decode_response};
-use crate::peer::stream::Body;
-use crate::peer::{Error, FrameKind, Peers, SnapshotSource, wire};
-use crate::types::{NodeId, Types, Vote};
+use super::connection::{OutgoingRequest, PeerConnection, decode_response};
+use crate::peer::stream::FrameBody;
+use crate::peer::{Error, FrameKind, PeerPool, SnapshotSource, wire};
+use crate::types::{NodeId, RaftTypes, Vote};
 
-pub(super) type Snapshot<S> = openraft::alias::SnapshotOf<Types, S>;
+pub(super) type Snapshot<S> = openraft::alias::SnapshotOf<RaftTypes, S>;
 
 /// Sends a snapshot and waits until the node installs it or responds with a higher vote.
 pub(super) async fn send_snapshot<S: SnapshotSource>(
-    peers: &Peers,
+    peers: &PeerPool,
     node: NodeId,
     shard: u16,
     vote: Vote,
     snapshot: Snapshot<S>,
     timeout_min: Duration,
-) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
+) -> Result<SnapshotResponse<RaftTypes>, StreamingError<RaftTypes>> {
     let options = peers.options();
     let map_error = |error: Error| streaming_error(options.node, node, &error);
     let chunk_timeout = options.snapshot_chunk_timeout.max(timeout_min);
@@ -48,7 +48,7 @@ pub(super) async fn send_snapshot<S: SnapshotSource>(
 
 /// A transfer in progress. Dropping it before completion cancels it on the receiver.
 struct OutgoingSnapshot {
-    link: Arc<Link>,
+    connection: Arc<PeerConnection>,
     node: NodeId,
     shard: u16,
     transfer_id: u64,
@@ -57,19 +57,26 @@ struct OutgoingSnapshot {
 
 impl OutgoingSnapshot {
     async fn start(
-        peers: &Peers,
+        peers: &PeerPool,
         node: NodeId,
         shard: u16,
         begin: wire::SnapshotBegin,
         timeout: Duration,
     ) -> Result<Self, Error> {
         let deadline = Instant::now() + timeout;
-        let link = peers.peer(node)?.link(deadline).await?;
+        let connection = peers.get_or_start_peer(node)?.connection(deadline).await?;
         let body = wire::encode(&begin);
-        let mut sent = link.send(Request { kind: FrameKind::SnapshotBegin, shard, body, deadline }).await?;
-        let transfer =
-            Self { link: link.clone(), node, shard, transfer_id: sent.request_id(), is_finished: false };
-        sent.response(deadline).await?;
+        let mut sent = connection
+            .send(OutgoingRequest { kind: FrameKind::SnapshotBegin, shard, body, deadline })
+            .await?;
+        let transfer = Self {
+            connection: connection.clone(),
+            node,
+            shard,
+            transfer_id: sent.request_id(),
+            is_finished: false,
+        };
+        sent.wait_for_response(deadline).await?;
         Ok(transfer)
     }
 
@@ -86,26 +93,30 @@ impl OutgoingSnapshot {
         Ok(installed.vote.into())
     }
 
-    async fn request(&self, kind: FrameKind, body: Body, timeout: Duration) -> Result<Bytes, Error> {
+    async fn request(&self, kind: FrameKind, body: FrameBody, timeout: Duration) -> Result<Bytes, Error> {
         let deadline = Instant::now() + timeout;
-        self.link.send(Request { kind, shard: self.shard, body, deadline }).await?.response(deadline).await
+        self.connection
+            .send(OutgoingRequest { kind, shard: self.shard, body, deadline })
+            .await?
+            .wait_for_response(deadline)
+            .await
     }
 }
 
 impl Drop for OutgoingSnapshot {
     fn drop(&mut self) {
         if !self.is_finished {
-            self.link.send_oneway(FrameKind::SnapshotCancel, self.shard, self.transfer_id);
+            self.connection.send_oneway(FrameKind::SnapshotCancel, self.shard, self.transfer_id);
         }
     }
 }
 
-fn storage_error(error: std::io::Error) -> StreamingError<Types> {
+fn storage_error(error: std::io::Error) -> StreamingError<RaftTypes> {
     let error = StorageError::from_io_error(ErrorSubject::Snapshot(None), ErrorVerb::Read, error);
     StreamingError::StorageError(error)
 }
 
-fn streaming_error(from: NodeId, to: NodeId, error: &Error) -> StreamingError<Types> {
+fn streaming_error(from: NodeId, to: NodeId, error: &Error) -> StreamingError<RaftTypes> {
     match error.to_rpc_error(from, to, RPCTypes::InstallSnapshot) {
         RPCError::Timeout(error) => error.into(),
         RPCError::Unreachable(error) => error.into(),

@@ -86,21 +86,21 @@ impl FrameKind {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Header {
+pub(crate) struct FrameHeader {
     pub(crate) kind: FrameKind,
     pub(crate) shard: u16,
     pub(crate) request_id: u64,
     pub(crate) time_left_ms: u32,
 }
 
-impl Header {
+impl FrameHeader {
     pub(crate) fn new(kind: FrameKind, shard: u16, request_id: u64, time_left: Duration) -> Self {
         let time_left_ms = u32::try_from(time_left.as_millis()).unwrap_or(u32::MAX);
         Self { kind, shard, request_id, time_left_ms }
     }
 
     /// Creates a header without a shard or deadline, for frames that are not requests.
-    pub(crate) fn bare(kind: FrameKind, request_id: u64) -> Self {
+    pub(crate) fn without_shard_or_deadline(kind: FrameKind, request_id: u64) -> Self {
         Self { kind, shard: 0, request_id, time_left_ms: 0 }
     }
 
@@ -136,22 +136,22 @@ impl Header {
 /// A received frame. The body shares the read buffer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Frame {
-    pub(crate) header: Header,
+    pub(crate) header: FrameHeader,
     pub(crate) body: Bytes,
 }
 
 /// A frame body in parts, so that large payloads need not be copied. Most bodies have one or two parts.
-pub(crate) type Body = SmallVec<[Bytes; 2]>;
+pub(crate) type FrameBody = SmallVec<[Bytes; 2]>;
 
 /// A frame waiting to be written.
 #[derive(Debug)]
 pub(crate) struct OutgoingFrame {
-    header: Header,
-    body: Body,
+    header: FrameHeader,
+    body: FrameBody,
 }
 
 impl OutgoingFrame {
-    pub(crate) fn new(header: Header, body: Body) -> Self {
+    pub(crate) fn new(header: FrameHeader, body: FrameBody) -> Self {
         Self { header, body }
     }
 
@@ -163,7 +163,7 @@ impl OutgoingFrame {
     ///
     /// # Panics
     /// Panics if the body is 4 GiB or larger. Callers enforce the much lower frame limit.
-    pub(crate) fn into_parts(self) -> ([u8; LENGTH_BYTES + HEADER_BYTES], Body) {
+    pub(crate) fn into_parts(self) -> ([u8; LENGTH_BYTES + HEADER_BYTES], FrameBody) {
         let length = HEADER_BYTES + body_bytes(&self.body);
         let length =
             u32::try_from(length).expect("bodies are kept below the frame limit, which is far below 4 GiB");
@@ -184,7 +184,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_and_kinds_agree() {
+    fn frame_kind_round_trips_through_its_byte() {
         let kinds: Vec<FrameKind> = (0..=u8::MAX).filter_map(FrameKind::from_byte).collect();
         assert_eq!(kinds.len(), 18);
         assert!((0..=u8::MAX).all(|byte| FrameKind::from_byte(byte).is_none_or(|kind| kind as u8 == byte)));

@@ -4,7 +4,7 @@
 //! rejection and closes the connection. Both nodes also send their instance id, the random id of their data
 //! directory. The dialler records the acceptor's instance id in its peer registry immediately. The acceptor
 //! only verifies the dialler's instance id, and records it later, while serving the connection; see
-//! [`Unregistered`].
+//! [`UnregisteredPeer`].
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use rustls::pki_types::CertificateDer;
 use smallvec::smallvec;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 
-use super::{Frame, FrameKind, FrameReader, Header, OutgoingFrame, ReadError};
+use super::{Frame, FrameHeader, FrameKind, FrameReader, OutgoingFrame, ReadError};
 use crate::peer::registry::RegisterError;
 use crate::peer::{Options, tls};
 use crate::types::NodeId;
@@ -80,19 +80,19 @@ pub(crate) enum HelloError {
 /// Registration permanently ties a node id to one data directory, so it would be wrong for a node that is
 /// still waiting to join, or that belongs to another cluster.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Unregistered {
-    pub(crate) instance: u128,
+pub(crate) struct UnregisteredPeer {
+    pub(crate) instance_id: u128,
     /// Whether the dialler only inspects this node, and may belong to another cluster of the same name.
     pub(crate) is_probe: bool,
 }
 
 /// A connection that has completed the hello exchange.
 #[derive(Debug)]
-pub(crate) struct Established<R, W> {
+pub(crate) struct EstablishedConnection<R, W> {
     /// The node at the other end.
     pub(crate) node: NodeId,
     /// `None` on an outgoing connection.
-    pub(crate) unregistered: Option<Unregistered>,
+    pub(crate) unregistered_peer: Option<UnregisteredPeer>,
     pub(crate) reader: FrameReader<R>,
     pub(crate) writer: W,
 }
@@ -103,22 +103,27 @@ pub(crate) async fn send_hello<R, W>(
     mut writer: W,
     options: &Options,
     to: NodeId,
-) -> Result<Established<R, W>, HelloError>
+) -> Result<EstablishedConnection<R, W>, HelloError>
 where
     R: AsyncRead + Unpin,
     W: AsyncWrite + Unpin,
 {
-    reader.set_limit(HELLO_BYTES_MAX);
+    reader.set_frame_bytes_max(HELLO_BYTES_MAX);
     let hello = Hello {
         magic: MAGIC,
         protocol: PROTOCOL_VERSION,
         cluster: options.cluster.clone(),
         from: options.node,
         to,
-        instance: options.registry.own_instance(),
+        instance: options.registry.own_instance_id(),
     };
     let request_id = if options.registry.is_detached() { PROBE_REQUEST_ID } else { 0 };
-    write(&mut writer, Header::bare(FrameKind::Hello, request_id), codec::encode(&hello)).await?;
+    write_hello_frame(
+        &mut writer,
+        FrameHeader::without_shard_or_deadline(FrameKind::Hello, request_id),
+        codec::encode(&hello),
+    )
+    .await?;
     let response = reader.next().await?.ok_or(HelloError::Closed)?;
     let welcome = match response.header.kind {
         FrameKind::Welcome => decode_welcome(&response, &hello)?,
@@ -127,8 +132,8 @@ where
     };
     options.registry.register(welcome.from, welcome.instance).await?;
     let node = welcome.from;
-    reader.set_limit(options.frame_bytes_max);
-    Ok(Established { node, unregistered: None, reader, writer })
+    reader.set_frame_bytes_max(options.frame_bytes_max);
+    Ok(EstablishedConnection { node, unregistered_peer: None, reader, writer })
 }
 
 /// Reads the hello on an incoming connection, then welcomes or rejects the peer. A peer whose certificate
@@ -138,22 +143,29 @@ pub(crate) async fn accept_hello<R, W>(
     mut writer: W,
     options: &Options,
     certificate: Option<&CertificateDer<'_>>,
-) -> Result<Established<R, W>, HelloError>
+) -> Result<EstablishedConnection<R, W>, HelloError>
 where
     R: AsyncRead + Unpin,
     W: AsyncWrite + Unpin,
 {
-    reader.set_limit(HELLO_BYTES_MAX);
+    reader.set_frame_bytes_max(HELLO_BYTES_MAX);
     let first = reader.next().await?.ok_or(HelloError::Closed)?;
     let hello = decode_hello(&first)?;
-    if certificate.is_some_and(|certificate| !tls::names_node(certificate, &options.cluster, hello.from)) {
+    if certificate.is_some_and(|certificate| {
+        !tls::certificate_identifies_node(certificate, &options.cluster, hello.from)
+    }) {
         return Err(HelloError::CertificateMismatch { from: hello.from, cluster: options.cluster.clone() });
     }
     let is_probe = first.header.request_id == PROBE_REQUEST_ID;
     if let Err(error) = validate(&hello, options) {
         let is_permanent = matches!(&error, HelloError::Registry(cause) if cause.is_permanent());
         let rejection = HelloRejection { reason: error.to_string(), is_permanent };
-        write(&mut writer, Header::bare(FrameKind::Reject, 0), codec::encode(&rejection)).await?;
+        write_hello_frame(
+            &mut writer,
+            FrameHeader::without_shard_or_deadline(FrameKind::Reject, 0),
+            codec::encode(&rejection),
+        )
+        .await?;
         writer.shutdown().await?;
         // A probe that the registry rejects permanently is treated as coming from another cluster. The
         // original error would wrongly blame the node of this cluster that has the same id.
@@ -163,12 +175,17 @@ where
             error
         });
     }
-    let unregistered = Some(Unregistered { instance: hello.instance, is_probe });
-    let instance = options.registry.own_instance();
+    let unregistered_peer = Some(UnregisteredPeer { instance_id: hello.instance, is_probe });
+    let instance = options.registry.own_instance_id();
     let welcome = Hello { from: hello.to, to: hello.from, instance, ..hello };
-    write(&mut writer, Header::bare(FrameKind::Welcome, 0), codec::encode(&welcome)).await?;
-    reader.set_limit(options.frame_bytes_max);
-    Ok(Established { node: welcome.to, unregistered, reader, writer })
+    write_hello_frame(
+        &mut writer,
+        FrameHeader::without_shard_or_deadline(FrameKind::Welcome, 0),
+        codec::encode(&welcome),
+    )
+    .await?;
+    reader.set_frame_bytes_max(options.frame_bytes_max);
+    Ok(EstablishedConnection { node: welcome.to, unregistered_peer, reader, writer })
 }
 
 fn validate(hello: &Hello, options: &Options) -> Result<(), HelloError> {
@@ -236,7 +253,11 @@ fn handle_rejection(response: &Frame, options: &Options) -> HelloError {
     }
 }
 
-async fn write<W: AsyncWrite + Unpin>(writer: &mut W, header: Header, body: Vec<u8>) -> std::io::Result<()> {
+async fn write_hello_frame<W: AsyncWrite + Unpin>(
+    writer: &mut W,
+    header: FrameHeader,
+    body: Vec<u8>,
+) -> std::io::Result<()> {
     let (head, body) = OutgoingFrame::new(header, smallvec![Bytes::from(body)]).into_parts();
     let bytes: Vec<u8> = head.into_iter().chain(body.into_iter().flatten()).collect();
     writer.write_all(&bytes).await?;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::{Buf, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt};
 
-use super::frame::{Frame, HEADER_BYTES, Header, LENGTH_BYTES};
+use super::frame::{Frame, FrameHeader, HEADER_BYTES, LENGTH_BYTES};
 use crate::peer::counters::{Counters, Direction};
 
 /// Minimum number of bytes by which the read buffer grows.
@@ -50,7 +50,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     }
 
     /// Sets the maximum size of subsequent frames.
-    pub(crate) fn set_limit(&mut self, bytes: usize) {
+    pub(crate) fn set_frame_bytes_max(&mut self, bytes: usize) {
         self.bytes_max = bytes;
     }
 
@@ -102,7 +102,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         let mut body = self.buffer.split_to(bytes);
         let head =
             body.first_chunk::<HEADER_BYTES>().expect("frames shorter than a header are rejected earlier");
-        let Some(header) = Header::decode(head) else {
+        let Some(header) = FrameHeader::decode(head) else {
             return Err(ReadError::UnknownKind { kind: head[0] });
         };
         body.advance(HEADER_BYTES);

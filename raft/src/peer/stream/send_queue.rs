@@ -17,7 +17,7 @@ pub(crate) enum Priority {
 /// The connection is closed and the frame was not sent.
 #[derive(Debug, thiserror::Error)]
 #[error("the connection is closed")]
-pub(crate) struct Closed;
+pub(crate) struct ConnectionClosed;
 
 #[derive(Debug)]
 pub(crate) struct SendQueue {
@@ -48,8 +48,12 @@ impl SendQueue {
     }
 
     /// Queues a frame, waiting for capacity. Cancel safe: the frame is either queued or dropped.
-    pub(crate) async fn send(&self, priority: Priority, frame: OutgoingFrame) -> Result<(), Closed> {
-        self.queue(priority).send(frame).await.map_err(|_| Closed)
+    pub(crate) async fn send(
+        &self,
+        priority: Priority,
+        frame: OutgoingFrame,
+    ) -> Result<(), ConnectionClosed> {
+        self.queue(priority).send(frame).await.map_err(|_| ConnectionClosed)
     }
 
     /// Queues a frame without waiting, or returns it if there is no capacity. Never overtakes a waiting

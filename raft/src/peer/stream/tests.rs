@@ -14,10 +14,10 @@ use tokio::time::{Instant, timeout};
 use super::*;
 use crate::peer::{Counters, Options};
 
-const BYTES_MAX: usize = 1 << 20;
+const FRAME_BYTES_MAX: usize = 1 << 20;
 
 fn frame(request_id: u64, body: &[u8]) -> OutgoingFrame {
-    let header = Header::new(FrameKind::Call, 3, request_id, Duration::from_millis(250));
+    let header = FrameHeader::new(FrameKind::Call, 3, request_id, Duration::from_millis(250));
     OutgoingFrame::new(header, smallvec![Bytes::copy_from_slice(body)])
 }
 
@@ -28,7 +28,7 @@ async fn write_to_bytes(frames: impl IntoIterator<Item = (Priority, OutgoingFram
         assert!(queue.send_or_drop(priority, frame));
     }
     drop(queue);
-    let sink = Sink::default();
+    let sink = RecordingWriter::default();
     write_frames(sink.clone(), queued, Duration::from_secs(5), Arc::default()).await.unwrap();
     let state = sink.state.lock().unwrap();
     (state.bytes.clone(), state.calls)
@@ -36,17 +36,17 @@ async fn write_to_bytes(frames: impl IntoIterator<Item = (Priority, OutgoingFram
 
 /// A writer that accepts everything and counts write calls.
 #[derive(Debug, Clone, Default)]
-struct Sink {
-    state: Arc<Mutex<SinkState>>,
+struct RecordingWriter {
+    state: Arc<Mutex<RecordedWrites>>,
 }
 
 #[derive(Debug, Default)]
-struct SinkState {
+struct RecordedWrites {
     bytes: Vec<u8>,
     calls: usize,
 }
 
-impl AsyncWrite for Sink {
+impl AsyncWrite for RecordingWriter {
     fn poll_write(self: Pin<&mut Self>, _: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let mut state = self.state.lock().unwrap();
         state.bytes.extend_from_slice(bytes);
@@ -79,7 +79,7 @@ impl AsyncWrite for Sink {
 }
 
 fn reader(bytes: &[u8]) -> FrameReader<&[u8]> {
-    FrameReader::new(bytes, BYTES_MAX, Arc::default())
+    FrameReader::new(bytes, FRAME_BYTES_MAX, Arc::default())
 }
 
 async fn read_all(bytes: &[u8]) -> Result<Vec<Frame>, ReadError> {
@@ -99,7 +99,10 @@ async fn frames_round_trip_in_batched_writes() {
     let read = read_all(&bytes).await.unwrap();
     assert_eq!(read.len(), 40);
     for (request_id, (frame, body)) in (0..).zip(read.iter().zip(&bodies)) {
-        assert_eq!(frame.header, Header { kind: FrameKind::Call, shard: 3, request_id, time_left_ms: 250 });
+        assert_eq!(
+            frame.header,
+            FrameHeader { kind: FrameKind::Call, shard: 3, request_id, time_left_ms: 250 }
+        );
         assert_eq!(frame.body, body[..]);
     }
     assert!(calls <= 4, "{calls} system calls for 40 frames of 205 KB together");
@@ -144,8 +147,8 @@ async fn invalid_frames_return_specific_errors() {
     }
     let with_length =
         |length: usize| [&u32::try_from(length).unwrap().to_le_bytes()[..], &valid[4..]].concat();
-    let too_large = read_all(&with_length(BYTES_MAX + 1)).await;
-    assert!(matches!(too_large, Err(ReadError::TooLarge { bytes_max: BYTES_MAX, .. })));
+    let too_large = read_all(&with_length(FRAME_BYTES_MAX + 1)).await;
+    assert!(matches!(too_large, Err(ReadError::TooLarge { bytes_max: FRAME_BYTES_MAX, .. })));
     assert!(matches!(read_all(&with_length(14)).await, Err(ReadError::TooShort { bytes: 14 })));
     let mut unknown = valid.clone();
     unknown[4] = 200;
@@ -154,9 +157,9 @@ async fn invalid_frames_return_specific_errors() {
 
 #[tokio::test]
 async fn buffer_grows_with_received_bytes() {
-    let (mut far, near) = duplex(BYTES_MAX);
-    let mut reader = FrameReader::new(near, BYTES_MAX, Arc::default());
-    let declared = u32::try_from(BYTES_MAX).unwrap().to_le_bytes();
+    let (mut far, near) = duplex(FRAME_BYTES_MAX);
+    let mut reader = FrameReader::new(near, FRAME_BYTES_MAX, Arc::default());
+    let declared = u32::try_from(FRAME_BYTES_MAX).unwrap().to_le_bytes();
     far.write_all(&declared).await.unwrap();
     for arrived in [10, 1_000, 100_000, 400_000] {
         far.write_all(&vec![16; arrived]).await.unwrap();
@@ -184,15 +187,21 @@ fn options(node: u64) -> Options {
     Options::new("shop", node)
 }
 
-async fn exchange_hello(near: Options, to: u64, far: Options) -> (Result<u64, String>, Result<u64, String>) {
+async fn exchange_hello(
+    dialler: Options,
+    to: u64,
+    acceptor: Options,
+) -> (Result<u64, String>, Result<u64, String>) {
     let (near_end, far_end) = duplex(4096);
     let counters = Arc::<Counters>::default();
     let ends = [near_end, far_end].map(split);
     let [(near_in, near_out), (far_in, far_out)] = ends;
-    let near_in = FrameReader::new(near_in, BYTES_MAX, counters.clone());
-    let far_in = FrameReader::new(far_in, BYTES_MAX, counters);
-    let (dialled, accepted) =
-        tokio::join!(send_hello(near_in, near_out, &near, to), accept_hello(far_in, far_out, &far, None));
+    let near_in = FrameReader::new(near_in, FRAME_BYTES_MAX, counters.clone());
+    let far_in = FrameReader::new(far_in, FRAME_BYTES_MAX, counters);
+    let (dialled, accepted) = tokio::join!(
+        send_hello(near_in, near_out, &dialler, to),
+        accept_hello(far_in, far_out, &acceptor, None)
+    );
     let describe = |error: HelloError| error.to_string();
     (
         dialled.map(|dialled| dialled.node).map_err(describe),

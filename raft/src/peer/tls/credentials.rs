@@ -9,7 +9,7 @@ use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::sign::CertifiedKey;
 
-use super::verifier::{names_node, node_uri};
+use super::verifier::{certificate_identifies_node, node_uri};
 use crate::types::NodeId;
 
 /// A node's certificate and key, and the CAs that it trusts for peers.
@@ -46,10 +46,14 @@ impl Credentials {
         key: PrivateKeyDer<'static>,
         authorities: impl IntoIterator<Item = CertificateDer<'static>>,
     ) -> Result<Credentials, CredentialsError> {
-        let provider = provider();
+        let provider = crypto_provider();
         let certified_key =
             CertifiedKey::from_der(chain, key, &provider).map_err(CredentialsError::InvalidKey)?;
-        if !certified_key.cert.first().is_some_and(|certificate| names_node(certificate, cluster, node)) {
+        if !certified_key
+            .cert
+            .first()
+            .is_some_and(|certificate| certificate_identifies_node(certificate, cluster, node))
+        {
             return Err(CredentialsError::WrongName { expected: node_uri(cluster, node) });
         }
         let mut roots = RootCertStore::empty();
@@ -66,6 +70,6 @@ impl Credentials {
 
 /// Returns the crypto provider. It is passed explicitly, because a library should not install a process-wide
 /// default.
-pub(super) fn provider() -> Arc<CryptoProvider> {
+pub(super) fn crypto_provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }

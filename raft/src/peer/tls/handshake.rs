@@ -15,10 +15,10 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use super::credentials::provider;
+use super::credentials::crypto_provider;
 use super::verifier::NodeCertVerifier;
 use super::{Credentials, HandshakeError};
-use crate::peer::Stream;
+use crate::peer::SplitStream;
 use crate::types::NodeId;
 
 /// ALPN protocol id. A node's HTTP listener may use the same certificate, so this prevents an attacker from
@@ -48,14 +48,14 @@ impl Tls {
     /// receives only the start of the handshake. The caller must apply a timeout.
     pub(crate) async fn connect(
         &self,
-        stream: Stream,
+        stream: SplitStream,
         cluster: &str,
         node: NodeId,
-    ) -> Result<Stream, HandshakeError> {
+    ) -> Result<SplitStream, HandshakeError> {
         let connector = TlsConnector::from(Arc::new(self.client_config(cluster, node)));
         // rustls requires a server name. It is not sent, and `NodeCertVerifier` ignores it.
         let name = ServerName::try_from("node").expect("valid DNS name");
-        let Stream { reader, writer } = stream;
+        let SplitStream { reader, writer } = stream;
         Ok(split_stream(connector.connect(name, join(reader, writer)).await?))
     }
 
@@ -63,10 +63,10 @@ impl Tls {
     /// unverified peer receives only handshake messages. The caller must apply a timeout.
     pub(crate) async fn accept(
         &self,
-        stream: Stream,
-    ) -> Result<(Stream, CertificateDer<'static>), HandshakeError> {
+        stream: SplitStream,
+    ) -> Result<(SplitStream, CertificateDer<'static>), HandshakeError> {
         let acceptor = TlsAcceptor::from(Arc::new(self.server_config()));
-        let Stream { reader, writer } = stream;
+        let SplitStream { reader, writer } = stream;
         let encrypted = match acceptor.accept(join(reader, writer)).into_fallible().await {
             Ok(encrypted) => encrypted,
             Err((error, stream)) => {
@@ -84,7 +84,8 @@ impl Tls {
     fn client_config(&self, cluster: &str, node: NodeId) -> ClientConfig {
         let credentials = Arc::clone(&self.credentials.borrow());
         let Credentials { certified_key, authorities, .. } = &*credentials;
-        let (cluster, authorities, provider) = (cluster.to_owned(), Arc::clone(authorities), provider());
+        let (cluster, authorities, provider) =
+            (cluster.to_owned(), Arc::clone(authorities), crypto_provider());
         let verifier = NodeCertVerifier { cluster, node, authorities, provider: Arc::clone(&provider) };
         let mut config = ClientConfig::builder_with_details(provider, Arc::new(WallClock))
             .with_protocol_versions(&[&TLS13])
@@ -101,7 +102,7 @@ impl Tls {
     fn server_config(&self) -> ServerConfig {
         let credentials = Arc::clone(&self.credentials.borrow());
         let Credentials { certified_key, client_verifier, .. } = &*credentials;
-        let mut config = ServerConfig::builder_with_details(provider(), Arc::new(WallClock))
+        let mut config = ServerConfig::builder_with_details(crypto_provider(), Arc::new(WallClock))
             .with_protocol_versions(&[&TLS13])
             .expect("ring supports TLS 1.3")
             .with_client_cert_verifier(Arc::clone(client_verifier))
@@ -124,9 +125,9 @@ async fn drain_and_close(mut stream: impl AsyncRead + AsyncWrite + Unpin) {
     drop(timeout(DRAIN_TIMEOUT, drain).await);
 }
 
-fn split_stream(encrypted: impl AsyncRead + AsyncWrite + Send + 'static) -> Stream {
+fn split_stream(encrypted: impl AsyncRead + AsyncWrite + Send + 'static) -> SplitStream {
     let (reader, writer) = split(encrypted);
-    Stream { reader: Box::new(reader), writer: Box::new(writer) }
+    SplitStream { reader: Box::new(reader), writer: Box::new(writer) }
 }
 
 /// Checks certificate validity against the same wall clock as the rest of the node.

@@ -13,5 +13,5 @@ mod verifier;
 pub use credentials::{Credentials, CredentialsError};
 pub(crate) use error::HandshakeError;
 pub use handshake::Tls;
-pub(crate) use verifier::names_node;
+pub(crate) use verifier::certificate_identifies_node;
 pub use verifier::node_uri;

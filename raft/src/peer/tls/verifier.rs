@@ -19,7 +19,11 @@ pub fn node_uri(cluster: &str, node: NodeId) -> String {
 }
 
 /// Returns whether `certificate` names `node` of `cluster`. Does not verify the certificate chain.
-pub(crate) fn names_node(certificate: &CertificateDer<'_>, cluster: &str, node: NodeId) -> bool {
+pub(crate) fn certificate_identifies_node(
+    certificate: &CertificateDer<'_>,
+    cluster: &str,
+    node: NodeId,
+) -> bool {
     let expected = node_uri(cluster, node);
     EndEntityCert::try_from(certificate)
         .is_ok_and(|certificate| certificate.valid_uri_names().any(|name| name == expected))
@@ -53,7 +57,7 @@ impl ServerCertVerifier for NodeCertVerifier {
             now,
             algorithms,
         )?;
-        if names_node(end_entity, &self.cluster, self.node) {
+        if certificate_identifies_node(end_entity, &self.cluster, self.node) {
             Ok(ServerCertVerified::assertion())
         } else {
             Err(CertificateError::NotValidForName.into())

@@ -11,8 +11,8 @@ use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult
 use primitives::codec;
 
 use super::{DecodeError, check_sender};
-use crate::peer::stream::Body;
-use crate::types::{self, Payload, Types};
+use crate::peer::stream::FrameBody;
+use crate::types::{self, Payload, RaftTypes};
 use crate::wire_types::{LogId, Membership, Vote};
 
 /// Maximum header size in bytes. Bounds how much a peer can make the decoder allocate.
@@ -40,11 +40,11 @@ pub(crate) struct AppendHeader {
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 struct EntryHeader {
     id: LogId,
-    content: Content,
+    content: PayloadDescriptor,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-enum Content {
+enum PayloadDescriptor {
     Blank,
     /// Payload length in bytes.
     Normal(u32),
@@ -70,7 +70,7 @@ pub(crate) fn entries_that_fit(entries: &[types::Entry], bytes_max: usize) -> us
         match &entry.payload {
             EntryPayload::Blank => {}
             EntryPayload::Normal(payload) => payload_bytes += payload.bytes.len(),
-            EntryPayload::Membership(membership) => header_bytes += Membership::bytes_max(membership),
+            EntryPayload::Membership(membership) => header_bytes += Membership::encoded_bytes_max(membership),
         }
         header_bytes <= HEADER_BYTES_MAX && header_bytes + payload_bytes <= bytes_max
     };
@@ -78,19 +78,21 @@ pub(crate) fn entries_that_fit(entries: &[types::Entry], bytes_max: usize) -> us
 }
 
 /// Encodes an append as a frame body without encoding or copying the payloads.
-pub(crate) fn encode_append(stream_id: u64, append: AppendEntriesRequest<Types>) -> Body {
-    let mut body = Body::with_capacity(1 + append.entries.len());
+pub(crate) fn encode_append(stream_id: u64, append: AppendEntriesRequest<RaftTypes>) -> FrameBody {
+    let mut body = FrameBody::with_capacity(1 + append.entries.len());
     body.push(Bytes::new());
     let mut entries = Vec::with_capacity(append.entries.len());
     for entry in append.entries {
         let content = match entry.payload {
-            EntryPayload::Blank => Content::Blank,
-            EntryPayload::Membership(membership) => Content::Membership(Box::new((&membership).into())),
+            EntryPayload::Blank => PayloadDescriptor::Blank,
+            EntryPayload::Membership(membership) => {
+                PayloadDescriptor::Membership(Box::new((&membership).into()))
+            }
             EntryPayload::Normal(Payload { bytes, .. }) => {
                 let length =
                     u32::try_from(bytes.len()).expect("oversized entries are trimmed before encoding");
                 body.push(bytes);
-                Content::Normal(length)
+                PayloadDescriptor::Normal(length)
             }
         };
         entries.push(EntryHeader { id: entry.log_id.into(), content });
@@ -118,7 +120,7 @@ fn length_prefixed(header: &[u8]) -> Bytes {
 pub(crate) fn decode_append(
     mut body: Bytes,
     from: types::NodeId,
-) -> Result<(u64, AppendEntriesRequest<Types>), DecodeError> {
+) -> Result<(u64, AppendEntriesRequest<RaftTypes>), DecodeError> {
     let bytes = body.len();
     let length = body.try_get_u32_le().map_err(|_| DecodeError::Truncated { bytes })?;
     let length = usize::try_from(length).unwrap_or(usize::MAX);
@@ -145,13 +147,13 @@ pub(crate) fn decode_append(
 }
 
 fn decode_payload(
-    content: Content,
+    content: PayloadDescriptor,
     payloads: &mut Bytes,
 ) -> Result<EntryPayload<Payload, types::NodeId, openraft::BasicNode>, DecodeError> {
     Ok(match content {
-        Content::Blank => EntryPayload::Blank,
-        Content::Membership(membership) => EntryPayload::Membership((*membership).try_into()?),
-        Content::Normal(length) => {
+        PayloadDescriptor::Blank => EntryPayload::Blank,
+        PayloadDescriptor::Membership(membership) => EntryPayload::Membership((*membership).try_into()?),
+        PayloadDescriptor::Normal(length) => {
             let length = usize::try_from(length).unwrap_or(usize::MAX);
             if length > payloads.len() {
                 return Err(DecodeError::Truncated { bytes: payloads.len() });
@@ -184,8 +186,8 @@ fn validate(header: &AppendHeader, from: types::NodeId) -> Result<(), DecodeErro
     if leader > header.vote.leader() { Err(DecodeError::AheadOfVote) } else { Ok(()) }
 }
 
-impl From<StreamAppendResult<Types>> for AppendResponse {
-    fn from(result: StreamAppendResult<Types>) -> Self {
+impl From<StreamAppendResult<RaftTypes>> for AppendResponse {
+    fn from(result: StreamAppendResult<RaftTypes>) -> Self {
         match result {
             Ok(id) => Self::Matches(id.map(Into::into)),
             Err(StreamAppendError::Conflict(id)) => Self::Conflict(id.into()),
@@ -194,7 +196,7 @@ impl From<StreamAppendResult<Types>> for AppendResponse {
     }
 }
 
-impl From<AppendResponse> for StreamAppendResult<Types> {
+impl From<AppendResponse> for StreamAppendResult<RaftTypes> {
     fn from(response: AppendResponse) -> Self {
         match response {
             AppendResponse::Matches(id) => Ok(id.map(Into::into)),

@@ -3,7 +3,7 @@
 use bincode::{Decode, Encode};
 use openraft::raft::{TransferLeaderError, TransferLeaderRequest, TransferLeaderResponse};
 
-use crate::types::{NodeId, Types};
+use crate::types::{NodeId, RaftTypes};
 use crate::wire_types::{LogId, Vote};
 
 /// A vote or pre-vote request.
@@ -14,8 +14,8 @@ pub(crate) struct VoteRequest {
     is_leadership_transfer: bool,
 }
 
-impl From<openraft::raft::VoteRequest<Types>> for VoteRequest {
-    fn from(request: openraft::raft::VoteRequest<Types>) -> Self {
+impl From<openraft::raft::VoteRequest<RaftTypes>> for VoteRequest {
+    fn from(request: openraft::raft::VoteRequest<RaftTypes>) -> Self {
         Self {
             vote: request.vote.into(),
             last_log_id: request.last_log_id.map(Into::into),
@@ -24,7 +24,7 @@ impl From<openraft::raft::VoteRequest<Types>> for VoteRequest {
     }
 }
 
-impl From<VoteRequest> for openraft::raft::VoteRequest<Types> {
+impl From<VoteRequest> for openraft::raft::VoteRequest<RaftTypes> {
     fn from(request: VoteRequest) -> Self {
         Self {
             vote: request.vote.into(),
@@ -46,8 +46,8 @@ pub(crate) struct VoteResponse {
     last_log_id: Option<LogId>,
 }
 
-impl From<openraft::raft::VoteResponse<Types>> for VoteResponse {
-    fn from(response: openraft::raft::VoteResponse<Types>) -> Self {
+impl From<openraft::raft::VoteResponse<RaftTypes>> for VoteResponse {
+    fn from(response: openraft::raft::VoteResponse<RaftTypes>) -> Self {
         Self {
             vote: response.vote.into(),
             is_granted: response.vote_granted,
@@ -56,7 +56,7 @@ impl From<openraft::raft::VoteResponse<Types>> for VoteResponse {
     }
 }
 
-impl From<VoteResponse> for openraft::raft::VoteResponse<Types> {
+impl From<VoteResponse> for openraft::raft::VoteResponse<RaftTypes> {
     fn from(response: VoteResponse) -> Self {
         Self {
             vote: response.vote.into(),
@@ -74,8 +74,8 @@ pub(crate) struct TransferLeader {
     last_log_id: Option<LogId>,
 }
 
-impl From<TransferLeaderRequest<Types>> for TransferLeader {
-    fn from(request: TransferLeaderRequest<Types>) -> Self {
+impl From<TransferLeaderRequest<RaftTypes>> for TransferLeader {
+    fn from(request: TransferLeaderRequest<RaftTypes>) -> Self {
         Self {
             leader_vote: (*request.from_leader()).into(),
             to: *request.to_node_id(),
@@ -84,7 +84,7 @@ impl From<TransferLeaderRequest<Types>> for TransferLeader {
     }
 }
 
-impl From<TransferLeader> for TransferLeaderRequest<Types> {
+impl From<TransferLeader> for TransferLeaderRequest<RaftTypes> {
     fn from(request: TransferLeader) -> Self {
         Self::new(request.leader_vote.into(), request.to, request.last_log_id.map(Into::into))
     }
@@ -98,8 +98,8 @@ pub(crate) enum TransferResponse {
     LogNotFlushed { expected: Option<LogId>, actual: Option<LogId> },
 }
 
-impl From<TransferLeaderResponse<Types>> for TransferResponse {
-    fn from(response: TransferLeaderResponse<Types>) -> Self {
+impl From<TransferLeaderResponse<RaftTypes>> for TransferResponse {
+    fn from(response: TransferLeaderResponse<RaftTypes>) -> Self {
         match response {
             Ok(()) => Self::Accepted,
             Err(TransferLeaderError::VoteChanged { expected, actual }) => {
@@ -112,7 +112,7 @@ impl From<TransferLeaderResponse<Types>> for TransferResponse {
     }
 }
 
-impl From<TransferResponse> for TransferLeaderResponse<Types> {
+impl From<TransferResponse> for TransferLeaderResponse<RaftTypes> {
     fn from(response: TransferResponse) -> Self {
         match response {
             TransferResponse::Accepted => Ok(()),

@@ -20,7 +20,7 @@ use primitives::codec;
 use smallvec::smallvec;
 pub(crate) use snapshot::{SnapshotBegin, SnapshotChunk, SnapshotInstalled, decode_chunk, encode_chunk};
 
-use crate::peer::stream::Body;
+use crate::peer::stream::FrameBody;
 use crate::wire_types::{InvalidMembership, Vote};
 
 /// Error decoding or validating a frame body.
@@ -46,7 +46,7 @@ pub(crate) enum DecodeError {
     HeartbeatWithEntries,
 }
 
-pub(crate) fn encode<T: Encode>(message: &T) -> Body {
+pub(crate) fn encode<T: Encode>(message: &T) -> FrameBody {
     smallvec![Bytes::from(codec::encode(message))]
 }
 

@@ -5,7 +5,7 @@ use bytes::{Buf, BufMut, Bytes};
 use smallvec::smallvec;
 
 use super::{DecodeError, check_sender};
-use crate::peer::stream::Body;
+use crate::peer::stream::FrameBody;
 use crate::types::{NodeId, SnapshotMeta};
 use crate::wire_types::{self, Vote};
 
@@ -42,7 +42,7 @@ pub(crate) struct SnapshotChunk {
     pub(crate) bytes: Bytes,
 }
 
-pub(crate) fn encode_chunk(chunk: SnapshotChunk) -> Body {
+pub(crate) fn encode_chunk(chunk: SnapshotChunk) -> FrameBody {
     let mut header = Vec::with_capacity(16);
     header.put_u64_le(chunk.transfer_id);
     header.put_u64_le(chunk.offset);

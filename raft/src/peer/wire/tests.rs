@@ -7,9 +7,9 @@ use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult
 use openraft::{BasicNode, EntryPayload};
 
 use super::*;
-use crate::types::{self, Entry, LeaderId, Payload, SnapshotMeta, StoredMembership, Types};
+use crate::types::{self, Entry, LeaderId, Payload, RaftTypes, SnapshotMeta, StoredMembership};
 
-fn id(term: u64, node: u64, index: u64) -> types::LogId {
+fn log_id(term: u64, node: u64, index: u64) -> types::LogId {
     types::LogId { leader_id: LeaderId { term, node_id: node }, index }
 }
 
@@ -17,36 +17,36 @@ fn committed_vote(term: u64, node: u64) -> types::Vote {
     types::Vote::new_committed(term, node)
 }
 
-fn membership() -> openraft::Membership<u64, BasicNode> {
+fn joint_membership() -> openraft::Membership<u64, BasicNode> {
     let nodes: BTreeMap<u64, BasicNode> =
         [1, 2, 3, 9].map(|id| (id, BasicNode::new(format!("node-{id}:7000")))).into();
     openraft::Membership::new(vec![BTreeSet::from([1, 2]), BTreeSet::from([2, 3])], nodes).unwrap()
 }
 
-fn append() -> AppendEntriesRequest<Types> {
+fn sample_append() -> AppendEntriesRequest<RaftTypes> {
     let large = Payload::from(Bytes::from(vec![3; 5_000]));
     let payloads = [
         EntryPayload::Blank,
         EntryPayload::Normal(Payload::from(Bytes::from_static(b"small"))),
-        EntryPayload::Membership(membership()),
+        EntryPayload::Membership(joint_membership()),
         EntryPayload::Normal(large),
         EntryPayload::Normal(Payload::from(Bytes::new())),
     ];
-    let entries = (8..).zip(payloads).map(|(index, payload)| Entry { log_id: id(4, 1, index), payload });
+    let entries = (8..).zip(payloads).map(|(index, payload)| Entry { log_id: log_id(4, 1, index), payload });
     AppendEntriesRequest {
         vote: committed_vote(5, 1),
-        prev_log_id: Some(id(3, 2, 7)),
+        prev_log_id: Some(log_id(3, 2, 7)),
         entries: entries.collect(),
-        leader_commit: Some(id(3, 2, 6)),
+        leader_commit: Some(log_id(3, 2, 6)),
     }
 }
 
-fn joined(body: Body) -> Bytes {
+fn concat_body(body: FrameBody) -> Bytes {
     body.concat().into()
 }
 
 fn round_trip<T: bincode::Encode + bincode::Decode<()>>(message: &T) -> T {
-    decode(&joined(encode(message))).unwrap()
+    decode(&concat_body(encode(message))).unwrap()
 }
 
 /// Asserts that an openraft message is unchanged after being sent as the wire type `W`.
@@ -60,8 +60,10 @@ where
 
 #[test]
 fn appends_round_trip() {
-    for append in [append(), AppendEntriesRequest { entries: Vec::new(), prev_log_id: None, ..append() }] {
-        let (stream_id, decoded) = decode_append(joined(encode_append(77, append.clone())), 1).unwrap();
+    for append in
+        [sample_append(), AppendEntriesRequest { entries: Vec::new(), prev_log_id: None, ..sample_append() }]
+    {
+        let (stream_id, decoded) = decode_append(concat_body(encode_append(77, append.clone())), 1).unwrap();
         assert_eq!((stream_id, decoded.vote, decoded.prev_log_id), (77, append.vote, append.prev_log_id));
         assert_eq!((decoded.entries, decoded.leader_commit), (append.entries, append.leader_commit));
     }
@@ -69,16 +71,16 @@ fn appends_round_trip() {
 
 #[test]
 fn large_payloads_are_not_copied() {
-    let append = append();
+    let append = sample_append();
     let payload =
-        |append: &AppendEntriesRequest<Types>, position: usize| match &append.entries[position].payload {
+        |append: &AppendEntriesRequest<RaftTypes>, position: usize| match &append.entries[position].payload {
             EntryPayload::Normal(payload) => payload.bytes.clone(),
             other => panic!("expected a payload, got {other:?}"),
         };
     let sent = payload(&append, 3);
     let body = encode_append(1, append);
     assert!(body.iter().any(|part| part.as_ptr() == sent.as_ptr()));
-    let bytes = joined(body);
+    let bytes = concat_body(body);
     let buffer_range = bytes.as_ptr_range();
     let (_, decoded) = decode_append(bytes, 1).unwrap();
     let (large, small) = (payload(&decoded, 3), payload(&decoded, 1));
@@ -88,7 +90,7 @@ fn large_payloads_are_not_copied() {
 
 #[test]
 fn size_estimate_is_upper_bound() {
-    let append = append();
+    let append = sample_append();
     let bytes = body_len(&append);
     let estimated_bytes =
         (0..20_000).find(|&bytes_max| entries_that_fit(&append.entries, bytes_max) == 5).unwrap();
@@ -102,7 +104,7 @@ fn size_estimate_is_upper_bound() {
         assert!(trimmed.entries.is_empty() || body_len(&trimmed) <= bytes_max);
     }
     let blanks: Vec<Entry> = (0..100_000)
-        .map(|index| Entry { log_id: id(u64::MAX, u64::MAX, index), payload: EntryPayload::Blank })
+        .map(|index| Entry { log_id: log_id(u64::MAX, u64::MAX, index), payload: EntryPayload::Blank })
         .collect();
     let fitting_count = entries_that_fit(&blanks, 8 << 20);
     let many_blanks = AppendEntriesRequest {
@@ -113,40 +115,41 @@ fn size_estimate_is_upper_bound() {
     };
     assert!(fitting_count > 1_000 && fitting_count < blanks.len());
     assert!(
-        decode_append(joined(encode_append(u64::MAX, many_blanks)), u64::MAX).is_ok(),
+        decode_append(concat_body(encode_append(u64::MAX, many_blanks)), u64::MAX).is_ok(),
         "a header within the limit decodes"
     );
 }
 
-fn body_len(append: &AppendEntriesRequest<Types>) -> usize {
+fn body_len(append: &AppendEntriesRequest<RaftTypes>) -> usize {
     encode_append(u64::MAX, append.clone()).iter().map(Bytes::len).sum()
 }
 
 #[test]
 fn invalid_appends_are_rejected() {
-    let try_decode = |append| decode_append(joined(encode_append(1, append)), 1).map(|_| ());
-    let with_vote = |vote| try_decode(AppendEntriesRequest { vote, ..append() });
+    let try_decode = |append| decode_append(concat_body(encode_append(1, append)), 1).map(|_| ());
+    let with_vote = |vote| try_decode(AppendEntriesRequest { vote, ..sample_append() });
     assert!(matches!(with_vote(committed_vote(5, 3)), Err(DecodeError::WrongSender { claimed: 3, from: 1 })));
     assert!(matches!(with_vote(types::Vote::new(5, 1)), Err(DecodeError::UncommittedVote)));
     assert!(matches!(with_vote(committed_vote(3, 1)), Err(DecodeError::AheadOfVote)));
-    let without_prev = AppendEntriesRequest { prev_log_id: None, ..append() };
+    let without_prev = AppendEntriesRequest { prev_log_id: None, ..sample_append() };
     assert!(matches!(try_decode(without_prev), Err(DecodeError::Gap { index: 8 })));
-    let mut gap = append();
+    let mut gap = sample_append();
     gap.entries.remove(2);
     assert!(matches!(try_decode(gap), Err(DecodeError::Gap { index: 11 })));
-    let mut backwards = append();
-    backwards.entries[4].log_id = id(3, 9, 12);
+    let mut backwards = sample_append();
+    backwards.entries[4].log_id = log_id(3, 9, 12);
     assert!(matches!(try_decode(backwards), Err(DecodeError::Gap { index: 12 })));
-    let index_overflow = AppendEntriesRequest { prev_log_id: Some(id(3, 2, u64::MAX)), ..append() };
+    let index_overflow =
+        AppendEntriesRequest { prev_log_id: Some(log_id(3, 2, u64::MAX)), ..sample_append() };
     assert!(matches!(try_decode(index_overflow), Err(DecodeError::Gap { index: 8 })));
 }
 
 #[test]
 fn append_responses_round_trip() {
-    let results: [StreamAppendResult<Types>; 4] = [
+    let results: [StreamAppendResult<RaftTypes>; 4] = [
         Ok(None),
-        Ok(Some(id(1, 2, 3))),
-        Err(StreamAppendError::Conflict(id(4, 5, 6))),
+        Ok(Some(log_id(1, 2, 3))),
+        Err(StreamAppendError::Conflict(log_id(4, 5, 6))),
         Err(StreamAppendError::HigherVote(types::Vote::new(7, 8))),
     ];
     results.into_iter().for_each(assert_round_trips_as::<AppendResponse, _>);
@@ -154,47 +157,51 @@ fn append_responses_round_trip() {
 
 #[test]
 fn votes_and_transfers_round_trip() {
-    let mut request = openraft::raft::VoteRequest::<Types>::new(types::Vote::new(7, 8), Some(id(1, 2, 3)));
+    let mut request =
+        openraft::raft::VoteRequest::<RaftTypes>::new(types::Vote::new(7, 8), Some(log_id(1, 2, 3)));
     request.leadership_transfer = true;
     assert_round_trips_as::<VoteRequest, _>(request);
-    let response = openraft::raft::VoteResponse::<Types>::new(committed_vote(9, 1), None, true);
+    let response = openraft::raft::VoteResponse::<RaftTypes>::new(committed_vote(9, 1), None, true);
     assert_round_trips_as::<VoteResponse, _>(response);
-    let transfer =
-        openraft::raft::TransferLeaderRequest::<Types>::new(committed_vote(9, 1), 2, Some(id(1, 2, 3)));
+    let transfer = openraft::raft::TransferLeaderRequest::<RaftTypes>::new(
+        committed_vote(9, 1),
+        2,
+        Some(log_id(1, 2, 3)),
+    );
     assert_round_trips_as::<TransferLeader, _>(transfer);
-    let responses: [openraft::raft::TransferLeaderResponse<Types>; 3] = [
+    let responses: [openraft::raft::TransferLeaderResponse<RaftTypes>; 3] = [
         Ok(()),
         Err(TransferLeaderError::VoteChanged {
             expected: committed_vote(1, 2),
             actual: types::Vote::new(3, 4),
         }),
-        Err(TransferLeaderError::LogNotFlushed { expected: Some(id(1, 2, 3)), actual: None }),
+        Err(TransferLeaderError::LogNotFlushed { expected: Some(log_id(1, 2, 3)), actual: None }),
     ];
     responses.into_iter().for_each(assert_round_trips_as::<TransferResponse, _>);
 }
 
-fn meta() -> SnapshotMeta {
+fn sample_snapshot_meta() -> SnapshotMeta {
     SnapshotMeta {
-        last_log_id: Some(id(4, 1, 90)),
-        last_membership: StoredMembership::new(Some(id(2, 2, 40)), membership()),
+        last_log_id: Some(log_id(4, 1, 90)),
+        last_membership: StoredMembership::new(Some(log_id(2, 2, 40)), joint_membership()),
     }
 }
 
 #[test]
 fn snapshots_round_trip() {
-    let begin = round_trip(&SnapshotBegin::new(committed_vote(5, 1), &meta()));
-    assert_eq!(begin.validate(1).unwrap(), (committed_vote(5, 1), meta()));
+    let begin = round_trip(&SnapshotBegin::new(committed_vote(5, 1), &sample_snapshot_meta()));
+    assert_eq!(begin.validate(1).unwrap(), (committed_vote(5, 1), sample_snapshot_meta()));
     let empty = round_trip(&SnapshotBegin::new(committed_vote(5, 1), &SnapshotMeta::default()));
     assert_eq!(empty.validate(1).unwrap(), (committed_vote(5, 1), SnapshotMeta::default()));
     let chunk = SnapshotChunk { transfer_id: 7, offset: 8, bytes: Bytes::from_static(b"piece") };
-    assert_eq!(decode_chunk(joined(encode_chunk(chunk.clone()))).unwrap(), chunk);
+    assert_eq!(decode_chunk(concat_body(encode_chunk(chunk.clone()))).unwrap(), chunk);
     let installed = SnapshotInstalled { vote: committed_vote(5, 1).into() };
     assert_eq!(round_trip(&installed), installed);
 }
 
 #[test]
 fn invalid_snapshots_are_rejected() {
-    let check = |vote, from| SnapshotBegin::new(vote, &meta()).validate(from).map(|_| ());
+    let check = |vote, from| SnapshotBegin::new(vote, &sample_snapshot_meta()).validate(from).map(|_| ());
     assert!(matches!(check(committed_vote(5, 3), 1), Err(DecodeError::WrongSender { .. })));
     assert!(matches!(check(types::Vote::new(5, 1), 1), Err(DecodeError::UncommittedVote)));
     assert!(matches!(check(committed_vote(3, 1), 1), Err(DecodeError::AheadOfVote)));
@@ -217,11 +224,11 @@ fn decode_all(bytes: &Bytes) {
 #[test]
 fn decoders_never_panic() {
     let valid = [
-        joined(encode_append(7, append())),
-        joined(encode(&AppendResponse::Conflict(id(1, 2, 3).into()))),
-        joined(encode(&VoteRequest::from(openraft::raft::VoteRequest::new(committed_vote(7, 1), None)))),
-        joined(encode(&SnapshotBegin::new(committed_vote(5, 1), &meta()))),
-        joined(encode(&crate::peer::Refusal::failed("why"))),
+        concat_body(encode_append(7, sample_append())),
+        concat_body(encode(&AppendResponse::Conflict(log_id(1, 2, 3).into()))),
+        concat_body(encode(&VoteRequest::from(openraft::raft::VoteRequest::new(committed_vote(7, 1), None)))),
+        concat_body(encode(&SnapshotBegin::new(committed_vote(5, 1), &sample_snapshot_meta()))),
+        concat_body(encode(&crate::peer::Refusal::failed("why"))),
     ];
     let mut state = 20_u64;
     let mut random = move || {

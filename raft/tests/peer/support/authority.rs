@@ -8,7 +8,7 @@ use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, 
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio::sync::watch;
 
-use super::options;
+use super::peer_options;
 
 pub(crate) type CertAndKey = (CertificateDer<'static>, PrivateKeyDer<'static>);
 
@@ -51,8 +51,8 @@ impl TestCa {
     }
 
     /// Returns transport options for `node` with TLS enabled.
-    pub(crate) fn options(&self, node: NodeId) -> Options {
+    pub(crate) fn tls_peer_options(&self, node: NodeId) -> Options {
         let credentials = watch::Sender::new(self.credentials(node, &[]));
-        Options { tls: Some(Tls::new(credentials.subscribe())), ..options(node) }
+        Options { tls: Some(Tls::new(credentials.subscribe())), ..peer_options(node) }
     }
 }

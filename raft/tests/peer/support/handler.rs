@@ -7,50 +7,50 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use openraft::Raft;
-use raft::peer::{CallKind, CallResponder, Handler, IncomingCall, Refusal};
-use raft::types::{NodeId, SnapshotMeta, Types, Vote};
+use raft::peer::{CallKind, CallResponder, IncomingCall, PeerRequestHandler, Refusal};
+use raft::types::{NodeId, RaftTypes, SnapshotMeta, Vote};
 use tokio::time::sleep;
 
 use super::state_machine::{MemorySink, MemoryStateMachine};
 
 /// Responds with the caller's id, the shard and the body.
-pub(crate) const ECHO: CallKind = CallKind(1);
+pub(crate) const ECHO_CALL: CallKind = CallKind(1);
 /// Never responds.
-pub(crate) const SLEEP: CallKind = CallKind(2);
+pub(crate) const NEVER_ANSWERED_CALL: CallKind = CallKind(2);
 /// Panics.
-pub(crate) const PANIC: CallKind = CallKind(3);
+pub(crate) const PANICKING_CALL: CallKind = CallKind(3);
 /// Responds with more bytes than fit in a frame.
-pub(crate) const OVERSIZED: CallKind = CallKind(4);
+pub(crate) const OVERSIZED_RESPONSE_CALL: CallKind = CallKind(4);
 /// Handled inline, without a task. Responds with the number of bytes given in the body, or drops the
 /// responder if the body is not a number.
-pub(crate) const INLINE: CallKind = CallKind(5);
+pub(crate) const INLINE_CALL: CallKind = CallKind(5);
 
 /// The only shard that test nodes host.
-pub(crate) const SHARD: u16 = 7;
+pub(crate) const HOSTED_SHARD: u16 = 7;
 
 /// A node that is waiting to join the cluster. Test nodes treat every other id as belonging to their cluster.
-pub(crate) const WAITING_NODE: NodeId = 404;
+pub(crate) const JOINING_NODE: NodeId = 404;
 
 #[derive(Default)]
 pub(crate) struct TestHandler {
-    raft: Mutex<Option<Raft<Types, MemoryStateMachine>>>,
-    running: AtomicUsize,
-    running_max: AtomicUsize,
+    raft: Mutex<Option<Raft<RaftTypes, MemoryStateMachine>>>,
+    running_calls: AtomicUsize,
+    peak_running_calls: AtomicUsize,
     /// Cloned into each snapshot sink, so that the reference count tracks active transfers.
     pub(crate) sink_refs: Arc<()>,
 }
 
 impl TestHandler {
-    pub(crate) fn set_raft(&self, raft: Raft<Types, MemoryStateMachine>) {
+    pub(crate) fn set_raft(&self, raft: Raft<RaftTypes, MemoryStateMachine>) {
         *self.raft.lock().unwrap() = Some(raft);
     }
 
-    pub(crate) fn running(&self) -> usize {
-        self.running.load(Ordering::SeqCst)
+    pub(crate) fn running_calls(&self) -> usize {
+        self.running_calls.load(Ordering::SeqCst)
     }
 
-    pub(crate) fn running_max(&self) -> usize {
-        self.running_max.load(Ordering::SeqCst)
+    pub(crate) fn peak_running_calls(&self) -> usize {
+        self.peak_running_calls.load(Ordering::SeqCst)
     }
 
     /// Returns the number of snapshots being received.
@@ -64,32 +64,32 @@ struct RunningGuard<'a>(&'a TestHandler);
 
 impl<'a> RunningGuard<'a> {
     fn new(handler: &'a TestHandler) -> Self {
-        let running = handler.running.fetch_add(1, Ordering::SeqCst) + 1;
-        handler.running_max.fetch_max(running, Ordering::SeqCst);
+        let running = handler.running_calls.fetch_add(1, Ordering::SeqCst) + 1;
+        handler.peak_running_calls.fetch_max(running, Ordering::SeqCst);
         Self(handler)
     }
 }
 
 impl Drop for RunningGuard<'_> {
     fn drop(&mut self) {
-        self.0.running.fetch_sub(1, Ordering::SeqCst);
+        self.0.running_calls.fetch_sub(1, Ordering::SeqCst);
     }
 }
 
-impl Handler for TestHandler {
-    type Machine = MemoryStateMachine;
+impl PeerRequestHandler for TestHandler {
+    type StateMachine = MemoryStateMachine;
     type Sink = MemorySink;
 
-    fn raft(&self, shard: u16) -> Option<Raft<Types, MemoryStateMachine>> {
-        self.raft.lock().unwrap().clone().filter(|_| shard == SHARD)
+    fn raft(&self, shard: u16) -> Option<Raft<RaftTypes, MemoryStateMachine>> {
+        self.raft.lock().unwrap().clone().filter(|_| shard == HOSTED_SHARD)
     }
 
     fn vote(&self, shard: u16) -> Option<Option<Vote>> {
-        (shard == SHARD).then_some(None)
+        (shard == HOSTED_SHARD).then_some(None)
     }
 
     fn knows_node(&self, node: NodeId) -> bool {
-        node != WAITING_NODE
+        node != JOINING_NODE
     }
 
     async fn receive_snapshot(&self, _shard: u16, _meta: &SnapshotMeta) -> io::Result<MemorySink> {
@@ -101,7 +101,7 @@ impl Handler for TestHandler {
         call: IncomingCall,
         responder: CallResponder,
     ) -> Option<(IncomingCall, CallResponder)> {
-        if call.kind != INLINE {
+        if call.kind != INLINE_CALL {
             return Some((call, responder));
         }
         if let Ok(bytes) = str::from_utf8(&call.body).unwrap().parse() {
@@ -113,15 +113,15 @@ impl Handler for TestHandler {
     async fn call(&self, from: NodeId, shard: u16, kind: CallKind, body: Bytes) -> Result<Bytes, Refusal> {
         let _running = RunningGuard::new(self);
         match kind {
-            ECHO => Ok([from.to_string().as_bytes(), b" ", shard.to_string().as_bytes(), b" ", &body]
+            ECHO_CALL => Ok([from.to_string().as_bytes(), b" ", shard.to_string().as_bytes(), b" ", &body]
                 .concat()
                 .into()),
-            SLEEP => {
+            NEVER_ANSWERED_CALL => {
                 sleep(Duration::from_secs(3600)).await;
                 Err(Refusal::Stopping)
             }
-            PANIC => panic!("injected handler panic"),
-            OVERSIZED => Ok(vec![0; 9 << 20].into()),
+            PANICKING_CALL => panic!("injected handler panic"),
+            OVERSIZED_RESPONSE_CALL => Ok(vec![0; 9 << 20].into()),
             _ => Err(Refusal::UnknownCallKind),
         }
     }

@@ -8,67 +8,67 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use openraft::OptionalSend;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
-use raft::types::{Entry, LogId, Types, Vote};
+use raft::types::{Entry, LogId, RaftTypes, Vote};
 
 #[derive(Clone, Default)]
 pub(crate) struct MemoryLog {
-    disk: Arc<Mutex<Disk>>,
+    contents: Arc<Mutex<LogContents>>,
 }
 
 #[derive(Default)]
-struct Disk {
+struct LogContents {
     vote: Option<Vote>,
     committed: Option<LogId>,
     purged: Option<LogId>,
     entries: BTreeMap<u64, Entry>,
     /// Flush callbacks that are withheld while flushes are paused.
-    pending_flushes: Option<Vec<IOFlushed<Types>>>,
+    pending_flushes: Option<Vec<IOFlushed<RaftTypes>>>,
 }
 
 impl MemoryLog {
-    fn disk(&self) -> MutexGuard<'_, Disk> {
-        self.disk.lock().unwrap()
+    fn contents(&self) -> MutexGuard<'_, LogContents> {
+        self.contents.lock().unwrap()
     }
 
     /// Returns the first index that has not been purged.
     pub(crate) fn first_index(&self) -> Option<u64> {
-        self.disk().entries.keys().next().copied()
+        self.contents().entries.keys().next().copied()
     }
 
     /// Stops reporting appends as durable.
     pub(crate) fn pause_flushes(&self) {
-        self.disk().pending_flushes.get_or_insert_default();
+        self.contents().pending_flushes.get_or_insert_default();
     }
 
     /// Reports all pending appends as durable, and stops withholding later ones.
     pub(crate) fn resume_flushes(&self) {
-        let pending_flushes = self.disk().pending_flushes.take();
+        let pending_flushes = self.contents().pending_flushes.take();
         pending_flushes.into_iter().flatten().for_each(|callback| callback.io_completed(Ok(())));
     }
 
     pub(crate) fn entries(&self) -> Vec<Entry> {
-        self.disk().entries.values().cloned().collect()
+        self.contents().entries.values().cloned().collect()
     }
 }
 
-impl RaftLogReader<Types> for MemoryLog {
+impl RaftLogReader<RaftTypes> for MemoryLog {
     async fn try_get_log_entries<R>(&mut self, range: R) -> io::Result<Vec<Entry>>
     where
         R: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
-        Ok(self.disk().entries.range(range).map(|(_, entry)| entry.clone()).collect())
+        Ok(self.contents().entries.range(range).map(|(_, entry)| entry.clone()).collect())
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
-        Ok(self.disk().vote)
+        Ok(self.contents().vote)
     }
 }
 
-impl RaftLogStorage<Types> for MemoryLog {
+impl RaftLogStorage<RaftTypes> for MemoryLog {
     type LogReader = Self;
 
-    async fn get_log_state(&mut self) -> io::Result<LogState<Types>> {
-        let disk = self.disk();
+    async fn get_log_state(&mut self) -> io::Result<LogState<RaftTypes>> {
+        let disk = self.contents();
         let last = disk.entries.values().next_back().map(|entry| entry.log_id);
         Ok(LogState { last_purged_log_id: disk.purged, last_log_id: last.or(disk.purged) })
     }
@@ -78,25 +78,25 @@ impl RaftLogStorage<Types> for MemoryLog {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
-        self.disk().vote = Some(*vote);
+        self.contents().vote = Some(*vote);
         Ok(())
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
-        self.disk().committed = committed;
+        self.contents().committed = committed;
         Ok(())
     }
 
     async fn read_committed(&mut self) -> io::Result<Option<LogId>> {
-        Ok(self.disk().committed)
+        Ok(self.contents().committed)
     }
 
-    async fn append<I>(&mut self, entries: I, callback: IOFlushed<Types>) -> io::Result<()>
+    async fn append<I>(&mut self, entries: I, callback: IOFlushed<RaftTypes>) -> io::Result<()>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        let mut disk = self.disk();
+        let mut disk = self.contents();
         disk.entries.extend(entries.into_iter().map(|entry| (entry.log_id.index, entry)));
         match &mut disk.pending_flushes {
             Some(pending_flushes) => pending_flushes.push(callback),
@@ -106,12 +106,12 @@ impl RaftLogStorage<Types> for MemoryLog {
     }
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
-        self.disk().entries.split_off(&last.map_or(0, |last| last.index + 1));
+        self.contents().entries.split_off(&last.map_or(0, |last| last.index + 1));
         Ok(())
     }
 
     async fn purge(&mut self, upto: LogId) -> io::Result<()> {
-        let mut disk = self.disk();
+        let mut disk = self.contents();
         disk.entries = disk.entries.split_off(&(upto.index + 1));
         disk.purged = Some(upto);
         Ok(())

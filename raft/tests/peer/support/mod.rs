@@ -1,12 +1,12 @@
 //! A minimal in-memory node around the transport, with just enough log and state machine to run openraft.
 
 pub(crate) mod authority;
+pub(crate) mod follower_fixture;
 pub(crate) mod handler;
 pub(crate) mod log_store;
 pub(crate) mod node;
-pub(crate) mod pair;
 pub(crate) mod random;
-pub(crate) mod raw;
+pub(crate) mod raw_frames;
 pub(crate) mod state_machine;
 pub(crate) mod tls_probe;
 
@@ -22,7 +22,7 @@ pub(crate) const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 pub(crate) const CALL_TIMEOUT_MS: u64 = 5_000;
 
 /// Returns options with short timeouts.
-pub(crate) fn options(node: NodeId) -> Options {
+pub(crate) fn peer_options(node: NodeId) -> Options {
     Options {
         connect_timeout: Duration::from_millis(CALL_TIMEOUT_MS),
         ping_interval: Duration::from_millis(100),

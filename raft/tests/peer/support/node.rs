@@ -7,14 +7,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use openraft::{Config, Raft, SnapshotPolicy};
 use raft::members::SharedMembership;
-use raft::peer::{CallKind, Error, NetworkFactory, Options, Peers, Server};
-use raft::types::{NodeId, Types};
+use raft::peer::{CallKind, Error, NetworkFactory, Options, PeerPool, Server};
+use raft::types::{NodeId, RaftTypes};
 use tokio::net::{TcpListener, TcpSocket};
 
-use super::handler::{SHARD, TestHandler};
+use super::handler::{HOSTED_SHARD, TestHandler};
 use super::log_store::MemoryLog;
 use super::state_machine::{MemorySnapshot, MemoryStateMachine};
-use super::{CALL_TIMEOUT_MS, deadline_in_ms, options, wait_until};
+use super::{CALL_TIMEOUT_MS, deadline_in_ms, peer_options, wait_until};
 
 /// Loopback address with an ephemeral port.
 pub(crate) const ANY_PORT: &str = "127.0.0.1:0";
@@ -41,61 +41,62 @@ pub(crate) async fn start_server(options: Options, address: &str) -> (Server, Ar
 }
 
 /// Returns a client that knows only `node`.
-pub(crate) fn peers_for(options: Options, node: NodeId, address: SocketAddr) -> Peers {
-    Peers::new(options, [(node, address.to_string())])
+pub(crate) fn client_for_node(options: Options, node: NodeId, address: SocketAddr) -> PeerPool {
+    PeerPool::new(options, [(node, address.to_string())])
 }
 
 /// Calls node 2 with an empty body.
-pub(crate) async fn call(peers: &Peers, kind: CallKind) -> Result<Bytes, Error> {
+pub(crate) async fn call_node_2(peers: &PeerPool, kind: CallKind) -> Result<Bytes, Error> {
     peers.call(2, 0, kind, Bytes::new(), deadline_in_ms(CALL_TIMEOUT_MS)).await
 }
 
-pub(crate) fn network_factory(peers: &Peers) -> NetworkFactory<MemorySnapshot> {
-    NetworkFactory::new(peers.clone(), SHARD, SharedMembership::default())
+pub(crate) fn network_factory(peers: &PeerPool) -> NetworkFactory<MemorySnapshot> {
+    NetworkFactory::new(peers.clone(), HOSTED_SHARD, SharedMembership::default())
 }
 
 /// State that survives a restart.
 #[derive(Clone, Default)]
-pub(crate) struct Disk {
+pub(crate) struct PersistentState {
     pub(crate) log: MemoryLog,
     pub(crate) state_machine: MemoryStateMachine,
 }
 
-pub(crate) struct Node {
+pub(crate) struct TestNode {
     pub(crate) id: NodeId,
-    pub(crate) raft: Raft<Types, MemoryStateMachine>,
-    pub(crate) peers: Peers,
+    pub(crate) raft: Raft<RaftTypes, MemoryStateMachine>,
+    pub(crate) peers: PeerPool,
     pub(crate) server: Server,
     pub(crate) handler: Arc<TestHandler>,
-    pub(crate) disk: Disk,
+    pub(crate) storage: PersistentState,
 }
 
-impl Node {
+impl TestNode {
     pub(crate) async fn start(
         id: NodeId,
         address: &str,
-        disk: Disk,
+        storage: PersistentState,
         addresses: &BTreeMap<NodeId, String>,
     ) -> Self {
-        let peers = Peers::new(options(id), addresses.clone());
-        let (server, handler) = start_server(options(id), address).await;
+        let peers = PeerPool::new(peer_options(id), addresses.clone());
+        let (server, handler) = start_server(peer_options(id), address).await;
         let network = network_factory(&peers);
-        let raft =
-            Raft::new(id, config(), network, disk.log.clone(), disk.state_machine.clone()).await.unwrap();
+        let raft = Raft::new(id, raft_config(), network, storage.log.clone(), storage.state_machine.clone())
+            .await
+            .unwrap();
         handler.set_raft(raft.clone());
-        Self { id, raft, peers, server, handler, disk }
+        Self { id, raft, peers, server, handler, storage }
     }
 
     /// Stops the node, frees its address and returns its disk.
-    pub(crate) async fn stop(self) -> Disk {
+    pub(crate) async fn stop(self) -> PersistentState {
         self.server.shutdown().await;
         self.raft.shutdown().await.unwrap();
         self.peers.shutdown().await;
-        self.disk
+        self.storage
     }
 }
 
-fn config() -> Arc<Config> {
+fn raft_config() -> Arc<Config> {
     let config = Config {
         cluster_name: "test".into(),
         heartbeat_interval: 50,

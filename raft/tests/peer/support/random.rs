@@ -13,12 +13,12 @@ impl SeededRng {
     }
 
     /// Returns a number in `0..end`, or 0 if `end` is 0.
-    pub(crate) fn below(&mut self, end: usize) -> usize {
+    pub(crate) fn next_below(&mut self, end: usize) -> usize {
         usize::try_from(self.next() % end.max(1) as u64).expect("remainder fits in usize")
     }
 
     /// Returns random bytes with a random length of at most `len_max`.
-    pub(crate) fn bytes(&mut self, len_max: usize) -> Vec<u8> {
-        (0..self.below(len_max + 1)).map(|_| self.next().to_le_bytes()[0]).collect()
+    pub(crate) fn next_bytes(&mut self, len_max: usize) -> Vec<u8> {
+        (0..self.next_below(len_max + 1)).map(|_| self.next().to_le_bytes()[0]).collect()
     }
 }

@@ -8,16 +8,16 @@ use futures_util::{Stream, TryStreamExt};
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine, Snapshot};
 use openraft::{EntryPayload, OptionalSend, alias};
 use raft::peer::{SnapshotSink, SnapshotSource};
-use raft::types::{LogId, SnapshotMeta, StoredMembership, Types};
+use raft::types::{LogId, RaftTypes, SnapshotMeta, StoredMembership};
 
 /// Records every applied payload.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct MemoryStateMachine {
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<AppliedState>>,
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct AppliedState {
     applied: Option<LogId>,
     membership: StoredMembership,
     payloads: Vec<Bytes>,
@@ -26,14 +26,14 @@ struct State {
     snapshots_installed: usize,
 }
 
-type StoredSnapshot = alias::SnapshotOf<Types, MemorySnapshot>;
+type StoredSnapshot = alias::SnapshotOf<RaftTypes, MemorySnapshot>;
 
 /// A snapshot: all payloads, each prefixed with its length.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct MemorySnapshot(pub Bytes);
 
 impl MemoryStateMachine {
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, AppliedState> {
         self.state.lock().unwrap()
     }
 
@@ -46,7 +46,7 @@ impl MemoryStateMachine {
     }
 }
 
-impl RaftStateMachine<Types> for MemoryStateMachine {
+impl RaftStateMachine<RaftTypes> for MemoryStateMachine {
     type SnapshotData = MemorySnapshot;
     type SnapshotBuilder = Self;
 
@@ -57,7 +57,7 @@ impl RaftStateMachine<Types> for MemoryStateMachine {
 
     async fn apply<S>(&mut self, mut entries: S) -> io::Result<()>
     where
-        S: Stream<Item = io::Result<EntryResponder<Types>>> + Unpin + OptionalSend,
+        S: Stream<Item = io::Result<EntryResponder<RaftTypes>>> + Unpin + OptionalSend,
     {
         while let Some((entry, responder)) = entries.try_next().await? {
             let mut state = self.state();
@@ -96,7 +96,7 @@ impl RaftStateMachine<Types> for MemoryStateMachine {
     }
 }
 
-impl RaftSnapshotBuilder<Types> for MemoryStateMachine {
+impl RaftSnapshotBuilder<RaftTypes> for MemoryStateMachine {
     type SnapshotData = MemorySnapshot;
 
     async fn build_snapshot(&mut self) -> io::Result<StoredSnapshot> {

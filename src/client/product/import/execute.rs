@@ -4,52 +4,56 @@
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
-use catalog::{Action, Step};
+use catalog::{ImportAction, PlannedProduct};
 use futures_util::{StreamExt, stream};
 use indicatif::{ProgressBar, ProgressFinish};
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::client::{Api, Call, Error, product_path};
+use crate::client::{ApiClient, ApiRequest, Error, product_path};
 use crate::output;
 
 /// Maximum requests in flight: enough for writes to share disk syncs, and well below the server's default
 /// limit on connections per address.
-const CONCURRENCY: usize = 32;
+const CONCURRENT_REQUESTS_MAX: usize = 32;
 
 /// What an import did.
 #[derive(Default, Serialize)]
-pub(super) struct Outcome {
+pub(super) struct ImportOutcome {
     pub(super) created: usize,
     pub(super) updated: usize,
     pub(super) unchanged: usize,
-    pub(super) failed: Vec<Failure>,
+    pub(super) failed: Vec<RowFailure>,
 }
 
 /// A valid row whose write was rejected or has an unknown outcome.
 #[derive(Serialize)]
-pub(super) struct Failure {
+pub(super) struct RowFailure {
     pub(super) row: usize,
     pub(super) id: String,
     pub(super) message: String,
 }
 
-impl Outcome {
-    pub(super) fn record(&mut self, step: &Step) {
+impl ImportOutcome {
+    pub(super) fn record(&mut self, step: &PlannedProduct) {
         match step.action {
-            Action::Create { .. } => self.created += 1,
-            Action::Update { .. } => self.updated += 1,
-            Action::Unchanged => self.unchanged += 1,
+            ImportAction::Create { .. } => self.created += 1,
+            ImportAction::Update { .. } => self.updated += 1,
+            ImportAction::Unchanged => self.unchanged += 1,
         }
     }
 }
 
-pub(super) async fn run(api: &Api, steps: &[Step], outcome: &mut Outcome) -> Result<(), Error> {
-    let mut progress = Progress::new("rows processed", Some(steps.len()));
+pub(super) async fn run(
+    api: &ApiClient,
+    steps: &[PlannedProduct],
+    outcome: &mut ImportOutcome,
+) -> Result<(), Error> {
+    let mut progress = ImportProgress::new("rows processed", Some(steps.len()));
     let is_stopped = Cell::new(false);
     let mut results = stream::iter(steps.iter().take_while(|_| !is_stopped.get()))
         .map(|step| async move { (step, apply_step(api, step).await) })
-        .buffer_unordered(CONCURRENCY);
+        .buffer_unordered(CONCURRENT_REQUESTS_MAX);
     while let Some((step, result)) = results.next().await {
         progress.advance(1);
         let Err(error) = result else {
@@ -61,7 +65,7 @@ pub(super) async fn run(api: &Api, steps: &[Step], outcome: &mut Outcome) -> Res
         if !matches!(error, Error::Refused { status: 400 | 409 | 412 | 413 | 422, .. }) {
             is_stopped.set(true);
         }
-        outcome.failed.push(Failure { row: step.row, id: step.id.clone(), message: error.to_string() });
+        outcome.failed.push(RowFailure { row: step.row, id: step.id.clone(), message: error.to_string() });
     }
     outcome.failed.sort_by_key(|failure| failure.row);
     match steps.len() - outcome.created - outcome.updated - outcome.unchanged {
@@ -70,51 +74,60 @@ pub(super) async fn run(api: &Api, steps: &[Step], outcome: &mut Outcome) -> Res
     }
 }
 
-async fn apply_step(api: &Api, step: &Step) -> Result<(), Error> {
+async fn apply_step(api: &ApiClient, step: &PlannedProduct) -> Result<(), Error> {
     let path = product_path(&step.id, "");
     match &step.action {
-        Action::Unchanged => {}
-        Action::Create { product } => {
-            let call = Call::put(&path, product.clone()).header("If-None-Match", "*");
+        ImportAction::Unchanged => {}
+        ImportAction::Create { product } => {
+            let call = ApiRequest::put(&path, product.clone()).header("If-None-Match", "*");
             write_conditionally(api, call, &path, product).await?;
         }
-        Action::Update { revision, patch, adjustment, .. } => {
+        ImportAction::Update { revision, patch, adjustment, .. } => {
             if let Some(patch) = patch {
-                let call = Call::patch(&path, patch.clone()).header("If-Match", format!("\"{revision}\""));
+                let call =
+                    ApiRequest::patch(&path, patch.clone()).header("If-Match", format!("\"{revision}\""));
                 write_conditionally(api, call, &path, patch).await?;
             }
             if adjustment.is_some() {
-                api.call_with_backoff(Call::post(format!("{path}/stock-adjustments"), adjustment.clone()))
-                    .await?;
+                api.call_with_backoff(ApiRequest::post(
+                    format!("{path}/stock-adjustments"),
+                    adjustment.clone(),
+                ))
+                .await?;
             }
         }
     }
     Ok(())
 }
 
-/// Sends a conditional write. A 412 counts as success if the product already matches `wanted`, because the
+/// Sends a conditional write. A 412 counts as success if the product already matches `expected_fields`, because the
 /// retry of a successful write whose response was lost also gets 412.
-async fn write_conditionally(api: &Api, call: Call, path: &str, wanted: &Value) -> Result<(), Error> {
+async fn write_conditionally(
+    api: &ApiClient,
+    call: ApiRequest,
+    path: &str,
+    expected_fields: &Value,
+) -> Result<(), Error> {
     match api.call_with_backoff(call).await {
         Err(conflict @ Error::Refused { status: 412, .. }) => {
-            let current = api.call_with_backoff(Call::get(path)).await?.body;
-            if catalog::product::diff(&current, wanted).is_empty() { Ok(()) } else { Err(conflict) }
+            let current = api.call_with_backoff(ApiRequest::get(path)).await?.body;
+            if catalog::product::diff(&current, expected_fields).is_empty() { Ok(()) } else { Err(conflict) }
         }
         result => result.map(drop),
     }
 }
 
 /// Progress on stderr: a bar on a terminal, otherwise a line every two seconds.
-pub(super) struct Progress {
+pub(super) struct ImportProgress {
     bar: ProgressBar,
     label: &'static str,
     printed_at: Instant,
 }
 
-impl Progress {
-    pub(super) fn new(label: &'static str, total: Option<usize>) -> Progress {
+impl ImportProgress {
+    pub(super) fn new(label: &'static str, total: Option<usize>) -> ImportProgress {
         let bar = total.map_or_else(ProgressBar::new_spinner, |total| ProgressBar::new(total as u64));
-        Progress { bar: bar.with_finish(ProgressFinish::AndClear), label, printed_at: Instant::now() }
+        ImportProgress { bar: bar.with_finish(ProgressFinish::AndClear), label, printed_at: Instant::now() }
     }
 
     pub(super) fn advance(&mut self, count: usize) {
@@ -124,7 +137,7 @@ impl Progress {
         if !self.bar.is_hidden() {
             self.bar.set_message(line);
         } else if self.printed_at.elapsed() >= Duration::from_secs(2) {
-            output::note(line);
+            output::print_note(line);
             self.printed_at = Instant::now();
         }
     }

@@ -6,12 +6,14 @@ mod summary;
 use std::num::NonZeroU16;
 use std::path::PathBuf;
 
-use catalog::{Catalog, Cluster, Limits, Options, StockMeaning};
+use catalog::{Catalog, ClusterState, ParseOptions, SizeLimits, StockMeaning};
 use jiff::tz::TimeZone;
 
-use crate::client::{Api, Call, ClusterStatus, Error, List, Product, Target, input};
+use crate::client::{ApiClient, ApiRequest, ClusterStatus, ConnectionArgs, Error, ListPage, Product, input};
 use crate::output;
-use crate::product_input::{charge_limits, now, parse_decimal_separator, parse_stock_meaning, parse_time};
+use crate::product_input::{
+    now, parse_decimal_separator, parse_stock_meaning, parse_time, provider_charge_limits,
+};
 
 /// Arguments of `product import`.
 #[derive(Debug, clap::Args)]
@@ -53,12 +55,12 @@ pub(crate) struct Args {
     #[arg(long, value_name = "NAME")]
     sheet: Option<String>,
     #[command(flatten)]
-    target: Target,
+    target: ConnectionArgs,
 }
 
 pub(super) async fn run(args: Args) -> Result<(), Error> {
     let opens_at = args.opens_at.map(|text| parse_time(&text, args.timezone.as_ref())).transpose();
-    let options = Options {
+    let options = ParseOptions {
         currency: args.currency,
         payment: args.payment,
         stock: args.stock,
@@ -68,21 +70,23 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
         decimal_separator: args.decimal_separator,
         encoding: args.encoding,
         sheet: args.sheet,
-        limits: Limits::default(),
+        limits: SizeLimits::default(),
     };
     let file = args.file;
     let import_error =
         |reason: &dyn std::fmt::Display| Error::Usage(format!("cannot import {}: {reason}", file.display()));
     let catalog = {
-        let bytes = input::read(&file, catalog::FILE_BYTES_MAX).map_err(|error| import_error(&error))?;
+        let bytes = input::read_file_or_stdin(&file, catalog::FILE_BYTES_MAX)
+            .map_err(|error| import_error(&error))?;
         Catalog::parse(&bytes, options, now()).map_err(|error| import_error(&error))?
     };
 
-    let api = args.target.api()?;
-    let provider_limits = has_provider(&api).await?.then_some(charge_limits as fn(&str) -> _);
-    let status: ClusterStatus = api.call_with_backoff(Call::get("/v1/cluster")).await?.json()?;
+    let api = args.target.api_client()?;
+    let provider_limits =
+        has_payment_provider(&api).await?.then_some(provider_charge_limits as fn(&str) -> _);
+    let status: ClusterStatus = api.call_with_backoff(ApiRequest::get("/v1/cluster")).await?.json()?;
     let shards = u16::try_from(status.shards.len()).ok().and_then(NonZeroU16::new).unwrap_or(NonZeroU16::MIN);
-    let plan = catalog.plan(Cluster {
+    let plan = catalog.plan(ClusterState {
         shards,
         products: &list_products(&api).await?,
         charge_limits: provider_limits,
@@ -97,24 +101,24 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     if !args.target.json {
         summary::print_report(&plan.report);
     }
-    let mut outcome = execute::Outcome::default();
+    let mut outcome = execute::ImportOutcome::default();
     let mut result = abort_reason.map_or(Ok(()), |reason| Err(import_error(&reason)));
     if args.dry_run {
         plan.products.iter().for_each(|step| outcome.record(step));
     } else if result.is_ok() {
         result = execute::run(&api, &plan.products, &mut outcome).await;
     }
-    let summary = summary::Summary { dry_run: args.dry_run, outcome, plan };
+    let summary = summary::ImportSummary { dry_run: args.dry_run, outcome, plan };
     if args.target.json {
-        output::json(&summary);
+        output::print_json(&summary);
     } else {
         summary.print();
     }
     result
 }
 
-async fn has_provider(api: &Api) -> Result<bool, Error> {
-    match api.call_with_backoff(Call::get("/v1/payment-config").header("Buyer-Id", "import")).await {
+async fn has_payment_provider(api: &ApiClient) -> Result<bool, Error> {
+    match api.call_with_backoff(ApiRequest::get("/v1/payment-config").header("Buyer-Id", "import")).await {
         Err(Error::Refused { status: 404, .. }) => Ok(false),
         other => other.map(|_| true),
     }
@@ -122,12 +126,13 @@ async fn has_provider(api: &Api) -> Result<bool, Error> {
 
 /// Lists all products with consistent reads. A stale list could miss a SKU, and the import would then create
 /// a duplicate.
-async fn list_products(api: &Api) -> Result<Vec<Product>, Error> {
-    let list_call = Call::get("/v1/products").query("limit", Some("100")).query("consistent", Some("true"));
+async fn list_products(api: &ApiClient) -> Result<Vec<Product>, Error> {
+    let list_call =
+        ApiRequest::get("/v1/products").query("limit", Some("100")).query("consistent", Some("true"));
     let (mut products, mut after) = (Vec::new(), None::<String>);
-    let mut progress = execute::Progress::new("existing products read", None);
+    let mut progress = execute::ImportProgress::new("existing products read", None);
     loop {
-        let page: List<Product> =
+        let page: ListPage<Product> =
             api.call_with_backoff(list_call.clone().query("after", after)).await?.json()?;
         progress.advance(page.data.len());
         products.extend(page.data);

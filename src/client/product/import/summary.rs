@@ -3,60 +3,65 @@
 use std::collections::BTreeMap;
 
 use catalog::product::Price;
-use catalog::{Action, Plan, Report, Step};
+use catalog::{ImportAction, ImportPlan, ImportReport, PlannedProduct};
 use serde::{Deserialize, Serialize};
 
-use super::execute::Outcome;
-use crate::output::{self, escape};
+use super::execute::ImportOutcome;
+use crate::output::{self, escape_for_terminal};
 
 /// The result of an import. In a dry run, the counts say what the import would do.
 #[derive(Serialize)]
-pub(super) struct Summary {
+pub(super) struct ImportSummary {
     pub(super) dry_run: bool,
     #[serde(flatten)]
-    pub(super) outcome: Outcome,
+    pub(super) outcome: ImportOutcome,
     #[serde(flatten)]
-    pub(super) plan: Plan,
+    pub(super) plan: ImportPlan,
 }
 
-impl Summary {
+impl ImportSummary {
     pub(super) fn print(&self) {
-        let Outcome { created, updated, unchanged, failed } = &self.outcome;
+        let ImportOutcome { created, updated, unchanged, failed } = &self.outcome;
         print_grouped("failed", failed.iter().map(|failure| (failure.row, format!(": {}", failure.message))));
         let other_counts = format!("{unchanged} unchanged, {} invalid", self.plan.report.invalid.len());
         if self.dry_run {
-            self.plan.products.iter().filter_map(describe_step).for_each(output::line);
-            output::line(format_args!("dry run: {created} to create, {updated} to update, {other_counts}"));
+            self.plan.products.iter().filter_map(describe_step).for_each(output::print_line);
+            output::print_line(format_args!(
+                "dry run: {created} to create, {updated} to update, {other_counts}"
+            ));
         } else {
-            output::line(format_args!("{created} created, {updated} updated, {other_counts}"));
+            output::print_line(format_args!("{created} created, {updated} updated, {other_counts}"));
         }
     }
 }
 
-fn describe_step(Step { id, action, .. }: &Step) -> Option<String> {
+fn describe_step(PlannedProduct { id, action, .. }: &PlannedProduct) -> Option<String> {
     match action {
-        Action::Unchanged => None,
-        Action::Create { product } => {
+        ImportAction::Unchanged => None,
+        ImportAction::Create { product } => {
             let price = Price::deserialize(&product["price"]).ok()?;
             let details = ["sku", "stock", "opens_at", "closes_at", "paused"].iter();
             let details: String =
                 details.filter_map(|field| Some(format!(", {field} {}", product.get(field)?))).collect();
             Some(format!("create {id}: {}, {price}{details}", product["name"]))
         }
-        Action::Update { changes, .. } => Some(format!(
+        ImportAction::Update { changes, .. } => Some(format!(
             "update {id}: {}",
             changes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
         )),
     }
 }
 
-pub(super) fn print_report(report: &Report) {
-    output::note(format_args!("layout: {:?} ({})", report.layout, report.encoding.unwrap_or("XLSX")));
+pub(super) fn print_report(report: &ImportReport) {
+    output::print_note(format_args!("layout: {:?} ({})", report.layout, report.encoding.unwrap_or("XLSX")));
     if !report.ignored_columns.is_empty() {
-        output::note(format_args!("ignored columns: {}", escape(&report.ignored_columns.join(", "))));
+        output::print_note(format_args!(
+            "ignored columns: {}",
+            escape_for_terminal(&report.ignored_columns.join(", "))
+        ));
     }
     for (message, rows) in &report.warnings {
-        output::note(format_args!("warning: {}: {message}", format_rows(rows, 5)));
+        output::print_note(format_args!("warning: {}: {message}", format_rows(rows, 5)));
     }
     let issues = report.invalid.iter().map(|issue| {
         let column = issue.column.as_ref().map(|column| format!(", column {column:?}")).unwrap_or_default();
@@ -73,7 +78,11 @@ fn print_grouped(label: &str, messages: impl Iterator<Item = (usize, String)>) {
     let mut groups: Vec<_> = groups.into_iter().collect();
     groups.sort_by_key(|(_, rows)| rows[0]);
     for (message, rows) in groups {
-        output::note(format_args!("{label}: {}{}", format_rows(&rows, 30), escape(&message)));
+        output::print_note(format_args!(
+            "{label}: {}{}",
+            format_rows(&rows, 30),
+            escape_for_terminal(&message)
+        ));
     }
 }
 

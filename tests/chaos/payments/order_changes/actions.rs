@@ -3,96 +3,97 @@
 use std::time::Duration;
 
 use cluster::{
-    Api, ApiRequest, ApiResponse, AttemptRecord, Card, Checkout, Customer, Intent, NODES, Order, PRICE,
-    ProviderApi, ProviderSimulator, TestRng, let_time_pass, until_some,
+    Api, ApiRequest, ApiResponse, AttemptRecord, CheckoutClient, Customer, LedgerIntent, NODES, Order, PRICE,
+    ProviderApi, ProviderSimulator, TestCard, TestRng, let_time_pass, wait_until_some,
 };
 use serde_json::{Value, json};
 
-use super::SILENT_INTENT_EVERY;
-use super::outcome::Coverage;
+use super::DROP_WEBHOOKS_EVERY_NTH_INTENT;
+use super::verification::ActionCoverage;
 
 pub(super) const QUANTITY_MAX: u64 = 4;
 const CAPTURE_TIMEOUT: Duration = Duration::from_secs(90);
 /// Upper bound of the random pause before a change, which spreads the changes around a round's kill.
 const PAUSE_MS_MAX: u64 = 700;
-const PARTIAL_REFUND: u64 = 300;
+const PARTIAL_REFUND_AMOUNT: u64 = 300;
 
 /// The lists of cards that a buyer can have. The buyer tries the cards in order.
-const WALLETS: [&[Card]; 5] = [
-    &[Card::GOOD],
-    &[Card::GOOD],
-    &[Card::AUTH_SUCCEEDS],
-    &[Card::INSUFFICIENT_FUNDS, Card::GOOD],
-    &[Card::AUTH_CANCELLED, Card::GOOD],
+const CARD_SEQUENCES: [&[TestCard]; 5] = [
+    &[TestCard::GOOD],
+    &[TestCard::GOOD],
+    &[TestCard::AUTH_SUCCEEDS],
+    &[TestCard::INSUFFICIENT_FUNDS, TestCard::GOOD],
+    &[TestCard::AUTH_CANCELLED, TestCard::GOOD],
 ];
 
 #[derive(Clone, Copy, Debug)]
-enum Change {
+enum OrderChange {
     DashboardRefund(Option<u64>),
     PartialRefund,
     /// A refund of the remaining amount through the API, with restocking.
-    RefundRest,
-    /// A partial refund in the dashboard at the same time as [`Change::RefundRest`].
+    RefundRemainder,
+    /// A partial refund in the dashboard at the same time as [`OrderChange::RefundRemainder`].
     RacingRefunds,
     /// Opens a dispute. It is then won (`Some(true)`), lost (`Some(false)`) or left open (`None`).
     Dispute(Option<bool>),
-    Return,
+    ReturnUnits,
 }
 
-const CHANGES: [Change; 11] = [
-    Change::DashboardRefund(None),
-    Change::DashboardRefund(Some(PARTIAL_REFUND)),
-    Change::PartialRefund,
-    Change::RefundRest,
-    Change::RacingRefunds,
-    Change::Dispute(None),
-    Change::Dispute(Some(true)),
-    Change::Dispute(Some(false)),
-    Change::Return,
-    Change::Return,
-    Change::RacingRefunds,
+const ORDER_CHANGES: [OrderChange; 11] = [
+    OrderChange::DashboardRefund(None),
+    OrderChange::DashboardRefund(Some(PARTIAL_REFUND_AMOUNT)),
+    OrderChange::PartialRefund,
+    OrderChange::RefundRemainder,
+    OrderChange::RacingRefunds,
+    OrderChange::Dispute(None),
+    OrderChange::Dispute(Some(true)),
+    OrderChange::Dispute(Some(false)),
+    OrderChange::ReturnUnits,
+    OrderChange::ReturnUnits,
+    OrderChange::RacingRefunds,
 ];
 
 /// A paid order, and what the cluster acknowledged about it.
 #[derive(Debug)]
-pub(super) struct Sale {
+pub(super) struct PaidOrder {
     number: usize,
     pub(super) record: AttemptRecord,
-    pub(super) order: String,
+    pub(super) order_id: String,
     pub(super) payment_id: String,
     pub(super) quantity: u64,
     pub(super) total: u64,
     /// Number of units in the accepted returns.
-    pub(super) returned: u64,
-    /// Id and initial amount of each accepted [`Change::RefundRest`] refund.
+    pub(super) returned_units: u64,
+    /// Id and initial amount of each accepted [`OrderChange::RefundRemainder`] refund.
     pub(super) restocking_refunds: Vec<(String, Value)>,
 }
 
-pub(super) struct Shop<'a> {
+pub(super) struct OrderWorkload<'a> {
     pub(super) api: Api,
-    pub(super) checkout: Checkout,
-    pub(super) dashboard: ProviderApi,
+    pub(super) checkout: CheckoutClient,
+    pub(super) provider_dashboard: ProviderApi,
     pub(super) provider: &'a ProviderSimulator,
     pub(super) products: &'a [String],
     pub(super) seed: u64,
-    pub(super) coverage: Coverage,
+    pub(super) coverage: ActionCoverage,
 }
 
-impl Shop<'_> {
+impl OrderWorkload<'_> {
     /// Reserves one unit, edits the hold at random, pays it and waits for the capture.
-    pub(super) async fn check_out(&self, number: usize) -> Sale {
+    pub(super) async fn check_out(&self, number: usize) -> PaidOrder {
         let mut rng = TestRng::new(self.seed, (1 << 32) + number as u64);
         let customer = Customer::new(&self.products[number % self.products.len()], number, &[]);
         let_time_pass(Duration::from_millis(rng.below(PAUSE_MS_MAX))).await;
         let mut record = self.checkout.run(&customer, number as u64).await;
         let reservation = record.reservation().unwrap_or_else(|| panic!("no hold: {record:?}")).to_owned();
         let (quantity, total) = self.edit_hold(&reservation, &customer.buyer, &mut rng).await;
-        let customer = Customer { cards: rng.pick(&WALLETS).to_vec(), ..customer };
+        let customer = Customer { cards: rng.pick(&CARD_SEQUENCES).to_vec(), ..customer };
         record.hold_state = self.checkout.pay(&customer, &reservation, &mut rng).await;
-        let order = record.order().unwrap_or_else(|| panic!("not paid: {customer:?}, {record:?}")).to_owned();
+        let order_id =
+            record.order().unwrap_or_else(|| panic!("not paid: {customer:?}, {record:?}")).to_owned();
         self.coverage.add("abandoned challenges", u64::from(customer.cards[0].cancels_challenge));
-        let request = ApiRequest::get(format!("/v1/orders/{order}")).admin();
-        let captured = until_some("the order is captured", CAPTURE_TIMEOUT, || async {
+        let request = ApiRequest::get(format!("/v1/orders/{order_id}")).with_admin_token();
+        let captured = wait_until_some("the order is captured", CAPTURE_TIMEOUT, || async {
             let view = Order::from_json(&self.api.call(1, &request).await.body);
             if view.capture_status == "captured" {
                 return Some(view);
@@ -101,102 +102,124 @@ impl Shop<'_> {
             None
         });
         let payment_id = captured.await.payment_id;
-        Sale {
+        PaidOrder {
             number,
             record,
-            order,
+            order_id,
             payment_id,
             quantity,
             total,
-            returned: 0,
+            returned_units: 0,
             restocking_refunds: Vec::new(),
         }
     }
 
     /// Lets the buyer, the shop, both or neither edit a hold. Returns its quantity and total.
     async fn edit_hold(&self, reservation: &str, buyer: &str, rng: &mut TestRng) -> (u64, u64) {
-        let (mut quantity, mut charged) = (1, 0);
+        let (mut quantity, mut charges_total) = (1, 0);
         if rng.below(2) == 0 {
             quantity = 2 + rng.below(QUANTITY_MAX - 1);
-            let request = cluster::edit(reservation, json!({ "quantity": quantity })).buyer(buyer);
-            self.send(&request.key("edit"), rng, &[200]).await;
+            let request =
+                cluster::edit_reservation_request(reservation, json!({ "quantity": quantity })).buyer(buyer);
+            self.send(&request.idempotency_key("edit"), rng, &[200]).await;
             self.coverage.add("edits by the buyer", 1);
         }
         if rng.below(2) == 0 {
-            (quantity, charged) = (1 + rng.below(QUANTITY_MAX), rng.below(900));
-            let charges = json!([{ "type": "shipping", "amount": charged + 100 }, { "type": "discount", "amount": -100 }]);
-            let request = cluster::edit(reservation, json!({ "quantity": quantity, "charges": charges }));
-            self.send(&request.service(), rng, &[200]).await;
+            (quantity, charges_total) = (1 + rng.below(QUANTITY_MAX), rng.below(900));
+            let charges = json!([{ "type": "shipping", "amount": charges_total + 100 }, { "type": "discount", "amount": -100 }]);
+            let request = cluster::edit_reservation_request(
+                reservation,
+                json!({ "quantity": quantity, "charges": charges }),
+            );
+            self.send(&request.with_service_token(), rng, &[200]).await;
             self.coverage.add("edits by the shop", 1);
         }
-        (quantity, quantity * PRICE + charged)
+        (quantity, quantity * PRICE + charges_total)
     }
 
-    /// Makes one to three changes to the order. The first change cycles through [`CHANGES`] from sale to
+    /// Makes one to three changes to the order. The first change cycles through [`ORDER_CHANGES`] from sale to
     /// sale, so that even a short run covers every kind.
-    pub(super) async fn change_order(&self, mut sale: Sale, intent: &Intent) -> Sale {
-        let mut rng = TestRng::new(self.seed, (2 << 32) + sale.number as u64);
+    pub(super) async fn change_order(&self, mut paid_order: PaidOrder, intent: &LedgerIntent) -> PaidOrder {
+        let mut rng = TestRng::new(self.seed, (2 << 32) + paid_order.number as u64);
         for step in 0..=rng.below(3) {
-            let change = if step == 0 { CHANGES[sale.number % CHANGES.len()] } else { rng.pick(&CHANGES) };
-            let key = format!("{}-{step}", sale.order);
+            let change = if step == 0 {
+                ORDER_CHANGES[paid_order.number % ORDER_CHANGES.len()]
+            } else {
+                rng.pick(&ORDER_CHANGES)
+            };
+            let key = format!("{}-{step}", paid_order.order_id);
             let_time_pass(Duration::from_millis(rng.below(PAUSE_MS_MAX))).await;
             match change {
-                Change::DashboardRefund(amount) => self.refund_in_dashboard(intent, amount).await,
-                Change::PartialRefund => {
-                    let request = cluster::refund(&sale.order, &key, json!({ "amount": PARTIAL_REFUND }));
+                OrderChange::DashboardRefund(amount) => self.refund_in_dashboard(intent, amount).await,
+                OrderChange::PartialRefund => {
+                    let request = cluster::refund_request(
+                        &paid_order.order_id,
+                        &key,
+                        json!({ "amount": PARTIAL_REFUND_AMOUNT }),
+                    );
                     self.send(&request, &mut rng, &[202, 400, 409]).await;
                 }
-                Change::RefundRest => self.refund_rest(&mut sale, &key, &mut rng).await,
-                Change::RacingRefunds => {
-                    let in_dashboard = self.refund_in_dashboard(intent, Some(PARTIAL_REFUND));
-                    tokio::join!(in_dashboard, self.refund_rest(&mut sale, &key, &mut rng));
+                OrderChange::RefundRemainder => self.refund_remainder(&mut paid_order, &key, &mut rng).await,
+                OrderChange::RacingRefunds => {
+                    let in_dashboard = self.refund_in_dashboard(intent, Some(PARTIAL_REFUND_AMOUNT));
+                    tokio::join!(in_dashboard, self.refund_remainder(&mut paid_order, &key, &mut rng));
                 }
-                Change::Dispute(is_won) => self.dispute(intent, is_won, &mut rng).await,
-                Change::Return => self.return_units(&mut sale, &key, &mut rng).await,
+                OrderChange::Dispute(is_won) => self.dispute(intent, is_won, &mut rng).await,
+                OrderChange::ReturnUnits => self.return_units(&mut paid_order, &key, &mut rng).await,
             }
         }
-        sale
+        paid_order
     }
 
     /// Refunds directly at the provider, which refuses if too little is left to refund or if the payment is
     /// disputed.
-    async fn refund_in_dashboard(&self, intent: &Intent, amount: Option<u64>) {
-        let response = self.dashboard.refund(intent, amount).await;
+    async fn refund_in_dashboard(&self, intent: &LedgerIntent, amount: Option<u64>) {
+        let response = self.provider_dashboard.refund(intent, amount).await;
         assert!(matches!(response.status, 200 | 400), "{response:?}");
-        let is_silent = response.status == 200 && intent.number.is_multiple_of(SILENT_INTENT_EVERY);
+        let is_silent =
+            response.status == 200 && intent.number.is_multiple_of(DROP_WEBHOOKS_EVERY_NTH_INTENT);
         self.coverage.add("dashboard refunds without any webhook", u64::from(is_silent));
     }
 
-    async fn refund_rest(&self, sale: &mut Sale, key: &str, rng: &mut TestRng) {
-        let request = cluster::refund(&sale.order, key, json!({ "restock": true }));
+    async fn refund_remainder(&self, paid_order: &mut PaidOrder, key: &str, rng: &mut TestRng) {
+        let request = cluster::refund_request(&paid_order.order_id, key, json!({ "restock": true }));
         // If an earlier refund has restocked the order, `restock` is refused with 400.
-        let allowed: &[u16] = if sale.restocking_refunds.is_empty() { &[202, 409] } else { &[202, 400, 409] };
+        let allowed: &[u16] =
+            if paid_order.restocking_refunds.is_empty() { &[202, 409] } else { &[202, 400, 409] };
         let response = self.send(&request, rng, allowed).await;
         if response.is_success() {
-            sale.restocking_refunds.push((response.text("id").to_owned(), response.body["amount"].clone()));
+            paid_order
+                .restocking_refunds
+                .push((response.str_field("id").to_owned(), response.body["amount"].clone()));
         }
     }
 
-    async fn dispute(&self, intent: &Intent, is_won: Option<bool>, rng: &mut TestRng) {
-        let opened = self.dashboard.open_dispute(intent).await;
+    async fn dispute(&self, intent: &LedgerIntent, is_won: Option<bool>, rng: &mut TestRng) {
+        let opened = self.provider_dashboard.open_dispute(intent).await;
         assert!(matches!(opened.status, 200 | 400), "{opened:?}");
         if let (200, Some(is_won)) = (opened.status, is_won) {
             let_time_pass(Duration::from_millis(rng.below(PAUSE_MS_MAX))).await;
-            self.dashboard.decide_dispute(intent, opened.str_at("/id"), is_won).await;
+            self.provider_dashboard.decide_dispute(intent, opened.str_at("/id"), is_won).await;
         }
     }
 
-    async fn return_units(&self, sale: &mut Sale, key: &str, rng: &mut TestRng) {
-        let quantity = 1 + rng.below(sale.quantity);
-        let allowed: &[u16] = match (sale.returned + quantity <= sale.quantity, &sale.restocking_refunds[..])
-        {
+    async fn return_units(&self, paid_order: &mut PaidOrder, key: &str, rng: &mut TestRng) {
+        let quantity = 1 + rng.below(paid_order.quantity);
+        let allowed: &[u16] = match (
+            paid_order.returned_units + quantity <= paid_order.quantity,
+            &paid_order.restocking_refunds[..],
+        ) {
             (false, _) => &[400],
             (true, []) => &[201],
             // The refund may have restocked the units already.
             (true, _) => &[201, 400],
         };
-        if self.send(&cluster::return_units(&sale.order, key, quantity), rng, allowed).await.is_success() {
-            sale.returned += quantity;
+        if self
+            .send(&cluster::return_units_request(&paid_order.order_id, key, quantity), rng, allowed)
+            .await
+            .is_success()
+        {
+            paid_order.returned_units += quantity;
             self.coverage.add("returns", 1);
         }
     }

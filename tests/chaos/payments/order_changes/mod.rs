@@ -5,21 +5,21 @@
 //! `FLASHSALE_PAYMENTS` sets the number of checkouts.
 
 mod actions;
-mod outcome;
+mod verification;
 
 use std::time::{Duration, Instant};
 
-use cluster::invariants::check_settled;
+use cluster::invariants::check_settled_payments;
 use cluster::{
-    AvailabilityProbe, Checkout, Cluster, KillCycle, KillTarget, MachineShare, NODES, Product, ProviderApi,
-    ProviderSimulator, Settings, StockSampler, TestRng, env_number, until_empty,
+    AvailabilityProbe, CheckoutClient, Cluster, ClusterSettings, KillCycle, KillTarget, MachineShare, NODES,
+    Product, ProviderApi, ProviderSimulator, StockSampler, TestRng, env_number, wait_until_empty,
 };
 use futures_util::future::join_all;
 use serde_json::json;
 
-use self::actions::{QUANTITY_MAX, Sale, Shop};
-use self::outcome::Coverage;
-use super::combined_faults::PAYMENTS;
+use self::actions::{OrderWorkload, PaidOrder, QUANTITY_MAX};
+use self::verification::ActionCoverage;
+use super::combined_faults::DEFAULT_PAYMENT_COUNT;
 use super::coverage::PAYMENTS_PER_KILL_CYCLE;
 
 /// Time allowed for orders to converge after the last change. A new leader handles the last ten minutes of
@@ -27,11 +27,11 @@ use super::coverage::PAYMENTS_PER_KILL_CYCLE;
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(180);
 /// For one in this many payment intents, all webhooks are lost, so only polling can find the intent's
 /// changes.
-const SILENT_INTENT_EVERY: u64 = 3;
+const DROP_WEBHOOKS_EVERY_NTH_INTENT: u64 = 3;
 
 /// Faults as (kind, options, probability). The test's dashboard client does not retry, so the calls that it
 /// makes are delayed but never broken.
-const FAULTS: [(&str, &str, f64); 15] = [
+const PROVIDER_FAULTS: [(&str, &str, f64); 15] = [
     ("webhook_drop", "", 0.3),
     ("webhook_duplicate", "", 0.2),
     ("webhook_delay", "seconds = 2", 0.2),
@@ -51,48 +51,55 @@ const FAULTS: [(&str, &str, f64); 15] = [
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn changed_orders_match_provider_after_lost_webhooks_and_kills() {
-    let payments = env_number("FLASHSALE_PAYMENTS").unwrap_or(PAYMENTS);
-    let settings =
-        Settings { event_poll: Some("1s"), share: MachineShare::Half, ..Settings::with_provider() };
+    let payments = env_number("FLASHSALE_PAYMENTS").unwrap_or(DEFAULT_PAYMENT_COUNT);
+    let settings = ClusterSettings {
+        event_poll_interval: Some("1s"),
+        machine_share: MachineShare::Half,
+        ..ClusterSettings::with_provider()
+    };
     let mut cluster = Cluster::prepare(settings);
     let provider = ProviderSimulator::start(&cluster, &fault_script()).await;
     cluster.start_all().await;
     let started_at = Instant::now();
     let (products, samplers) = create_products(&cluster, payments as u64 * QUANTITY_MAX).await;
-    let shop = Shop {
+    let workload = OrderWorkload {
         api: cluster.api.clone(),
-        checkout: Checkout::new(&cluster),
-        dashboard: ProviderApi::new(&cluster),
+        checkout: CheckoutClient::new(&cluster),
+        provider_dashboard: ProviderApi::new(&cluster),
         provider: &provider,
         products: &products,
         seed: cluster.seed,
-        coverage: Coverage::default(),
+        coverage: ActionCoverage::default(),
     };
-    let sales = run_rounds(&mut cluster, &shop, payments).await;
+    let paid_orders = run_rounds(&mut cluster, &workload, payments).await;
     cluster.wait_until_ready().await;
 
-    until_empty("every order matches the ledger", SETTLE_TIMEOUT, || outcome::unsettled(&shop)).await;
+    wait_until_empty("every order matches the ledger", SETTLE_TIMEOUT, || {
+        verification::list_unsettled(&workload)
+    })
+    .await;
     join_all(samplers.into_iter().map(StockSampler::stop_and_check)).await;
-    let records = outcome::check_sales(&shop, &sales).await;
+    let records = verification::check_paid_orders(&workload, &paid_orders).await;
     let product_ids: Vec<&str> = products.iter().map(String::as_str).collect();
-    check_settled(&cluster, &provider, &product_ids, &records).await;
-    outcome::check_alarms(&shop).await;
-    let reconciled = cluster.cli(&NODES, "reconcile --config cluster.toml").await;
+    check_settled_payments(&cluster, &provider, &product_ids, &records).await;
+    verification::check_alarms(&workload).await;
+    let reconciled = cluster.run_cli(&NODES, "reconcile --config cluster.toml").await;
     reconciled.assert_success();
     assert!(reconciled.stdout.starts_with(&format!("no differences: {payments} orders")), "{reconciled:?}");
 
     let fault_counts = provider.fault_counts();
-    shop.coverage.add("lost webhooks", fault_counts[0] + fault_counts[1]);
-    shop.coverage.add("repeated webhooks", fault_counts[2]);
-    shop.coverage.add("late webhooks", fault_counts[3]);
+    workload.coverage.add("lost webhooks", fault_counts[0] + fault_counts[1]);
+    workload.coverage.add("repeated webhooks", fault_counts[2]);
+    workload.coverage.add("late webhooks", fault_counts[3]);
     let (seed, elapsed) = (cluster.seed, started_at.elapsed());
-    eprintln!("seed {seed}, {elapsed:.1?}, {}{:#?}", reconciled.stdout, shop.coverage.counts());
-    shop.coverage.assert_complete();
+    eprintln!("seed {seed}, {elapsed:.1?}, {}{:#?}", reconciled.stdout, workload.coverage.counts());
+    workload.coverage.assert_complete();
 }
 
 fn fault_script() -> String {
-    let silent = format!("[[fault]]\nkind = \"webhook_drop\"\nevery_order = {SILENT_INTENT_EVERY}\n");
-    let random = FAULTS.map(|(kind, options, probability)| {
+    let silent =
+        format!("[[fault]]\nkind = \"webhook_drop\"\nevery_order = {DROP_WEBHOOKS_EVERY_NTH_INTENT}\n");
+    let random = PROVIDER_FAULTS.map(|(kind, options, probability)| {
         format!("[[fault]]\nkind = \"{kind}\"\nprobability = {probability}\n{options}\n")
     });
     silent + &random.concat()
@@ -104,7 +111,7 @@ async fn create_products(cluster: &Cluster, stock: u64) -> (Vec<String>, Vec<Sto
     for shard in 0..3 {
         let product = Product::on_shard(shard, "coat", stock).with_provider_payment();
         let fields = json!({ "buyer_can_edit": true, "max_per_buyer": QUANTITY_MAX });
-        let created = cluster.api.put_product_with(&product, fields).await;
+        let created = cluster.api.put_product_with_fields(&product, fields).await;
         assert!(created.is_success(), "{created:?}");
         ids.push(product.id.clone());
         samplers.push(StockSampler::start(&cluster.api, stock, move || product.id.clone()));
@@ -112,7 +119,7 @@ async fn create_products(cluster: &Cluster, stock: u64) -> (Vec<String>, Vec<Sto
     (ids, samplers)
 }
 
-async fn run_rounds(cluster: &mut Cluster, shop: &Shop<'_>, payments: usize) -> Vec<Sale> {
+async fn run_rounds(cluster: &mut Cluster, workload: &OrderWorkload<'_>, payments: usize) -> Vec<PaidOrder> {
     let mut probe = AvailabilityProbe::start(cluster).await;
     let mut rng = TestRng::new(cluster.seed, u64::MAX);
     let (mut finished, mut paid) = (Vec::new(), Vec::new());
@@ -120,28 +127,28 @@ async fn run_rounds(cluster: &mut Cluster, shop: &Shop<'_>, payments: usize) -> 
         let numbers = (round * PAYMENTS_PER_KILL_CYCLE..payments).take(PAYMENTS_PER_KILL_CYCLE);
         // The leader of shard 0 polls the provider's events. The offset puts its first kill in round 1, the
         // first round that changes orders.
-        let shard = (round + 2) % shop.products.len();
+        let shard = (round + 2) % workload.products.len();
         // Reading the ledger is slow and would delay the availability probe, so read it once, before the
         // kill.
-        let ledger = shop.provider.ledger();
-        let changes = std::mem::take(&mut paid).into_iter().map(|sale: Sale| {
-            let intent = ledger.iter().find(|intent| intent.id == sale.payment_id);
-            shop.change_order(sale, intent.expect("an order has an intent"))
+        let ledger = workload.provider.ledger();
+        let changes = std::mem::take(&mut paid).into_iter().map(|paid_order: PaidOrder| {
+            let intent = ledger.iter().find(|intent| intent.id == paid_order.payment_id);
+            workload.change_order(paid_order, intent.expect("an order has an intent"))
         });
         let (checkouts, changed, cycle) = tokio::join!(
-            join_all(numbers.map(|number| shop.check_out(number))),
+            join_all(numbers.map(|number| workload.check_out(number))),
             join_all(changes),
             Box::pin(KillCycle::run(
                 cluster,
                 &mut probe,
                 &mut rng,
-                &shop.products[shard],
+                &workload.products[shard],
                 KillTarget::Leader
             )),
         );
         cluster.timeline.record(format!("round {round}: {cycle:?}"));
-        shop.coverage.add("leader kills", u64::from(cycle.killed_leader));
-        shop.coverage.add("kills of the polling leader", u64::from(shard == 0));
+        workload.coverage.add("leader kills", u64::from(cycle.killed_leader));
+        workload.coverage.add("kills of the polling leader", u64::from(shard == 0));
         finished.extend(changed);
         paid = checkouts;
     }

@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::intent::Intent;
+use crate::intent::LedgerIntent;
 
 /// Reports duplicate charges and charges without a reservation.
-pub fn violations(ledger: &[Intent]) -> Vec<String> {
-    let mut charged: BTreeMap<&str, Vec<&Intent>> = BTreeMap::new();
+pub fn violations(ledger: &[LedgerIntent]) -> Vec<String> {
+    let mut charged: BTreeMap<&str, Vec<&LedgerIntent>> = BTreeMap::new();
     for intent in ledger.iter().filter(|intent| intent.net_captured() > 0) {
         charged.entry(&intent.reservation).or_default().push(intent);
     }

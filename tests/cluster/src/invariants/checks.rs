@@ -5,19 +5,19 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::unit_counts::Units;
+use super::unit_counts::UnitCounts;
 use super::{
     charged_once, clean_audit, durability, idempotency, order_charges, payment_completion, replica_hashes,
     unit_counts,
 };
 use crate::api::ShardState;
+use crate::attempt_record::{AttemptOutcome, AttemptRecord, HoldState, count_ambiguous, count_granted};
 use crate::client::ApiRequest;
-use crate::local::Cluster;
+use crate::local_cluster::Cluster;
 use crate::order::{Order, list_orders};
 use crate::provider::ProviderSimulator;
-use crate::record::{AttemptOutcome, AttemptRecord, HoldState, count_ambiguous, count_granted};
 use crate::report::assert_no_violations;
-use crate::wait::{until, until_some};
+use crate::wait::{wait_until, wait_until_some};
 
 /// Time allowed for an audit, a status request, or replicas to catch up.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
@@ -25,25 +25,26 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 /// retried with a backoff that doubles up to one minute.
 const LIST_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Runs [`check_state`] and [`check_replays`].
-pub async fn check_all(cluster: &Cluster, records: &[AttemptRecord]) {
-    check_state(cluster, records).await;
-    check_replays(cluster, records).await;
+/// Runs [`check_cluster_state`] and [`check_idempotent_replays`].
+pub async fn check_all_invariants(cluster: &Cluster, records: &[AttemptRecord]) {
+    check_cluster_state(cluster, records).await;
+    check_idempotent_replays(cluster, records).await;
 }
 
 /// Checks the cluster's state against the acknowledged responses.
-pub async fn check_state(cluster: &Cluster, records: &[AttemptRecord]) {
+pub async fn check_cluster_state(cluster: &Cluster, records: &[AttemptRecord]) {
     let (granted, ambiguous) = (count_granted(records), count_ambiguous(records));
     cluster.timeline.record(format!("{} attempts, {granted} granted, {ambiguous} ambiguous", records.len()));
     wait_until_caught_up(cluster).await;
     // Make all requests before comparing. Comparison time grows with the number of records, and it would
     // stall the network proxies, which run on this thread.
-    let lookups = durability::read_all(&cluster.api, records).await;
+    let lookups = durability::read_granted_reservations(&cluster.api, records).await;
     let members = cluster.api.client.members();
     let replicas = replica_count(cluster).await;
     let mut audits = Vec::new();
     for &node in &members {
-        let audit = until_some("a node returns an audit", WAIT_TIMEOUT, || cluster.api.audit(node)).await;
+        let audit =
+            wait_until_some("a node returns an audit", WAIT_TIMEOUT, || cluster.api.audit(node)).await;
         audits.push((node, audit));
     }
     let mut violations = unknown_outcomes(records);
@@ -70,7 +71,7 @@ pub async fn check_state(cluster: &Cluster, records: &[AttemptRecord]) {
 
 /// Checks that resent reservation requests replay their original results. This can change the cluster's
 /// state, because a refused request is executed again.
-pub async fn check_replays(cluster: &Cluster, records: &[AttemptRecord]) {
+pub async fn check_idempotent_replays(cluster: &Cluster, records: &[AttemptRecord]) {
     assert_no_violations(&idempotency::violations(&idempotency::resend(&cluster.api, records).await));
 }
 
@@ -92,9 +93,9 @@ pub async fn wait_until_caught_up(cluster: &Cluster) {
     let replicas = replica_count(cluster).await;
     let read_shards = || cluster.api.shards(members[0]);
     let last_index = |shard: &ShardState| shard.replicas.iter().map(|replica| replica.last_log_index).max();
-    let shards = until_some("a node reports its shards", WAIT_TIMEOUT, read_shards).await;
+    let shards = wait_until_some("a node reports its shards", WAIT_TIMEOUT, read_shards).await;
     let targets: Vec<u64> = shards.iter().map(|shard| last_index(shard).unwrap_or(0)).collect();
-    until("every replica has caught up", WAIT_TIMEOUT, || async {
+    wait_until("every replica has caught up", WAIT_TIMEOUT, || async {
         let shards = read_shards().await.unwrap_or_default();
         let is_caught_up = |(shard, target): (&ShardState, &u64)| {
             shard.replicas.len() == replicas
@@ -108,17 +109,18 @@ pub async fn wait_until_caught_up(cluster: &Cluster) {
 /// Returns the number of replicas per shard. The released binary does not report this number, and puts a
 /// replica on every node.
 async fn replica_count(cluster: &Cluster) -> usize {
-    let (members, request) = (cluster.api.client.members(), ApiRequest::get("/v1/cluster").admin());
-    let read_status = || cluster.api.read(members[0], &request);
-    let status = until_some("a node reports the status", WAIT_TIMEOUT, read_status).await;
+    let (members, request) =
+        (cluster.api.client.members(), ApiRequest::get("/v1/cluster").with_admin_token());
+    let read_status = || cluster.api.try_fetch_json(members[0], &request);
+    let status = wait_until_some("a node reports the status", WAIT_TIMEOUT, read_status).await;
     status["replicas"].as_u64().and_then(|count| count.try_into().ok()).unwrap_or(members.len())
 }
 
 /// Returns the counts of `product` on `node`, or on another node if `node` does not hold its shard.
-fn audited_units(audit: &Value, node: u64, product: &str) -> Option<Units> {
+fn audited_units(audit: &Value, node: u64, product: &str) -> Option<UnitCounts> {
     let rows = audit["products"].as_array()?.iter().filter(|row| row["product_id"] == product);
     let row = rows.max_by_key(|row| row["node"] == node)?;
-    Some(Units { held: row["held"].as_u64()?, sold: row["sold"].as_u64()? })
+    Some(UnitCounts { held: row["held"].as_u64()?, sold: row["sold"].as_u64()? })
 }
 
 /// Waits for the payments of one product to settle, then checks them.
@@ -131,17 +133,17 @@ pub async fn check_payments(
     // Report unknown outcomes first, because they would cause secondary violations.
     provider.assert_no_violations(&unknown_outcomes(records));
     provider.wait_until_settled().await;
-    check_settled(cluster, provider, &[product], records).await;
+    check_settled_payments(cluster, provider, &[product], records).await;
 }
 
 /// Checks the payments of `products`. All payments must have settled.
-pub async fn check_settled(
+pub async fn check_settled_payments(
     cluster: &Cluster,
     provider: &ProviderSimulator,
     products: &[&str],
     records: &[AttemptRecord],
 ) {
-    let lookups = durability::read_all(&cluster.api, records).await;
+    let lookups = durability::read_granted_reservations(&cluster.api, records).await;
     let mut violations = payment_completion::violations(records, &lookups);
     let mut orders_by_node = Vec::new();
     for node in cluster.api.client.members() {
@@ -162,12 +164,12 @@ pub async fn check_settled(
     orders_by_node.iter().for_each(|orders| violations.extend(order_charges::violations(&ledger, orders)));
     violations.extend(provider.violations());
     provider.assert_no_violations(&violations);
-    check_state(cluster, records).await;
+    check_cluster_state(cluster, records).await;
 }
 
 /// Waits until `node` lists at least `order_count` orders and none has a pending capture.
 async fn wait_for_orders(cluster: &Cluster, node: u64, product: &str, order_count: usize) -> Vec<Order> {
-    until_some("a node lists all orders with no pending capture", LIST_TIMEOUT, || async move {
+    wait_until_some("a node lists all orders with no pending capture", LIST_TIMEOUT, || async move {
         let orders = list_orders(&cluster.api, node, product).await?;
         let is_complete =
             orders.len() >= order_count && orders.iter().all(|order| order.capture_status != "pending");

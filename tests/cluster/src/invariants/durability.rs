@@ -6,13 +6,13 @@ use std::time::Duration;
 use futures_util::StreamExt;
 
 use crate::api::Api;
-use crate::record::AttemptRecord;
-use crate::wait::until_some;
+use crate::attempt_record::AttemptRecord;
+use crate::wait::wait_until_some;
 
 /// Time allowed for a read, including elections.
 const READ_TIMEOUT: Duration = Duration::from_secs(20);
 /// Maximum number of reservations for which every node is queried.
-const READ_EVERYWHERE_MAX: usize = 1_000;
+const ALL_NODES_READ_RESERVATIONS_MAX: usize = 1_000;
 const CONCURRENCY: usize = 16;
 
 /// Result of reading a reservation from one node.
@@ -27,30 +27,31 @@ pub struct ReservationLookup {
 pub type ReservationLookups = HashMap<(String, u64), ReservationLookup>;
 
 /// Reads every granted reservation from every node, or from one node each if there are more than
-/// `READ_EVERYWHERE_MAX`.
-pub async fn read_all(api: &Api, records: &[AttemptRecord]) -> ReservationLookups {
+/// `ALL_NODES_READ_RESERVATIONS_MAX`.
+pub async fn read_granted_reservations(api: &Api, records: &[AttemptRecord]) -> ReservationLookups {
     let granted: Vec<_> = records
         .iter()
         .filter_map(|record| Some((record.reservation()?.to_owned(), record.buyer.clone())))
         .collect();
     let members = api.client.members();
-    let nodes_per_read = if granted.len() > READ_EVERYWHERE_MAX { 1 } else { members.len() };
+    let nodes_per_read = if granted.len() > ALL_NODES_READ_RESERVATIONS_MAX { 1 } else { members.len() };
     let reads = granted.into_iter().enumerate().flat_map(|(index, (id, buyer))| {
         let nodes = members.clone().into_iter().cycle().skip(index % members.len()).take(nodes_per_read);
         nodes.map(move |node| (id.clone(), buyer.clone(), node)).collect::<Vec<_>>()
     });
     let lookups = futures_util::stream::iter(reads).map(|(id, buyer, node)| async move {
-        let lookup = read(api, &id, &buyer, node).await;
+        let lookup = read_reservation(api, &id, &buyer, node).await;
         ((id, node), lookup)
     });
     lookups.buffer_unordered(CONCURRENCY).collect().await
 }
 
-async fn read(api: &Api, id: &str, buyer: &str, node: u64) -> ReservationLookup {
-    until_some("a node responds to a read", READ_TIMEOUT, || async move {
+async fn read_reservation(api: &Api, id: &str, buyer: &str, node: u64) -> ReservationLookup {
+    wait_until_some("a node responds to a read", READ_TIMEOUT, || async move {
         let response =
             api.reservation(node, id, buyer).await.ok().filter(|response| response.is_definite())?;
-        let (status, order) = (response.text("status").to_owned(), response.text("order_id").to_owned());
+        let (status, order) =
+            (response.str_field("status").to_owned(), response.str_field("order_id").to_owned());
         Some(ReservationLookup { http_status: response.status, status, order })
     })
     .await
@@ -85,10 +86,10 @@ pub fn violations(records: &[AttemptRecord], lookups: &ReservationLookups) -> Ve
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::record::{HoldState, granted, test_record};
+    use crate::attempt_record::{HoldState, granted_outcome, test_record};
     use crate::settings::NODES;
 
-    fn at_all_nodes(status: &str, order: &str) -> ReservationLookups {
+    fn lookups_on_all_nodes(status: &str, order: &str) -> ReservationLookups {
         let lookup =
             ReservationLookup { http_status: 200, status: status.to_owned(), order: order.to_owned() };
         NODES.map(|node| (("r".to_owned(), node), lookup.clone())).into()
@@ -98,17 +99,17 @@ mod tests {
     fn detects_lost_acknowledged_write() {
         let paid = || HoldState::Paid { order: "o".to_owned() };
         let violation_count = |hold_state: HoldState, lookups: &ReservationLookups| {
-            violations(&[test_record("b", granted("r"), hold_state)], lookups).len()
+            violations(&[test_record("b", granted_outcome("r"), hold_state)], lookups).len()
         };
-        assert_eq!(violation_count(HoldState::Held, &at_all_nodes("held", "")), 0);
-        assert_eq!(violation_count(paid(), &at_all_nodes("paid", "o")), 0);
-        assert_eq!(violation_count(HoldState::Unknown, &at_all_nodes("paid", "o")), 0);
-        assert_eq!(violation_count(HoldState::Held, &at_all_nodes("cancelled", "")), 3);
-        assert_eq!(violation_count(HoldState::Cancelled, &at_all_nodes("held", "")), 3);
-        assert_eq!(violation_count(paid(), &at_all_nodes("held", "")), 3);
-        assert_eq!(violation_count(paid(), &at_all_nodes("paid", "another")), 3);
+        assert_eq!(violation_count(HoldState::Held, &lookups_on_all_nodes("held", "")), 0);
+        assert_eq!(violation_count(paid(), &lookups_on_all_nodes("paid", "o")), 0);
+        assert_eq!(violation_count(HoldState::Unknown, &lookups_on_all_nodes("paid", "o")), 0);
+        assert_eq!(violation_count(HoldState::Held, &lookups_on_all_nodes("cancelled", "")), 3);
+        assert_eq!(violation_count(HoldState::Cancelled, &lookups_on_all_nodes("held", "")), 3);
+        assert_eq!(violation_count(paid(), &lookups_on_all_nodes("held", "")), 3);
+        assert_eq!(violation_count(paid(), &lookups_on_all_nodes("paid", "another")), 3);
         assert_eq!(violation_count(HoldState::Held, &ReservationLookups::new()), 1);
-        let mut missing = at_all_nodes("held", "");
+        let mut missing = lookups_on_all_nodes("held", "");
         missing.insert(
             ("r".to_owned(), 2),
             ReservationLookup { http_status: 404, status: String::new(), order: String::new() },

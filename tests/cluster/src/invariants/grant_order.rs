@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 use std::time::Instant;
 
-use crate::record::{AttemptOutcome, AttemptRecord};
+use crate::attempt_record::{AttemptOutcome, AttemptRecord};
 
 /// Reports grants that follow a `sold_out` response. Assumes one unit per request and no released units.
 pub fn violations(records: &[AttemptRecord]) -> Vec<String> {
@@ -26,12 +26,12 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::record::{HoldState, granted, test_record};
+    use crate::attempt_record::{HoldState, granted_outcome, test_record};
 
     #[test]
     fn detects_grant_after_sold_out() {
         let refused = test_record("a", AttemptOutcome::Refused("sold_out".to_owned()), HoldState::Held);
-        let mut late = test_record("b", granted("r"), HoldState::Held);
+        let mut late = test_record("b", granted_outcome("r"), HoldState::Held);
         late.started_at = refused.finished_at + Duration::from_millis(1);
         let mut overlapping = late.clone();
         overlapping.started_at = refused.finished_at;

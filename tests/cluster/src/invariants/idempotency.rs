@@ -6,12 +6,12 @@ use std::collections::HashMap;
 use futures_util::StreamExt;
 
 use crate::api::{Api, ReserveAttempt};
+use crate::attempt_record::{AttemptOutcome, AttemptRecord};
 use crate::client::ApiResponse;
-use crate::record::{AttemptOutcome, AttemptRecord};
 
 const CONCURRENCY: usize = 8;
 /// Maximum number of grants to resend. Resending all would double the duration of a long test.
-const GRANTS_MAX: usize = 200;
+const RESENT_GRANTS_MAX: usize = 200;
 
 /// A reservation request that was resent after the run, and its response.
 #[derive(Clone, Debug)]
@@ -21,7 +21,7 @@ pub struct ResentAttempt {
 }
 
 /// Resends reservation requests with their original keys: every refused request for which an earlier try had
-/// an unknown outcome, and up to `GRANTS_MAX` granted ones.
+/// an unknown outcome, and up to `RESENT_GRANTS_MAX` granted ones.
 pub async fn resend(api: &Api, records: &[AttemptRecord]) -> Vec<ResentAttempt> {
     let ambiguous_refusals = records
         .iter()
@@ -31,7 +31,7 @@ pub async fn resend(api: &Api, records: &[AttemptRecord]) -> Vec<ResentAttempt> 
         .clone()
         .filter(|record| record.is_ambiguous)
         .chain(granted.filter(|record| !record.is_ambiguous));
-    let selected = ambiguous_refusals.chain(ambiguous_first.take(GRANTS_MAX)).cloned();
+    let selected = ambiguous_refusals.chain(ambiguous_first.take(RESENT_GRANTS_MAX)).cloned();
     let sends = selected.zip(api.client.members().into_iter().cycle()).map(|(record, node)| async move {
         let attempt = ReserveAttempt::new(&record.product, &record.buyer, &record.key);
         let result = api.send_with_retry(node, &attempt.request()).await;
@@ -53,7 +53,9 @@ pub fn violations(resent: &[ResentAttempt]) -> Vec<String> {
         };
         let is_replay = response.is_replay && response.is_success();
         match &record.outcome {
-            AttemptOutcome::Granted { reservation } if !is_replay || response.text("id") != reservation => {
+            AttemptOutcome::Granted { reservation }
+                if !is_replay || response.str_field("id") != reservation =>
+            {
                 violations.push(format!(
                     "idempotency (I7): granted as {record:?}, but the resend returned {response:?}"
                 ));
@@ -89,7 +91,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::record::{HoldState, granted, test_record};
+    use crate::attempt_record::{HoldState, granted_outcome, test_record};
 
     fn violation_count(outcome: AttemptOutcome, status: u16, id: &str, is_replay: bool) -> usize {
         let response = ApiResponse { node: 1, status, is_replay, body: json!({"id": id}) };
@@ -103,12 +105,12 @@ mod tests {
     #[test]
     fn detects_changed_response_and_delayed_duplicate() {
         let refused = || AttemptOutcome::Refused("sold_out".to_owned());
-        assert_eq!(violation_count(granted("r"), 201, "r", true), 0);
+        assert_eq!(violation_count(granted_outcome("r"), 201, "r", true), 0);
         assert_eq!(violation_count(refused(), 409, "", false), 0);
         assert_eq!(violation_count(refused(), 201, "new", false), 0, "new attempt");
-        assert_eq!(violation_count(granted("r"), 201, "other", true), 1);
-        assert_eq!(violation_count(granted("r"), 201, "r", false), 1);
-        assert_eq!(violation_count(granted("r"), 409, "", false), 1);
+        assert_eq!(violation_count(granted_outcome("r"), 201, "other", true), 1);
+        assert_eq!(violation_count(granted_outcome("r"), 201, "r", false), 1);
+        assert_eq!(violation_count(granted_outcome("r"), 409, "", false), 1);
         assert_eq!(violation_count(refused(), 201, "r", true), 1, "delayed duplicate");
         let unanswered =
             ResentAttempt { record: test_record("b", refused(), HoldState::Held), response: None };
@@ -117,8 +119,9 @@ mod tests {
 
     #[test]
     fn detects_shared_reservation() {
-        let record =
-            |buyer: &str, reservation: &str| test_record(buyer, granted(reservation), HoldState::Held);
+        let record = |buyer: &str, reservation: &str| {
+            test_record(buyer, granted_outcome(reservation), HoldState::Held)
+        };
         assert!(shared_reservations(&[record("a", "r1"), record("b", "r2")]).is_empty());
         assert_eq!(shared_reservations(&[record("a", "r1"), record("b", "r1")]).len(), 1);
     }

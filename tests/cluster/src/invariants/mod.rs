@@ -19,6 +19,6 @@ pub mod replica_hashes;
 pub mod unit_counts;
 
 pub use checks::{
-    check_all, check_payments, check_replays, check_settled, check_state, unknown_outcomes,
-    wait_until_caught_up,
+    check_all_invariants, check_cluster_state, check_idempotent_replays, check_payments,
+    check_settled_payments, unknown_outcomes, wait_until_caught_up,
 };

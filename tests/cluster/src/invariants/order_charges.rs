@@ -7,14 +7,15 @@
 
 use std::collections::HashMap;
 
-use crate::intent::Intent;
+use crate::intent::LedgerIntent;
 use crate::order::Order;
 
 /// Compares the provider's ledger with the orders.
-pub fn violations(ledger: &[Intent], orders: &[Order]) -> Vec<String> {
+pub fn violations(ledger: &[LedgerIntent], orders: &[Order]) -> Vec<String> {
     let by_payment: HashMap<&str, &Order> =
         orders.iter().map(|order| (order.payment_id.as_str(), order)).collect();
-    let by_id: HashMap<&str, &Intent> = ledger.iter().map(|intent| (intent.id.as_str(), intent)).collect();
+    let by_id: HashMap<&str, &LedgerIntent> =
+        ledger.iter().map(|intent| (intent.id.as_str(), intent)).collect();
     let mut violations = Vec::new();
     if by_payment.len() != orders.len() {
         violations.push("charges and orders (I5): two orders share a charge".to_owned());
@@ -38,20 +39,21 @@ pub fn violations(ledger: &[Intent], orders: &[Order]) -> Vec<String> {
     violations
 }
 
-fn is_paid_by(order: &Order, intent: &Intent) -> bool {
+fn is_paid_by(order: &Order, intent: &LedgerIntent) -> bool {
     if order.status == "cancelled" {
         return order.capture_status == "failed"
             && order.reservation == intent.reservation
             && intent.net_captured() == 0;
     }
-    let status = match order.refunded {
+    let status = match order.refunded_amount {
         0 => "confirmed",
-        refunded if refunded < order.paid => "partially_refunded",
+        refunded if refunded < order.captured_amount => "partially_refunded",
         _ => "refunded",
     };
     order.reservation == intent.reservation
         && (order.capture_status.as_str(), order.status.as_str()) == ("captured", status)
-        && (order.amount, order.paid, order.refunded) == (intent.amount, intent.captured, intent.refunded)
+        && (order.amount, order.captured_amount, order.refunded_amount)
+            == (intent.amount, intent.captured, intent.refunded)
         && order
             .dispute
             .as_ref()
@@ -65,16 +67,16 @@ mod tests {
     use super::*;
     use crate::intent::test_intent;
 
-    fn order(reservation: &str, refunded: i64, status: &str, capture: &str) -> Order {
+    fn order(reservation: &str, refunded_amount: i64, status: &str, capture: &str) -> Order {
         Order {
             id: format!("order-{reservation}"),
             reservation: reservation.to_owned(),
             payment_id: format!("pi-{reservation}"),
             amount: 10,
-            paid: 10,
-            refunded,
+            captured_amount: 10,
+            refunded_amount,
             quantity: 1,
-            returned: 0,
+            returned_quantity: 0,
             dispute: None,
             status: status.to_owned(),
             capture_status: capture.to_owned(),
@@ -86,7 +88,7 @@ mod tests {
     fn detects_unmatched_charges_and_orders() {
         let (paid, confirmed) =
             ([test_intent("r", Succeeded, 10, 0)], [order("r", 0, "confirmed", "captured")]);
-        let count = |ledger: &[Intent], orders: &[Order]| violations(ledger, orders).len();
+        let count = |ledger: &[LedgerIntent], orders: &[Order]| violations(ledger, orders).len();
         assert_eq!(count(&paid, &confirmed), 0);
         assert_eq!(count(&[test_intent("r", Succeeded, 10, 10)], &[]), 0, "fully refunded");
         assert_eq!(count(&[test_intent("q", Canceled, 0, 0)], &[]), 0);
@@ -105,15 +107,15 @@ mod tests {
 
     #[test]
     fn detects_unrecorded_changes_at_provider() {
-        let count = |intent: Intent, order: Order| violations(&[intent], &[order]).len();
+        let count = |intent: LedgerIntent, order: Order| violations(&[intent], &[order]).len();
         let (paid, confirmed) = (test_intent("r", Succeeded, 10, 0), order("r", 0, "confirmed", "captured"));
         let dispute = |status: &str| ("du".to_owned(), status.to_owned());
-        let lost = Intent { disputes: vec![dispute("lost")], ..paid.clone() };
+        let lost = LedgerIntent { disputes: vec![dispute("lost")], ..paid.clone() };
         let disputed = |status: &str| Order { dispute: Some(dispute(status)), ..confirmed.clone() };
         assert_eq!(count(lost.clone(), disputed("lost")), 0);
         assert_eq!(count(lost.clone(), disputed("needs_response")), 1, "outdated dispute");
         assert_eq!(count(lost, confirmed.clone()), 1, "unrecorded dispute");
         assert_eq!(count(paid, disputed("lost")), 1, "dispute of another order");
-        assert_eq!(count(test_intent("r", Succeeded, 9, 0), Order { paid: 9, ..confirmed }), 0);
+        assert_eq!(count(test_intent("r", Succeeded, 9, 0), Order { captured_amount: 9, ..confirmed }), 0);
     }
 }

@@ -1,7 +1,7 @@
 //! No reservation stays in `paying` unless its buyer abandoned the payment.
 
 use super::durability::ReservationLookups;
-use crate::record::{AttemptRecord, HoldState};
+use crate::attempt_record::{AttemptRecord, HoldState};
 
 /// Reports reservations that are still `paying` after all payments have settled.
 pub fn violations(records: &[AttemptRecord], lookups: &ReservationLookups) -> Vec<String> {
@@ -22,8 +22,8 @@ pub fn violations(records: &[AttemptRecord], lookups: &ReservationLookups) -> Ve
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::attempt_record::{granted_outcome, test_record};
     use crate::invariants::durability::ReservationLookup;
-    use crate::record::{granted, test_record};
 
     #[test]
     fn detects_stuck_payment() {
@@ -33,7 +33,7 @@ mod tests {
             order: String::new(),
         };
         let lookups = |status: &str| ReservationLookups::from([(("r".to_owned(), 1), lookup(status))]);
-        let record = |hold_state: HoldState| [test_record("b", granted("r"), hold_state)];
+        let record = |hold_state: HoldState| [test_record("b", granted_outcome("r"), hold_state)];
         assert!(violations(&record(HoldState::Unknown), &lookups("held")).is_empty());
         assert!(
             violations(&record(HoldState::Paying), &lookups("paying")).is_empty(),

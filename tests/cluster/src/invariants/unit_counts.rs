@@ -4,22 +4,22 @@
 use std::collections::BTreeSet;
 
 use crate::api::Api;
+use crate::attempt_record::{AttemptOutcome, AttemptRecord, HoldState};
 use crate::client::ApiRequest;
-use crate::record::{AttemptOutcome, AttemptRecord, HoldState};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Units {
+pub struct UnitCounts {
     pub held: u64,
     pub sold: u64,
 }
 
 /// Compares a product's final `units` with `records`, which must cover all of its reservation requests.
-pub fn violation(records: &[AttemptRecord], product: &str, units: Units) -> Option<String> {
-    let (mut min, mut max) = (Units::default(), Units::default());
+pub fn violation(records: &[AttemptRecord], product: &str, units: UnitCounts) -> Option<String> {
+    let (mut min, mut max) = (UnitCounts::default(), UnitCounts::default());
     for record in records.iter().filter(|record| record.product == product) {
         let (certain, possible) = unit_bounds(record);
-        min = Units { held: min.held + certain.held, sold: min.sold + certain.sold };
-        max = Units { held: max.held + possible.held, sold: max.sold + possible.sold };
+        min = UnitCounts { held: min.held + certain.held, sold: min.sold + certain.sold };
+        max = UnitCounts { held: max.held + possible.held, sold: max.sold + possible.sold };
     }
     let is_in_range =
         (min.held..=max.held).contains(&units.held) && (min.sold..=max.sold).contains(&units.sold);
@@ -37,12 +37,13 @@ pub async fn unacknowledged_reservations(
     records: &[AttemptRecord],
 ) -> Vec<String> {
     let path = format!("/v1/products/{product}/reservations?limit=100");
-    let response = api.client.send(node, &ApiRequest::get(path).admin()).await;
+    let response = api.client.send(node, &ApiRequest::get(path).with_admin_token()).await;
     let Ok(page) = response else { return Vec::new() };
-    let known: BTreeSet<&str> = records.iter().filter_map(AttemptRecord::reservation).collect();
+    let acknowledged_ids: BTreeSet<&str> = records.iter().filter_map(AttemptRecord::reservation).collect();
     let listed = page.body["data"].as_array().cloned().unwrap_or_default();
-    let unknown =
-        listed.iter().filter(|reservation| reservation["id"].as_str().is_some_and(|id| !known.contains(id)));
+    let unknown = listed
+        .iter()
+        .filter(|reservation| reservation["id"].as_str().is_some_and(|id| !acknowledged_ids.contains(id)));
     unknown
         .map(|reservation| {
             let record = records.iter().find(|record| reservation["buyer_id"] == *record.buyer);
@@ -52,8 +53,8 @@ pub async fn unacknowledged_reservations(
 }
 
 /// Returns the minimum and maximum units that a record can account for.
-fn unit_bounds(record: &AttemptRecord) -> (Units, Units) {
-    let units = |held: u64, sold: u64| Units { held: held * record.units, sold: sold * record.units };
+fn unit_bounds(record: &AttemptRecord) -> (UnitCounts, UnitCounts) {
+    let units = |held: u64, sold: u64| UnitCounts { held: held * record.units, sold: sold * record.units };
     match (record.reservation().is_some(), &record.hold_state) {
         (true, HoldState::Held | HoldState::Paying) => (units(1, 0), units(1, 0)),
         (true, HoldState::Cancelled | HoldState::Expired | HoldState::Reversed { .. }) => {
@@ -69,18 +70,18 @@ fn unit_bounds(record: &AttemptRecord) -> (Units, Units) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::record::{granted, test_record};
+    use crate::attempt_record::{granted_outcome, test_record};
 
     #[test]
     fn detects_extra_and_lost_units() {
         let refused = AttemptOutcome::Refused("sold_out".to_owned());
         let records = [
-            test_record("a", granted("r1"), HoldState::Held),
-            test_record("b", granted("r2"), HoldState::Paid { order: "o".to_owned() }),
+            test_record("a", granted_outcome("r1"), HoldState::Held),
+            test_record("b", granted_outcome("r2"), HoldState::Paid { order: "o".to_owned() }),
             test_record("c", refused, HoldState::Held),
         ];
         let is_valid = |records: &[AttemptRecord], held, sold| {
-            violation(records, "shoe", Units { held, sold }).is_none()
+            violation(records, "shoe", UnitCounts { held, sold }).is_none()
         };
         assert!(is_valid(&records, 1, 1));
         assert!(!is_valid(&records, 2, 1), "delayed duplicate");

@@ -6,18 +6,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use engine::view::{ProductView, ReservationStatus};
 use engine::{BuyerId, Event, EventPayload, ProductId, ReservationId};
 
-use super::restock::Restocks;
-use super::versions::Versions;
+use super::restock::RestockTracker;
+use super::value_history::ValueHistory;
 
 /// The history of held and purchased units per product and buyer.
 #[derive(Debug, Default)]
 pub(crate) struct BuyerLimitCheck {
-    units: BTreeMap<(ProductId, BuyerId), Versions<u64>>,
+    units: BTreeMap<(ProductId, BuyerId), ValueHistory<u64>>,
     /// The units that each reservation has added to `units`.
-    counted: BTreeMap<ReservationId, u32>,
-    restocks: Restocks,
+    units_by_reservation: BTreeMap<ReservationId, u32>,
+    restocks: RestockTracker,
     /// Entries of `units` that changed since the last check.
-    touched: BTreeSet<(ProductId, BuyerId)>,
+    changed_keys: BTreeSet<(ProductId, BuyerId)>,
 }
 
 impl BuyerLimitCheck {
@@ -26,7 +26,7 @@ impl BuyerLimitCheck {
         if let EventPayload::Reservation(view) = &event.payload {
             let has_ended = matches!(view.status, ReservationStatus::Expired | ReservationStatus::Cancelled);
             let units = if has_ended { 0 } else { view.quantity };
-            let before = self.counted.insert(view.id, units).unwrap_or(0);
+            let before = self.units_by_reservation.insert(view.id, units).unwrap_or(0);
             self.add_units(index, &view.product, &view.buyer, i64::from(units) - i64::from(before));
         }
         if let Some((order, units)) = self.restocks.on_event(event) {
@@ -42,13 +42,13 @@ impl BuyerLimitCheck {
         }
         let before = versions.latest().copied().unwrap_or(0);
         versions.push(index, before.saturating_add_signed(delta));
-        self.touched.insert(key);
+        self.changed_keys.insert(key);
     }
 
     /// Checks the buyers whose units changed since the last call.
     pub(super) fn violations(&mut self, products: &[ProductView]) -> Vec<String> {
-        let touched = std::mem::take(&mut self.touched);
-        let violations = touched.into_iter().filter_map(|(product, buyer)| {
+        let changed_keys = std::mem::take(&mut self.changed_keys);
+        let violations = changed_keys.into_iter().filter_map(|(product, buyer)| {
             let limit = products.iter().find(|view| view.id == product)?.terms.max_per_buyer;
             let units = *self.units_of(&product, &buyer)?.latest()?;
             (units > u64::from(limit)).then(|| {
@@ -59,7 +59,7 @@ impl BuyerLimitCheck {
     }
 
     /// Returns the history of a buyer's units of a product, or `None` if the buyer never had any.
-    pub(super) fn units_of(&self, product: &ProductId, buyer: &BuyerId) -> Option<&Versions<u64>> {
+    pub(super) fn units_of(&self, product: &ProductId, buyer: &BuyerId) -> Option<&ValueHistory<u64>> {
         self.units.get(&(product.clone(), buyer.clone()))
     }
 }
@@ -70,13 +70,13 @@ mod tests {
     use engine::view::ReservationView;
 
     use super::*;
-    use crate::check::fixtures::{event, reservation};
+    use crate::check::fixtures::{reservation_event, sample_reservation};
     use crate::clients::SimCatalog;
     use crate::rng::SimRng;
 
     #[test]
     fn detects_exceeded_limit_and_ignores_released_units() {
-        let mut put = SimCatalog::random(&SimRng::new(1), 1, false).products[0].put.clone();
+        let mut put = SimCatalog::random(&SimRng::new(1), 1, false).products[0].put_command.clone();
         put.terms.max_per_buyer = 3;
         let product = ProductView {
             id: put.product,
@@ -90,7 +90,10 @@ mod tests {
         };
         let mut check = BuyerLimitCheck::default();
         let mut violations = |index, number, status, quantity| {
-            check.on_event(index, &event(1, ReservationView { quantity, ..reservation(number, status) }));
+            check.on_event(
+                index,
+                &reservation_event(1, ReservationView { quantity, ..sample_reservation(number, status) }),
+            );
             check.violations(std::slice::from_ref(&product)).len()
         };
         assert_eq!(violations(1, 1, ReservationStatus::Held, 2), 0);

@@ -8,9 +8,9 @@ use std::fmt;
 use std::rc::Rc;
 
 use draw::LocalBeacon;
-use engine::{Done, Outcome, ReservationId, ShardId};
+use engine::{CommandSuccess, Outcome, ReservationId, ShardId};
 use node::shard::message::CommittedEntry;
-use node::shard::request::Request;
+use node::shard::request::LeaderRequest;
 use raft::members::Members;
 use raft::types::LogId;
 
@@ -35,7 +35,7 @@ const VIOLATIONS_MAX: usize = 20;
 pub(crate) struct InvariantChecker {
     clock: SimClock,
     timeline: Rc<RunTimeline>,
-    references: BTreeMap<ShardId, ReferenceShard>,
+    reference_shards: BTreeMap<ShardId, ReferenceShard>,
     inventory: BTreeMap<ShardId, InventoryCheck>,
     delivery: BTreeMap<ShardId, DeliveryCheck>,
     fairness: FairnessCheck,
@@ -59,7 +59,7 @@ impl InvariantChecker {
         InvariantChecker {
             clock,
             timeline,
-            references: shards.clone().map(|shard| (shard, ReferenceShard::new(shard))).collect(),
+            reference_shards: shards.clone().map(|shard| (shard, ReferenceShard::new(shard))).collect(),
             delivery: shards.clone().map(|shard| (shard, DeliveryCheck::new(shard, receiver))).collect(),
             membership: MembershipCheck::new(shards.clone()),
             lanes: LaneCheck::default(),
@@ -87,12 +87,12 @@ impl InvariantChecker {
         &self.violations
     }
 
-    pub(crate) fn reference(&self, shard: ShardId) -> &ReferenceShard {
-        self.references.get(&shard).expect("every shard has a reference copy")
+    pub(crate) fn reference_shard(&self, shard: ShardId) -> &ReferenceShard {
+        self.reference_shards.get(&shard).expect("every shard has a reference copy")
     }
 
-    pub(crate) fn references(&self) -> impl Iterator<Item = (ShardId, &ReferenceShard)> {
-        self.references.iter().map(|(shard, reference)| (*shard, reference))
+    pub(crate) fn reference_shards(&self) -> impl Iterator<Item = (ShardId, &ReferenceShard)> {
+        self.reference_shards.iter().map(|(shard, reference)| (*shard, reference))
     }
 
     /// Returns the reservations that are not in a final status.
@@ -140,20 +140,20 @@ impl InvariantChecker {
 
     /// Starts to track the state of each order. Must be called before any order is archived.
     pub(crate) fn start_order_history(&mut self) {
-        self.references.values_mut().for_each(ReferenceShard::start_order_history);
+        self.reference_shards.values_mut().for_each(ReferenceShard::start_order_history);
     }
 
     /// Enables the checks of queues, waitlists and draws (lotteries). Must be called before any log entry is
     /// applied.
-    pub(crate) fn enable_list_checks(&mut self, beacon: &LocalBeacon) {
-        for (shard, reference) in &mut self.references {
-            reference.access = Some(AccessCheck::new(*shard, beacon.clone()));
+    pub(crate) fn enable_access_checks(&mut self, beacon: &LocalBeacon) {
+        for (shard, reference) in &mut self.reference_shards {
+            reference.access_check = Some(AccessCheck::new(*shard, beacon.clone()));
         }
     }
 
     /// Returns whether every draw is over, and no queue or waitlist has anything more to do.
-    pub(crate) fn are_lists_idle(&self) -> bool {
-        self.references.values().flat_map(|reference| &reference.access).all(AccessCheck::is_idle)
+    pub(crate) fn are_access_lists_idle(&self) -> bool {
+        self.reference_shards.values().flat_map(|reference| &reference.access_check).all(AccessCheck::is_idle)
     }
 
     /// Allows the journals to drop the events that the receiver has acknowledged.
@@ -162,23 +162,25 @@ impl InvariantChecker {
     }
 
     /// Returns the cursor after which every replica's journal must have all events.
-    pub(crate) fn retained_after(&self, shard: ShardId) -> u64 {
-        self.delivery[&shard].retained_after(self.reference(shard))
+    pub(crate) fn retention_cursor(&self, shard: ShardId) -> u64 {
+        self.delivery[&shard].retention_cursor(self.reference_shard(shard))
     }
 
     pub(crate) fn are_events_delivered(&self) -> bool {
-        self.references().all(|(shard, reference)| self.delivery[&shard].is_complete(reference))
+        self.reference_shards().all(|(shard, reference)| self.delivery[&shard].is_complete(reference))
     }
 
     pub(crate) fn on_delivery(&mut self, delivery: &Delivery) {
         let Delivery { node, batch, outcome } = delivery;
         let (shard, count) = (batch.shard, batch.events.len());
-        let summary = format!("node {node} sent {count} events of shard {shard} after {:?}", batch.after);
+        let summary =
+            format!("node {node} sent {count} events of shard {shard} after {:?}", batch.start_position);
         self.timeline.log(format_args!("{summary}: {outcome:?}"));
         self.timeline.increment(outcome.counter_name());
         let applied_index = self.last_applied(*node, shard).map_or(0, |applied| applied.index);
         let check = self.delivery.get_mut(&shard).expect("every shard has a delivery check");
-        let checked = check.on_delivery(&self.references[&shard], delivery, applied_index, &self.timeline);
+        let checked =
+            check.on_delivery(&self.reference_shards[&shard], delivery, applied_index, &self.timeline);
         self.report_violations(checked.err().map(|reason| format!("delivery (I13): {summary}: {reason}")));
     }
 
@@ -186,13 +188,13 @@ impl InvariantChecker {
         &mut self,
         node: u64,
         shard: ShardId,
-        requests: impl Iterator<Item = &'a Request>,
+        requests: impl Iterator<Item = &'a LeaderRequest>,
     ) {
         self.fairness.on_requests(node, shard, requests);
     }
 
     pub(crate) fn on_applied(&mut self, node: u64, shard: ShardId, entry: &CommittedEntry, hash: u64) {
-        let (now, log_id) = (self.clock.now(), entry.log_id);
+        let (now, log_id) = (self.clock.now_ms(), entry.log_id);
         self.timeline.hash_numbers(&[1, node, shard.0.into(), log_id.index, log_id.leader_id.term, hash]);
         if let Some(previous) = self.last_applied.insert((node, shard), log_id)
             && previous.index + 1 != log_id.index
@@ -203,7 +205,7 @@ impl InvariantChecker {
             ));
         }
         let batch = entry.batch.as_ref().map(|numbered| &numbered.batch);
-        let reference = self.references.get_mut(&shard).expect("every shard has a reference copy");
+        let reference = self.reference_shards.get_mut(&shard).expect("every shard has a reference copy");
         let mut violations = Vec::new();
         match reference.on_applied(now, log_id, batch) {
             Err(reason) => {
@@ -234,7 +236,7 @@ impl InvariantChecker {
                 self.lanes.record_terms(reference.state());
                 let delivery = self.delivery.get_mut(&shard).expect("every shard has a delivery check");
                 violations.extend(delivery.on_entry(reference));
-                let access = reference.access.as_mut().zip(batch);
+                let access = reference.access_check.as_mut().zip(batch);
                 match access.map(|(access, batch)| access.on_batch(log_id.index, batch)).transpose() {
                     Ok(counters) => {
                         counters.into_iter().flatten().for_each(|name| self.timeline.increment(name))
@@ -248,7 +250,7 @@ impl InvariantChecker {
         if node == log_id.leader_id.node_id {
             self.lanes.on_applied_by_leader(now, shard, log_id.index);
         }
-        let expected = self.reference(shard).entry(log_id.index).map(|entry| entry.hash);
+        let expected = self.reference_shard(shard).entry(log_id.index).map(|entry| entry.hash);
         violations.extend(expected.filter(|expected| *expected != hash).map(|expected| {
             format!(
                 "replica agreement (I8): node {node}, shard {shard} at {log_id}: state hash is {hash:x}, \
@@ -272,7 +274,8 @@ impl InvariantChecker {
 
     fn check_snapshot(&mut self, node: u64, shard: ShardId, applied: LogId, hash: u64) {
         self.last_applied.insert((node, shard), applied);
-        let expected = self.reference(shard).entry(applied.index).map(|entry| (entry.log_id, entry.hash));
+        let expected =
+            self.reference_shard(shard).entry(applied.index).map(|entry| (entry.log_id, entry.hash));
         if expected != Some((applied, hash)) {
             self.report_violation(format!(
                 "replica agreement (I8): node {node}, shard {shard}: snapshot up to {applied} has hash \
@@ -292,15 +295,15 @@ impl fmt::Display for OutcomeSummary<'_> {
         }
         for outcome in self.0 {
             match outcome {
-                Outcome::Done(Done::Reserved(id)) => write!(f, "reserved {id} ")?,
-                Outcome::Done(Done::Ordered(id)) => write!(f, "ordered {id} ")?,
-                Outcome::Done(Done::Cancelled(id)) => write!(f, "cancelled {id} ")?,
-                Outcome::Done(Done::Confirmed(id)) => write!(f, "confirmed {id} ")?,
-                Outcome::Done(Done::Reservation(view)) => write!(f, "changed {} ", view.id)?,
-                Outcome::Done(Done::Returned(view)) => {
+                Outcome::Done(CommandSuccess::Reserved(id)) => write!(f, "reserved {id} ")?,
+                Outcome::Done(CommandSuccess::Ordered(id)) => write!(f, "ordered {id} ")?,
+                Outcome::Done(CommandSuccess::Cancelled(id)) => write!(f, "cancelled {id} ")?,
+                Outcome::Done(CommandSuccess::Confirmed(id)) => write!(f, "confirmed {id} ")?,
+                Outcome::Done(CommandSuccess::Reservation(view)) => write!(f, "changed {} ", view.id)?,
+                Outcome::Done(CommandSuccess::Returned(view)) => {
                     write!(f, "returned {} of {} ", view.quantity, view.order.id)?
                 }
-                Outcome::Done(Done::Entry(view)) => write!(f, "joined as {:?} ", view.status)?,
+                Outcome::Done(CommandSuccess::Entry(view)) => write!(f, "joined as {:?} ", view.status)?,
                 Outcome::Done(_) => f.write_str("done ")?,
                 Outcome::Replayed(_) => f.write_str("replayed ")?,
                 Outcome::Refused(refusal) => write!(f, "refused {refusal:?} ")?,

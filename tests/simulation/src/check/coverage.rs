@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use engine::access::AccessCommand;
 use engine::saga::ProviderResult;
 use engine::view::RefundStatus;
+use engine::waiting_lists::WaitingListCommand;
 use engine::{Command, Event, EventPayload, Outcome};
 
 use super::reference::EntryEffects;
@@ -68,25 +68,25 @@ fn command_counter(command: &Command) -> Option<&'static str> {
         Command::ReturnUnits(_) => "returns",
         Command::SyncOrder(_) => "syncs requested",
         Command::AdvanceProviderCursor(..) => "event polls with new events",
-        Command::Replay(_) => "replays",
+        Command::ReplayEvents(_) => "replays",
         Command::ArchiveOrders(_) => "archive files written",
         Command::RestoreOrder(restore) if restore.order.buyer().is_erased() => "archived orders erased",
         Command::RestoreOrder(_) => "archived orders restored",
         Command::RewriteArchiveFile(_) => "archive files rewritten",
         Command::EraseBuyer(_) => "erasures",
-        Command::Access(command) => match **command {
-            AccessCommand::SetMode { .. } => "modes set",
-            AccessCommand::ChangeQueue(..) => "queues changed",
-            AccessCommand::Admit { .. } => "presales",
-            AccessCommand::ClearWaitlist(_) => "waitlists cleared",
-            AccessCommand::Join(..) => "lists joined",
-            AccessCommand::Leave(..) => "lists left",
-            AccessCommand::Shuffle { .. } => "queues shuffled",
-            AccessCommand::CommitDraw { .. } => "draws committed",
-            AccessCommand::RevealDraw { .. } => "draws revealed",
-            AccessCommand::AllocateDraw { .. } => "draw allocations",
+        Command::WaitingList(command) => match **command {
+            WaitingListCommand::SetMode { .. } => "modes set",
+            WaitingListCommand::ChangeQueue(..) => "queues changed",
+            WaitingListCommand::Admit { .. } => "presales",
+            WaitingListCommand::ClearWaitlist(_) => "waitlists cleared",
+            WaitingListCommand::Join(..) => "lists joined",
+            WaitingListCommand::Leave(..) => "lists left",
+            WaitingListCommand::Shuffle { .. } => "queues shuffled",
+            WaitingListCommand::CommitDraw { .. } => "draws committed",
+            WaitingListCommand::RevealDraw { .. } => "draws revealed",
+            WaitingListCommand::AllocateDraw { .. } => "draw allocations",
         },
-        Command::Report(report) => match report.result {
+        Command::ReportTask(report) => match report.result {
             ProviderResult::PartiallyCaptured(_) => "payments captured in part",
             ProviderResult::RequestFailed(_) => "payment requests failed",
             ProviderResult::TimedOut => "payments timed out",
@@ -100,7 +100,9 @@ fn command_counter(command: &Command) -> Option<&'static str> {
 
 fn event_counter(event: &Event) -> Option<&'static str> {
     match &event.payload {
-        EventPayload::Refund(refund) if *refund.is_outside && refund.status == RefundStatus::Succeeded => {
+        EventPayload::Refund(refund)
+            if *refund.is_made_at_provider && refund.status == RefundStatus::Succeeded =>
+        {
             Some("outside refunds")
         }
         EventPayload::Dispute(_) => Some("dispute changes"),

@@ -18,7 +18,7 @@ pub(crate) struct DeliveryCheck {
     plan: ReceiverPlan,
     consumer: ConsumerName,
     /// For each replay count, the sequence number up to which the receiver needs no more events.
-    received: BTreeMap<u32, u64>,
+    received_up_to: BTreeMap<u32, u64>,
     /// The highest cursor that the shard has committed.
     acknowledged_max: u64,
     /// For each node, the log index that its process had applied when it last sent a batch. The node reads
@@ -34,7 +34,7 @@ impl DeliveryCheck {
             shard,
             plan,
             consumer: plan.cursor_name(),
-            received: BTreeMap::new(),
+            received_up_to: BTreeMap::new(),
             acknowledged_max: 0,
             applied_at_last_delivery: BTreeMap::new(),
             may_drop_acknowledged: false,
@@ -49,10 +49,10 @@ impl DeliveryCheck {
     pub(super) fn on_entry(&mut self, reference: &ReferenceShard) -> Option<String> {
         let cursor = reference.state().consumer_cursor(&self.consumer)?;
         let replay_count = reference.state().replay_count(&self.consumer);
-        let received_max = self.received.values().copied().max().unwrap_or(cursor);
-        let received = *self.received.entry(replay_count).or_insert(cursor.min(received_max));
+        let received_max = self.received_up_to.values().copied().max().unwrap_or(cursor);
+        let received = *self.received_up_to.entry(replay_count).or_insert(cursor.min(received_max));
         self.acknowledged_max = self.acknowledged_max.max(cursor);
-        let (shard, skipped) = (self.shard, self.first_wanted(reference, received, cursor)?);
+        let (shard, skipped) = (self.shard, self.first_subscribed_sequence(reference, received, cursor)?);
         Some(format!(
             "delivery (I13): shard {shard}: the cursor is {cursor}, but event {skipped} was not received"
         ))
@@ -67,21 +67,22 @@ impl DeliveryCheck {
         timeline: &RunTimeline,
     ) -> Result<(), String> {
         let read_index = self.applied_at_last_delivery.insert(*node, applied_index).unwrap_or(0);
-        let (cursor, replay_count) = (batch.after.cursor, batch.after.replay_count);
-        let received = *self.received.get(&replay_count).ok_or("the replay count was never committed")?;
-        if let Some(skipped) = self.first_wanted(reference, received, cursor) {
+        let (cursor, replay_count) = (batch.start_position.cursor, batch.start_position.replay_count);
+        let received =
+            *self.received_up_to.get(&replay_count).ok_or("the replay count was never committed")?;
+        if let Some(skipped) = self.first_subscribed_sequence(reference, received, cursor) {
             return Err(format!("event {skipped} was skipped"));
         }
-        let start = cursor + batch.missed;
+        let start = cursor + batch.missed_count;
         // The journal has only some of the events from before the receiver's subscription or before an
         // upgrade.
         let missable_sequence_max = if self.may_drop_acknowledged {
             self.acknowledged_max
         } else {
-            reference.state().oldest_cursor()
+            reference.state().journal_start_cursor()
         };
-        if batch.missed > 0 && (replay_count == 0 || start > missable_sequence_max) {
-            return Err(format!("{} events were missed", batch.missed));
+        if batch.missed_count > 0 && (replay_count == 0 || start > missable_sequence_max) {
+            return Err(format!("{} events were missed", batch.missed_count));
         }
         let last = start + batch.events.len() as u64;
         for (sequence, event) in (start + 1..).zip(&batch.events) {
@@ -89,34 +90,34 @@ impl DeliveryCheck {
             timeline.increment_by("events delivered redacted", is_redacted.into());
         }
         if outcome.is_stored() {
-            let received_max = self.received.values().copied().max().unwrap_or(0);
+            let received_max = self.received_up_to.values().copied().max().unwrap_or(0);
             timeline.increment_by("events delivered", last.saturating_sub(received_max.max(start)));
             let counter = if replay_count == 0 { "events redelivered" } else { "events replayed" };
             timeline.increment_by(counter, last.min(received_max).saturating_sub(start));
-            timeline.increment_by("expired events missed by replays", batch.missed);
-            self.received.insert(replay_count, received.max(last));
+            timeline.increment_by("expired events missed by replays", batch.missed_count);
+            self.received_up_to.insert(replay_count, received.max(last));
         }
         Ok(())
     }
 
     /// Returns whether the receiver is subscribed and has every event that it wants since the latest replay.
     pub(super) fn is_complete(&self, reference: &ReferenceShard) -> bool {
-        self.received.last_key_value().is_some_and(|(_, &received)| {
+        self.received_up_to.last_key_value().is_some_and(|(_, &received)| {
             // A node reports dropped events only together with the next event, so it never reports those at
             // the end.
             let received =
                 if self.may_drop_acknowledged { received.max(self.acknowledged_max) } else { received };
-            self.first_wanted(reference, received, u64::MAX).is_none()
+            self.first_subscribed_sequence(reference, received, u64::MAX).is_none()
         })
     }
 
     /// Returns the cursor after which every replica's journal must have all events.
-    pub(super) fn retained_after(&self, reference: &ReferenceShard) -> u64 {
+    pub(super) fn retention_cursor(&self, reference: &ReferenceShard) -> u64 {
         let dropped_max = if self.may_drop_acknowledged { self.acknowledged_max } else { 0 };
-        reference.state().oldest_cursor().max(dropped_max)
+        reference.state().journal_start_cursor().max(dropped_max)
     }
 
-    fn first_wanted(&self, reference: &ReferenceShard, after: u64, last: u64) -> Option<u64> {
+    fn first_subscribed_sequence(&self, reference: &ReferenceShard, after: u64, last: u64) -> Option<u64> {
         let mut events = reference.events_after(after).iter().take_while(|event| event.sequence <= last);
         events.find(|event| self.plan.wants(event)).map(|event| event.sequence)
     }

@@ -2,15 +2,15 @@
 //! and expiry checks rely on this, because they take the edited values from the hold's events.
 
 use engine::view::{ReservationStatus, ReservationView};
-use engine::{Command, Done, EditReservation, Outcome};
+use engine::{Command, CommandSuccess, EditReservation, Outcome};
 
 use super::reference::EntryEffects;
-use crate::clients::price;
+use crate::clients::unit_price;
 
 pub(super) fn violations(effects: &EntryEffects<'_>) -> impl Iterator<Item = String> {
     let applied = effects.batch.proposals.iter().zip(&effects.outcomes);
     applied.filter_map(|(proposal, outcome)| match (&proposal.command, outcome) {
-        (Command::EditReservation(edit), Outcome::Done(Done::Reservation(view)))
+        (Command::EditReservation(edit), Outcome::Done(CommandSuccess::Reservation(view)))
             if !is_applied(edit, view) =>
         {
             Some(format!("hold edit: {edit:?} resulted in {view:?}"))
@@ -21,7 +21,7 @@ pub(super) fn violations(effects: &EntryEffects<'_>) -> impl Iterator<Item = Str
 
 fn is_applied(edit: &EditReservation, view: &ReservationView) -> bool {
     let charges = view.charges.iter().flatten().map(|charge| charge.amount).sum();
-    let total = (price().amount * u64::from(view.quantity)).checked_add_signed(charges);
+    let total = (unit_price().amount * u64::from(view.quantity)).checked_add_signed(charges);
     view.status == ReservationStatus::Held
         && total == Some(view.price.amount)
         && edit.quantity.is_none_or(|quantity| quantity == view.quantity)

@@ -18,9 +18,9 @@ use engine::{Event, EventPayload, LogTime, ReservationId, ShardId};
 const LATENESS_MAX_MS: u64 = 1_000;
 /// How long the cluster must be healthy before lateness is checked: enough for a new leader to be elected and
 /// get the time from other nodes.
-const HEALTHY_MIN_MS: u64 = 3_000;
+const HEALTHY_PERIOD_MIN_MS: u64 = 3_000;
 /// Tolerance for rounding to milliseconds and for one message delay.
-const ROUNDING_MS: u64 = 5;
+const ROUNDING_TOLERANCE_MS: u64 = 5;
 /// The documented grace period after a payment's deadline.
 const PAYMENT_GRACE_MS: u64 = 30_000;
 
@@ -32,18 +32,18 @@ pub(crate) struct ExpiryCheck {
     /// For each shard, the latest request time among the holds in its log. No client requests the hold that a
     /// shard creates for a waitlist offer or a lottery win, so this time is used instead. It is a lower
     /// bound, because later log entries were proposed after it.
-    latest_request: BTreeMap<ShardId, u64>,
+    latest_requested_at: BTreeMap<ShardId, u64>,
     /// When a replica first applied each hold.
     applied_at: BTreeMap<ReservationId, u64>,
     /// Reservations with a payment in progress.
-    paying: BTreeSet<ReservationId>,
+    paying_reservations: BTreeSet<ReservationId>,
     /// When each hold was last created, edited or resumed after a failed payment, and its deadline since
     /// then.
     last_held: BTreeMap<ReservationId, (u64, LogTime)>,
     /// When the buyer finished 3-D Secure, by reservation and payment attempt.
     authenticated_at: BTreeMap<(ReservationId, u8), u64>,
     /// The payment attempts whose timeout has been checked.
-    timed_out: BTreeSet<(ReservationId, u8)>,
+    checked_timeouts: BTreeSet<(ReservationId, u8)>,
     /// Largest message delay that a fault has allowed so far, in milliseconds.
     pub(crate) max_delay_ms: u64,
     /// Start of the current fault-free period, or `None` during a fault.
@@ -68,17 +68,17 @@ impl ExpiryCheck {
         let mut violations = Vec::new();
         for event in events {
             let EventPayload::Reservation(view) = &event.payload else { continue };
-            let latest = self.latest_request.entry(view.id.shard()).or_default();
+            let latest = self.latest_requested_at.entry(view.id.shard()).or_default();
             *latest = (*latest).max(*self.requested_at.entry(view.id).or_insert(*latest));
             violations.extend(self.check_payment_timeout(now, event.occurred_at, view));
             match view.status {
                 ReservationStatus::Held => {
                     self.applied_at.entry(view.id).or_insert(now);
-                    self.paying.remove(&view.id);
+                    self.paying_reservations.remove(&view.id);
                     self.last_held.insert(view.id, (now, view.expires_at));
                 }
                 ReservationStatus::Paying => {
-                    self.paying.insert(view.id);
+                    self.paying_reservations.insert(view.id);
                 }
                 ReservationStatus::Expired => violations.extend(self.check_expiry(now, view)),
                 _ => {}
@@ -91,7 +91,7 @@ impl ExpiryCheck {
         let requested_at = *self.requested_at.get(&view.id)?;
         let (held_at, expires_at) = self.last_held.get(&view.id).copied().unwrap_or((0, view.expires_at));
         let duration = expires_at.since(view.created_at).0;
-        let slack = duration / 1_000 + ROUNDING_MS;
+        let slack = duration / 1_000 + ROUNDING_TOLERANCE_MS;
         let (id, elapsed) = (view.id, now - requested_at);
         if elapsed + slack + 2 * self.max_delay_ms < duration {
             return Some(format!(
@@ -99,7 +99,7 @@ impl ExpiryCheck {
                  requested"
             ));
         }
-        if self.paying.contains(&view.id) {
+        if self.paying_reservations.contains(&view.id) {
             // During a payment, the payment's deadline applies instead of the hold's.
             return None;
         }
@@ -122,15 +122,15 @@ impl ExpiryCheck {
         let payment =
             view.payment.as_ref().filter(|payment| payment.error == Some(PaymentError::TimedOut))?;
         let (id, attempt) = (view.id, payment.attempt);
-        if !self.timed_out.insert((id, attempt)) {
+        if !self.checked_timeouts.insert((id, attempt)) {
             return None;
         }
         // An attempt without an amount started under state machine version 1, which has no grace period.
         let grace_end = payment.pay_by.0 + payment.amount.map_or(0, |_| PAYMENT_GRACE_MS);
         let lateness = time.0.saturating_sub(grace_end);
-        let allowed = payment.pay_by.since(view.created_at).0;
-        let slack = allowed / 1_000 + ROUNDING_MS + 2 * self.max_delay_ms;
-        let earliest_deadline = (self.requested_at.get(&id)? + allowed).saturating_sub(slack);
+        let time_to_deadline_ms = payment.pay_by.since(view.created_at).0;
+        let slack = time_to_deadline_ms / 1_000 + ROUNDING_TOLERANCE_MS + 2 * self.max_delay_ms;
+        let earliest_deadline = (self.requested_at.get(&id)? + time_to_deadline_ms).saturating_sub(slack);
         let was_in_time = self.authenticated_at.get(&(id, attempt)).is_some_and(|at| *at < earliest_deadline);
         let problem = if time < payment.pay_by {
             "before its deadline"
@@ -148,7 +148,7 @@ impl ExpiryCheck {
 
     /// Returns whether the cluster has been healthy since well before `due`.
     fn was_healthy(&self, due: u64) -> bool {
-        self.healthy_since.is_some_and(|since| since + HEALTHY_MIN_MS <= due)
+        self.healthy_since.is_some_and(|since| since + HEALTHY_PERIOD_MIN_MS <= due)
     }
 }
 
@@ -158,23 +158,28 @@ mod tests {
     use engine::view::{PaymentStatus, PaymentView};
 
     use super::*;
-    use crate::check::fixtures::{event, reservation};
+    use crate::check::fixtures::{reservation_event, sample_reservation};
 
     /// Returns the check of a healthy cluster in which `hold` was created at time 0.
-    fn check_with(hold: &ReservationView) -> ExpiryCheck {
+    fn expiry_check_with_hold(hold: &ReservationView) -> ExpiryCheck {
         let mut check = ExpiryCheck { healthy_since: Some(0), ..ExpiryCheck::default() };
         check.on_request(hold.id, 0);
-        assert!(check.violations(0, &[event(0, hold.clone())]).is_empty());
+        assert!(check.violations(0, &[reservation_event(0, hold.clone())]).is_empty());
         check
     }
 
     #[test]
     fn hold_must_expire_at_its_edited_deadline() {
         let is_valid = |deadline, now| {
-            let hold = reservation(1, ReservationStatus::Held);
-            let mut check = check_with(&hold);
-            check.violations(100, &[event(100, ReservationView { expires_at: LogTime(deadline), ..hold })]);
-            check.violations(now, &[event(now, reservation(1, ReservationStatus::Expired))]).is_empty()
+            let hold = sample_reservation(1, ReservationStatus::Held);
+            let mut check = expiry_check_with_hold(&hold);
+            check.violations(
+                100,
+                &[reservation_event(100, ReservationView { expires_at: LogTime(deadline), ..hold })],
+            );
+            check
+                .violations(now, &[reservation_event(now, sample_reservation(1, ReservationStatus::Expired))])
+                .is_empty()
         };
         assert!(is_valid(9_000, 9_000) && is_valid(3_000, 3_000));
         assert!(
@@ -186,9 +191,11 @@ mod tests {
     #[test]
     fn hold_that_the_shard_created_must_expire_on_time() {
         let is_valid = |now| {
-            let mut check = check_with(&reservation(1, ReservationStatus::Held));
-            check.violations(100, &[event(0, reservation(2, ReservationStatus::Held))]);
-            check.violations(now, &[event(now, reservation(2, ReservationStatus::Expired))]).is_empty()
+            let mut check = expiry_check_with_hold(&sample_reservation(1, ReservationStatus::Held));
+            check.violations(100, &[reservation_event(0, sample_reservation(2, ReservationStatus::Held))]);
+            check
+                .violations(now, &[reservation_event(now, sample_reservation(2, ReservationStatus::Expired))])
+                .is_empty()
         };
         assert!(is_valid(5_100) && !is_valid(4_000) && !is_valid(7_000));
     }
@@ -196,8 +203,8 @@ mod tests {
     #[test]
     fn payment_must_time_out_within_its_grace_period() {
         let is_valid = |authenticated_at, now| {
-            let hold = reservation(1, ReservationStatus::Paying);
-            let mut check = check_with(&hold);
+            let hold = sample_reservation(1, ReservationStatus::Paying);
+            let mut check = expiry_check_with_hold(&hold);
             check.on_authenticated(hold.id, 1, authenticated_at);
             let payment = PaymentView {
                 status: PaymentStatus::Cancelling,
@@ -208,7 +215,10 @@ mod tests {
                 error: Some(PaymentError::TimedOut),
             };
             check
-                .violations(now, &[event(now, ReservationView { payment: Some(Box::new(payment)), ..hold })])
+                .violations(
+                    now,
+                    &[reservation_event(now, ReservationView { payment: Some(Box::new(payment)), ..hold })],
+                )
                 .is_empty()
         };
         assert!(is_valid(10_001, 10_100) && is_valid(10_001, 40_000));

@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use engine::{Outcome, ProductId, Refusal, ReservationId, ShardId};
-use node::shard::request::{LeaderTerm, Request};
+use node::shard::request::{LeaderRequest, LeaderTerm};
 
 use super::reference::EntryEffects;
 use super::write_id::{reserve_of_command, reserve_of_op};
@@ -19,9 +19,9 @@ use super::write_id::{reserve_of_command, reserve_of_op};
 pub(crate) struct FairnessCheck {
     arrival_count: u64,
     arrivals: BTreeMap<(ShardId, LeaderTerm, ReservationId), Vec<u64>>,
-    last_granted: BTreeMap<(ShardId, LeaderTerm, ProductId), u64>,
+    last_granted_arrival: BTreeMap<(ShardId, LeaderTerm, ProductId), u64>,
     /// The requests that lacked units when they were applied.
-    found_short: BTreeSet<(LeaderTerm, ReservationId)>,
+    sold_out_requests: BTreeSet<(LeaderTerm, ReservationId)>,
 }
 
 impl FairnessCheck {
@@ -30,7 +30,7 @@ impl FairnessCheck {
         &mut self,
         node: u64,
         shard: ShardId,
-        requests: impl Iterator<Item = &'a Request>,
+        requests: impl Iterator<Item = &'a LeaderRequest>,
     ) {
         for request in requests.filter(|request| request.leader_term.node == node) {
             if let Some(reserve) = reserve_of_op(&request.op) {
@@ -49,13 +49,15 @@ impl FairnessCheck {
             let Some(reserve) = reserve_of_command(&proposal.command) else { continue };
             let request = (leader_term, reserve.reservation);
             if matches!(outcome, Outcome::Refused(Refusal::SoldOut { .. })) {
-                self.found_short.insert(request);
+                self.sold_out_requests.insert(request);
             }
             let has_lanes = effects
                 .changed_products
                 .iter()
-                .any(|view| view.id == reserve.product && view.terms.lanes > 1);
-            if !matches!(outcome, Outcome::Done(_)) || (has_lanes && self.found_short.contains(&request)) {
+                .any(|view| view.id == reserve.product && view.terms.lane_count > 1);
+            if !matches!(outcome, Outcome::Done(_))
+                || (has_lanes && self.sold_out_requests.contains(&request))
+            {
                 continue;
             }
             let arrivals = self.arrivals.get(&(shard, leader_term, reserve.reservation));
@@ -67,7 +69,7 @@ impl FairnessCheck {
                 continue;
             };
             let last_granted =
-                self.last_granted.entry((shard, leader_term, reserve.product.clone())).or_default();
+                self.last_granted_arrival.entry((shard, leader_term, reserve.product.clone())).or_default();
             match arrivals.iter().find(|arrival| **arrival > *last_granted) {
                 Some(arrival) => *last_granted = *arrival,
                 None => violations.push(format!(

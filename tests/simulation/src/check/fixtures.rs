@@ -3,17 +3,17 @@
 use engine::view::{ReservationStatus, ReservationView};
 use engine::{Event, EventPayload, LogTime, ReservationId, ShardId};
 
-use crate::clients::price;
+use crate::clients::unit_price;
 
 /// Returns a reservation of one unit, created at time 0 and held for five seconds.
-pub(super) fn reservation(number: u64, status: ReservationStatus) -> ReservationView {
+pub(super) fn sample_reservation(number: u64, status: ReservationStatus) -> ReservationView {
     ReservationView {
         id: ReservationId::new(ShardId(0), 1, number),
         product: "thing0.a".parse().expect("valid product id"),
         buyer: "ann".parse().expect("valid buyer id"),
         charges: Default::default(),
         quantity: 1,
-        price: price(),
+        price: unit_price(),
         metadata: Default::default(),
         reference: None,
         status,
@@ -25,6 +25,6 @@ pub(super) fn reservation(number: u64, status: ReservationStatus) -> Reservation
     }
 }
 
-pub(super) fn event(time: u64, view: ReservationView) -> Event {
+pub(super) fn reservation_event(time: u64, view: ReservationView) -> Event {
     Event { sequence: 1, occurred_at: LogTime(time), payload: EventPayload::Reservation(Box::new(view)) }
 }

@@ -16,25 +16,25 @@ use crate::machine::ClientResult;
 use crate::timeline::RunTimeline;
 
 /// The operations of all clients.
-pub(crate) struct History {
+pub(crate) struct OpHistory {
     clock: SimClock,
     timeline: Rc<RunTimeline>,
     checker: Rc<RefCell<InvariantChecker>>,
     records: RefCell<Vec<OpRecord>>,
 }
 
-impl History {
+impl OpHistory {
     pub(crate) fn new(
         clock: SimClock,
         timeline: Rc<RunTimeline>,
         checker: Rc<RefCell<InvariantChecker>>,
-    ) -> Rc<History> {
-        Rc::new(History { clock, timeline, checker, records: RefCell::default() })
+    ) -> Rc<OpHistory> {
+        Rc::new(OpHistory { clock, timeline, checker, records: RefCell::default() })
     }
 
     /// Records that a client sent `op` and returns the record's id.
     pub(crate) fn record_invocation(&self, shard: ShardId, op: &ShardOp) -> usize {
-        let now = self.clock.now();
+        let now = self.clock.now_ms();
         if let Some(reserve) = reserve_of_op(op) {
             self.checker.borrow_mut().expiry.on_request(reserve.reservation, now);
         }
@@ -52,12 +52,12 @@ impl History {
 
     /// Records that the request reached a node's machine.
     pub(crate) fn record_arrival(&self, record_id: usize) {
-        self.records.borrow_mut()[record_id].arrived_at = Some(self.clock.now());
+        self.records.borrow_mut()[record_id].arrived_at = Some(self.clock.now_ms());
     }
 
     /// Records the client's result and checks that an acknowledged write has already been applied.
     pub(crate) fn record_completion(&self, record_id: usize, node: u64, result: &ClientResult) {
-        let now = self.clock.now();
+        let now = self.clock.now_ms();
         self.timeline.hash_numbers(&[2, record_id as u64, node]);
         self.timeline.hash_bytes(format!("{result:?}").as_bytes());
         self.timeline.increment(counter_name(result));
@@ -65,7 +65,8 @@ impl History {
         let record = &mut records[record_id];
         (record.completed_at, record.result) = (Some(now), Some(result.clone()));
         if let (ShardOp::Query(query @ Query::Order(..)), Some(_)) = (&record.op, record.response()) {
-            let is_archived = self.checker.borrow().reference(record.shard).state().query(query).is_err();
+            let is_archived =
+                self.checker.borrow().reference_shard(record.shard).state().query(query).is_err();
             self.timeline.increment_by("archived orders read", is_archived.into());
         }
         if record.response().is_some() && !self.checker.borrow().membership.is_voter(node, record.shard) {
@@ -77,7 +78,7 @@ impl History {
 
     /// Records that the provider has accepted a buyer's response to a 3-D Secure challenge.
     pub(crate) fn record_authentication(&self, reservation: ReservationId, attempt: u8) {
-        self.checker.borrow_mut().expiry.on_authenticated(reservation, attempt, self.clock.now());
+        self.checker.borrow_mut().expiry.on_authenticated(reservation, attempt, self.clock.now_ms());
     }
 
     /// Returns the buyers whose erasure was acknowledged.
@@ -120,7 +121,7 @@ fn counter_name(result: &ClientResult) -> &'static str {
 /// Checks durability: an acknowledged write was applied by some replica, so it is durable on a quorum.
 fn check_acknowledged_write(record: &OpRecord, checker: &InvariantChecker) -> Option<String> {
     let write = record.acknowledged_write()?;
-    let is_applied = checker.reference(record.shard).writes.contains_key(&write);
+    let is_applied = checker.reference_shard(record.shard).write_indexes.contains_key(&write);
     (!is_applied)
         .then(|| format!("durability (I3): {write:?} was acknowledged, but no replica has applied it"))
 }

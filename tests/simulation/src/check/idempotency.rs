@@ -20,19 +20,20 @@ use crate::machine::ClientResult;
 pub(super) fn violations(records: &[OpRecord], checker: &InvariantChecker) -> Vec<String> {
     let mut by_scope: BTreeMap<(ShardId, String), Vec<&OpRecord>> = BTreeMap::new();
     for record in records {
-        if let Some(scope) = record.scope() {
+        if let Some(scope) = record.idempotency_scope() {
             let name = format!("{} {} {}", scope.principal, scope.route, scope.key);
             by_scope.entry((record.shard, name)).or_default().push(record);
         }
     }
     let check_key = |((shard, name), records): (&(ShardId, String), &Vec<&OpRecord>)| {
-        let key_violations = violations_for_key(records, &checker.reference(*shard).writes);
+        let key_violations = violations_for_key(records, &checker.reference_shard(*shard).write_indexes);
         key_violations
             .into_iter()
             .map(|violation| format!("idempotency (I7): key {name} {violation}"))
             .collect::<Vec<_>>()
     };
-    let is_applied = |shard, write: &WriteId| checker.reference(shard).writes.contains_key(write);
+    let is_applied =
+        |shard, write: &WriteId| checker.reference_shard(shard).write_indexes.contains_key(write);
     by_scope.iter().flat_map(check_key).chain(wrongly_applied_writes(records, is_applied)).collect()
 }
 
@@ -153,7 +154,7 @@ mod tests {
     use engine::{AdjustmentId, CommandResult, ShardResponse};
 
     use super::*;
-    use crate::check::fixtures::reservation;
+    use crate::check::fixtures::sample_reservation;
 
     fn failed_with(error: SubmitError) -> OpRecord {
         let adjust = AdjustStock {
@@ -168,7 +169,7 @@ mod tests {
     #[test]
     fn detects_replay_that_shows_a_later_edit() {
         let with_quantity = |quantity| {
-            let view = ReservationView { quantity, ..reservation(1, ReservationStatus::Held) };
+            let view = ReservationView { quantity, ..sample_reservation(1, ReservationStatus::Held) };
             let result =
                 CommandResult::Done { response: ShardResponse::Reservation(Box::new(view)), replayed: true };
             let op = ShardOp::Command(Command::EditReservation(Box::default()), None);

@@ -6,14 +6,14 @@ use std::collections::BTreeMap;
 use engine::view::{ProductView, ReservationStatus, ReservationView};
 use engine::{Event, EventPayload, ProductId, ProductStatus, ReservationId};
 
-use super::restock::Restocks;
+use super::restock::RestockTracker;
 
 /// Held and sold units per product, derived from events.
 #[derive(Debug, Default)]
 pub(crate) struct InventoryCheck {
     /// The latest status and quantity of each reservation.
     reservations: BTreeMap<ReservationId, (ReservationStatus, u64)>,
-    restocks: Restocks,
+    restocks: RestockTracker,
     products: BTreeMap<ProductId, UnitCounts>,
 }
 

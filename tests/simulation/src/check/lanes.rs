@@ -10,7 +10,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use engine::lane::{LaneTerms, Transfer};
+use engine::lane::{LaneTerms, LaneTransfer};
 use engine::view::{RefundStatus, ReservationStatus};
 use engine::{
     Command, Event, EventPayload, OrderId, Outcome, ProductId, Refusal, ReservationId, Shard, ShardId, Stock,
@@ -20,13 +20,13 @@ use node::shard::request::ShardOp;
 use super::buyer_limit::BuyerLimitCheck;
 use super::op_record::OpRecord;
 use super::reference::EntryEffects;
-use super::versions::Versions;
+use super::value_history::ValueHistory;
 use super::write_id::reserve_of_op;
 use crate::timeline::RunTimeline;
 
 #[derive(Default)]
 pub(crate) struct LaneCheck {
-    products: BTreeMap<ProductId, WholeProduct>,
+    products: BTreeMap<ProductId, MultiLaneProduct>,
     /// The product of each reservation, and the smallest quantity that it has had.
     reservations: BTreeMap<ReservationId, (ProductId, u32)>,
     orders: BTreeSet<OrderId>,
@@ -35,7 +35,7 @@ pub(crate) struct LaneCheck {
 }
 
 #[derive(Debug, Default)]
-struct WholeProduct {
+struct MultiLaneProduct {
     /// The initial stock plus all adjustments.
     total: u64,
     stocks: BTreeMap<u16, Stock>,
@@ -48,12 +48,12 @@ struct WholeProduct {
     /// The increases of `available` that no leader has applied yet, by shard and log index.
     pending_gains: BTreeMap<(ShardId, u64), u64>,
     /// The availability that clients can observe at each virtual time: `available` minus `pending_gains`.
-    visible: Versions<u64>,
+    visible_available: ValueHistory<u64>,
 }
 
-impl WholeProduct {
+impl MultiLaneProduct {
     fn record_visible(&mut self, now: u64) {
-        self.visible.push(now, self.available.saturating_sub(self.pending_gains.values().sum()));
+        self.visible_available.push(now, self.available.saturating_sub(self.pending_gains.values().sum()));
     }
 
     fn in_transit(&self) -> u64 {
@@ -61,7 +61,7 @@ impl WholeProduct {
     }
 
     /// Returns whether `transfer` is sent for the first time.
-    fn on_sent(&mut self, transfer: &Transfer) -> bool {
+    fn on_sent(&mut self, transfer: &LaneTransfer) -> bool {
         let last = self.transfers.entry((transfer.from, transfer.to)).or_default();
         let is_new = transfer.number > last.0;
         if is_new {
@@ -70,7 +70,7 @@ impl WholeProduct {
         is_new
     }
 
-    fn on_received(&mut self, transfer: &Transfer) {
+    fn on_received(&mut self, transfer: &LaneTransfer) {
         let last = self.transfers.entry((transfer.from, transfer.to)).or_default();
         if transfer.number == last.0 {
             last.1 = 0;
@@ -102,8 +102,8 @@ impl LaneCheck {
         timeline: &RunTimeline,
     ) -> Vec<String> {
         let mut lane_indexes = BTreeMap::new();
-        for view in effects.changed_products.iter().filter(|view| view.terms.lanes > 1) {
-            let new = || WholeProduct { total: view.terms.stock, ..WholeProduct::default() };
+        for view in effects.changed_products.iter().filter(|view| view.terms.lane_count > 1) {
+            let new = || MultiLaneProduct { total: view.terms.stock, ..MultiLaneProduct::default() };
             self.products
                 .entry(view.id.clone())
                 .or_insert_with(new)
@@ -131,7 +131,7 @@ impl LaneCheck {
         violations.extend(self.buyer_limits.violations(&effects.changed_products));
         for (id, product) in self.products.iter_mut().filter(|(id, _)| lane_indexes.contains_key(id)) {
             let (stocks, in_transit) = (product.stocks.values(), product.in_transit());
-            let taken: u64 = stocks.clone().map(|stock| stock.held + stock.sold).sum();
+            let held_or_sold: u64 = stocks.clone().map(|stock| stock.held + stock.sold).sum();
             if stocks.map(|stock| stock.total).sum::<u64>() + in_transit != product.total {
                 violations.push(format!(
                     "unit conservation (I2): {id} has {} units, but {in_transit} are in transit and its \
@@ -139,7 +139,7 @@ impl LaneCheck {
                     product.total, product.stocks
                 ));
             }
-            let available = product.total.saturating_sub(taken);
+            let available = product.total.saturating_sub(held_or_sold);
             if available > product.available {
                 product.pending_gains.insert(entry, available - product.available);
             }
@@ -159,7 +159,7 @@ impl LaneCheck {
     /// after the shard has applied an entry.
     pub(super) fn record_terms(&mut self, state: &Shard) {
         for (id, product) in &mut self.products {
-            product.terms.extend(state.lane(id).map(|view| view.lane).zip(state.lane_terms(id)));
+            product.terms.extend(state.lane_view(id).map(|view| view.lane).zip(state.lane_terms(id)));
         }
     }
 
@@ -215,7 +215,7 @@ impl LaneCheck {
             records.iter().filter(|record| matches!(record.refusal(), Some(Refusal::SoldOut { .. })));
         let violations = refused.filter_map(|record| {
             let (id, units) = self.requested_units(&record.op)?;
-            let (available, from, to) = (&self.products.get(id)?.visible, record.invoked_at, record.completed_at?);
+            let (available, from, to) = (&self.products.get(id)?.visible_available, record.invoked_at, record.completed_at?);
             timeline.increment("lanes: sold-out refusals");
             available.first_match(from, to, |&available| available < u64::from(units)).is_none().then(|| {
                 format!(
@@ -242,7 +242,7 @@ impl LaneCheck {
         let terms = &self.products.get(id)?.terms;
         let first = terms.get(&0)?;
         let is_synced =
-            terms.len() == usize::from(first.terms.lanes) && terms.values().all(|other| other == first);
+            terms.len() == usize::from(first.terms.lane_count) && terms.values().all(|other| other == first);
         (!is_synced).then(|| format!("lanes (I20): a lane of {id} is missing or lacks an edit: {terms:?}"))
     }
 

@@ -19,7 +19,7 @@ use node::shard::request::ShardOp;
 use super::checker::InvariantChecker;
 use super::op_record::OpRecord;
 use super::reference::ReferenceShard;
-use super::versions::Versions;
+use super::value_history::ValueHistory;
 use super::write_id::reserve_of_op;
 
 /// The constraint that an operation's result places on its position in the log.
@@ -37,8 +37,8 @@ enum Observation<'a> {
     /// The reservation had this status.
     Reservation(ReservationId, engine::view::ReservationStatus),
     /// The order had this state, in memory or in the archive.
-    Order(&'a Versions<OrderView>, &'a OrderView),
-    Refund(&'a Versions<RefundView>, &'a RefundView),
+    Order(&'a ValueHistory<OrderView>, &'a OrderView),
+    Refund(&'a ValueHistory<RefundView>, &'a RefundView),
     /// The result depends on a queue, waitlist or draw (lottery). Holds the first log index whose state is
     /// consistent with the result, if any.
     Access(Option<u64>),
@@ -48,7 +48,7 @@ enum Observation<'a> {
 
 /// Returns the operations that are inconsistent with the log order.
 pub(crate) fn violations(records: &[OpRecord], checker: &InvariantChecker) -> Vec<String> {
-    checker.references().flat_map(|(shard, reference)| check_shard(shard, reference, records)).collect()
+    checker.reference_shards().flat_map(|(shard, reference)| check_shard(shard, reference, records)).collect()
 }
 
 fn check_shard(shard: ShardId, reference: &ReferenceShard, records: &[OpRecord]) -> Vec<String> {
@@ -88,15 +88,18 @@ fn linearization_index(
     from: u64,
     to: u64,
 ) -> Result<Option<u64>, String> {
-    let access = reference.access.as_ref().and_then(|access| access.history.first_match(record, from, to));
+    let access =
+        reference.access_check.as_ref().and_then(|access| access.history.first_match(record, from, to));
     let matching_index = match access.map_or_else(|| observation(reference, record), Observation::Access) {
         Observation::Access(index) => index,
         Observation::Unchecked => return Ok(None),
         // No lower bound: a replayed response refers to the write of an earlier request with the same key.
         Observation::Write(index) => (index <= to).then_some(index),
-        Observation::SoldOut(product, quantity) => reference.stocks.get(product).and_then(|versions| {
-            versions.first_match(from, to, |stock| stock.available < u64::from(quantity))
-        }),
+        Observation::SoldOut(product, quantity) => {
+            reference.stock_history.get(product).and_then(|versions| {
+                versions.first_match(from, to, |stock| stock.available < u64::from(quantity))
+            })
+        }
         Observation::LimitReached(reserve, limit) => {
             let exceeds_limit = |units: &u64| units + u64::from(reserve.quantity) > u64::from(limit);
             match reference.buyer_limits.units_of(&reserve.product, &reserve.buyer) {
@@ -108,11 +111,11 @@ fn linearization_index(
             created_at.is_none_or(|created_at| from < created_at).then_some(from)
         }
         Observation::Stock(product, observed) => reference
-            .stocks
+            .stock_history
             .get(product)
             .and_then(|versions| versions.first_match(from, to, |stock| *stock == observed)),
         Observation::Reservation(id, observed) => reference
-            .reservations
+            .reservation_status_history
             .get(&id)
             .and_then(|versions| versions.first_match(from, to, |status| *status == observed)),
         Observation::Order(versions, observed) => versions.first_match(from, to, |order| order == observed),
@@ -131,7 +134,7 @@ fn linearization_index(
 fn observation<'a>(reference: &'a ReferenceShard, record: &'a OpRecord) -> Observation<'a> {
     if let Some(write) = record.acknowledged_write() {
         return reference
-            .writes
+            .write_indexes
             .get(&write)
             .map_or(Observation::Unchecked, |index| Observation::Write(*index));
     }
@@ -151,14 +154,14 @@ fn observation<'a>(reference: &'a ReferenceShard, record: &'a OpRecord) -> Obser
             return versions.map_or(Observation::Unchecked, |versions| Observation::Refund(versions, view));
         }
         (ShardOp::Command(Command::EraseBuyer(buyer), _), Some(_)) => {
-            return Observation::Write(reference.erasures.get(buyer).copied().unwrap_or(u64::MAX));
+            return Observation::Write(reference.erasure_indexes.get(buyer).copied().unwrap_or(u64::MAX));
         }
         _ => {}
     }
     let Some(refusal) = record.refusal() else { return Observation::Unchecked };
     match (refusal, reserve_of_op(&record.op)) {
         (Refusal::SoldOut { .. }, Some(reserve)) => Observation::SoldOut(&reserve.product, reserve.quantity),
-        (Refusal::LimitReached { limit, in_group: false, .. }, Some(reserve)) => {
+        (Refusal::LimitReached { limit, is_group_limit: false, .. }, Some(reserve)) => {
             Observation::LimitReached(reserve, *limit)
         }
         (Refusal::NotFound, _) => {
@@ -174,9 +177,10 @@ fn observation<'a>(reference: &'a ReferenceShard, record: &'a OpRecord) -> Obser
 /// There is no other cause of "not found": clients request only their own objects, reservations are retained
 /// for a day, and archived orders are still found.
 fn creation_index(reference: &ReferenceShard, op: &ShardOp) -> Option<Option<u64>> {
-    let product = |id| reference.stocks.get(id).and_then(Versions::created_at);
-    let reservation = |id| reference.reservations.get(id).and_then(Versions::created_at);
-    let order = |id| reference.orders.get(id).copied();
+    let product = |id| reference.stock_history.get(id).and_then(ValueHistory::creation_index);
+    let reservation =
+        |id| reference.reservation_status_history.get(id).and_then(ValueHistory::creation_index);
+    let order = |id| reference.order_creation_indexes.get(id).copied();
     if let Some(reserve) = reserve_of_op(op) {
         return Some(product(&reserve.product));
     }
@@ -185,7 +189,7 @@ fn creation_index(reference: &ReferenceShard, op: &ShardOp) -> Option<Option<u64
         ShardOp::Query(Query::Reservation(id, _)) => Some(reservation(id)),
         ShardOp::Query(Query::Order(id, _) | Query::Refunds { order: id, .. }) => Some(order(id)),
         ShardOp::Query(Query::Refund(id)) => {
-            Some(reference.order_history()?.refunds.get(id).and_then(Versions::created_at))
+            Some(reference.order_history()?.refunds.get(id).and_then(ValueHistory::creation_index))
         }
         ShardOp::Command(command, _) => match command {
             Command::AdjustStock(adjust) => Some(product(&adjust.product)),
@@ -201,7 +205,7 @@ fn creation_index(reference: &ReferenceShard, op: &ShardOp) -> Option<Option<u64
         },
         ShardOp::Query(Query::EventSequence | Query::ArchiveGeneration | Query::CanErase(_)) => None,
         ShardOp::Query(Query::Lane(_) | Query::LaneTerms(_)) => None,
-        ShardOp::Query(Query::Register | Query::Access(_) | Query::Entry(..)) => None,
+        ShardOp::Query(Query::NodeRegister | Query::WaitingLists(_) | Query::Entry(..)) => None,
     }
 }
 
@@ -238,7 +242,7 @@ mod tests {
     /// (index 3) and cancels the reservation (index 4).
     fn sample_shard() -> (ReferenceShard, ProductId) {
         let catalog = SimCatalog::random(&SimRng::new(1), 1, false);
-        let mut put = catalog.products[0].put.clone();
+        let mut put = catalog.products[0].put_command.clone();
         (put.terms.stock, put.terms.max_per_buyer) = (9, 2);
         let product = put.product.clone();
         let buyer = Some("ann".parse().expect("valid buyer id"));
@@ -264,20 +268,21 @@ mod tests {
         (reference, product)
     }
 
-    fn refused(op: ShardOp, refusal: Refusal) -> OpRecord {
+    fn refused_op_record(op: ShardOp, refusal: Refusal) -> OpRecord {
         OpRecord::completed(op, ClientResult::Definite(CommandResult::Refused(refusal)))
     }
 
     #[test]
     fn not_found_is_valid_only_before_creation() {
         let (reference, product) = sample_shard();
-        let read = refused(ShardOp::Query(Query::Reservation(reservation(), None)), Refusal::NotFound);
+        let read =
+            refused_op_record(ShardOp::Query(Query::Reservation(reservation(), None)), Refusal::NotFound);
         assert_eq!(linearization_index(&reference, &read, 2, 4), Ok(Some(2)));
         assert!(linearization_index(&reference, &read, 3, 4).is_err(), "the reservation exists from index 3");
-        let read = refused(ShardOp::Query(Query::Product(product)), Refusal::NotFound);
+        let read = refused_op_record(ShardOp::Query(Query::Product(product)), Refusal::NotFound);
         assert_eq!(linearization_index(&reference, &read, 1, 4), Ok(Some(1)));
         assert!(linearization_index(&reference, &read, 2, 4).is_err());
-        let unknown_product = refused(
+        let unknown_product = refused_op_record(
             ShardOp::Query(Query::Product("no.such".parse().expect("valid product id"))),
             Refusal::NotFound,
         );
@@ -288,8 +293,9 @@ mod tests {
     fn limit_refusal_is_valid_only_while_over_limit() {
         let (reference, product) = sample_shard();
         let limit_refusal = |quantity| {
-            let refusal = Refusal::LimitReached { limit: 2, in_group: false, live: Vec::new() };
-            refused(ShardOp::Command(reserve(&product, quantity), None), refusal)
+            let refusal =
+                Refusal::LimitReached { limit: 2, is_group_limit: false, live_reservations: Vec::new() };
+            refused_op_record(ShardOp::Command(reserve(&product, quantity), None), refusal)
         };
         assert_eq!(linearization_index(&reference, &limit_refusal(1), 1, 3), Ok(Some(3)));
         assert!(

@@ -5,48 +5,48 @@ use std::collections::{BTreeMap, BTreeSet};
 use engine::ShardId;
 use raft::members::Members;
 
-use crate::roster::Roster;
+use crate::cluster_layout::ClusterLayout;
 
 pub(crate) struct MembershipCheck {
     /// The newest membership that any replica has applied.
-    committed: BTreeMap<ShardId, Members>,
+    committed_members: BTreeMap<ShardId, Members>,
     /// The replicas that were deleted and have not been opened again.
-    deleted: BTreeSet<(u64, ShardId)>,
+    deleted_replicas: BTreeSet<(u64, ShardId)>,
 }
 
 impl MembershipCheck {
     pub(super) fn new(shards: impl Iterator<Item = ShardId>) -> MembershipCheck {
-        let committed = shards.map(|shard| (shard, Members::default())).collect();
-        MembershipCheck { committed, deleted: BTreeSet::new() }
+        let committed_members = shards.map(|shard| (shard, Members::default())).collect();
+        MembershipCheck { committed_members, deleted_replicas: BTreeSet::new() }
     }
 
     pub(crate) fn voters(&self, shard: ShardId) -> BTreeSet<u64> {
-        self.committed[&shard].all_voters()
+        self.committed_members[&shard].all_voters()
     }
 
     pub(crate) fn is_voter(&self, node: u64, shard: ShardId) -> bool {
-        self.committed[&shard].is_voter(node)
+        self.committed_members[&shard].is_voter(node)
     }
 
     /// Records that a replica applied a membership. Returns whether it was the first to do so.
     pub(super) fn on_membership(&mut self, shard: ShardId, members: &Members) -> bool {
-        let is_new = members.log_index > self.committed[&shard].log_index;
+        let is_new = members.log_index > self.committed_members[&shard].log_index;
         if is_new {
-            self.committed.insert(shard, members.clone());
+            self.committed_members.insert(shard, members.clone());
         }
         is_new
     }
 
     /// Returns whether the node has deleted an earlier replica of the shard.
     pub(super) fn on_opened(&mut self, node: u64, shard: ShardId) -> bool {
-        self.deleted.remove(&(node, shard))
+        self.deleted_replicas.remove(&(node, shard))
     }
 
     /// Records that a node deleted its replica, and returns a violation if the node is a voter of the shard.
     /// The node may have been added back as a learner by now, but it cannot have been promoted while its
     /// replica was closed.
     pub(super) fn on_deleted(&mut self, node: u64, shard: ShardId) -> Option<String> {
-        self.deleted.insert((node, shard));
+        self.deleted_replicas.insert((node, shard));
         self.is_voter(node, shard).then(|| {
             format!("membership (I19): node {node} deleted its replica of shard {shard}, but is a voter")
         })
@@ -54,15 +54,15 @@ impl MembershipCheck {
 
     /// Checks that each shard has the requested number of voters, that every voter is a storage node of
     /// `roster`, and that the shard has no other member.
-    pub(crate) fn placement_violations(&self, roster: &Roster) -> Vec<String> {
-        let (storage_nodes, replicas) = (BTreeSet::from_iter(roster.storage_nodes()), roster.replicas);
+    pub(crate) fn placement_violations(&self, layout: &ClusterLayout) -> Vec<String> {
+        let (storage_nodes, replicas) = (BTreeSet::from_iter(layout.storage_nodes()), layout.replicas);
         let is_placed = |members: &Members| {
             let nodes = BTreeSet::from_iter(members.nodes());
             nodes.len() == usize::from(replicas)
                 && nodes.is_subset(&storage_nodes)
                 && members.voter_sets == [nodes]
         };
-        let misplaced = self.committed.iter().filter(|(_, members)| !is_placed(members));
+        let misplaced = self.committed_members.iter().filter(|(_, members)| !is_placed(members));
         let violations = misplaced.map(|(shard, members)| {
             format!(
                 "membership (I19): after a complete change, shard {shard} should have {replicas} voters among \

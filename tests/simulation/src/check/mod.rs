@@ -23,10 +23,10 @@ mod orders;
 mod payments;
 mod reference;
 mod restock;
-mod versions;
+mod value_history;
 mod write_id;
 
 pub(crate) use checker::InvariantChecker;
 pub(crate) use coverage::missing_counters;
-pub(crate) use history::History;
-pub(crate) use payments::{duplicate_charges, is_open, is_settled};
+pub(crate) use history::OpHistory;
+pub(crate) use payments::{duplicate_charges, is_dispute_open, is_ledger_settled};

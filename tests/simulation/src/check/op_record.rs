@@ -32,7 +32,7 @@ impl OpRecord {
         }
     }
 
-    pub(crate) fn scope(&self) -> Option<&IdempotencyScope> {
+    pub(crate) fn idempotency_scope(&self) -> Option<&IdempotencyScope> {
         match &self.op {
             ShardOp::Command(_, scope) => scope.as_ref(),
             ShardOp::Query(_) => None,

@@ -6,12 +6,12 @@ use std::collections::BTreeMap;
 use engine::view::{OrderView, RefundView};
 use engine::{BuyerId, Event, EventPayload, Metadata, OrderId, RefundId, StateSnapshot};
 
-use super::versions::Versions;
+use super::value_history::ValueHistory;
 
 #[derive(Debug, Default)]
 pub(crate) struct OrderHistory {
-    pub(super) orders: BTreeMap<OrderId, Versions<OrderView>>,
-    pub(super) refunds: BTreeMap<RefundId, Versions<RefundView>>,
+    pub(super) orders: BTreeMap<OrderId, ValueHistory<OrderView>>,
+    pub(super) refunds: BTreeMap<RefundId, ValueHistory<RefundView>>,
 }
 
 impl OrderHistory {
@@ -42,12 +42,12 @@ impl OrderHistory {
 
     /// Iterates over the latest state of each order.
     pub(crate) fn orders(&self) -> impl Iterator<Item = &OrderView> {
-        self.orders.values().filter_map(Versions::latest)
+        self.orders.values().filter_map(ValueHistory::latest)
     }
 
     /// Iterates over the latest state of each refund.
     pub(crate) fn refunds(&self) -> impl Iterator<Item = &RefundView> {
-        self.refunds.values().filter_map(Versions::latest)
+        self.refunds.values().filter_map(ValueHistory::latest)
     }
 
     /// Compares a replica's orders and refunds, from memory and archive together, with their latest states.
@@ -59,12 +59,12 @@ impl OrderHistory {
 }
 
 fn first_difference<'a, T: PartialEq + std::fmt::Debug>(
-    found: &'a [T],
+    actual: &'a [T],
     expected: impl Iterator<Item = &'a T>,
 ) -> Option<String> {
-    let mut pairs = found.iter().map(Some).chain([None]).zip(expected.map(Some).chain([None]));
-    let (found, expected) = pairs.find(|(found, expected)| found != expected)?;
-    Some(format!("found {found:?}, expected {expected:?}"))
+    let mut pairs = actual.iter().map(Some).chain([None]).zip(expected.map(Some).chain([None]));
+    let (actual_item, expected) = pairs.find(|(found, expected)| found != expected)?;
+    Some(format!("found {actual_item:?}, expected {expected:?}"))
 }
 
 pub(super) fn without_buyer(mut order: OrderView) -> OrderView {
@@ -79,7 +79,7 @@ pub(super) fn redact(event: &mut Event) -> Option<BuyerId> {
         EventPayload::Order(order) => (&mut order.buyer, &mut order.metadata.0),
         EventPayload::Dispute(dispute) => (&mut dispute.order.buyer, &mut dispute.order.metadata.0),
         EventPayload::Return(units) => (&mut units.order.buyer, &mut units.order.metadata.0),
-        EventPayload::Access(access) => (&mut access.buyer, &mut Metadata::default()),
+        EventPayload::WaitingList(access) => (&mut access.buyer, &mut Metadata::default()),
         _ => return None,
     };
     *metadata = Metadata::default();

@@ -104,7 +104,7 @@ pub(crate) fn duplicate_charges(ledger: &Audit) -> Vec<String> {
 }
 
 /// Returns whether the ledger has no uncaptured authorizations and no refunds whose status will change.
-pub(crate) fn is_settled(ledger: &Audit) -> bool {
+pub(crate) fn is_ledger_settled(ledger: &Audit) -> bool {
     intents(ledger).all(|intent| {
         let has_open_refund = intent.refunds.iter().any(|refund| refund.changes_at.is_some());
         intent.status != IntentStatus::RequiresCapture && !has_open_refund
@@ -147,7 +147,7 @@ fn payment_id(order: &OrderView) -> &str {
 
 fn order_matches_intent(order: &OrderView, intent: &AuditedIntent) -> bool {
     let is_same_reservation = intent.metadata.get("reservation") == Some(&order.reservation.to_string());
-    let (amount, refunded) = (order.price.amount - *order.uncaptured, order.refunded);
+    let (amount, refunded) = (order.price.amount - *order.uncaptured_amount, order.refunded_amount);
     if order.status == OrderStatus::Cancelled {
         return is_same_reservation && order.capture == CaptureStatus::Failed && net_amount(intent) == 0;
     }
@@ -167,7 +167,7 @@ fn order_matches_intent(order: &OrderView, intent: &AuditedIntent) -> bool {
 
 /// Returns whether `recorded` is the newest open dispute or, if none is open, the newest closed dispute.
 fn dispute_matches(recorded: Option<&view::Dispute>, disputes: &[AuditedDispute]) -> bool {
-    let newest_open = disputes.iter().rfind(|dispute| is_open(dispute));
+    let newest_open = disputes.iter().rfind(|dispute| is_dispute_open(dispute));
     match (recorded, newest_open.or(disputes.last())) {
         (Some(recorded), Some(dispute)) => {
             (&*recorded.id, &*recorded.reason) == (&*dispute.id, &*dispute.reason)
@@ -179,6 +179,6 @@ fn dispute_matches(recorded: Option<&view::Dispute>, disputes: &[AuditedDispute]
 }
 
 /// Returns whether the outcome of a dispute is still undecided.
-pub(crate) fn is_open(dispute: &AuditedDispute) -> bool {
+pub(crate) fn is_dispute_open(dispute: &AuditedDispute) -> bool {
     !matches!(dispute.status, DisputeStatus::Won | DisputeStatus::Lost | DisputeStatus::WarningClosed)
 }

@@ -11,7 +11,7 @@ use raft::types::{LeaderId, LogId};
 use super::access::AccessCheck;
 use super::buyer_limit::BuyerLimitCheck;
 use super::orders::{OrderHistory, redact};
-use super::versions::Versions;
+use super::value_history::ValueHistory;
 use super::write_id::{WriteId, reserve_of_command};
 
 /// A log entry as it was first applied by any replica.
@@ -39,20 +39,20 @@ pub(crate) struct ReferenceShard {
     /// Logged reservation requests by reservation id. An id has several if it was sent more than once.
     pub(crate) reserve_requests: BTreeMap<ReservationId, Vec<LoggedRequest>>,
     /// The log index of each write that can be acknowledged to a client.
-    pub(crate) writes: BTreeMap<WriteId, u64>,
-    pub(crate) stocks: BTreeMap<ProductId, Versions<Stock>>,
-    pub(crate) reservations: BTreeMap<ReservationId, Versions<ReservationStatus>>,
+    pub(crate) write_indexes: BTreeMap<WriteId, u64>,
+    pub(crate) stock_history: BTreeMap<ProductId, ValueHistory<Stock>>,
+    pub(crate) reservation_status_history: BTreeMap<ReservationId, ValueHistory<ReservationStatus>>,
     /// The log index at which each order was created.
-    pub(crate) orders: BTreeMap<OrderId, u64>,
+    pub(crate) order_creation_indexes: BTreeMap<OrderId, u64>,
     /// Held and purchased units per buyer and product.
     pub(crate) buyer_limits: BuyerLimitCheck,
     /// Every event, in order.
     events: Vec<Event>,
     /// The log index of each buyer's first erasure. No buyer orders again after it.
-    pub(crate) erasures: BTreeMap<BuyerId, u64>,
+    pub(crate) erasure_indexes: BTreeMap<BuyerId, u64>,
     order_history: Option<OrderHistory>,
     /// The checker for queues, waitlists and draws (lotteries). Set only in the runs that have them.
-    pub(super) access: Option<AccessCheck>,
+    pub(super) access_check: Option<AccessCheck>,
 }
 
 /// The effects of a newly applied entry.
@@ -71,15 +71,15 @@ impl ReferenceShard {
             state: Shard::new(shard),
             entries: BTreeMap::new(),
             reserve_requests: BTreeMap::new(),
-            writes: BTreeMap::new(),
-            stocks: BTreeMap::new(),
-            reservations: BTreeMap::new(),
-            orders: BTreeMap::new(),
+            write_indexes: BTreeMap::new(),
+            stock_history: BTreeMap::new(),
+            reservation_status_history: BTreeMap::new(),
+            order_creation_indexes: BTreeMap::new(),
             buyer_limits: BuyerLimitCheck::default(),
             events: Vec::new(),
-            erasures: BTreeMap::new(),
+            erasure_indexes: BTreeMap::new(),
             order_history: None,
-            access: None,
+            access_check: None,
         }
     }
 
@@ -109,7 +109,7 @@ impl ReferenceShard {
             .first()
             .ok_or_else(|| format!("{event:?} was never committed"))?;
         let mut redacted = committed.clone();
-        let erased_at = redact(&mut redacted).and_then(|buyer| self.erasures.get(&buyer).copied());
+        let erased_at = redact(&mut redacted).and_then(|buyer| self.erasure_indexes.get(&buyer).copied());
         match erased_at {
             Some(_) if *event == redacted => Ok(true),
             Some(index) if index <= read_index => {
@@ -180,7 +180,7 @@ impl ReferenceShard {
             drop((self.state.take_changed_tasks(), self.state.take_event_blocks()));
         }
         let entry =
-            ReferenceEntry { log_id, applied_at: now, hash: self.state.hash(), batch: batch.cloned() };
+            ReferenceEntry { log_id, applied_at: now, hash: self.state.state_hash(), batch: batch.cloned() };
         self.entries.insert(index, entry);
         let changed_products = self.state.take_changed_products();
         self.record_effects(index, batch, &outcomes, &events, &changed_products);
@@ -214,22 +214,22 @@ impl ReferenceShard {
             if let Outcome::Done(done) = outcome
                 && let Some(write) = WriteId::from_outcome(&proposal.command, done)
             {
-                self.writes.entry(write).or_insert(index);
+                self.write_indexes.entry(write).or_insert(index);
             }
         }
         for view in changed_products {
-            self.stocks.entry(view.id.clone()).or_default().push(index, view.stock);
+            self.stock_history.entry(view.id.clone()).or_default().push(index, view.stock);
         }
         for event in events {
             match &event.payload {
                 EventPayload::Reservation(view) => {
-                    self.reservations.entry(view.id).or_default().push(index, view.status);
+                    self.reservation_status_history.entry(view.id).or_default().push(index, view.status);
                 }
                 EventPayload::Order(view) => {
-                    self.orders.entry(view.id).or_insert(index);
+                    self.order_creation_indexes.entry(view.id).or_insert(index);
                 }
                 EventPayload::Erasure(buyer) => {
-                    self.erasures.entry(buyer.clone()).or_insert(index);
+                    self.erasure_indexes.entry(buyer.clone()).or_insert(index);
                 }
                 _ => {}
             }

@@ -2,7 +2,9 @@
 
 use engine::command::Reserve;
 use engine::view::ReservationView;
-use engine::{AdjustmentId, Command, Done, LogTime, RefundId, ReservationId, ReturnId, ShardResponse};
+use engine::{
+    AdjustmentId, Command, CommandSuccess, LogTime, RefundId, ReservationId, ReturnId, ShardResponse,
+};
 use node::shard::request::ShardOp;
 
 /// The kind and id of a write.
@@ -23,20 +25,20 @@ pub(crate) enum WriteId {
 
 impl WriteId {
     /// Returns the write that a successfully applied command made.
-    pub(super) fn from_outcome(command: &Command, done: &Done) -> Option<WriteId> {
+    pub(super) fn from_outcome(command: &Command, done: &CommandSuccess) -> Option<WriteId> {
         if let Some(reserve) = reserve_of_command(command) {
             return Some(WriteId::Reserved(reserve.reservation));
         }
         match done {
-            Done::Cancelled(id) => Some(WriteId::Cancelled(*id)),
-            Done::Confirmed(id) => Some(WriteId::Confirmed(*id)),
-            Done::PaymentStarted { reservation, attempt } => {
+            CommandSuccess::Cancelled(id) => Some(WriteId::Cancelled(*id)),
+            CommandSuccess::Confirmed(id) => Some(WriteId::Confirmed(*id)),
+            CommandSuccess::PaymentStarted { reservation, attempt } => {
                 Some(WriteId::PaymentStarted(*reservation, *attempt))
             }
-            Done::Refunded(id) | Done::RefundStarted(id) => Some(WriteId::Refunded(*id)),
-            Done::Reservation(view) => WriteId::from_reservation(command, view),
-            Done::Returned(view) => Some(WriteId::Returned(view.id)),
-            Done::Adjusted(adjustment) => Some(WriteId::Adjusted(adjustment.id)),
+            CommandSuccess::Refunded(id) | CommandSuccess::RefundStarted(id) => Some(WriteId::Refunded(*id)),
+            CommandSuccess::Reservation(view) => WriteId::from_reservation(command, view),
+            CommandSuccess::Returned(view) => Some(WriteId::Returned(view.id)),
+            CommandSuccess::Adjusted(adjustment) => Some(WriteId::Adjusted(adjustment.id)),
             _ => None,
         }
     }

@@ -12,7 +12,7 @@ use super::client::SimClient;
 use super::support;
 
 /// Number of orders that get half of the requests, so that requests for one order overlap.
-const POPULAR_COUNT: usize = 3;
+const HOT_ORDER_COUNT: usize = 3;
 
 /// The orders and refunds at the end of the sale.
 pub(crate) struct FinishedSale {
@@ -23,7 +23,7 @@ pub(crate) struct FinishedSale {
 
 impl FinishedSale {
     fn choose_order(&self, client: &SimClient) -> &OrderView {
-        let count = if client.rng.percent(50) { POPULAR_COUNT } else { usize::MAX };
+        let count = if client.rng.percent_chance(50) { HOT_ORDER_COUNT } else { usize::MAX };
         client.rng.choose(&self.orders[..count.min(self.orders.len())])
     }
 }
@@ -35,16 +35,16 @@ pub(super) async fn archive_products(client: SimClient) {
     for product in client.env.catalog.products.iter().chain(access_products).chain(lane_products) {
         let command = Command::ArchiveProduct(product.id.clone());
         client.submit(product.shard, command, None).await;
-        if client.rng.percent(30) {
-            client.pause(0, 2_000).await;
+        if client.rng.percent_chance(30) {
+            client.sleep_random_ms(0, 2_000).await;
         }
     }
 }
 
 /// Reads orders and refunds until the clients are stopped.
-pub(super) async fn read(client: SimClient, sale: Rc<FinishedSale>) {
+pub(super) async fn read_orders(client: SimClient, sale: Rc<FinishedSale>) {
     while client.may_start_work() {
-        client.pause(10, 200).await;
+        client.sleep_random_ms(10, 200).await;
         let order = sale.choose_order(&client).id;
         let (shard, query) = match client.rng.below(10) {
             0..=1 if !sale.refunds.is_empty() => {
@@ -59,30 +59,30 @@ pub(super) async fn read(client: SimClient, sale: Rc<FinishedSale>) {
 }
 
 /// Refunds, returns and syncs orders until the clients are stopped.
-pub(super) async fn change(client: SimClient, sale: Rc<FinishedSale>) {
+pub(super) async fn change_orders(client: SimClient, sale: Rc<FinishedSale>) {
     // Start above the idempotency keys that the sale used. The shards have forgotten those keys, but the
     // history check would still treat a reused key as a retry.
     let mut round = 1_000_000;
     // A changed order stays in memory for another day, so let the first orders move to the archive before
     // changing any.
-    client.pause(1_000, 4_000).await;
+    client.sleep_random_ms(1_000, 4_000).await;
     while client.may_start_work() {
         round += 1;
         support::change_order(&client, sale.choose_order(&client).id, round).await;
-        client.pause(100, 1_200).await;
+        client.sleep_random_ms(100, 1_200).await;
     }
 }
 
 /// Erases buyers until the clients are stopped. A read or replay right afterwards must not show the buyer.
-pub(super) async fn erase(client: SimClient, sale: Rc<FinishedSale>) {
-    client.pause(1_000, 4_000).await;
+pub(super) async fn erase_buyers(client: SimClient, sale: Rc<FinishedSale>) {
+    client.sleep_random_ms(1_000, 4_000).await;
     while client.may_start_work() {
         let order = sale.choose_order(&client);
-        client.erase(&order.buyer).await;
+        client.erase_buyer(&order.buyer).await;
         client.send(order.id.shard(), &ShardOp::Query(Query::Order(order.id, None))).await;
-        if client.rng.percent(15) {
-            client.replay(ReplayStart::OldestRetained).await;
+        if client.rng.percent_chance(15) {
+            client.request_event_replay(ReplayStart::OldestRetained).await;
         }
-        client.pause(100, 2_000).await;
+        client.sleep_random_ms(100, 2_000).await;
     }
 }

@@ -7,8 +7,8 @@ use engine::{BuyerId, Command, Extension, IdempotencyScope, Metadata, OrderId, Q
 use futures_util::future::join;
 use node::shard::request::ShardOp;
 
-use super::catalog::{SimProduct, price};
-use super::client::{SimClient, reservation_in};
+use super::catalog::{SimProduct, unit_price};
+use super::client::{SimClient, into_reservation};
 use super::editor;
 use super::payer::Payer;
 use crate::machine::ClientResult;
@@ -16,14 +16,14 @@ use crate::machine::ClientResult;
 /// Runs a buyer until the clients are stopped.
 pub(super) async fn run(client: SimClient, number: u64) {
     let buyer = Buyer { id: format!("b{number}").parse().expect("valid buyer id"), client };
-    buyer.client.pause(0, 500).await;
+    buyer.client.sleep_random_ms(0, 500).await;
     let mut purchases = 0;
     while buyer.client.may_start_work() {
         if buyer.client.env.catalog.is_created.get() {
             purchases += 1;
             buyer.try_purchase(purchases).await;
         }
-        buyer.client.pause(50, 900).await;
+        buyer.client.sleep_random_ms(50, 900).await;
     }
 }
 
@@ -36,14 +36,14 @@ impl Buyer {
     async fn try_purchase(&self, number: u64) {
         let env = &self.client.env;
         // Create contention: some buyers wait for the next whole second and all request the same product.
-        let joins_rush = self.client.rng.percent(30);
+        let joins_rush = self.client.rng.percent_chance(30);
         let product = if joins_rush {
             self.client.wait_for_next_second().await;
             &env.catalog.products[0]
         } else {
             self.client.rng.choose(&env.catalog.products)
         };
-        if self.client.rng.percent(15) {
+        if self.client.rng.percent_chance(15) {
             let query = ShardOp::Query(Query::Product(product.id.clone()));
             self.client.send(product.shard, &query).await;
             return;
@@ -54,16 +54,17 @@ impl Buyer {
     /// Reserves units and settles the hold. `number` is the idempotency key.
     pub(super) async fn buy(&self, product: &SimProduct, number: u64) {
         if let Some(view) = self.reserve(product, number).await {
-            self.settle(product, &view).await;
+            self.pay_cancel_or_abandon(product, &view).await;
         }
     }
 
     /// Pays for, cancels, polls or abandons a reservation.
-    pub(super) async fn settle(&self, product: &SimProduct, view: &ReservationView) {
+    pub(super) async fn pay_cancel_or_abandon(&self, product: &SimProduct, view: &ReservationView) {
         let reservation = view.id;
         if let Some(payer) = self.payer(product) {
-            let can_pay = view.status == ReservationStatus::Held || payer.await_decline(reservation).await;
-            if can_pay && self.client.rng.percent(80) {
+            let can_pay =
+                view.status == ReservationStatus::Held || payer.poll_whether_declined(reservation).await;
+            if can_pay && self.client.rng.percent_chance(80) {
                 return payer.pay(view).await;
             }
         }
@@ -81,10 +82,11 @@ impl Buyer {
     async fn reserve(&self, product: &SimProduct, number: u64) -> Option<ReservationView> {
         let rng = &self.client.rng;
         let quantity = u32::try_from(rng.in_range(1..=3)).expect("the quantity fits in u32");
-        let has_key = rng.percent(85);
+        let has_key = rng.percent_chance(85);
         let scope = has_key.then(|| self.reserve_scope(product, number));
         // Some requests reserve and pay in one step.
-        let params = self.payer(product).filter(|_| rng.percent(30)).map(|payer| payer.payment_params());
+        let params =
+            self.payer(product).filter(|_| rng.percent_chance(30)).map(|payer| payer.payment_params());
         let build_op = |quantity| {
             ShardOp::Command(self.reserve_command(product, quantity, params.as_ref()), scope.clone())
         };
@@ -94,7 +96,7 @@ impl Buyer {
                 // Without an idempotency key, the buyer cannot retry safely or learn the outcome.
                 _ => return None,
             }
-        } else if rng.percent(15) {
+        } else if rng.percent_chance(15) {
             let make_op = || build_op(quantity);
             let duplicates = join(
                 self.client.send_with_retry(product.shard, make_op),
@@ -105,14 +107,15 @@ impl Buyer {
         } else {
             self.client.send_with_retry(product.shard, || build_op(quantity)).await?
         };
-        let mut view = reservation_in(result).map(|view| *view);
-        let to_edit = view.as_mut().filter(|view| view.status == ReservationStatus::Held && rng.percent(30));
+        let mut view = into_reservation(result).map(|view| *view);
+        let to_edit =
+            view.as_mut().filter(|view| view.status == ReservationStatus::Held && rng.percent_chance(30));
         let replay_percent = if to_edit.is_some() { 50 } else { 10 };
         if let Some(hold) = to_edit {
-            *hold = editor::edit(&self.client, hold).await;
+            *hold = editor::edit_hold(&self.client, hold).await;
         }
-        if has_key && rng.percent(replay_percent) {
-            let changes_body = rng.percent(40);
+        if has_key && rng.percent_chance(replay_percent) {
+            let changes_body = rng.percent_chance(40);
             self.client.send_with_retry(product.shard, || build_op(quantity + u32::from(changes_body))).await;
         }
         view
@@ -122,7 +125,7 @@ impl Buyer {
     pub(super) async fn reserve_exactly(&self, product: &SimProduct, quantity: u32) -> Option<ReservationId> {
         let (command, scope) =
             (self.reserve_command(product, quantity, None), self.reserve_scope(product, 0));
-        Some(reservation_in(self.client.submit(product.shard, command, Some(scope)).await?)?.id)
+        Some(into_reservation(self.client.submit(product.shard, command, Some(scope)).await?)?.id)
     }
 
     fn reserve_scope(&self, product: &SimProduct, number: u64) -> IdempotencyScope {
@@ -136,12 +139,12 @@ impl Buyer {
     /// Sends `op` once while concurrently reading the reservation that it would create.
     async fn send_with_reads(&self, product: &SimProduct, op: &ShardOp) -> ClientResult {
         let ShardOp::Command(command, _) = op else { return self.client.send(product.shard, op).await };
-        let reservation = command.attempt().map(|attempt| attempt.reserve.reservation);
+        let reservation = command.reservation_attempt().map(|attempt| attempt.reserve.reservation);
         let reads = async {
             for _ in 0..self.client.rng.below(4) {
-                self.client.pause(0, 20).await;
+                self.client.sleep_random_ms(0, 20).await;
                 if let Some(id) = reservation {
-                    self.read(product, id).await;
+                    self.read_reservation(product, id).await;
                 }
             }
         };
@@ -183,32 +186,32 @@ impl Buyer {
     }
 
     async fn confirm(&self, product: &SimProduct, hold: &ReservationView) {
-        self.client.pause(0, 3_000).await;
+        self.client.sleep_random_ms(0, 3_000).await;
         let (rng, reservation) = (&self.client.rng, hold.id);
-        let paid = if rng.percent(40) { hold.price } else { price() };
+        let paid = if rng.percent_chance(40) { hold.price } else { unit_price() };
         let order = OrderId::new(product.shard, self.client.unix_millis(), rng.next_u64());
         let payment = format!("pay-{reservation}").parse().expect("valid payment reference");
         let confirm = Confirm { reservation, buyer: None, order, payment, paid };
         let result = self.client.submit(product.shard, Command::Confirm(confirm), None).await;
-        if let Some(view) = result.and_then(reservation_in) {
+        if let Some(view) = result.and_then(into_reservation) {
             self.client.share_order(&view);
         }
     }
 
     pub(super) async fn cancel(&self, product: &SimProduct, reservation: ReservationId) {
-        self.client.pause(0, 2_000).await;
+        self.client.sleep_random_ms(0, 2_000).await;
         let cancel = Cancel { reservation, buyer: Some(self.id.clone()) };
         self.client.submit(product.shard, Command::Cancel(cancel), None).await;
     }
 
     async fn poll_reservation(&self, product: &SimProduct, reservation: ReservationId) {
         for _ in 0..3 {
-            self.client.pause(0, 2_500).await;
-            self.read(product, reservation).await;
+            self.client.sleep_random_ms(0, 2_500).await;
+            self.read_reservation(product, reservation).await;
         }
     }
 
-    async fn read(&self, product: &SimProduct, reservation: ReservationId) {
+    async fn read_reservation(&self, product: &SimProduct, reservation: ReservationId) {
         let query = ShardOp::Query(Query::Reservation(reservation, Some(self.id.clone())));
         self.client.send(product.shard, &query).await;
     }

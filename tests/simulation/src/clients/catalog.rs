@@ -13,12 +13,12 @@ use crate::rng::SimRng;
 pub(crate) struct SimProduct {
     pub(crate) id: ProductId,
     pub(crate) shard: ShardId,
-    pub(crate) put: PutProduct,
+    pub(crate) put_command: PutProduct,
 }
 
 impl SimProduct {
     pub(crate) fn uses_provider(&self) -> bool {
-        self.put.terms.payment == PaymentMode::Provider
+        self.put_command.terms.payment_mode == PaymentMode::Provider
     }
 }
 
@@ -44,28 +44,28 @@ impl SimCatalog {
 
 pub(super) fn random_product(id: &str, rng: &SimRng, shards: u16, has_provider: bool) -> SimProduct {
     let id: ProductId = id.parse().expect("valid product id");
-    let stock = if rng.percent(60) { rng.in_range(1..=12) } else { rng.in_range(50..=400) };
+    let stock = if rng.percent_chance(60) { rng.in_range(1..=12) } else { rng.in_range(50..=400) };
     let terms = SaleTerms {
         name: "A thing".parse().expect("valid name"),
-        price: price(),
+        price: unit_price(),
         stock,
         max_per_buyer: u32::try_from(rng.in_range(2..=6)).expect("the limit fits in u32"),
         max_per_buyer_in_group: None,
-        hold: LogDuration::from_secs(rng.in_range(HOLD_SECONDS)),
+        hold_duration: LogDuration::from_secs(rng.in_range(HOLD_SECONDS)),
         opens_at: LogTime(0),
         closes_at: None,
-        payment: random_payment_mode(rng, has_provider),
-        lanes: 1,
+        payment_mode: random_payment_mode(rng, has_provider),
+        lane_count: 1,
     };
     let shard = id.shard(shards);
-    let put = PutProduct { product: id.clone(), terms, if_revision: None };
-    SimProduct { id, shard, put }
+    let put_command = PutProduct { product: id.clone(), terms, if_revision: None };
+    SimProduct { id, shard, put_command }
 }
 
 fn random_payment_mode(rng: &SimRng, has_provider: bool) -> PaymentMode {
-    if has_provider && rng.percent(70) {
+    if has_provider && rng.percent_chance(70) {
         PaymentMode::Provider
-    } else if rng.percent(70) {
+    } else if rng.percent_chance(70) {
         PaymentMode::External
     } else {
         PaymentMode::None
@@ -73,6 +73,6 @@ fn random_payment_mode(rng: &SimRng, has_provider: bool) -> PaymentMode {
 }
 
 /// Returns the unit price of every product.
-pub(crate) fn price() -> Money {
+pub(crate) fn unit_price() -> Money {
     Money { amount: 100, currency: "usd".parse().expect("valid currency") }
 }

@@ -21,19 +21,19 @@ use tokio::time::{Instant, sleep};
 use super::access::AccessSale;
 use super::catalog::SimCatalog;
 use super::lanes::LaneSale;
-use crate::check::{History, InvariantChecker};
+use crate::check::{InvariantChecker, OpHistory};
 use crate::clock::SimClock;
+use crate::cluster_layout::ClusterLayout;
 use crate::machine::{ClientLink, ClientRequest, ClientResult};
 use crate::provider::SimProvider;
 use crate::rng::SimRng;
-use crate::roster::Roster;
 use crate::timeline::RunTimeline;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of times that an operation is sent.
 const SENDS_MAX: u32 = 60;
 /// Number of orders that count as recent.
-const RECENT_COUNT: usize = 4;
+const RECENT_ORDER_COUNT: usize = 4;
 /// Percentage of reservation requests that are sent to lane 0 although the buyer belongs to a different lane.
 /// A lane is one shard's share of a product's stock.
 const STALE_ROUTE_PERCENT: u64 = 15;
@@ -42,7 +42,7 @@ const STALE_ROUTE_PERCENT: u64 = 15;
 pub(crate) struct ClientEnv {
     pub(crate) clock: SimClock,
     pub(crate) link: ClientLink,
-    pub(crate) history: Rc<History>,
+    pub(crate) history: Rc<OpHistory>,
     pub(crate) checker: Rc<RefCell<InvariantChecker>>,
     pub(crate) timeline: Rc<RunTimeline>,
     pub(crate) catalog: SimCatalog,
@@ -50,13 +50,13 @@ pub(crate) struct ClientEnv {
     pub(crate) access_sales: Vec<Rc<AccessSale>>,
     /// Empty in the runs without lanes.
     pub(crate) lane_sales: Vec<Rc<LaneSale>>,
-    pub(crate) roster: Rc<RefCell<Roster>>,
+    pub(crate) layout: Rc<RefCell<ClusterLayout>>,
     pub(crate) shards: u16,
     /// The name of the event receiver's cursor.
     pub(crate) consumer: ConsumerName,
     pub(crate) provider: Option<Rc<SimProvider>>,
     /// The orders that buyers have seen, oldest first.
-    pub(crate) orders: RefCell<Vec<(OrderId, ReservationId)>>,
+    pub(crate) known_orders: RefCell<Vec<(OrderId, ReservationId)>>,
     pub(crate) may_start_work: Cell<bool>,
 }
 
@@ -72,7 +72,7 @@ impl SimClient {
     }
 
     fn choose_node(&self) -> u64 {
-        *self.rng.choose(&self.env.roster.borrow().nodes)
+        *self.rng.choose(&self.env.layout.borrow().nodes)
     }
 
     /// Sends `op` once to a random node and records it in the history.
@@ -81,10 +81,13 @@ impl SimClient {
         let record_id = self.env.history.record_invocation(shard, op);
         let history = Rc::clone(&self.env.history);
         let on_arrival = move || history.record_arrival(record_id);
-        let result =
-            self.env.link.send(node, self.route(shard, op.clone()), REQUEST_TIMEOUT, on_arrival).await;
+        let result = self
+            .env
+            .link
+            .send(node, self.build_request(shard, op.clone()), REQUEST_TIMEOUT, on_arrival)
+            .await;
         self.env.history.record_completion(record_id, node, &result);
-        if matches!(result, ClientResult::Definite(_)) && self.env.roster.borrow().gateways.contains(&node) {
+        if matches!(result, ClientResult::Definite(_)) && self.env.layout.borrow().gateways.contains(&node) {
             self.env.timeline.increment("responses from gateways");
         }
         result
@@ -93,26 +96,30 @@ impl SimClient {
     /// Builds the request for `op`. Sometimes addresses a reservation request to lane 0, as a gateway does
     /// when its cache lacks the product. The node's router must then forward the request to `shard`, which
     /// also changes the reservation and order ids back to their original values.
-    fn route(&self, shard: ShardId, mut op: ShardOp) -> ClientRequest {
+    fn build_request(&self, shard: ShardId, mut op: ShardOp) -> ClientRequest {
         let reserve = match &mut op {
             ShardOp::Command(Command::Reserve(reserve), _) => reserve,
             ShardOp::Command(Command::Purchase(purchase), _) => &mut purchase.reserve,
             _ => return ClientRequest::Op(shard, op),
         };
-        let first = reserve.product.shard(self.env.shards);
-        if first == shard || !self.rng.percent(STALE_ROUTE_PERCENT) {
+        let first_lane_shard = reserve.product.shard(self.env.shards);
+        if first_lane_shard == shard || !self.rng.percent_chance(STALE_ROUTE_PERCENT) {
             return ClientRequest::Op(shard, op);
         }
         self.env.timeline.increment("lanes: attempts sent to another lane");
-        reserve.reservation =
-            ReservationId::new(first, reserve.reservation.millis(), reserve.reservation.random());
-        reserve.order = OrderId::new(first, reserve.order.millis(), reserve.order.random());
-        ClientRequest::Op(first, op)
+        reserve.reservation = ReservationId::new(
+            first_lane_shard,
+            reserve.reservation.timestamp_ms(),
+            reserve.reservation.random_bits(),
+        );
+        reserve.order =
+            OrderId::new(first_lane_shard, reserve.order.timestamp_ms(), reserve.order.random_bits());
+        ClientRequest::Op(first_lane_shard, op)
     }
 
     /// Runs `call` once on a random node, with a deadline. Returns `None` if it fails or its response is
     /// lost.
-    pub(super) async fn call<T: 'static, F: Future<Output = Option<T>> + 'static>(
+    pub(super) async fn call_random_node<T: 'static, F: Future<Output = Option<T>> + 'static>(
         &self,
         call: impl FnOnce(Arc<Node>, Instant) -> F + 'static,
     ) -> Option<T> {
@@ -136,7 +143,7 @@ impl SimClient {
             match self.send(shard, &make_op()).await {
                 ClientResult::Definite(result) => return Some(result),
                 ClientResult::Failed(_) | ClientResult::NoResponse | ClientResult::ConnectionRefused => {
-                    self.pause(20, 400).await
+                    self.sleep_random_ms(20, 400).await
                 }
             }
         }
@@ -154,7 +161,7 @@ impl SimClient {
     }
 
     /// Erases a buyer, with retries like [`SimClient::send_with_retry`]. The history gets a record per shard.
-    pub(super) async fn erase(&self, buyer: &BuyerId) -> Option<CommandResult> {
+    pub(super) async fn erase_buyer(&self, buyer: &BuyerId) -> Option<CommandResult> {
         let (history, op) = (&self.env.history, ShardOp::Command(Command::EraseBuyer(buyer.clone()), None));
         for _ in 0..SENDS_MAX {
             let records: Vec<_> =
@@ -165,13 +172,13 @@ impl SimClient {
             if let ClientResult::Definite(result) = result {
                 return Some(result);
             }
-            self.pause(20, 400).await;
+            self.sleep_random_ms(20, 400).await;
         }
         None
     }
 
     /// Asks a random node once to deliver events again.
-    pub(super) async fn replay(&self, start: ReplayStart) {
+    pub(super) async fn request_event_replay(&self, start: ReplayStart) {
         let body = ClientRequest::Replay(self.env.consumer.clone(), start);
         self.env.link.send(self.choose_node(), body, REQUEST_TIMEOUT, || ()).await;
     }
@@ -184,22 +191,22 @@ impl SimClient {
 
     /// Makes the order of a paid reservation known to the other clients.
     pub(super) fn share_order(&self, view: &ReservationView) {
-        self.env.orders.borrow_mut().extend(view.order.map(|order| (order, view.id)));
+        self.env.known_orders.borrow_mut().extend(view.order.map(|order| (order, view.id)));
     }
 
     /// Returns one of the last few `items`. Clients that choose this way often act on the same order at once.
     pub(super) fn choose_recent<T: Copy>(&self, items: &[T]) -> Option<T> {
-        let recent = &items[items.len().saturating_sub(RECENT_COUNT)..];
+        let recent = &items[items.len().saturating_sub(RECENT_ORDER_COUNT)..];
         (!recent.is_empty()).then(|| *self.rng.choose(recent))
     }
 
-    pub(super) async fn pause(&self, min_ms: u64, max_ms: u64) {
+    pub(super) async fn sleep_random_ms(&self, min_ms: u64, max_ms: u64) {
         sleep(Duration::from_millis(self.rng.in_range(min_ms..=max_ms))).await;
     }
 
     /// Sleeps until the next whole second of virtual time.
     pub(super) async fn wait_for_next_second(&self) {
-        let millis = 1_000 - self.env.clock.now() % 1_000;
+        let millis = 1_000 - self.env.clock.now_ms() % 1_000;
         sleep(Duration::from_millis(millis)).await;
     }
 
@@ -210,7 +217,7 @@ impl SimClient {
 }
 
 /// Returns the reservation in a successful result.
-pub(super) fn reservation_in(result: CommandResult) -> Option<Box<ReservationView>> {
+pub(super) fn into_reservation(result: CommandResult) -> Option<Box<ReservationView>> {
     match result {
         CommandResult::Done { response: ShardResponse::Reservation(view), .. } => Some(view),
         _ => None,
@@ -218,9 +225,9 @@ pub(super) fn reservation_in(result: CommandResult) -> Option<Box<ReservationVie
 }
 
 /// Queries `shard` through `node` until the result is definite or the node leaves the cluster.
-pub(super) async fn probe(env: &ClientEnv, node: u64, shard: ShardId) {
+pub(super) async fn probe_shard(env: &ClientEnv, node: u64, shard: ShardId) {
     let query = ShardOp::Query(Query::Product("nothing.here".parse().expect("valid product id")));
-    while !env.roster.borrow().leaving.contains(&node)
+    while !env.layout.borrow().leaving_nodes.contains(&node)
         && !matches!(
             env.link.send(node, ClientRequest::Op(shard, query.clone()), REQUEST_TIMEOUT, || ()).await,
             ClientResult::Definite(_)

@@ -10,16 +10,16 @@ use crate::provider::SimProvider;
 use crate::rng::SimRng;
 
 /// The path and form-encoded body of a request to the provider.
-type Action = (String, String);
+type ProviderRequest = (String, String);
 
 /// Runs until the clients are stopped.
 pub(super) async fn run(client: SimClient, provider: Rc<SimProvider>) {
     while client.may_start_work() {
-        client.pause(50, 400).await;
+        client.sleep_random_ms(50, 400).await;
         let ledger = provider.ledger();
         let account = client.rng.choose(&ledger.accounts);
         let action = change_authorization(&client.rng, &provider, &account.intents)
-            .or_else(|| change_captured(&client, &account.intents));
+            .or_else(|| refund_or_dispute(&client, &account.intents));
         if let Some((path, form)) = action {
             provider.post(Some(&account.account), &path, form).await;
         }
@@ -27,26 +27,34 @@ pub(super) async fn run(client: SimClient, provider: Rc<SimProvider>) {
 }
 
 /// Captures or cancels a payment that the cluster is still working on.
-fn change_authorization(rng: &SimRng, provider: &SimProvider, intents: &[AuditedIntent]) -> Option<Action> {
+fn change_authorization(
+    rng: &SimRng,
+    provider: &SimProvider,
+    intents: &[AuditedIntent],
+) -> Option<ProviderRequest> {
     intents.iter().find_map(|intent| {
         let path = |verb| format!("/v1/payment_intents/{}/{verb}", intent.id);
         match intent.status {
-            IntentStatus::RequiresCapture if provider.plan.has_dashboard_captures && rng.percent(70) => {
-                Some((path("capture"), format!("amount_to_capture={}", part_of(rng, intent.amount))))
+            IntentStatus::RequiresCapture
+                if provider.plan.has_dashboard_captures && rng.percent_chance(70) =>
+            {
+                Some((path("capture"), format!("amount_to_capture={}", random_part_of(rng, intent.amount))))
             }
-            IntentStatus::RequiresCapture if rng.percent(30) => Some((path("cancel"), String::new())),
-            IntentStatus::RequiresAction if rng.percent(1) => Some((path("cancel"), String::new())),
+            IntentStatus::RequiresCapture if rng.percent_chance(30) => Some((path("cancel"), String::new())),
+            IntentStatus::RequiresAction if rng.percent_chance(1) => Some((path("cancel"), String::new())),
             _ => None,
         }
     })
 }
 
 /// Refunds a captured payment, or opens or answers a dispute.
-fn change_captured(client: &SimClient, intents: &[AuditedIntent]) -> Option<Action> {
+fn refund_or_dispute(client: &SimClient, intents: &[AuditedIntent]) -> Option<ProviderRequest> {
     let rng = &client.rng;
     let captured: Vec<_> = intents.iter().filter(|intent| intent.status == IntentStatus::Succeeded).collect();
     let intent = client.choose_recent(&captured)?;
-    if let Some(dispute) = intent.disputes.iter().find(|dispute| check::is_open(dispute) && rng.percent(50)) {
+    if let Some(dispute) =
+        intent.disputes.iter().find(|dispute| check::is_dispute_open(dispute) && rng.percent_chance(50))
+    {
         let evidence = rng.choose(&["winning", "winning", "losing", "escalate_inquiry"]);
         return Some((
             format!("/v1/disputes/{}", dispute.id),
@@ -55,13 +63,13 @@ fn change_captured(client: &SimClient, intents: &[AuditedIntent]) -> Option<Acti
     }
     match rng.below(20) {
         0..=4 => {
-            let amount = part_of(rng, intent.captured - intent.refunded);
+            let amount = random_part_of(rng, intent.captured - intent.refunded);
             Some(("/v1/refunds".to_owned(), format!("payment_intent={}&amount={amount}", intent.id)))
         }
         // A charge without an order must be refunded, which a dispute would prevent.
         5..=6 if has_order(client, intent) => {
             let path = format!("/_simulator/payment_intents/{}/dispute", intent.id);
-            Some((path, format!("inquiry={}", rng.percent(30))))
+            Some((path, format!("inquiry={}", rng.percent_chance(30))))
         }
         _ => None,
     }
@@ -69,10 +77,10 @@ fn change_captured(client: &SimClient, intents: &[AuditedIntent]) -> Option<Acti
 
 fn has_order(client: &SimClient, intent: &AuditedIntent) -> bool {
     let reservation = intent.metadata.get("reservation").and_then(|id| id.parse().ok());
-    client.env.orders.borrow().iter().any(|(_, paid)| Some(*paid) == reservation)
+    client.env.known_orders.borrow().iter().any(|(_, paid)| Some(*paid) == reservation)
 }
 
 /// Returns a part or all of `amount`, and at least 1.
-fn part_of(rng: &SimRng, amount: i64) -> i64 {
+fn random_part_of(rng: &SimRng, amount: i64) -> i64 {
     (amount / rng.choose(&[1, 2, 3, 5])).max(1)
 }

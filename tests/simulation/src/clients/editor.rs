@@ -4,16 +4,16 @@ use engine::view::ReservationView;
 use engine::{AmountLimits, ChargeKind, ChargeLine, Command, EditReservation, IdempotencyScope, LogDuration};
 
 use super::catalog::HOLD_SECONDS;
-use super::client::{SimClient, reservation_in};
+use super::client::{SimClient, into_reservation};
 use crate::rng::SimRng;
 
 const PROVIDER_LIMITS: AmountLimits = AmountLimits { min: 50, max: 99_999_999, step: 1 };
 
 /// Edits `hold` once or twice. Returns its last known state.
-pub(super) async fn edit(client: &SimClient, hold: &ReservationView) -> ReservationView {
+pub(super) async fn edit_hold(client: &SimClient, hold: &ReservationView) -> ReservationView {
     let (shard, mut latest, mut first_request) = (hold.id.shard(), hold.clone(), None);
     for _ in 0..client.rng.in_range(1..=2) {
-        client.pause(0, 600).await;
+        client.sleep_random_ms(0, 600).await;
         let command = Command::EditReservation(Box::new(random_edit(&client.rng, hold)));
         let scope = IdempotencyScope {
             principal: hold.buyer.to_string(),
@@ -21,7 +21,7 @@ pub(super) async fn edit(client: &SimClient, hold: &ReservationView) -> Reservat
             key: format!("edit-{}", client.rng.next_u64()),
         };
         let result = client.submit(shard, command.clone(), Some(scope.clone())).await;
-        let Some(edited) = result.and_then(reservation_in) else { continue };
+        let Some(edited) = result.and_then(into_reservation) else { continue };
         latest = *edited;
         // A retry of the first edit must return its original response and must not undo the second edit.
         if let Some((command, scope)) = first_request.replace((command, scope)) {
@@ -32,18 +32,18 @@ pub(super) async fn edit(client: &SimClient, hold: &ReservationView) -> Reservat
 }
 
 fn random_edit(rng: &SimRng, hold: &ReservationView) -> EditReservation {
-    let is_from_buyer = rng.percent(25);
-    let sets_shop_field = || !is_from_buyer && rng.percent(50);
+    let is_from_buyer = rng.percent_chance(25);
+    let sets_shop_field = || !is_from_buyer && rng.percent_chance(50);
     let duration = || LogDuration(rng.in_range(500..=HOLD_SECONDS.end() * 1_000));
     EditReservation {
         reservation: hold.id,
         buyer: is_from_buyer.then(|| hold.buyer.clone()),
         is_from_buyer,
-        is_contact: false,
-        quantity: rng.percent(70).then(|| *rng.choose(&[1, 2, 3, 4])),
+        is_contact_details: false,
+        quantity: rng.percent_chance(70).then(|| *rng.choose(&[1, 2, 3, 4])),
         metadata: None,
         expires_at: sets_shop_field().then(|| hold.created_at.after(duration())),
-        charges: sets_shop_field().then(|| rng.percent(80).then(|| random_charges(rng))),
+        charges: sets_shop_field().then(|| rng.percent_chance(80).then(|| random_charges(rng))),
         provider_limits: Some(PROVIDER_LIMITS),
     }
 }
@@ -51,5 +51,9 @@ fn random_edit(rng: &SimRng, hold: &ReservationView) -> EditReservation {
 /// Returns charges that sometimes make the total too small or negative.
 fn random_charges(rng: &SimRng) -> Vec<ChargeLine> {
     let lines = [(ChargeKind::Shipping, 495), (ChargeKind::Tax, 19), (ChargeKind::Discount, -160)];
-    lines.into_iter().filter(|_| rng.percent(50)).map(|(kind, amount)| ChargeLine { kind, amount }).collect()
+    lines
+        .into_iter()
+        .filter(|_| rng.percent_chance(50))
+        .map(|(kind, amount)| ChargeLine { kind, amount })
+        .collect()
 }

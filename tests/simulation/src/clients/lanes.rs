@@ -10,7 +10,7 @@ use std::rc::Rc;
 
 use engine::command::{AdjustStock, SaveProduct};
 use engine::lanes::{home_lane, lane_shard};
-use engine::{AdjustmentId, BuyerId, Command, CommandResult, Details, Query, Refusal};
+use engine::{AdjustmentId, BuyerId, Command, CommandResult, ProductDetails, Query, Refusal};
 use node::shard::request::ShardOp;
 
 use super::buyer::Buyer;
@@ -24,7 +24,7 @@ pub(super) const BUYERS_PER_SALE: u64 = 8;
 /// but buyers may take them before they are removed.
 const GATHER_ATTEMPTS_MAX: u32 = 8;
 /// The number of units that [`sell_remainder`] reserves. Every product's per-buyer limit allows this many.
-const LAST_UNITS: u32 = 2;
+const REMAINDER_UNITS: u32 = 2;
 
 pub(crate) struct LaneSale {
     /// The product, with `shard` set to the shard of lane 0.
@@ -37,60 +37,61 @@ impl LaneSale {
     /// Generates a product that sells out, and sometimes a second product with more stock. `shards` must be
     /// at least two.
     pub(crate) fn random(rng: &SimRng, shards: u16, has_provider: bool) -> Vec<Rc<LaneSale>> {
-        let stocks = [1..=8, 10..=60].into_iter().take(if rng.percent(40) { 2 } else { 1 });
+        let stocks = [1..=8, 10..=60].into_iter().take(if rng.percent_chance(40) { 2 } else { 1 });
         let sales = stocks.enumerate().map(|(number, stock)| {
             // A provider payment holds its units for a long time, so most of these products do not use the
             // provider.
-            let has_provider = has_provider && rng.percent(50);
+            let has_provider = has_provider && rng.percent_chance(50);
             let mut product = random_product(&format!("split{number}.a"), rng, shards, has_provider);
-            let terms = &mut product.put.terms;
-            (terms.stock, terms.lanes) = (rng.in_range(stock), *rng.choose(&Vec::from_iter(2..=shards)));
+            let terms = &mut product.put_command.terms;
+            (terms.stock, terms.lane_count) = (rng.in_range(stock), *rng.choose(&Vec::from_iter(2..=shards)));
             Rc::new(LaneSale { product, is_created: Cell::new(false) })
         });
         sales.collect()
     }
 
     /// Returns a buyer, and the product with the shard of that buyer's home lane.
-    fn buyer(&self, client: SimClient, name: &str) -> (Buyer, SimProduct) {
-        let SimProduct { id: product, put, .. } = &self.product;
+    fn buyer_with_home_lane(&self, client: SimClient, name: &str) -> (Buyer, SimProduct) {
+        let SimProduct { id: product, put_command, .. } = &self.product;
         let id: BuyerId = format!("{}-{name}", product.group()).parse().expect("valid buyer id");
-        let shard = lane_shard(product, home_lane(product, &id, put.terms.lanes), client.env.shards);
-        (Buyer { id, client }, SimProduct { id: product.clone(), shard, put: put.clone() })
+        let shard =
+            lane_shard(product, home_lane(product, &id, put_command.terms.lane_count), client.env.shards);
+        (Buyer { id, client }, SimProduct { id: product.clone(), shard, put_command: put_command.clone() })
     }
 }
 
 /// Runs a buyer until the clients are stopped.
-pub(super) async fn buy(client: SimClient, sale: Rc<LaneSale>, number: u64) {
-    let (buyer, lane) = sale.buyer(client, &number.to_string());
+pub(super) async fn run_buyer(client: SimClient, sale: Rc<LaneSale>, number: u64) {
+    let (buyer, lane) = sale.buyer_with_home_lane(client, &number.to_string());
     let (client, mut purchases) = (&buyer.client, 0);
     while client.may_start_work() {
         if !sale.is_created.get() {
-            client.pause(10, 200).await;
+            client.sleep_random_ms(10, 200).await;
             continue;
         }
-        if client.rng.percent(10) {
+        if client.rng.percent_chance(10) {
             client.send(lane.shard, &ShardOp::Query(Query::Product(lane.id.clone()))).await;
         }
         purchases += 1;
         buyer.buy(&lane, purchases).await;
-        client.pause(50, 900).await;
+        client.sleep_random_ms(50, 900).await;
         // Synchronize with the other buyers, so that several lanes compete for the same units.
-        if client.rng.percent(30) {
+        if client.rng.percent_chance(30) {
             client.wait_for_next_second().await;
         }
     }
 }
 
 /// Creates the product, then restocks, reduces, edits and pauses it until the clients are stopped.
-pub(super) async fn operate(client: SimClient, sale: Rc<LaneSale>) {
+pub(super) async fn run_operator(client: SimClient, sale: Rc<LaneSale>) {
     let (product, rng, mut round) = (&sale.product, &client.rng, 0);
     // The cluster refuses lanes until its rolling upgrade is complete.
     while client.may_start_work() && !sale.is_created.get() {
         round += 1;
-        sale.is_created.set(save(&client, product, round, false).await);
+        sale.is_created.set(save_product(&client, product, round, false).await);
         // This operator does not call `sync_lanes`, as if its node had crashed. The coordinator creates the
         // lanes.
-        client.pause(200, 600).await;
+        client.sleep_random_ms(200, 600).await;
     }
     while client.may_start_work() {
         round += 2;
@@ -99,13 +100,13 @@ pub(super) async fn operate(client: SimClient, sale: Rc<LaneSale>) {
             3 => adjust_stock(&client, product, *rng.choose(&[-1, -2, -3]), round).await,
             choice => {
                 if choice == 4 {
-                    edit(&client, product, round, true).await;
+                    edit_and_sync_product(&client, product, round, true).await;
                 }
                 // The product must not stay paused, however long its shard is down.
-                while !edit(&client, product, round + 1, false).await {}
+                while !edit_and_sync_product(&client, product, round + 1, false).await {}
             }
         }
-        client.pause(300, 2_000).await;
+        client.sleep_random_ms(300, 2_000).await;
     }
 }
 
@@ -115,13 +116,13 @@ pub(super) async fn sell_remainder(client: SimClient, sale: Rc<LaneSale>) {
     let (env, product) = (Rc::clone(&client.env), &sale.product);
     let available = || env.checker.borrow().lanes.available(&product.id);
     let Some(before) = available() else { return };
-    let quantity = u32::try_from(before).map_or(LAST_UNITS, |units| units.min(LAST_UNITS));
+    let quantity = u32::try_from(before).map_or(REMAINDER_UNITS, |units| units.min(REMAINDER_UNITS));
     let surplus = i64::try_from(before - u64::from(quantity)).expect("the stock fits in i64");
     if surplus > 0 {
         adjust_stock(&client, product, -surplus, 0).await;
     }
     let name = format!("last{}", client.rng.below(100));
-    let (buyer, lane) = sale.buyer(client, &name);
+    let (buyer, lane) = sale.buyer_with_home_lane(client, &name);
     let hold = if quantity > 0 { buyer.reserve_exactly(&lane, quantity).await } else { None };
     if let Some(stranded) = available().filter(|&units| units > 0) {
         let violation =
@@ -135,10 +136,13 @@ pub(super) async fn sell_remainder(client: SimClient, sale: Rc<LaneSale>) {
 }
 
 /// Creates or edits the product in lane 0, and returns whether that succeeded.
-async fn save(client: &SimClient, product: &SimProduct, number: u64, is_paused: bool) -> bool {
-    let details =
-        Details { sku: format!("SKU {number}").parse().ok(), buyer_can_edit: true, ..Details::default() };
-    let save = SaveProduct { put: product.put.clone(), details, paused: Some(is_paused) };
+async fn save_product(client: &SimClient, product: &SimProduct, number: u64, is_paused: bool) -> bool {
+    let details = ProductDetails {
+        sku: format!("SKU {number}").parse().ok(),
+        buyer_can_edit: true,
+        ..ProductDetails::default()
+    };
+    let save = SaveProduct { put: product.put_command.clone(), details, paused: Some(is_paused) };
     let scope = operator_scope(format!("PUT /v1/products/{}", product.id), number.to_string());
     let result = client.submit(product.shard, Command::SaveProduct(Box::new(save)), Some(scope)).await;
     matches!(result, Some(CommandResult::Done { .. }))
@@ -146,15 +150,21 @@ async fn save(client: &SimClient, product: &SimProduct, number: u64, is_paused: 
 
 /// Edits the product, and checks that every lane has the edit once `sync_lanes` has succeeded. Returns
 /// whether lane 0 accepted the edit.
-async fn edit(client: &SimClient, product: &SimProduct, number: u64, is_paused: bool) -> bool {
-    let is_saved = save(client, product, number, is_paused).await;
+async fn edit_and_sync_product(
+    client: &SimClient,
+    product: &SimProduct,
+    number: u64,
+    is_paused: bool,
+) -> bool {
+    let is_saved = save_product(client, product, number, is_paused).await;
     // Sometimes skip `sync_lanes`, as if the node had crashed. The coordinator must then copy the edit by
     // itself.
-    if !is_saved || client.rng.percent(30) {
+    if !is_saved || client.rng.percent_chance(30) {
         return is_saved;
     }
     let id = product.id.clone();
-    let synced = client.call(move |node, deadline| async move { node.sync_lanes(&id, deadline).await.ok() });
+    let synced = client
+        .call_random_node(move |node, deadline| async move { node.sync_lanes(&id, deadline).await.ok() });
     if synced.await.is_some() {
         client.env.timeline.increment("lanes: edits synced");
         let mut checker = client.env.checker.borrow_mut();
@@ -177,9 +187,9 @@ async fn adjust_stock(client: &SimClient, product: &SimProduct, delta: i64, numb
         let (id, removed) = (product.id.clone(), delta.min(0).unsigned_abs());
         if removed > 0 {
             client
-                .call(
-                    move |node, deadline| async move { node.gather_units(&id, removed, deadline).await.ok() },
-                )
+                .call_random_node(move |node, deadline| async move {
+                    node.gather_units(&id, removed, deadline).await.ok()
+                })
                 .await;
         }
         let result = client.send_with_retry(product.shard, make_op).await;

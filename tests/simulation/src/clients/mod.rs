@@ -20,7 +20,7 @@ use std::rc::Rc;
 
 pub(crate) use access::AccessSale;
 pub(crate) use after_sale::FinishedSale;
-pub(crate) use catalog::{SimCatalog, price};
+pub(crate) use catalog::{SimCatalog, unit_price};
 pub(crate) use client::ClientEnv;
 use client::SimClient;
 use engine::ShardId;
@@ -69,17 +69,17 @@ impl ClientDriver {
             }
         }
         for sale in &driver.env.lane_sales {
-            driver.spawn("lane operator", |client| lanes::operate(client, Rc::clone(sale)));
+            driver.spawn("lane operator", |client| lanes::run_operator(client, Rc::clone(sale)));
             for number in 0..lanes::BUYERS_PER_SALE {
-                driver.spawn("lane buyer", |client| lanes::buy(client, Rc::clone(sale), number));
+                driver.spawn("lane buyer", |client| lanes::run_buyer(client, Rc::clone(sale), number));
             }
         }
         driver
     }
 
     /// Spawns an operator that changes the cluster until the clients are stopped.
-    pub(crate) fn start_cluster_changes(&self, can_spare_replicas: bool) {
-        self.spawn("cluster operator", |client| cluster_operator::run(client, can_spare_replicas));
+    pub(crate) fn start_cluster_changes(&self, may_reduce_redundancy: bool) {
+        self.spawn("cluster operator", |client| cluster_operator::run(client, may_reduce_redundancy));
     }
 
     /// Spawns the clients that take the remaining units of each product with lanes (stock split over shards).
@@ -95,10 +95,10 @@ impl ClientDriver {
         self.env.may_start_work.set(true);
         self.spawn("archiving", after_sale::archive_products);
         for _ in 0..3 {
-            self.spawn("reads", |client| after_sale::read(client, Rc::clone(&sale)));
+            self.spawn("reads", |client| after_sale::read_orders(client, Rc::clone(&sale)));
         }
-        self.spawn("changes", |client| after_sale::change(client, Rc::clone(&sale)));
-        self.spawn("erasures", |client| after_sale::erase(client, sale));
+        self.spawn("changes", |client| after_sale::change_orders(client, Rc::clone(&sale)));
+        self.spawn("erasures", |client| after_sale::erase_buyers(client, sale));
         if let Some(provider) = self.env.provider.clone() {
             self.spawn("dashboard", |client| dashboard::run(client, provider));
         }
@@ -124,14 +124,14 @@ impl ClientDriver {
 
     /// Queries every shard through every node until it responds. Returns a counter of the probes still
     /// pending.
-    pub(crate) fn probe(&self, shards: u16) -> Rc<Cell<usize>> {
+    pub(crate) fn start_probes(&self, shards: u16) -> Rc<Cell<usize>> {
         let pending = Rc::new(Cell::new(0));
-        for &node in &self.env.roster.borrow().nodes {
+        for &node in &self.env.layout.borrow().nodes {
             for shard in (0..shards).map(ShardId) {
                 pending.set(pending.get() + 1);
                 let (pending, env) = (Rc::clone(&pending), Rc::clone(&self.env));
                 self.runtime.spawn(async move {
-                    client::probe(&env, node, shard).await;
+                    client::probe_shard(&env, node, shard).await;
                     pending.set(pending.get() - 1);
                 });
             }

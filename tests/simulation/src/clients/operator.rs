@@ -4,7 +4,7 @@ use engine::command::{
     AdjustStock, ChangeGroup, ChangeStatus, ChangeStock, GroupChange, SaveProduct, StatusChange, StockChange,
 };
 use engine::{
-    AdjustmentId, Command, CommandResult, Details, IdempotencyScope, LogTime, Query, ShardResponse,
+    AdjustmentId, Command, CommandResult, IdempotencyScope, LogTime, ProductDetails, Query, ShardResponse,
 };
 use node::delivery::ReplayStart;
 use node::shard::request::ShardOp;
@@ -16,16 +16,16 @@ use super::client::SimClient;
 pub(super) async fn run(client: SimClient) {
     let env = &client.env;
     for product in &env.catalog.products {
-        client.submit(product.shard, Command::PutProduct(Box::new(product.put.clone())), None).await;
+        client.submit(product.shard, Command::PutProduct(Box::new(product.put_command.clone())), None).await;
     }
     env.catalog.is_created.set(true);
     let (product, details) =
-        (&env.catalog.products[0], Details { buyer_can_edit: true, ..Details::default() });
-    let save = SaveProduct { put: product.put.clone(), details, paused: None };
+        (&env.catalog.products[0], ProductDetails { buyer_can_edit: true, ..ProductDetails::default() });
+    let save = SaveProduct { put: product.put_command.clone(), details, paused: None };
     client.submit(product.shard, Command::SaveProduct(Box::new(save)), None).await;
     let mut round = 0;
     while client.may_start_work() {
-        client.pause(500, 4_000).await;
+        client.sleep_random_ms(500, 4_000).await;
         if client.may_start_work() {
             round += 1;
             adjust_stock(&client, client.rng.choose(&env.catalog.products), round).await;
@@ -37,10 +37,14 @@ pub(super) async fn run(client: SimClient) {
 /// Replays events now and then, until the clients are stopped.
 pub(super) async fn replay_events(client: SimClient) {
     while client.may_start_work() {
-        client.pause(200, 1_000).await;
-        if client.may_start_work() && client.rng.percent(5) {
+        client.sleep_random_ms(200, 1_000).await;
+        if client.may_start_work() && client.rng.percent_chance(5) {
             let time = LogTime(client.unix_millis() - client.rng.below(10_000));
-            client.replay(*client.rng.choose(&[ReplayStart::OldestRetained, ReplayStart::Time(time)])).await;
+            client
+                .request_event_replay(
+                    *client.rng.choose(&[ReplayStart::OldestRetained, ReplayStart::Time(time)]),
+                )
+                .await;
         }
     }
 }
@@ -77,13 +81,13 @@ async fn edit_catalog(client: &SimClient, number: u64) {
             vec![Command::ChangeStatus(pause), Command::ResumeProduct(product())]
         }
         _ => {
-            let details = Details {
+            let details = ProductDetails {
                 sku: format!("SKU {number}").parse().ok(),
-                buyer_can_edit: rng.percent(70),
-                ..Details::default()
+                buyer_can_edit: rng.percent_chance(70),
+                ..ProductDetails::default()
             };
             vec![Command::SaveProduct(Box::new(SaveProduct {
-                put: target.put.clone(),
+                put: target.put_command.clone(),
                 details,
                 paused: Some(false),
             }))]
@@ -105,7 +109,7 @@ async fn edit_catalog(client: &SimClient, number: u64) {
 
 pub(super) async fn adjust_stock(client: &SimClient, product: &SimProduct, number: u64) {
     let units = i64::try_from(client.rng.in_range(1..=4)).expect("the unit count fits in i64");
-    let delta = if client.rng.percent(60) { units } else { -units };
+    let delta = if client.rng.percent_chance(60) { units } else { -units };
     let make_op = || {
         let id = AdjustmentId::new(product.shard, client.unix_millis(), client.rng.next_u64());
         let reason = "counted again".parse().expect("valid reason");

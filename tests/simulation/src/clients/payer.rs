@@ -32,7 +32,7 @@ const CARDS_MAX: u64 = 4;
 /// Maximum number of polls for a payment's outcome.
 const POLLS_MAX: u32 = 30;
 /// Percentage of payments in which the buyer ignores an authentication challenge.
-const IGNORE_PERCENT: u64 = 4;
+const IGNORE_CHALLENGE_PERCENT: u64 = 4;
 /// Percentage of authentication challenges after which the buyer abandons the payment.
 const ABANDON_PERCENT: u64 = 25;
 /// Percentage of payments that the buyer tries to cancel while they are in progress.
@@ -69,7 +69,7 @@ impl Payer<'_> {
     pub(super) async fn pay(&self, hold: &ReservationView) {
         let reservation = hold.id;
         for number in 1..=CARDS_MAX {
-            self.client.pause(0, 1_500).await;
+            self.client.sleep_random_ms(0, 1_500).await;
             let pay = Pay {
                 reservation,
                 buyer: Some(self.buyer.clone()),
@@ -84,14 +84,14 @@ impl Payer<'_> {
             let submit =
                 || self.client.submit(self.shard, Command::Pay(Box::new(pay.clone())), Some(scope.clone()));
             if !matches!(submit().await, Some(CommandResult::Done { .. }))
-                || !self.await_decline(reservation).await
+                || !self.poll_whether_declined(reservation).await
             {
                 return;
             }
-            if self.client.rng.percent(30) {
+            if self.client.rng.percent_chance(30) {
                 // After the edit, the next attempt must charge the new total. A retry of the previous attempt
                 // must still show the old total.
-                editor::edit(self.client, hold).await;
+                editor::edit_hold(self.client, hold).await;
                 submit().await;
             }
         }
@@ -99,12 +99,12 @@ impl Payer<'_> {
 
     /// Waits for the outcome of a started payment. Returns `true` if it was declined, so that the buyer may
     /// try another card.
-    pub(super) async fn await_decline(&self, reservation: ReservationId) -> bool {
+    pub(super) async fn poll_whether_declined(&self, reservation: ReservationId) -> bool {
         let rng = &self.client.rng;
         let (mut is_done_authenticating, mut wants_cancel) =
-            (rng.percent(IGNORE_PERCENT), rng.percent(CANCEL_PERCENT));
+            (rng.percent_chance(IGNORE_CHALLENGE_PERCENT), rng.percent_chance(CANCEL_PERCENT));
         for _ in 0..POLLS_MAX {
-            self.client.pause(100, 900).await;
+            self.client.sleep_random_ms(100, 900).await;
             if std::mem::take(&mut wants_cancel) {
                 let cancel = Cancel { reservation, buyer: Some(self.buyer.clone()) };
                 let op = ShardOp::Command(Command::Cancel(cancel), None);
@@ -142,15 +142,15 @@ impl Payer<'_> {
     /// if the challenge must be answered again.
     async fn on_challenge(&self, reservation: ReservationId, attempt: u8, action: &NextAction) -> bool {
         let rng = &self.client.rng;
-        if !rng.percent(ABANDON_PERCENT) {
+        if !rng.percent_chance(ABANDON_PERCENT) {
             return self.authenticate(reservation, attempt, action).await;
         }
-        if rng.percent(50) {
+        if rng.percent_chance(50) {
             // The provider may then hold an authorization that the cluster has to cancel.
             self.authenticate(reservation, attempt, action).await;
         }
         let abandon = AbandonPayment { reservation, buyer: Some(self.buyer.clone()) };
-        let scope = rng.percent(50).then(|| IdempotencyScope {
+        let scope = rng.percent_chance(50).then(|| IdempotencyScope {
             principal: self.buyer.to_string(),
             route: format!("DELETE /v1/reservations/{reservation}/payment"),
             key: format!("abandon-{attempt}"),
@@ -164,10 +164,10 @@ impl Payer<'_> {
     async fn authenticate(&self, reservation: ReservationId, attempt: u8, action: &NextAction) -> bool {
         let action: serde_json::Value = serde_json::from_str(action).expect("the provider's action is JSON");
         let Some(url) = action["redirect_to_url"]["url"].as_str() else { return true };
-        if self.client.rng.percent(50) {
-            self.client.pause(0, 4_000).await;
+        if self.client.rng.percent_chance(50) {
+            self.client.sleep_random_ms(0, 4_000).await;
         }
-        let outcome = if self.client.rng.percent(80) { "succeed" } else { "fail" };
+        let outcome = if self.client.rng.percent_chance(80) { "succeed" } else { "fail" };
         let status = self.provider.post(None, url, format!("outcome={outcome}")).await;
         if status.is_some_and(|status| status.is_success() || status.is_redirection()) {
             self.client.env.history.record_authentication(reservation, attempt);

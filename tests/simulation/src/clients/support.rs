@@ -4,7 +4,7 @@ use engine::command::{Refund, ReturnUnits};
 use engine::{Command, OrderId, RefundId, ReturnId};
 use node::shard::request::ShardOp;
 
-use super::catalog::price;
+use super::catalog::unit_price;
 use super::client::SimClient;
 use super::operator::operator_scope;
 
@@ -12,8 +12,8 @@ use super::operator::operator_scope;
 pub(super) async fn run(client: SimClient) {
     let mut round = 0;
     while client.may_start_work() {
-        client.pause(100, 1_200).await;
-        let Some((order, _)) = client.choose_recent(&client.env.orders.borrow()) else { continue };
+        client.sleep_random_ms(100, 1_200).await;
+        let Some((order, _)) = client.choose_recent(&client.env.known_orders.borrow()) else { continue };
         round += 1;
         change_order(&client, order, round).await;
     }
@@ -22,21 +22,21 @@ pub(super) async fn run(client: SimClient) {
 /// Sends a return, a refund and a sync with the provider, each with some probability. `round` is their
 /// idempotency key.
 pub(super) async fn change_order(client: &SimClient, order: OrderId, round: u64) {
-    if client.rng.percent(35) {
+    if client.rng.percent_chance(35) {
         return_units(client, order, round).await;
     }
-    if client.rng.percent(70) {
+    if client.rng.percent_chance(70) {
         refund(client, order, round).await;
     }
-    if client.rng.percent(10) {
+    if client.rng.percent_chance(10) {
         client.submit(order.shard(), Command::SyncOrder(order), None).await;
     }
 }
 
 /// Refunds a fixed amount, or whatever is left.
 async fn refund(client: &SimClient, order: OrderId, round: u64) {
-    let amount = client.rng.percent(50).then(|| client.rng.in_range(1..=price().amount));
-    let restock = client.rng.percent(if amount.is_some() { 10 } else { 70 });
+    let amount = client.rng.percent_chance(50).then(|| client.rng.in_range(1..=unit_price().amount));
+    let restock = client.rng.percent_chance(if amount.is_some() { 10 } else { 70 });
     submit(client, order, "refunds", round, || {
         let id = RefundId::new(order.shard(), client.unix_millis(), client.rng.next_u64());
         Command::Refund(Refund { id, order, amount, restock })
@@ -64,8 +64,8 @@ async fn submit(
     let scope = operator_scope(format!("POST /v1/orders/{order}/{path}"), round.to_string());
     let make_op = || ShardOp::Command(make_command(), Some(scope.clone()));
     client.send_with_retry(order.shard(), make_op).await;
-    if client.rng.percent(25) {
-        client.pause(0, 800).await;
+    if client.rng.percent_chance(25) {
+        client.sleep_random_ms(0, 800).await;
         client.send_with_retry(order.shard(), make_op).await;
     }
 }

@@ -13,7 +13,7 @@ use super::client::SimClient;
 use crate::provider::SimProvider;
 
 /// Minimum and maximum delay of an event.
-const DELAY_MS: (u64, u64) = (0, 5_000);
+const DELAY_RANGE_MS: (u64, u64) = (0, 5_000);
 /// Percentage of events that are delivered twice.
 const DUPLICATE_PERCENT: u64 = 20;
 
@@ -48,7 +48,7 @@ impl WebhookSender {
     /// Polls the ledger and sends events until the simulation ends.
     pub(super) async fn run(self: Rc<WebhookSender>) {
         loop {
-            self.client.pause(20, 200).await;
+            self.client.sleep_random_ms(20, 200).await;
             if self.scanned_version.replace(self.provider.change_count()) == self.provider.change_count() {
                 continue;
             }
@@ -67,7 +67,7 @@ impl WebhookSender {
             self.send_event(&VerifiedEvent {
                 id: format!("evt_{}", self.event_count.get()).parse().expect("valid event id"),
                 // A signing secret that several accounts share does not identify the account.
-                account: account.parse().ok().filter(|_| self.client.rng.percent(50)),
+                account: account.parse().ok().filter(|_| self.client.rng.percent_chance(50)),
                 intent: intent.id.parse().ok(),
                 refund: None,
                 operator_refund: metadata.get("refund").and_then(|id| id.parse().ok()),
@@ -96,17 +96,17 @@ impl WebhookSender {
     }
 
     fn send_event(self: &Rc<WebhookSender>, event: &VerifiedEvent) {
-        if self.client.rng.percent(self.provider.plan.webhook_loss_percent) {
+        if self.client.rng.percent_chance(self.provider.plan.webhook_loss_percent) {
             return;
         }
-        let copies = 1 + u64::from(self.client.rng.percent(DUPLICATE_PERCENT));
+        let copies = 1 + u64::from(self.client.rng.percent_chance(DUPLICATE_PERCENT));
         for _ in 0..copies {
             self.pending_count.set(self.pending_count.get() + 1);
             let (sender, event) = (Rc::clone(self), event.clone());
             spawn_local(async move {
-                sender.client.pause(DELAY_MS.0, DELAY_MS.1).await;
+                sender.client.sleep_random_ms(DELAY_RANGE_MS.0, DELAY_RANGE_MS.1).await;
                 while !sender.client.send_webhook(&event).await {
-                    sender.client.pause(20, 400).await;
+                    sender.client.sleep_random_ms(20, 400).await;
                 }
                 sender.pending_count.set(sender.pending_count.get() - 1);
             });

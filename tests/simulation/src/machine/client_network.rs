@@ -73,7 +73,7 @@ pub(crate) struct ClientNetwork {
 
 /// Minimum and maximum one-way latency.
 const LATENCY_MS: (u64, u64) = (1, 8);
-const DONE: CommandResult = CommandResult::Done { response: ShardResponse::Empty, replayed: false };
+const EMPTY_SUCCESS: CommandResult = CommandResult::Done { response: ShardResponse::Empty, replayed: false };
 
 impl ClientNetwork {
     pub(crate) fn new(clock: SimClock, rng: SimRng) -> Rc<ClientNetwork> {
@@ -81,7 +81,7 @@ impl ClientNetwork {
     }
 
     fn arrival_time(&self) -> u64 {
-        self.clock.now() + self.rng.in_range(LATENCY_MS.0..=LATENCY_MS.1)
+        self.clock.now_ms() + self.rng.in_range(LATENCY_MS.0..=LATENCY_MS.1)
     }
 
     fn respond(&self, result: ClientResult, reply: oneshot::Sender<ClientResult>) {
@@ -90,7 +90,7 @@ impl ClientNetwork {
 
     /// Delivers the requests and responses that are due.
     pub(crate) fn deliver(self: &Rc<ClientNetwork>, machines: &[&SimMachine]) {
-        let now = self.clock.now();
+        let now = self.clock.now_ms();
         let due = self.requests.borrow_mut().take_due(now);
         for request in due {
             let machine = machines.iter().find(|machine| machine.node == request.node);
@@ -118,29 +118,29 @@ impl ClientNetwork {
                 ClientRequest::Op(shard, op) => node.request_with_archive(shard, op, deadline).await,
                 ClientRequest::Erase(buyer) => {
                     let result = node.erase_buyer(&buyer, deadline).await;
-                    result.map(|erased| erased.map_or_else(CommandResult::Refused, |()| DONE))
+                    result.map(|erased| erased.map_or_else(CommandResult::Refused, |()| EMPTY_SUCCESS))
                 }
                 ClientRequest::Replay(consumer, start) => match node.replay(&consumer, start, deadline).await
                 {
-                    Ok(_) => Ok(DONE),
+                    Ok(_) => Ok(EMPTY_SUCCESS),
                     Err(ReplayError::Refused(refusal)) => Ok(CommandResult::Refused(refusal)),
                     Err(ReplayError::Submit(error)) => Err(error),
                 },
                 ClientRequest::Call(call) => tokio::select! {
                     biased;
                     () = reply.closed() => return,
-                    () = call(node, deadline) => Ok(DONE),
+                    () = call(node, deadline) => Ok(EMPTY_SUCCESS),
                 },
                 ClientRequest::Webhook(event) => {
                     let provider = provider.expect("a node that receives webhooks has a provider");
-                    match provider_events::record(&node, &provider, &event, deadline).await {
-                        Ok(_) => Ok(DONE),
+                    match provider_events::record_event(&node, &provider, &event, deadline).await {
+                        Ok(_) => Ok(EMPTY_SUCCESS),
                         Err(_) => Err(SubmitError::OutcomeUnknown),
                     }
                 }
             };
             // A crashed process sends no response. The client sees a broken connection.
-            if liveness.try_send() {
+            if liveness.try_count_send() {
                 network.respond(response.map_or_else(ClientResult::Failed, ClientResult::Definite), reply);
             }
         });

@@ -9,11 +9,11 @@ use std::time::Duration;
 use engine::ShardId;
 use node::shard::message::CommittedEntry;
 use node::shard::reply::ReplyTo;
-use node::shard::request::Request;
+use node::shard::request::LeaderRequest;
 use raft::members::Members;
 use raft::types::LogId;
 
-use super::liveness::Liveness;
+use super::liveness::ProcessLiveness;
 use crate::check::InvariantChecker;
 use crate::clock::SimClock;
 use crate::fault_stats::FaultHandle;
@@ -26,7 +26,7 @@ pub(crate) struct MachineTiming {
     sync_latency: Cell<(u64, u64)>,
     stall_fault: RefCell<Option<FaultHandle>>,
     /// Error of the wall clock, in milliseconds.
-    wall_offset: Cell<i64>,
+    wall_offset_ms: Cell<i64>,
     wall_clock_fault: RefCell<Option<FaultHandle>>,
     rng: SimRng,
 }
@@ -41,7 +41,7 @@ impl MachineTiming {
         Rc::new(MachineTiming {
             sync_latency: Cell::new(SYNC_LATENCY_MS),
             stall_fault: RefCell::default(),
-            wall_offset: Cell::new(0),
+            wall_offset_ms: Cell::new(0),
             wall_clock_fault: RefCell::default(),
             rng,
         })
@@ -60,18 +60,18 @@ impl MachineTiming {
 
     /// Offsets the wall clock by `offset` milliseconds.
     pub(crate) fn skew_wall_clock(&self, offset: i64, fault: FaultHandle) {
-        self.wall_offset.set(offset);
+        self.wall_offset_ms.set(offset);
         self.wall_clock_fault.replace(Some(fault));
     }
 
     pub(crate) fn reset_wall_clock(&self) {
-        self.wall_offset.set(0);
+        self.wall_offset_ms.set(0);
         self.wall_clock_fault.replace(None);
     }
 
     fn read_wall_clock(&self, true_time: u64) -> u64 {
         self.wall_clock_fault.borrow().iter().for_each(FaultHandle::mark_effective);
-        true_time.saturating_add_signed(self.wall_offset.get())
+        true_time.saturating_add_signed(self.wall_offset_ms.get())
     }
 }
 
@@ -80,16 +80,16 @@ impl MachineTiming {
 const UPTIME_STEP_MS: u64 = 3_600_000;
 
 /// If set, the next leader that commits a joint membership crashes before it can send the final membership.
-pub(crate) type JointCrash = Rc<Cell<Option<FaultHandle>>>;
+pub(crate) type JointConsensusCrashTrigger = Rc<Cell<Option<FaultHandle>>>;
 
 /// The simulated host of one process.
 pub(crate) struct SimHost {
     pub(crate) node: u64,
     pub(crate) clock: SimClock,
     pub(crate) timing: Rc<MachineTiming>,
-    pub(crate) liveness: Arc<Liveness>,
+    pub(crate) liveness: Arc<ProcessLiveness>,
     pub(crate) checker: Rc<RefCell<InvariantChecker>>,
-    pub(crate) joint_crash: JointCrash,
+    pub(crate) joint_consensus_crash: JointConsensusCrashTrigger,
 }
 
 impl SimHost {
@@ -98,12 +98,12 @@ impl SimHost {
     }
 }
 
-impl raft::simulation::Host for SimHost {
-    fn boot_ms(&self) -> u64 {
-        self.clock.now() + self.node * UPTIME_STEP_MS
+impl raft::simulation::SimulatedHost for SimHost {
+    fn ms_since_boot(&self) -> u64 {
+        self.clock.now_ms() + self.node * UPTIME_STEP_MS
     }
 
-    fn wall_ms(&self) -> u64 {
+    fn wall_clock_ms(&self) -> u64 {
         self.timing.read_wall_clock(self.clock.wall_ms())
     }
 
@@ -121,8 +121,8 @@ impl raft::simulation::Host for SimHost {
     }
 }
 
-impl node::simulation::Host for SimHost {
-    fn on_requests(&self, shard: ShardId, requests: &[(Request, ReplyTo)]) {
+impl node::simulation::SimulatedNodeHost for SimHost {
+    fn on_requests(&self, shard: ShardId, requests: &[(LeaderRequest, ReplyTo)]) {
         let requests = requests.iter().map(|(request, _)| request);
         self.checker.borrow_mut().on_requests(self.node, shard, requests);
     }
@@ -137,32 +137,32 @@ impl node::simulation::Host for SimHost {
         let is_new = self.liveness.is_alive() && self.checker.borrow_mut().on_membership(shard, members);
         if is_new
             && members.is_joint()
-            && let Some(fault) = self.joint_crash.take()
+            && let Some(fault) = self.joint_consensus_crash.take()
         {
             self.liveness.crash_after_sends(0);
             fault.mark_effective();
         }
     }
 
-    fn on_opened(&self, shard: ShardId) {
+    fn on_replica_opened(&self, shard: ShardId) {
         if self.liveness.is_alive() {
             self.checker.borrow_mut().on_replica_opened(self.node, shard);
         }
     }
 
-    fn on_deleted(&self, shard: ShardId) {
+    fn on_replica_deleted(&self, shard: ShardId) {
         if self.liveness.is_alive() {
             self.checker.borrow_mut().on_replica_deleted(self.node, shard);
         }
     }
 
-    fn on_restored(&self, shard: ShardId, applied: LogId, hash: u64) {
+    fn on_snapshot_restored(&self, shard: ShardId, applied: LogId, hash: u64) {
         if self.liveness.is_alive() {
             self.checker.borrow_mut().on_snapshot_restored(self.node, shard, applied, hash);
         }
     }
 
-    fn on_installed(&self, shard: ShardId, applied: LogId, hash: u64) {
+    fn on_snapshot_installed(&self, shard: ShardId, applied: LogId, hash: u64) {
         if self.liveness.is_alive() {
             self.checker.borrow_mut().on_snapshot_installed(self.node, shard, applied, hash);
         }

@@ -21,22 +21,22 @@ pub(crate) enum CrashPoint {
 }
 
 /// The liveness of one process.
-pub(crate) struct Liveness {
+pub(crate) struct ProcessLiveness {
     disk: SimDisk,
     /// Number of messages and responses that the process may send before it crashes.
     sends_left: AtomicU64,
     cause: Mutex<Option<String>>,
 }
 
-impl std::fmt::Debug for Liveness {
+impl std::fmt::Debug for ProcessLiveness {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Liveness").field("cause", &*self.cause()).finish_non_exhaustive()
     }
 }
 
-impl Liveness {
-    pub(crate) fn new(disk: SimDisk) -> Arc<Liveness> {
-        Arc::new(Liveness { disk, sends_left: AtomicU64::new(u64::MAX), cause: Mutex::default() })
+impl ProcessLiveness {
+    pub(crate) fn new(disk: SimDisk) -> Arc<ProcessLiveness> {
+        Arc::new(ProcessLiveness { disk, sends_left: AtomicU64::new(u64::MAX), cause: Mutex::default() })
     }
 
     fn cause(&self) -> MutexGuard<'_, Option<String>> {
@@ -50,7 +50,7 @@ impl Liveness {
 
     /// Accounts for one outgoing message or response. Returns `false` if the process crashed before sending
     /// it.
-    pub(crate) fn try_send(&self) -> bool {
+    pub(crate) fn try_count_send(&self) -> bool {
         if !self.is_alive() {
             return false;
         }
@@ -92,18 +92,18 @@ impl Liveness {
 
 /// The liveness of each node's current process.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct LiveProcesses(Arc<Mutex<BTreeMap<u64, Arc<Liveness>>>>);
+pub(crate) struct LiveProcesses(Arc<Mutex<BTreeMap<u64, Arc<ProcessLiveness>>>>);
 
 impl LiveProcesses {
-    fn map(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<Liveness>>> {
+    fn lock_processes(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<ProcessLiveness>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn register(&self, node: u64, liveness: Arc<Liveness>) {
-        self.map().insert(node, liveness);
+    pub(crate) fn register(&self, node: u64, liveness: Arc<ProcessLiveness>) {
+        self.lock_processes().insert(node, liveness);
     }
 
-    pub(crate) fn get(&self, node: u64) -> Option<Arc<Liveness>> {
-        self.map().get(&node).filter(|liveness| liveness.is_alive()).cloned()
+    pub(crate) fn get(&self, node: u64) -> Option<Arc<ProcessLiveness>> {
+        self.lock_processes().get(&node).filter(|liveness| liveness.is_alive()).cloned()
     }
 }

@@ -9,6 +9,6 @@ mod sim_machine;
 
 pub(crate) use client_network::{ClientLink, ClientNetwork, ClientRequest, ClientResult};
 pub(crate) use host::MachineTiming;
-pub(crate) use liveness::{CrashPoint, LiveProcesses, Liveness};
+pub(crate) use liveness::{CrashPoint, LiveProcesses, ProcessLiveness};
 pub(crate) use process::{NodeState, SimProcess};
 pub(crate) use sim_machine::{CrashKind, MachineEnv, SimMachine};

@@ -7,18 +7,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::ShardId;
-use engine::lists::Page;
+use engine::lists::ListPage;
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 use futures_util::future::join3;
 use node::payments::PaymentWorker;
 use node::shard::payment_admission::{AdmitAll, SharedPaymentAdmission};
 use node::{Config, Env, LocalLists, Node, PageQuery};
 use payment::Provider;
-use raft::log::OnFatal;
+use raft::log::FatalErrorHook;
 use tokio::task::{JoinHandle, spawn_local};
 
 use super::host::SimHost;
-use super::liveness::Liveness;
+use super::liveness::ProcessLiveness;
 use crate::network::Dialer;
 use crate::provider::SimProvider;
 use crate::receiver::SimReceiver;
@@ -32,8 +32,8 @@ pub(crate) struct SimProcess {
     payment_worker: Rc<RefCell<Option<PaymentWorker>>>,
     /// The task that delivers events, serves other nodes' reads and waits for the node's eviction from the
     /// cluster.
-    services: Rc<RefCell<Option<JoinHandle<()>>>>,
-    eviction: Rc<OnceCell<String>>,
+    services_task: Rc<RefCell<Option<JoinHandle<()>>>>,
+    eviction_reason: Rc<OnceCell<String>>,
     job_count: Rc<Cell<usize>>,
 }
 
@@ -62,10 +62,10 @@ impl SimProcess {
         let (listener, task_state) = (dialer.listen(), Rc::clone(&state));
         let payment_worker = Rc::<RefCell<Option<PaymentWorker>>>::default();
         let (liveness, worker_slot) = (Arc::clone(&host.liveness), Rc::clone(&payment_worker));
-        let (services, eviction) =
+        let (services_task, eviction_reason) =
             (Rc::<RefCell<Option<JoinHandle<()>>>>::default(), Rc::<OnceCell<String>>::default());
-        let (services_slot, eviction_slot) = (Rc::clone(&services), Rc::clone(&eviction));
-        let _host_guard = node::simulation::enter(host.clone());
+        let (services_slot, eviction_slot) = (Rc::clone(&services_task), Rc::clone(&eviction_reason));
+        let _host_guard = node::simulation::enter_host(host.clone());
         runtime.spawn(async move {
             let provider_handle = provider.map(|provider| provider.provider_handle(&liveness));
             let admission = provider_handle.as_ref().map_or_else(
@@ -84,24 +84,32 @@ impl SimProcess {
                 Err(error) => *task_state.borrow_mut() = NodeState::Failed(error.to_string()),
             }
         });
-        SimProcess { runtime, host, state, payment_worker, services, eviction, job_count: Rc::default() }
+        SimProcess {
+            runtime,
+            host,
+            state,
+            payment_worker,
+            services_task,
+            eviction_reason,
+            job_count: Rc::default(),
+        }
     }
 
     /// Returns a handler for fatal log errors that terminates the process.
-    pub(crate) fn on_fatal(liveness: &Arc<Liveness>) -> OnFatal {
+    pub(crate) fn on_fatal(liveness: &Arc<ProcessLiveness>) -> FatalErrorHook {
         let liveness = Arc::clone(liveness);
-        OnFatal::new(move |error| liveness.terminate(&format!("fatal log error: {error}")))
+        FatalErrorHook::new(move |error| liveness.terminate(&format!("fatal log error: {error}")))
     }
 
     /// Advances time by one millisecond.
     pub(crate) fn step(&mut self) {
-        let _host_guard = node::simulation::enter(self.host.clone());
+        let _host_guard = node::simulation::enter_host(self.host.clone());
         self.runtime.step();
     }
 
     /// Resumes after a pause of `millis`. Timers that expired during the pause fire late.
     pub(crate) fn resume_after(&mut self, millis: u64) {
-        let _host_guard = node::simulation::enter(self.host.clone());
+        let _host_guard = node::simulation::enter_host(self.host.clone());
         self.runtime.resume_after(millis);
     }
 
@@ -110,8 +118,8 @@ impl SimProcess {
     }
 
     /// Returns why the node must leave the cluster, once it has learned that.
-    pub(crate) fn eviction(&self) -> Option<&String> {
-        self.eviction.get()
+    pub(crate) fn eviction_reason(&self) -> Option<&String> {
+        self.eviction_reason.get()
     }
 
     /// Returns the node's client for the payment provider, if it is running.
@@ -140,7 +148,7 @@ impl SimProcess {
         let NodeState::Up(node) = self.state() else { return false };
         self.state.replace(NodeState::Stopping);
         let (job_count, state) = (Rc::clone(&self.job_count), Rc::clone(&self.state));
-        let (payment_worker, services) = (self.payment_worker.take(), self.services.take());
+        let (payment_worker, services) = (self.payment_worker.take(), self.services_task.take());
         self.runtime.spawn(async move {
             node.transfer_leadership().await;
             let mut poll_interval = tokio::time::interval(Duration::from_millis(5));
@@ -164,10 +172,10 @@ impl SimProcess {
     /// Drops the process's tasks. The process must already be terminated, so that destructors have no
     /// external effect.
     pub(crate) fn destroy(self) {
-        let SimProcess { runtime, host, state, payment_worker, services, .. } = self;
-        let _host_guard = node::simulation::enter(host);
+        let SimProcess { runtime, host, state, payment_worker, services_task, .. } = self;
+        let _host_guard = node::simulation::enter_host(host);
         // The handle would keep the task's memory beyond the runtime's shutdown.
-        drop(services);
+        drop(services_task);
         runtime.shutdown();
         drop((state, payment_worker));
     }
@@ -176,30 +184,39 @@ impl SimProcess {
 async fn run_services(
     node: Arc<Node>,
     receiver: SimReceiver,
-    liveness: Arc<Liveness>,
+    liveness: Arc<ProcessLiveness>,
     eviction: Rc<OnceCell<String>>,
 ) {
     let record_eviction =
         async { eviction.set(node.wait_for_eviction().await).expect("it is set only here") };
-    join3(receiver.run_delivery(Arc::clone(&node), liveness), node.serve_reads(&NoLists), record_eviction)
-        .await;
+    join3(
+        receiver.run_delivery(Arc::clone(&node), liveness),
+        node.serve_remote_reads(&StubLocalLists),
+        record_eviction,
+    )
+    .await;
 }
 
 /// A stub that returns no reservation or order lists. The real implementation belongs to the server, and no
 /// simulated client reads these lists.
-struct NoLists;
+struct StubLocalLists;
 
-impl LocalLists for NoLists {
+impl LocalLists for StubLocalLists {
     async fn shard_reservations(
         &self,
         _: ShardId,
         _: u64,
         _: PageQuery<ReservationStatus>,
-    ) -> Option<Page<ReservationView>> {
+    ) -> Option<ListPage<ReservationView>> {
         None
     }
 
-    async fn shard_orders(&self, _: ShardId, _: u64, _: PageQuery<OrderStatus>) -> Option<Page<OrderView>> {
+    async fn shard_orders(
+        &self,
+        _: ShardId,
+        _: u64,
+        _: PageQuery<OrderStatus>,
+    ) -> Option<ListPage<OrderView>> {
         None
     }
 }

@@ -5,13 +5,13 @@ use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use node::access::Beacon;
+use node::waiting_lists::Beacon;
 use node::{Config, Env};
 use raft::disk::SimDisk;
 use raft::log::WriteMode;
 
-use super::host::{JointCrash, MachineTiming, SimHost};
-use super::liveness::{LiveProcesses, Liveness};
+use super::host::{JointConsensusCrashTrigger, MachineTiming, SimHost};
+use super::liveness::{LiveProcesses, ProcessLiveness};
 use super::process::{NodeState, SimProcess};
 use crate::check::InvariantChecker;
 use crate::clock::SimClock;
@@ -40,7 +40,7 @@ pub(crate) struct SimMachine {
     config: Config,
     env: MachineEnv,
     process: Option<SimProcess>,
-    liveness: Arc<Liveness>,
+    liveness: Arc<ProcessLiveness>,
     /// End of the current pause, and the fault that caused it.
     paused_until: u64,
     pause_fault: Option<FaultHandle>,
@@ -57,13 +57,13 @@ pub(crate) struct MachineEnv {
     pub(crate) provider: Option<Rc<SimProvider>>,
     pub(crate) receiver: SimReceiver,
     pub(crate) beacon: Beacon,
-    pub(crate) joint_crash: JointCrash,
+    pub(crate) joint_consensus_crash: JointConsensusCrashTrigger,
 }
 
 impl SimMachine {
     pub(crate) fn new(config: Config, timing: Rc<MachineTiming>, env: MachineEnv) -> SimMachine {
         let disk = SimDisk::new();
-        let liveness = Liveness::new(disk.clone());
+        let liveness = ProcessLiveness::new(disk.clone());
         liveness.terminate("not started");
         disk.kill();
         let node = config.node;
@@ -85,10 +85,18 @@ impl SimMachine {
     pub(crate) fn start(&mut self) {
         assert!(self.process.is_none(), "node {} is already running", self.node);
         self.env.network.reset_connections(self.node);
-        self.liveness = Liveness::new(self.disk.clone());
+        self.liveness = ProcessLiveness::new(self.disk.clone());
         self.env.processes.register(self.node, Arc::clone(&self.liveness));
-        let MachineEnv { clock, network, processes, checker, provider, receiver, beacon, joint_crash } =
-            self.env.clone();
+        let MachineEnv {
+            clock,
+            network,
+            processes,
+            checker,
+            provider,
+            receiver,
+            beacon,
+            joint_consensus_crash,
+        } = self.env.clone();
         let dialer = Dialer::new(self.node, Arc::clone(&self.liveness), processes, network);
         let host = Rc::new(SimHost {
             node: self.node,
@@ -96,7 +104,7 @@ impl SimMachine {
             timing: Rc::clone(&self.timing),
             liveness: Arc::clone(&self.liveness),
             checker,
-            joint_crash,
+            joint_consensus_crash,
         });
         let disk = self.disk.process_handle();
         disk.create_dir(Path::new("/")).expect("the disk has power");
@@ -123,7 +131,7 @@ impl SimMachine {
     /// Advances time by one millisecond.
     pub(crate) fn step(&mut self) {
         let Some(process) = &mut self.process else { return };
-        if self.env.clock.now() < self.paused_until {
+        if self.env.clock.now_ms() < self.paused_until {
             self.paused_ms += 1;
             self.pause_fault.iter().for_each(FaultHandle::mark_effective);
             return;
@@ -148,7 +156,7 @@ impl SimMachine {
     }
 
     /// Returns the liveness of the current or most recent process.
-    pub(crate) fn liveness(&self) -> &Arc<Liveness> {
+    pub(crate) fn liveness(&self) -> &Arc<ProcessLiveness> {
         &self.liveness
     }
 

@@ -31,9 +31,9 @@ pub(super) struct OneSidedReset {
     /// The node that sees the reset first.
     pub(super) first_node: u64,
     /// Delay until that node's in-flight data reaches its peer, in milliseconds.
-    pub(super) delivery_delay: u64,
+    pub(super) delivery_delay_ms: u64,
     /// Further delay until the peer sees the reset.
-    pub(super) notice_delay: u64,
+    pub(super) notice_delay_ms: u64,
 }
 
 impl SimConnection {
@@ -85,8 +85,8 @@ impl SimConnection {
 
     /// Resets the connection for `reset.first_node` only, leaving it half-open.
     pub(super) fn reset_one_side(&mut self, now: u64, reset: OneSidedReset) {
-        let arrives_at = now + reset.delivery_delay;
-        self.state = ConnectionState::HalfOpen { noticed_at: arrives_at + reset.notice_delay };
+        let arrives_at = now + reset.delivery_delay_ms;
+        self.state = ConnectionState::HalfOpen { noticed_at: arrives_at + reset.notice_delay_ms };
         for pipe in &self.pipes {
             if pipe.from == reset.first_node {
                 pipe.reset_for_writer(arrives_at);

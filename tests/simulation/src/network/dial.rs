@@ -9,26 +9,26 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use raft::peer::{Listener, Stream, Transport};
+use raft::peer::{Listener, SplitStream, Transport};
 use tokio::io::AsyncWrite;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
 use super::pipe::{Pipe, PipeReader};
 use super::sim_network::SimNetwork;
-use crate::machine::{LiveProcesses, Liveness};
+use crate::machine::{LiveProcesses, ProcessLiveness};
 
-const PORT: u16 = 9_000;
+const PEER_PORT: u16 = 9_000;
 
-pub(crate) fn address(node: u64) -> SocketAddr {
+pub(crate) fn peer_address(node: u64) -> SocketAddr {
     let last_octet = u8::try_from(node).expect("node ids fit in u8");
-    SocketAddr::from((Ipv4Addr::new(10, 0, 0, last_octet), PORT))
+    SocketAddr::from((Ipv4Addr::new(10, 0, 0, last_octet), PEER_PORT))
 }
 
 /// The peer transport of one process.
 #[derive(Clone)]
 pub(crate) struct Dialer {
     node: u64,
-    liveness: Arc<Liveness>,
+    liveness: Arc<ProcessLiveness>,
     processes: LiveProcesses,
     network: SimNetwork,
 }
@@ -42,7 +42,7 @@ impl std::fmt::Debug for Dialer {
 impl Dialer {
     pub(crate) fn new(
         node: u64,
-        liveness: Arc<Liveness>,
+        liveness: Arc<ProcessLiveness>,
         processes: LiveProcesses,
         network: SimNetwork,
     ) -> Dialer {
@@ -55,7 +55,7 @@ impl Dialer {
         SimListener { node: self.node, connections }
     }
 
-    async fn connect(&self, to: u64) -> io::Result<Stream> {
+    async fn connect(&self, to: u64) -> io::Result<SplitStream> {
         if self.network.is_cut(self.node, to) {
             // A partition drops the handshake. The caller's deadline ends the wait.
             pending::<()>().await;
@@ -64,28 +64,33 @@ impl Dialer {
         let refused = || io::Error::from(io::ErrorKind::ConnectionRefused);
         let incoming = self.network.listener(to).ok_or_else(refused)?;
         let peer_liveness = self.processes.get(to).ok_or_else(refused)?;
-        if !self.liveness.try_send() {
+        if !self.liveness.try_count_send() {
             pending::<()>().await;
         }
         let (outbound, inbound) = (Pipe::new(self.node, to), Pipe::new(to, self.node));
         self.network.add_connection([Arc::clone(&outbound), Arc::clone(&inbound)]);
         let accepted = self.stream(&inbound, &outbound, &peer_liveness);
-        incoming.send((accepted, address(self.node))).map_err(|_| refused())?;
+        incoming.send((accepted, peer_address(self.node))).map_err(|_| refused())?;
         Ok(self.stream(&outbound, &inbound, &self.liveness))
     }
 
-    fn stream(&self, outbound: &Arc<Pipe>, inbound: &Arc<Pipe>, liveness: &Arc<Liveness>) -> Stream {
+    fn stream(
+        &self,
+        outbound: &Arc<Pipe>,
+        inbound: &Arc<Pipe>,
+        liveness: &Arc<ProcessLiveness>,
+    ) -> SplitStream {
         let writer = PipeWriter {
             pipe: Arc::clone(outbound),
             network: self.network.clone(),
             liveness: Arc::clone(liveness),
         };
-        Stream { reader: Box::new(PipeReader(Arc::clone(inbound))), writer: Box::new(writer) }
+        SplitStream { reader: Box::new(PipeReader(Arc::clone(inbound))), writer: Box::new(writer) }
     }
 }
 
 impl Transport for Dialer {
-    fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Stream>> {
+    fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<SplitStream>> {
         Box::pin(async move {
             let address: SocketAddr = address.parse().map_err(io::Error::other)?;
             let SocketAddr::V4(v4) = address else { return Err(io::ErrorKind::HostUnreachable.into()) };
@@ -97,11 +102,11 @@ impl Transport for Dialer {
 /// The peer listener of one process.
 pub(crate) struct SimListener {
     node: u64,
-    connections: UnboundedReceiver<(Stream, SocketAddr)>,
+    connections: UnboundedReceiver<(SplitStream, SocketAddr)>,
 }
 
 impl Listener for SimListener {
-    fn accept(&mut self) -> BoxFuture<'_, io::Result<(Stream, SocketAddr)>> {
+    fn accept(&mut self) -> BoxFuture<'_, io::Result<(SplitStream, SocketAddr)>> {
         Box::pin(async {
             match self.connections.recv().await {
                 Some(connection) => Ok(connection),
@@ -111,7 +116,7 @@ impl Listener for SimListener {
     }
 
     fn address(&self) -> io::Result<SocketAddr> {
-        Ok(address(self.node))
+        Ok(peer_address(self.node))
     }
 }
 
@@ -119,12 +124,12 @@ impl Listener for SimListener {
 struct PipeWriter {
     pipe: Arc<Pipe>,
     network: SimNetwork,
-    liveness: Arc<Liveness>,
+    liveness: Arc<ProcessLiveness>,
 }
 
 impl AsyncWrite for PipeWriter {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        if !self.liveness.try_send() {
+        if !self.liveness.try_count_send() {
             return Poll::Ready(Ok(bytes.len()));
         }
         let arrives_at = self.network.arrival_time(self.pipe.from, self.pipe.to);

@@ -9,17 +9,22 @@ use crate::rng::SimRng;
 #[derive(Clone, Debug)]
 pub(crate) struct LinkConditions {
     /// Set while the link is cut. Data is held rather than dropped, because TCP would retransmit it.
-    pub(crate) cut: Option<FaultHandle>,
+    pub(crate) partition_fault: Option<FaultHandle>,
     /// Minimum and maximum latency in milliseconds.
-    pub(crate) latency: (u64, u64),
+    pub(crate) latency_range_ms: (u64, u64),
     pub(crate) delay_fault: Option<FaultHandle>,
     /// Percentage of segments that are lost and arrive only after retransmission.
     pub(crate) loss_percent: u64,
     pub(crate) loss_fault: Option<FaultHandle>,
 }
 
-const HEALTHY: LinkConditions =
-    LinkConditions { cut: None, latency: (1, 2), delay_fault: None, loss_percent: 0, loss_fault: None };
+const HEALTHY_LINK: LinkConditions = LinkConditions {
+    partition_fault: None,
+    latency_range_ms: (1, 2),
+    delay_fault: None,
+    loss_percent: 0,
+    loss_fault: None,
+};
 /// Minimum and maximum delay before a lost segment is retransmitted.
 pub(crate) const RETRANSMIT_DELAY_MS: (u64, u64) = (200, 600);
 
@@ -33,20 +38,20 @@ pub(crate) struct Links(BTreeMap<(u64, u64), LinkConditions>);
 
 impl Links {
     fn conditions(&self, from: u64, to: u64) -> &LinkConditions {
-        self.0.get(&(from, to)).unwrap_or(&HEALTHY)
+        self.0.get(&(from, to)).unwrap_or(&HEALTHY_LINK)
     }
 
     pub(crate) fn is_cut(&self, from: u64, to: u64) -> bool {
-        self.conditions(from, to).cut.is_some()
+        self.conditions(from, to).partition_fault.is_some()
     }
 
     /// Records that a cut blocked traffic, which makes the fault effective.
     pub(crate) fn record_blocked(&self, from: u64, to: u64) {
-        mark_effective(self.conditions(from, to).cut.as_ref());
+        mark_effective(self.conditions(from, to).partition_fault.as_ref());
     }
 
     pub(crate) fn update(&mut self, from: u64, to: u64, update: impl FnOnce(&mut LinkConditions)) {
-        update(self.0.entry((from, to)).or_insert(HEALTHY));
+        update(self.0.entry((from, to)).or_insert(HEALTHY_LINK));
     }
 
     /// Restores all links to health.
@@ -55,15 +60,15 @@ impl Links {
     }
 
     /// Returns a random delay for a segment that is sent now.
-    pub(crate) fn delay(&self, from: u64, to: u64, rng: &SimRng) -> u64 {
+    pub(crate) fn random_delay_ms(&self, from: u64, to: u64, rng: &SimRng) -> u64 {
         let conditions = self.conditions(from, to);
-        let (min, max) = conditions.latency;
-        let is_lost = conditions.loss_percent > 0 && rng.percent(conditions.loss_percent);
+        let (min, max) = conditions.latency_range_ms;
+        let is_lost = conditions.loss_percent > 0 && rng.percent_chance(conditions.loss_percent);
         let retransmit_delay =
             if is_lost { rng.in_range(RETRANSMIT_DELAY_MS.0..=RETRANSMIT_DELAY_MS.1) } else { 0 };
         let latency = rng.in_range(min..=max);
         mark_effective(conditions.loss_fault.as_ref().filter(|_| is_lost));
-        mark_effective(conditions.delay_fault.as_ref().filter(|_| latency > HEALTHY.latency.1));
+        mark_effective(conditions.delay_fault.as_ref().filter(|_| latency > HEALTHY_LINK.latency_range_ms.1));
         latency + retransmit_delay
     }
 }

@@ -7,6 +7,6 @@ mod link;
 mod pipe;
 mod sim_network;
 
-pub(crate) use dial::{Dialer, address};
+pub(crate) use dial::{Dialer, peer_address};
 pub(crate) use link::{LinkConditions, RETRANSMIT_DELAY_MS};
 pub(crate) use sim_network::{SegmentDelivery, SimNetwork};

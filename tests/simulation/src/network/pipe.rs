@@ -24,7 +24,7 @@ pub(crate) struct Pipe {
 struct PipeState {
     /// Segments with their arrival times.
     in_flight: VecDeque<(u64, Bytes)>,
-    arrived: VecDeque<Bytes>,
+    arrived_segments: VecDeque<Bytes>,
     unread_bytes: usize,
     /// The writer closed the pipe. Data in flight is still delivered.
     is_write_closed: bool,
@@ -99,7 +99,7 @@ impl Pipe {
         let mut bytes = 0;
         while let Some((_, segment)) = state.in_flight.pop_front_if(|(arrives_at, _)| *arrives_at <= now) {
             bytes += segment.len();
-            state.arrived.push_back(segment);
+            state.arrived_segments.push_back(segment);
         }
         if bytes > 0 || state.is_write_closed {
             state.read_waker.take().into_iter().for_each(Waker::wake);
@@ -142,7 +142,7 @@ impl Pipe {
         let state = self.state();
         state.reset.for_reader
             || state.is_read_closed
-            || (state.is_write_closed && state.in_flight.is_empty() && state.arrived.is_empty())
+            || (state.is_write_closed && state.in_flight.is_empty() && state.arrived_segments.is_empty())
     }
 }
 
@@ -155,13 +155,13 @@ impl AsyncRead for PipeReader {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let mut state = self.0.state();
-        if let Some(mut segment) = state.arrived.pop_front() {
+        if let Some(mut segment) = state.arrived_segments.pop_front() {
             let count = segment.len().min(buffer.remaining());
             buffer.put_slice(&segment[..count]);
             segment.advance(count);
             state.unread_bytes -= count;
             if !segment.is_empty() {
-                state.arrived.push_front(segment);
+                state.arrived_segments.push_front(segment);
             }
             state.write_waker.take().into_iter().for_each(Waker::wake);
             return Poll::Ready(Ok(()));

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use raft::peer::Stream;
+use raft::peer::SplitStream;
 use tokio::sync::mpsc::UnboundedSender;
 
 use super::connection::{OneSidedReset, SimConnection};
@@ -21,13 +21,13 @@ const NOTICE_DELAY_MS: RangeInclusive<u64> = 20..=1_000;
 
 /// The simulated network. Clones share its state.
 #[derive(Clone, Debug)]
-pub(crate) struct SimNetwork(Arc<Mutex<Inner>>);
+pub(crate) struct SimNetwork(Arc<Mutex<NetworkState>>);
 
 /// The sender of a node's accept queue.
-pub(super) type AcceptSender = UnboundedSender<(Stream, SocketAddr)>;
+pub(super) type AcceptSender = UnboundedSender<(SplitStream, SocketAddr)>;
 
 #[derive(Debug)]
-struct Inner {
+struct NetworkState {
     now: u64,
     links: Links,
     rng: SimRng,
@@ -48,17 +48,17 @@ pub(crate) struct SegmentDelivery {
 impl SimNetwork {
     pub(crate) fn new(rng: SimRng) -> SimNetwork {
         let (links, listeners, connections) = (Links::default(), BTreeMap::new(), Vec::new());
-        SimNetwork(Arc::new(Mutex::new(Inner { now: 0, links, rng, listeners, connections })))
+        SimNetwork(Arc::new(Mutex::new(NetworkState { now: 0, links, rng, listeners, connections })))
     }
 
-    fn inner(&self) -> MutexGuard<'_, Inner> {
+    fn lock_state(&self) -> MutexGuard<'_, NetworkState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Advances to `now` and delivers the data that is due on links that are not cut.
     pub(crate) fn advance(&self, now: u64) -> Vec<SegmentDelivery> {
         let open_pipes = {
-            let mut inner = self.inner();
+            let mut inner = self.lock_state();
             inner.now = now;
             inner.connections.retain_mut(|connection| connection.advance(now));
             let mut open_pipes = Vec::new();
@@ -89,22 +89,22 @@ impl SimNetwork {
 
     /// Returns the arrival time of a segment that is sent now.
     pub(super) fn arrival_time(&self, from: u64, to: u64) -> u64 {
-        let inner = self.inner();
-        inner.now + inner.links.delay(from, to, &inner.rng)
+        let inner = self.lock_state();
+        inner.now + inner.links.random_delay_ms(from, to, &inner.rng)
     }
 
     /// Changes the conditions of one direction of a link.
     pub(crate) fn update_link(&self, from: u64, to: u64, update: impl FnOnce(&mut LinkConditions)) {
-        self.inner().links.update(from, to, update);
+        self.lock_state().links.update(from, to, update);
     }
 
     pub(crate) fn heal_links(&self) {
-        self.inner().links.clear();
+        self.lock_state().links.clear();
     }
 
     /// Returns whether either direction between two nodes is cut, which blocks a handshake.
     pub(super) fn is_cut(&self, from: u64, to: u64) -> bool {
-        let inner = self.inner();
+        let inner = self.lock_state();
         let cut = [(from, to), (to, from)].into_iter().find(|&(from, to)| inner.links.is_cut(from, to));
         cut.inspect(|&(from, to)| inner.links.record_blocked(from, to)).is_some()
     }
@@ -114,15 +114,15 @@ impl SimNetwork {
     /// About half reset for one side first. That side's recent data then reaches the peer late, interleaved
     /// with or after the data of a newer connection.
     pub(crate) fn break_connections(&self, node: u64) -> bool {
-        let mut inner = self.inner();
-        let Inner { now, rng, connections, .. } = &mut *inner;
+        let mut inner = self.lock_state();
+        let NetworkState { now, rng, connections, .. } = &mut *inner;
         let mut has_any = false;
         for connection in connections_of(connections, node) {
             has_any = true;
-            if rng.percent(50) {
+            if rng.percent_chance(50) {
                 connection.reset();
             } else {
-                let first_node = if rng.percent(50) { node } else { connection.peer_of(node) };
+                let first_node = if rng.percent_chance(50) { node } else { connection.peer_of(node) };
                 let until = *now + rng.in_range(STALL_MS);
                 connection.stall(until, random_reset(rng, first_node));
             }
@@ -132,10 +132,10 @@ impl SimNetwork {
 
     /// Breaks the connections of a killed process. About half reset for its side first.
     pub(crate) fn on_process_killed(&self, node: u64) {
-        let mut inner = self.inner();
-        let Inner { now, rng, connections, .. } = &mut *inner;
+        let mut inner = self.lock_state();
+        let NetworkState { now, rng, connections, .. } = &mut *inner;
         for connection in connections_of(connections, node) {
-            if rng.percent(50) {
+            if rng.percent_chance(50) {
                 connection.reset();
             } else {
                 connection.reset_one_side(*now, random_reset(rng, node));
@@ -145,31 +145,31 @@ impl SimNetwork {
 
     /// Resets all connections of `node` for both sides, except half-open ones, whose late data still arrives.
     pub(crate) fn reset_connections(&self, node: u64) {
-        connections_of(&mut self.inner().connections, node).for_each(SimConnection::reset);
+        connections_of(&mut self.lock_state().connections, node).for_each(SimConnection::reset);
     }
 
     /// Resets all stalled and half-open connections, discarding their late data.
     pub(crate) fn reset_faulted_connections(&self) {
-        let connections = &mut self.inner().connections;
+        let connections = &mut self.lock_state().connections;
         connections.iter_mut().filter(|connection| connection.is_faulted()).for_each(SimConnection::reset);
     }
 
     /// Registers the accept queue of `node`.
     pub(super) fn listen(&self, node: u64, incoming: AcceptSender) {
-        self.inner().listeners.insert(node, incoming);
+        self.lock_state().listeners.insert(node, incoming);
     }
 
     pub(crate) fn stop_listening(&self, node: u64) {
-        self.inner().listeners.remove(&node);
+        self.lock_state().listeners.remove(&node);
     }
 
     /// Returns the accept queue of `node` if it is listening.
     pub(super) fn listener(&self, node: u64) -> Option<AcceptSender> {
-        self.inner().listeners.get(&node).cloned()
+        self.lock_state().listeners.get(&node).cloned()
     }
 
     pub(super) fn add_connection(&self, pipes: [Arc<Pipe>; 2]) {
-        self.inner().connections.push(SimConnection::new(pipes));
+        self.lock_state().connections.push(SimConnection::new(pipes));
     }
 }
 
@@ -182,7 +182,7 @@ fn connections_of(connections: &mut [SimConnection], node: u64) -> impl Iterator
 fn random_reset(rng: &SimRng, first_node: u64) -> OneSidedReset {
     OneSidedReset {
         first_node,
-        delivery_delay: rng.in_range(DELIVERY_DELAY_MS),
-        notice_delay: rng.in_range(NOTICE_DELAY_MS),
+        delivery_delay_ms: rng.in_range(DELIVERY_DELAY_MS),
+        notice_delay_ms: rng.in_range(NOTICE_DELAY_MS),
     }
 }

@@ -23,7 +23,7 @@ pub(super) fn node_config(base_url: &str, plan: &ProviderPlan) -> Config {
             read: seconds(1),
             create: seconds(1),
             confirm: seconds(2),
-            settle: seconds(2),
+            settlement: seconds(2),
         }
     } else {
         Timeouts::default()
@@ -35,7 +35,7 @@ pub(super) fn node_config(base_url: &str, plan: &ProviderPlan) -> Config {
         webhook_secrets: Vec::new(),
         timeouts,
         refund_recheck_interval: seconds(24 * 60 * 60),
-        window: seconds(plan.window_secs),
+        payment_window: seconds(plan.payment_window_secs),
         event_poll_interval: seconds(3),
     }
 }
@@ -45,7 +45,7 @@ fn node_account(account: simulator::Account) -> Account {
         name: account.id.parse().expect("valid account name"),
         secret_key: Secret::new(&account.secret_key).expect("valid secret key"),
         publishable_key: account.publishable_key,
-        rates: AccountRateLimits::default(),
+        rate_limits: AccountRateLimits::default(),
         is_retired: false,
     }
 }

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use crate::rng::SimRng;
 
 /// Kinds of faults inside the provider, as opposed to faults of the network link to it.
-const KINDS: [&str; 18] = [
+const FAULT_TEMPLATES: [&str; 18] = [
     "kind = \"reset_before\"",
     "kind = \"reset_after\"",
     "kind = \"delay_before\"\nmilliseconds = 3000",
@@ -27,13 +27,14 @@ const KINDS: [&str; 18] = [
 ];
 
 /// Maximum number of times that a fault fires. Bounded so that every payment can finish eventually.
-const TIMES_MAX: u64 = 12;
+const FAULT_FIRINGS_MAX: u64 = 12;
 
 /// Returns a script with up to five random faults.
-pub(super) fn fault_script(rng: &SimRng) -> String {
+pub(super) fn random_fault_script(rng: &SimRng) -> String {
     let mut script = format!("seed = {}\n", rng.below(1 << 32));
     for _ in 0..rng.below(6) {
-        let (kind, percent, times) = (*rng.choose(&KINDS), rng.in_range(3..=30), rng.in_range(1..=TIMES_MAX));
+        let (kind, percent, times) =
+            (*rng.choose(&FAULT_TEMPLATES), rng.in_range(3..=30), rng.in_range(1..=FAULT_FIRINGS_MAX));
         write!(script, "\n[[fault]]\n{kind}\nprobability = 0.{percent:02}\ntimes = {times}\n")
             .expect("writing to a String cannot fail");
     }

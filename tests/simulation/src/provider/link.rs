@@ -17,19 +17,23 @@ pub(super) type ReplySender = oneshot::Sender<CallResult>;
 
 /// The current behavior of the link to the provider.
 #[derive(Clone, Debug)]
-pub(crate) struct ProviderConditions {
+pub(crate) struct ProviderLinkConditions {
     pub(crate) is_unreachable: bool,
     /// Percentage of requests, and of responses, that are lost.
     pub(crate) loss_percent: u64,
     /// Minimum and maximum one-way latency in milliseconds.
-    pub(crate) latency: (u64, u64),
+    pub(crate) latency_range_ms: (u64, u64),
     /// The fault that caused these conditions.
     pub(crate) fault: Option<FaultHandle>,
 }
 
-impl ProviderConditions {
-    pub(crate) const HEALTHY: ProviderConditions =
-        ProviderConditions { is_unreachable: false, loss_percent: 0, latency: (5, 60), fault: None };
+impl ProviderLinkConditions {
+    pub(crate) const HEALTHY: ProviderLinkConditions = ProviderLinkConditions {
+        is_unreachable: false,
+        loss_percent: 0,
+        latency_range_ms: (5, 60),
+        fault: None,
+    };
 
     fn mark_fault_effective(&self) {
         self.fault.iter().for_each(FaultHandle::mark_effective);
@@ -44,22 +48,23 @@ pub(crate) struct ProviderLink(Arc<Mutex<LinkState>>);
 struct LinkState {
     now: u64,
     rng: SimRng,
-    conditions: ProviderConditions,
+    conditions: ProviderLinkConditions,
     requests: DelayQueue<(Request<Bytes>, ReplySender)>,
     responses: DelayQueue<(CallResult, ReplySender)>,
 }
 
 impl LinkState {
     fn arrival_time(&self) -> u64 {
-        let latency = self.rng.in_range(self.conditions.latency.0..=self.conditions.latency.1);
-        if latency > ProviderConditions::HEALTHY.latency.1 {
+        let latency =
+            self.rng.in_range(self.conditions.latency_range_ms.0..=self.conditions.latency_range_ms.1);
+        if latency > ProviderLinkConditions::HEALTHY.latency_range_ms.1 {
             self.conditions.mark_fault_effective();
         }
         self.now + latency
     }
 
     fn should_drop(&self) -> bool {
-        let is_lost = self.rng.percent(self.conditions.loss_percent);
+        let is_lost = self.rng.percent_chance(self.conditions.loss_percent);
         if is_lost {
             self.conditions.mark_fault_effective();
         }
@@ -77,7 +82,7 @@ impl ProviderLink {
         let state = LinkState {
             now: 0,
             rng,
-            conditions: ProviderConditions::HEALTHY,
+            conditions: ProviderLinkConditions::HEALTHY,
             requests: DelayQueue::default(),
             responses: DelayQueue::default(),
         };
@@ -88,7 +93,7 @@ impl ProviderLink {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn set_conditions(&self, conditions: ProviderConditions) {
+    pub(crate) fn set_conditions(&self, conditions: ProviderLinkConditions) {
         self.state().conditions = conditions;
     }
 

@@ -8,6 +8,6 @@ mod plan;
 mod provider;
 mod transport;
 
-pub(crate) use link::ProviderConditions;
+pub(crate) use link::ProviderLinkConditions;
 pub(crate) use plan::ProviderPlan;
 pub(crate) use provider::SimProvider;

@@ -1,6 +1,6 @@
 //! The parameters of the simulated payment provider, chosen from the seed before a run.
 
-use super::fault_script::fault_script;
+use super::fault_script::random_fault_script;
 use crate::rng::SimRng;
 
 #[derive(Clone, Debug)]
@@ -10,7 +10,7 @@ pub(crate) struct ProviderPlan {
     /// Whether nodes may time out calls that the provider is still processing.
     pub(crate) has_short_timeouts: bool,
     /// The time that a buyer has to authorize a payment.
-    pub(crate) window_secs: u64,
+    pub(crate) payment_window_secs: u64,
     /// Percentage of events whose webhook is never delivered.
     pub(crate) webhook_loss_percent: u64,
     /// Whether payments are captured in the dashboard. Such a payment may get no order and must then be
@@ -23,11 +23,11 @@ impl ProviderPlan {
     /// state machine version 1 cannot record a partial capture.
     pub(crate) fn random(rng: &SimRng, is_upgrade: bool) -> ProviderPlan {
         ProviderPlan {
-            fault_script: fault_script(rng),
-            has_short_timeouts: rng.percent(50),
-            window_secs: *rng.choose(&[2, 4, 10, 120]),
+            fault_script: random_fault_script(rng),
+            has_short_timeouts: rng.percent_chance(50),
+            payment_window_secs: *rng.choose(&[2, 4, 10, 120]),
             webhook_loss_percent: *rng.choose(&[0, 30, 30, 100]),
-            has_dashboard_captures: !is_upgrade && rng.percent(60),
+            has_dashboard_captures: !is_upgrade && rng.percent_chance(60),
         }
     }
 }

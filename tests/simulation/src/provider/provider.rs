@@ -16,7 +16,7 @@ use super::link::ProviderLink;
 use super::transport::ProviderTransport;
 use super::{ProviderPlan, config};
 use crate::clock::{EPOCH_MS, SimClock};
-use crate::machine::Liveness;
+use crate::machine::ProcessLiveness;
 use crate::rng::SimRng;
 use crate::stepped_runtime::SteppedRuntime;
 
@@ -63,9 +63,9 @@ impl SimProvider {
 
     /// Advances time by one millisecond.
     pub(crate) fn step(&self) {
-        self.simulator.advance(Duration::from_millis(1));
+        self.simulator.advance_clock(Duration::from_millis(1));
         let mut runtime = self.runtime.borrow_mut();
-        for (request, reply) in self.link.take_due_requests(self.clock.now()) {
+        for (request, reply) in self.link.take_due_requests(self.clock.now_ms()) {
             let (simulator, link) = (Rc::clone(&self.simulator), self.link.clone());
             runtime.spawn(async move { link.send_response(simulator.handle(request).await, reply) });
         }
@@ -74,8 +74,8 @@ impl SimProvider {
     }
 
     /// Moves the provider's clock forward.
-    pub(crate) fn skip(&self, millis: u64) {
-        self.simulator.advance(Duration::from_millis(millis));
+    pub(crate) fn skip_time(&self, millis: u64) {
+        self.simulator.advance_clock(Duration::from_millis(millis));
     }
 
     pub(crate) fn link(&self) -> &ProviderLink {
@@ -83,7 +83,7 @@ impl SimProvider {
     }
 
     /// Creates the provider handle for a node's process. Must be called inside that process's runtime.
-    pub(crate) fn provider_handle(&self, liveness: &Arc<Liveness>) -> ProviderHandle {
+    pub(crate) fn provider_handle(&self, liveness: &Arc<ProcessLiveness>) -> ProviderHandle {
         ProviderHandle::new(
             Arc::new(ProviderTransport::for_process(self.link.clone(), Arc::clone(liveness))),
             &self.config,

@@ -9,18 +9,18 @@ use payment::client::{RetryReason, Transport, TransportFuture};
 use tokio::sync::oneshot;
 
 use super::link::ProviderLink;
-use crate::machine::Liveness;
+use crate::machine::ProcessLiveness;
 
 /// A transport to the provider for a node or a client.
 #[derive(Debug)]
 pub(crate) struct ProviderTransport {
     link: ProviderLink,
-    liveness: Option<Arc<Liveness>>,
+    liveness: Option<Arc<ProcessLiveness>>,
 }
 
 impl ProviderTransport {
     /// Creates a transport that stops sending when the process crashes.
-    pub(super) fn for_process(link: ProviderLink, liveness: Arc<Liveness>) -> ProviderTransport {
+    pub(super) fn for_process(link: ProviderLink, liveness: Arc<ProcessLiveness>) -> ProviderTransport {
         ProviderTransport { link, liveness: Some(liveness) }
     }
 
@@ -33,7 +33,7 @@ impl ProviderTransport {
 impl Transport for ProviderTransport {
     fn round_trip(&self, request: Request<Bytes>, _response_max: usize) -> TransportFuture<'_> {
         Box::pin(async move {
-            if self.liveness.as_ref().is_some_and(|liveness| !liveness.try_send()) {
+            if self.liveness.as_ref().is_some_and(|liveness| !liveness.try_count_send()) {
                 // A crashed process sends nothing.
                 return pending().await;
             }

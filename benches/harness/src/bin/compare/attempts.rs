@@ -7,12 +7,12 @@
 use std::path::Path;
 
 use clap::Args;
-use harness::REFUSED;
+use harness::STATUS_REFUSED;
 
 use crate::baselines::Baseline;
 use crate::comparison::{Comparison, Metric};
 use crate::report::Report;
-use crate::setup::{CommonOptions, Setup};
+use crate::setup::{CommonOptions, LoadSetup};
 
 #[derive(Args)]
 pub(crate) struct Options {
@@ -24,14 +24,18 @@ pub(crate) struct Options {
 }
 
 pub(crate) fn run(options: &Options, binary: &Path) -> Report {
-    let setup = Setup::new(&options.common.http, REFUSED);
-    let cluster = setup.cluster("flashsale", binary);
-    let limited =
-        options.limited.then(|| Setup { has_limits: true, ..setup.clone() }.cluster("with limits", binary));
-    let bare = setup.baseline(Baseline::Bare, &cluster);
-    let comparison =
-        Comparison::run([Some(cluster), limited, setup.against(&options.common), bare], &options.common);
+    let setup = LoadSetup::new(&options.common.http, STATUS_REFUSED);
+    let cluster = setup.start_cluster_target("flashsale", binary);
+    let limited = options
+        .limited
+        .then(|| LoadSetup { has_limits: true, ..setup.clone() }.start_cluster_target("with limits", binary));
+    let bare = setup.start_baseline_target(Baseline::Bare, &cluster);
+    let comparison = Comparison::run(
+        [Some(cluster), limited, setup.start_other_build_target(&options.common), bare],
+        &options.common,
+    );
     let bare = Baseline::Bare.name();
-    let row = comparison.row("Refusal: CPU time of all nodes ÷ bare axum", Metric::Cpu, bare, "at most 1.2");
+    let row =
+        comparison.ratio_row("Refusal: CPU time of all nodes ÷ bare axum", Metric::Cpu, bare, "at most 1.2");
     comparison.report("attempts", &[bare], [row])
 }

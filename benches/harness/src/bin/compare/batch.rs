@@ -10,76 +10,93 @@ use std::path::Path;
 use std::rc::Rc;
 
 use clap::{Args, ValueEnum, value_parser};
-use harness::{GRANTED, REFUSED};
+use harness::{STATUS_GRANTED, STATUS_REFUSED};
 
 use crate::baselines::Baseline;
 use crate::comparison::{Comparison, Metric};
 use crate::report::Report;
-use crate::setup::{CommonOptions, Setup};
+use crate::setup::{CommonOptions, LoadSetup};
 
 /// The default batch size. A shop's backend sends batches of this size if it gets 100,000 attempts per second
 /// and collects them for 2 ms.
-pub(crate) const SIZE: u16 = 200;
+pub(crate) const DEFAULT_SIZE: u16 = 200;
 /// The default number of clients that send batches: four for each node.
-pub(crate) const CONNECTIONS: u16 = 12;
-const SINGLE: &str = "single";
+pub(crate) const DEFAULT_CONNECTIONS: u16 = 12;
+const NON_BATCH_TARGET_NAME: &str = "single";
 
 #[derive(Args)]
 #[command(mut_arg("rounds", |arg| arg.default_value("9")), mut_arg("seconds", |arg| arg.default_value("1")))]
 pub(crate) struct Options {
     /// The parts to run.
-    #[arg(value_enum, default_values_t = [Part::Refusals, Part::Holds])]
-    parts: Vec<Part>,
+    #[arg(value_enum, default_values_t = [BatchCase::Refusals, BatchCase::Holds])]
+    parts: Vec<BatchCase>,
     #[command(flatten)]
     pub(crate) common: CommonOptions,
     /// Number of attempts in a batch.
-    #[arg(long, default_value_t = SIZE, value_parser = value_parser!(u16).range(1..=1_000))]
+    #[arg(long, default_value_t = DEFAULT_SIZE, value_parser = value_parser!(u16).range(1..=1_000))]
     batch_size: u16,
     /// Number of clients that send batches. `--connections` applies to the single route.
-    #[arg(long, default_value_t = CONNECTIONS, value_parser = value_parser!(u16).range(1..))]
+    #[arg(long, default_value_t = DEFAULT_CONNECTIONS, value_parser = value_parser!(u16).range(1..))]
     batch_connections: u16,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
-enum Part {
+enum BatchCase {
     Refusals,
     Holds,
 }
 
 pub(crate) fn run(options: &Options, binary: &Path) -> Report {
-    Report::join(options.parts.iter().map(|part| match part {
-        Part::Refusals => refusals(options, binary),
-        Part::Holds => holds(options, binary),
+    Report::join(options.parts.iter().map(|case| match case {
+        BatchCase::Refusals => compare_refusals(options, binary),
+        BatchCase::Holds => compare_holds(options, binary),
     }))
 }
 
 /// Returns the setups for the non-batch endpoint and for the batch endpoint.
-fn setups(options: &Options, status: u16) -> (Setup, Setup) {
-    let single = Setup::new(&options.common.http, status);
+fn single_and_batch_setups(options: &Options, status: u16) -> (LoadSetup, LoadSetup) {
+    let single = LoadSetup::new(&options.common.http, status);
     (single.clone(), single.with_batches(options.batch_size.into(), options.batch_connections.into()))
 }
 
-fn refusals(options: &Options, binary: &Path) -> Report {
-    let (single, batched) = setups(options, REFUSED);
-    let cluster = batched.cluster("batched", binary);
-    let single = single.target(SINGLE, Rc::clone(&cluster.server));
-    let comparison =
-        Comparison::run([Some(cluster), batched.against(&options.common), Some(single)], &options.common);
-    let row = comparison.row("Batched refusals per second ÷ single ones", Metric::Rate, SINGLE, "at least 5");
-    comparison.report("refusals", &[SINGLE], [row])
+fn compare_refusals(options: &Options, binary: &Path) -> Report {
+    let (single, batched) = single_and_batch_setups(options, STATUS_REFUSED);
+    let cluster = batched.start_cluster_target("batched", binary);
+    let single = single.warm_up_target(NON_BATCH_TARGET_NAME, Rc::clone(&cluster.server));
+    let comparison = Comparison::run(
+        [Some(cluster), batched.start_other_build_target(&options.common), Some(single)],
+        &options.common,
+    );
+    let row = comparison.ratio_row(
+        "Batched refusals per second ÷ single ones",
+        Metric::Rate,
+        NON_BATCH_TARGET_NAME,
+        "at least 5",
+    );
+    comparison.report("refusals", &[NON_BATCH_TARGET_NAME], [row])
 }
 
-fn holds(options: &Options, binary: &Path) -> Report {
-    let (single, batched) = setups(options, GRANTED);
-    let cluster = batched.cluster("batched", binary);
-    let redis = batched.baseline(Baseline::Redis, &cluster);
+fn compare_holds(options: &Options, binary: &Path) -> Report {
+    let (single, batched) = single_and_batch_setups(options, STATUS_GRANTED);
+    let cluster = batched.start_cluster_target("batched", binary);
+    let redis = batched.start_baseline_target(Baseline::Redis, &cluster);
     // A separate cluster, so that the holds from batches do not slow the non-batch endpoint.
-    let single = single.cluster(SINGLE, binary);
-    let targets = [Some(cluster), batched.against(&options.common), Some(single), redis];
+    let single = single.start_cluster_target(NON_BATCH_TARGET_NAME, binary);
+    let targets = [Some(cluster), batched.start_other_build_target(&options.common), Some(single), redis];
     let (comparison, redis) = (Comparison::run(targets, &options.common), Baseline::Redis.name());
     let rows = [
-        comparison.row("Batched holds per second ÷ single ones", Metric::Rate, SINGLE, "at least 2.5"),
-        comparison.row("Batched holds per second ÷ axum + pipelined Redis", Metric::Rate, redis, "above 1"),
+        comparison.ratio_row(
+            "Batched holds per second ÷ single ones",
+            Metric::Rate,
+            NON_BATCH_TARGET_NAME,
+            "at least 2.5",
+        ),
+        comparison.ratio_row(
+            "Batched holds per second ÷ axum + pipelined Redis",
+            Metric::Rate,
+            redis,
+            "above 1",
+        ),
     ];
-    comparison.report("holds", &[SINGLE, redis], rows)
+    comparison.report("holds", &[NON_BATCH_TARGET_NAME, redis], rows)
 }

@@ -12,17 +12,17 @@ use procfs::process::Process;
 use rustix::process::{Pid, Signal, kill_process};
 
 /// The default number of nodes and of shards. Node `n`, counted from 0, is the preferred leader of shard `n`.
-pub(crate) const NODES: u16 = 3;
+pub(crate) const DEFAULT_NODE_COUNT: u16 = 3;
 /// Candidates for a cluster's first port. They are below the ephemeral range, where an outgoing connection
 /// could take a node's port while the node is stopped.
-const FIRST_PORTS: Range<u16> = 32_000..32_700;
+const FIRST_PORT_CANDIDATES: Range<u16> = 32_000..32_700;
 const CONFIG_FILE: &str = "cluster.toml";
 /// The configuration of the spare node, which joins later. Only this file lists that node, because it would
 /// otherwise take part in bootstrapping the cluster.
 const SPARE_CONFIG_FILE: &str = "cluster-with-spare.toml";
 
 /// The settings that all clusters share. The limits are those of `flashsale up`.
-const CONFIG: &str = r#"
+const BASE_CONFIG: &str = r#"
 [storage]
 data = "."
 
@@ -53,9 +53,9 @@ pub(crate) struct Topology {
 impl Default for Topology {
     fn default() -> Topology {
         Topology {
-            storage_nodes: NODES,
+            storage_nodes: DEFAULT_NODE_COUNT,
             gateways: 0,
-            shards: NODES,
+            shards: DEFAULT_NODE_COUNT,
             zones: None,
             threads: 1,
             heartbeat_ms: 100,
@@ -65,7 +65,7 @@ impl Default for Topology {
 
 impl Topology {
     /// Returns the numbers of the cluster's initial nodes. The range's `end` is the number of the spare node.
-    pub(crate) fn nodes(&self) -> Range<u16> {
+    pub(crate) fn initial_nodes(&self) -> Range<u16> {
         0..self.storage_nodes + self.gateways
     }
 
@@ -90,16 +90,18 @@ impl Cluster {
     /// reserved until the nodes run.
     pub(crate) fn create(binary: &Path, dir: PathBuf, topology: Topology) -> Cluster {
         assert!(!dir.exists(), "{} holds a partly filled cluster; delete it", dir.display());
-        let spare = topology.nodes().end;
+        let spare = topology.initial_nodes().end;
         let is_free = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
-        let first_port =
-            FIRST_PORTS.into_iter().find(|&first| (first..first + 2 * (spare + 1)).all(is_free)).unwrap();
+        let first_port = FIRST_PORT_CANDIDATES
+            .into_iter()
+            .find(|&first| (first..first + 2 * (spare + 1)).all(is_free))
+            .unwrap();
         fs::create_dir_all(&dir).unwrap();
         fs::write(dir.join("admin.token"), uuid::Uuid::new_v4().to_string()).unwrap();
         fs::write(dir.join("port"), first_port.to_string()).unwrap();
         let cluster = Cluster::open(binary, dir, topology);
         for (name, nodes) in [(CONFIG_FILE, 0..spare), (SPARE_CONFIG_FILE, 0..spare + 1)] {
-            fs::write(cluster.dir.join(name), cluster.config(nodes)).unwrap();
+            fs::write(cluster.dir.join(name), cluster.render_config(nodes)).unwrap();
         }
         cluster
     }
@@ -113,44 +115,45 @@ impl Cluster {
 
     /// Returns the text of a configuration file that lists `nodes`. It omits default zones and roles, so that
     /// flashsale 0.1.0 accepts the default topology.
-    fn config(&self, nodes: Range<u16>) -> String {
+    fn render_config(&self, nodes: Range<u16>) -> String {
         let Topology { storage_nodes, shards, threads, heartbeat_ms, .. } = self.topology;
         let mut config = format!(
-            "{CONFIG}threads = {threads}\n\n[cluster]\nname = \"benchmark\"\nshards = {shards}\n\
+            "{BASE_CONFIG}threads = {threads}\n\n[cluster]\nname = \"benchmark\"\nshards = {shards}\n\
              heartbeat = \"{heartbeat_ms}ms\"\nelection_timeout_min = \"{}ms\"\nelection_timeout_max = \"{}ms\"\n",
             3 * heartbeat_ms,
             6 * heartbeat_ms
         );
         for node in nodes {
-            let [http, peer] = [self.address(node), self.peer_address(node)]
+            let [http, peer] = [self.http_address(node), self.peer_address(node)]
                 .map(|address| format!(r#"{{ listen = "{address}" }}"#));
             write!(config, "\n[[node]]\nid = {}\nhttp = {http}\npeer = {peer}\n", node + 1).unwrap();
             if let Some(zone) = self.topology.zone(node) {
                 writeln!(config, "zone = \"zone-{zone}\"").unwrap();
             }
-            if (storage_nodes..self.topology.nodes().end).contains(&node) {
+            if (storage_nodes..self.topology.initial_nodes().end).contains(&node) {
                 config += "role = \"gateway\"\n";
             }
         }
         config
     }
 
-    pub(crate) fn address(&self, node: u16) -> SocketAddr {
+    pub(crate) fn http_address(&self, node: u16) -> SocketAddr {
         (Ipv4Addr::LOCALHOST, self.first_port + node).into()
     }
 
     pub(crate) fn peer_address(&self, node: u16) -> SocketAddr {
-        self.address(self.topology.nodes().end + 1 + node)
+        self.http_address(self.topology.initial_nodes().end + 1 + node)
     }
 
     /// Starts the initial nodes without waiting for them.
     pub(crate) fn start(&mut self) {
-        self.topology.nodes().for_each(|node| self.start_node(node, &[]));
+        self.topology.initial_nodes().for_each(|node| self.start_node(node, &[]));
     }
 
     /// Starts a node without waiting for it. It reaches the nodes in `proxies` at the addresses given there.
     pub(crate) fn start_node(&mut self, node: u16, proxies: &[(u16, SocketAddr)]) {
-        let config = if self.topology.nodes().contains(&node) { CONFIG_FILE } else { SPARE_CONFIG_FILE };
+        let config =
+            if self.topology.initial_nodes().contains(&node) { CONFIG_FILE } else { SPARE_CONFIG_FILE };
         let mut command = Command::new(&self.binary);
         command.args(["serve", "--node", &(node + 1).to_string(), "--config"]).arg(self.dir.join(config));
         for (peer, address) in proxies {

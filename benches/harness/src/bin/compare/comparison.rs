@@ -1,17 +1,17 @@
 //! Measures targets (servers under load) in alternating rounds, and reports medians and ranges over the
 //! rounds.
 
-use harness::sync_micros;
+use harness::measure_fdatasync_micros;
 use serde_json::{Value, json};
 
-use crate::report::{Report, Row, thousands};
+use crate::report::{RatioRow, Report, format_thousands};
 use crate::setup::CommonOptions;
-use crate::target::{Round, Target};
+use crate::target::{RoundResult, ServerUnderTest};
 
 /// Measured targets. The first is the subject, which is compared with the others.
 pub(crate) struct Comparison {
-    targets: Vec<Target>,
-    sync_micros: f64,
+    targets: Vec<ServerUnderTest>,
+    fdatasync_micros: f64,
 }
 
 /// What a ratio compares.
@@ -25,51 +25,56 @@ pub(crate) enum Metric {
 
 impl Comparison {
     pub(crate) fn run(
-        targets: impl IntoIterator<Item = Option<Target>>,
+        targets: impl IntoIterator<Item = Option<ServerUnderTest>>,
         options: &CommonOptions,
     ) -> Comparison {
-        let mut targets: Vec<Target> = targets.into_iter().flatten().collect();
-        let (sync_micros, rounds) = (sync_micros(), options.http.run.rounds());
+        let mut targets: Vec<ServerUnderTest> = targets.into_iter().flatten().collect();
+        let (fdatasync_micros, rounds) = (measure_fdatasync_micros(), options.http.run.rounds());
         for _ in 0..rounds {
-            targets.iter_mut().for_each(Target::measure);
+            targets.iter_mut().for_each(ServerUnderTest::measure_round);
             // Alternate the order, so that a drift in the machine's speed favors no target.
             targets.reverse();
         }
         if rounds % 2 == 1 {
             targets.reverse();
         }
-        if let Some(duration) = options.analysis.sample_duration() {
+        if let Some(duration) = options.analysis.profile_duration() {
             targets.iter_mut().for_each(|target| target.record_profile(duration));
         }
-        Comparison { targets, sync_micros }
+        Comparison { targets, fdatasync_micros }
     }
 
-    fn find(&self, name: &str) -> Option<&Target> {
+    fn find_target(&self, name: &str) -> Option<&ServerUnderTest> {
         self.targets.iter().find(|target| target.name == name)
     }
 
     /// Returns the subject's ratio to `baseline`, or `None` if the baseline was not measured.
-    pub(crate) fn row(
+    pub(crate) fn ratio_row(
         &self,
         measurement: &str,
         metric: Metric,
         baseline: &str,
         goal: &'static str,
-    ) -> Option<Row> {
-        let (subject, baseline) = (&self.targets[0], self.find(baseline)?);
-        let value = |round: &Round| match metric {
-            Metric::Cpu => round.cpu(),
-            Metric::Rate => round.rate,
+    ) -> Option<RatioRow> {
+        let (subject, baseline) = (&self.targets[0], self.find_target(baseline)?);
+        let value = |round: &RoundResult| match metric {
+            Metric::Cpu => round.total_cpu_us(),
+            Metric::Rate => round.attempts_per_second,
         };
         let figures = [subject, baseline].map(|target| {
-            let rate = thousands(target.median(|round| round.rate));
+            let rate = format_thousands(target.median(|round| round.attempts_per_second));
             match metric {
-                Metric::Cpu => format!("{:.1} µs ({rate}/s)", target.median(Round::cpu)),
+                Metric::Cpu => format!("{:.1} µs ({rate}/s)", target.median(RoundResult::total_cpu_us)),
                 Metric::Rate => format!("{rate}/s"),
             }
         });
         let ratio = subject.ratio_to(baseline, value);
-        Some(Row { measurement: measurement.to_owned(), figures: figures.join(" ÷ "), ratio, target: goal })
+        Some(RatioRow {
+            measurement: measurement.to_owned(),
+            figures: figures.join(" ÷ "),
+            ratio,
+            target: goal,
+        })
     }
 
     /// Reports all targets under `title`, with their ratios to `baselines` and to the `--against` build.
@@ -77,27 +82,28 @@ impl Comparison {
         &self,
         title: &str,
         baselines: &[&str],
-        rows: impl IntoIterator<Item = Option<Row>>,
+        rows: impl IntoIterator<Item = Option<RatioRow>>,
     ) -> Report {
-        let missing: Vec<&str> = baselines.iter().copied().filter(|name| self.find(name).is_none()).collect();
-        let baselines: Vec<&Target> =
-            baselines.iter().chain(&["against"]).filter_map(|name| self.find(name)).collect();
+        let missing: Vec<&str> =
+            baselines.iter().copied().filter(|name| self.find_target(name).is_none()).collect();
+        let baselines: Vec<&ServerUnderTest> =
+            baselines.iter().chain(&["against"]).filter_map(|name| self.find_target(name)).collect();
         let results: Vec<Value> = self.targets.iter().map(|target| target.to_json(&baselines)).collect();
         let mut lines = vec![format!("== {title}")];
-        lines.extend(table(&self.targets, &baselines));
+        lines.extend(format_table(&self.targets, &baselines));
         lines.extend(
             missing.iter().map(|name| format!("{name:<12} skipped: not installed or failed to start")),
         );
-        lines.extend(baselines.iter().map(|baseline| ratio_range(&self.targets[0], baseline)));
-        lines.extend(self.targets.iter().map(details));
-        lines.push(format!("fdatasync of 4 KiB: {:.0} µs", self.sync_micros));
-        let json = json!({ title: results, "missing": missing, "fdatasync_us": self.sync_micros });
+        lines.extend(baselines.iter().map(|baseline| format_ratio_range(&self.targets[0], baseline)));
+        lines.extend(self.targets.iter().map(format_cpu_breakdown));
+        lines.push(format!("fdatasync of 4 KiB: {:.0} µs", self.fdatasync_micros));
+        let json = json!({ title: results, "missing": missing, "fdatasync_us": self.fdatasync_micros });
         Report { text: lines.join("\n"), json, rows: rows.into_iter().flatten().collect() }
     }
 }
 
-fn table(targets: &[Target], baselines: &[&Target]) -> Vec<String> {
-    let ratios = |ratio: &dyn Fn(&Target) -> f64| {
+fn format_table(targets: &[ServerUnderTest], baselines: &[&ServerUnderTest]) -> Vec<String> {
+    let ratios = |ratio: &dyn Fn(&ServerUnderTest) -> f64| {
         baselines
             .iter()
             .map(|baseline| format!(" {:>w$.2}", ratio(baseline), w = ratio_header(baseline).chars().count()))
@@ -110,25 +116,27 @@ fn table(targets: &[Target], baselines: &[&Target]) -> Vec<String> {
         "", "attempts/s", "(min to max)", "CPU µs", "(min to max)", "p50 µs", "p99 µs"
     )];
     for target in targets {
-        let [min_cpu, cpu, max_cpu] = target.min_median_max(Round::cpu);
-        let [min_rate, rate, max_rate] = target.min_median_max(|round| round.rate);
+        let [min_cpu, cpu, max_cpu] = target.min_median_max(RoundResult::total_cpu_us);
+        let [min_rate, rate, max_rate] = target.min_median_max(|round| round.attempts_per_second);
         lines.push(format!(
             "{:<12} {rate:>10.0}{} {:>18} {cpu:>9.2}{} {:>18} {:>8.0} {:>8.0}",
             target.name,
-            ratios(&|baseline| target.ratio_to(baseline, |round| round.rate)[1]),
+            ratios(&|baseline| target.ratio_to(baseline, |round| round.attempts_per_second)[1]),
             format!("{min_rate:.0} to {max_rate:.0}"),
-            ratios(&|baseline| target.ratio_to(baseline, Round::cpu)[1]),
+            ratios(&|baseline| target.ratio_to(baseline, RoundResult::total_cpu_us)[1]),
             format!("{min_cpu:.2} to {max_cpu:.2}"),
-            target.median(|round| round.p50),
-            target.median(|round| round.p99),
+            target.median(|round| round.p50_us),
+            target.median(|round| round.p99_us),
         ));
     }
     lines
 }
 
-fn ratio_range(target: &Target, baseline: &Target) -> String {
-    let ([min_rate, _, max_rate], [min_cpu, _, max_cpu]) =
-        (target.ratio_to(baseline, |round| round.rate), target.ratio_to(baseline, Round::cpu));
+fn format_ratio_range(target: &ServerUnderTest, baseline: &ServerUnderTest) -> String {
+    let ([min_rate, _, max_rate], [min_cpu, _, max_cpu]) = (
+        target.ratio_to(baseline, |round| round.attempts_per_second),
+        target.ratio_to(baseline, RoundResult::total_cpu_us),
+    );
     format!(
         "{} {}: attempts/s {min_rate:.2} to {max_rate:.2}, CPU {min_cpu:.2} to {max_cpu:.2}",
         target.name,
@@ -136,7 +144,7 @@ fn ratio_range(target: &Target, baseline: &Target) -> String {
     )
 }
 
-fn details(target: &Target) -> String {
+fn format_cpu_breakdown(target: &ServerUnderTest) -> String {
     let groups: Vec<String> =
         target.cpu_by_thread_group().iter().map(|(group, cpu)| format!("{group} {cpu:.2}")).collect();
     let processes: Vec<String> = target.cpu_by_process().iter().map(|cpu| format!("{cpu:.2}")).collect();
@@ -146,11 +154,11 @@ fn details(target: &Target) -> String {
         target.name,
         groups.join(", "),
         processes.join(", "),
-        target.median(|round| round.client_cpu),
+        target.median(|round| round.client_cpu_us),
         profile.unwrap_or_default()
     )
 }
 
-fn ratio_header(baseline: &Target) -> String {
+fn ratio_header(baseline: &ServerUnderTest) -> String {
     format!("÷ {}", baseline.name)
 }

@@ -8,12 +8,12 @@
 use std::path::Path;
 
 use clap::Args;
-use harness::GRANTED;
+use harness::STATUS_GRANTED;
 
 use crate::baselines::Baseline;
 use crate::comparison::{Comparison, Metric};
 use crate::report::Report;
-use crate::setup::{CommonOptions, Setup};
+use crate::setup::{CommonOptions, LoadSetup};
 
 #[derive(Args)]
 pub(crate) struct Options {
@@ -25,14 +25,16 @@ pub(crate) struct Options {
 }
 
 pub(crate) fn run(options: &Options, binary: &Path) -> Report {
-    let setup = Setup::new(&options.common.http, GRANTED);
+    let setup = LoadSetup::new(&options.common.http, STATUS_GRANTED);
     let mut baselines = vec![Baseline::Redis];
     baselines.extend((!options.no_postgres).then_some(Baseline::Postgres));
-    let cluster = setup.cluster("flashsale", binary);
-    let others: Vec<_> = baselines.iter().map(|&baseline| setup.baseline(baseline, &cluster)).collect();
-    let targets = [Some(cluster), setup.against(&options.common)].into_iter().chain(others);
+    let cluster = setup.start_cluster_target("flashsale", binary);
+    let baseline_targets: Vec<_> =
+        baselines.iter().map(|&baseline| setup.start_baseline_target(baseline, &cluster)).collect();
+    let targets =
+        [Some(cluster), setup.start_other_build_target(&options.common)].into_iter().chain(baseline_targets);
     let comparison = Comparison::run(targets, &options.common);
-    let row = comparison.row(
+    let row = comparison.ratio_row(
         "Holds per second ÷ axum + Redis (fsync always, unreplicated)",
         Metric::Rate,
         Baseline::Redis.name(),

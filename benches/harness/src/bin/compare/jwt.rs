@@ -6,14 +6,14 @@
 use std::path::Path;
 
 use clap::Args;
-use harness::REFUSED;
+use harness::STATUS_REFUSED;
 
 use crate::comparison::{Comparison, Metric};
 use crate::report::Report;
-use crate::setup::{CommonOptions, Setup};
-use crate::target::Target;
+use crate::setup::{CommonOptions, LoadSetup};
+use crate::target::ServerUnderTest;
 
-const BUYER_ID: &str = "Buyer-Id";
+const BUYER_ID_TARGET_NAME: &str = "Buyer-Id";
 
 #[derive(Args)]
 #[command(mut_arg("rounds", |arg| arg.default_value("21")), mut_arg("seconds", |arg| arg.default_value("0.5")))]
@@ -23,23 +23,23 @@ pub(crate) struct Options {
 }
 
 pub(crate) fn run(options: &Options, binary: &Path) -> Report {
-    let plain = Setup::new(&options.common.http, REFUSED);
+    let plain = LoadSetup::new(&options.common.http, STATUS_REFUSED);
     let with_jwts = plain.clone().with_jwts();
     // Clients reuse their buyer only after the warm-up, because selling out needs a new buyer for each unit.
-    let repeat_buyers = |mut target: Target| {
+    let repeat_buyers = |mut target: ServerUnderTest| {
         target.load.workload.repeats_buyer = true;
         target
     };
     let targets = [
-        Some(with_jwts.cluster("JWT", binary)),
-        with_jwts.against(&options.common),
-        Some(plain.cluster(BUYER_ID, binary)),
+        Some(with_jwts.start_cluster_target("JWT", binary)),
+        with_jwts.start_other_build_target(&options.common),
+        Some(plain.start_cluster_target(BUYER_ID_TARGET_NAME, binary)),
     ];
     let comparison = Comparison::run(targets.map(|target| target.map(repeat_buyers)), &options.common);
     let measurement = "Refusal with a JWT seen before: CPU time ÷ one with `Buyer-Id`";
     comparison.report(
         "jwt",
-        &[BUYER_ID],
-        [comparison.row(measurement, Metric::Cpu, BUYER_ID, "at most 1.25")],
+        &[BUYER_ID_TARGET_NAME],
+        [comparison.ratio_row(measurement, Metric::Cpu, BUYER_ID_TARGET_NAME, "at most 1.25")],
     )
 }

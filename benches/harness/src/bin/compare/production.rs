@@ -8,25 +8,25 @@
 use std::path::Path;
 
 use clap::{Args, ValueEnum};
-use harness::{GRANTED, HttpOptions, REFUSED};
+use harness::{HttpOptions, STATUS_GRANTED, STATUS_REFUSED};
 
 use crate::baselines::Baseline;
 use crate::comparison::{Comparison, Metric};
 use crate::report::Report;
-use crate::setup::{CommonOptions, Setup};
+use crate::setup::{CommonOptions, LoadSetup};
 
 #[derive(Args)]
 #[command(mut_arg("rounds", |arg| arg.default_value("9")), mut_arg("seconds", |arg| arg.default_value("0.5")))]
 pub(crate) struct Options {
     /// The parts to run [default: every part].
     #[arg(value_enum)]
-    parts: Vec<Part>,
+    parts: Vec<ProductionCase>,
     #[command(flatten)]
     pub(crate) common: CommonOptions,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Part {
+pub(crate) enum ProductionCase {
     /// Refusals over TLS with keep-alive.
     Tls,
     /// Refusals with ES256 tokens that are signed in advance and sent once.
@@ -41,28 +41,33 @@ pub(crate) enum Part {
     Holds,
 }
 
-impl Part {
-    pub(crate) fn setup(self, options: &HttpOptions) -> Setup {
-        let has = |factor| self == factor || matches!(self, Part::All | Part::Holds);
-        let mut setup = Setup::new(options, if self == Part::Holds { GRANTED } else { REFUSED });
-        setup.has_limits = has(Part::Limits);
-        setup.load.workload.uses_tls = has(Part::Tls);
-        setup.load.workload.reconnects = has(Part::Connection);
-        if has(Part::Jwt) { setup.with_jwts() } else { setup }
+impl ProductionCase {
+    pub(crate) fn setup(self, options: &HttpOptions) -> LoadSetup {
+        let includes = |factor| self == factor || matches!(self, ProductionCase::All | ProductionCase::Holds);
+        let mut setup = LoadSetup::new(
+            options,
+            if self == ProductionCase::Holds { STATUS_GRANTED } else { STATUS_REFUSED },
+        );
+        setup.has_limits = includes(ProductionCase::Limits);
+        setup.load.workload.uses_tls = includes(ProductionCase::Tls);
+        setup.load.workload.reconnects = includes(ProductionCase::Connection);
+        if includes(ProductionCase::Jwt) { setup.with_jwts() } else { setup }
     }
 
     pub(crate) fn baseline(self) -> Baseline {
-        if self == Part::Holds { Baseline::Redis } else { Baseline::Bare }
+        if self == ProductionCase::Holds { Baseline::Redis } else { Baseline::Bare }
     }
 
-    fn measurement(self) -> &'static str {
+    fn row_label(self) -> &'static str {
         match self {
-            Part::Tls => "Refusal over TLS with keep-alive: CPU time ÷ axum",
-            Part::Jwt => "Refusal with a first-seen JWT: CPU time ÷ axum",
-            Part::Limits => "Refusal with limits on: CPU time ÷ axum",
-            Part::Connection => "Refusal on a new connection: CPU time ÷ axum",
-            Part::All => "Refusal with TLS, a first-seen JWT, limits and a new connection: CPU time ÷ axum",
-            Part::Holds => {
+            ProductionCase::Tls => "Refusal over TLS with keep-alive: CPU time ÷ axum",
+            ProductionCase::Jwt => "Refusal with a first-seen JWT: CPU time ÷ axum",
+            ProductionCase::Limits => "Refusal with limits on: CPU time ÷ axum",
+            ProductionCase::Connection => "Refusal on a new connection: CPU time ÷ axum",
+            ProductionCase::All => {
+                "Refusal with TLS, a first-seen JWT, limits and a new connection: CPU time ÷ axum"
+            }
+            ProductionCase::Holds => {
                 "Holds per second with TLS, first-seen JWTs, limits and new connections ÷ axum + Redis"
             }
         }
@@ -70,17 +75,18 @@ impl Part {
 }
 
 pub(crate) fn run(options: &Options, binary: &Path) -> Report {
-    let parts = if options.parts.is_empty() { Part::value_variants() } else { &options.parts };
-    Report::join(parts.iter().map(|&part| run_part(part, &options.common, binary)))
+    let cases = if options.parts.is_empty() { ProductionCase::value_variants() } else { &options.parts };
+    Report::join(cases.iter().map(|&case| run_case(case, &options.common, binary)))
 }
 
-fn run_part(part: Part, options: &CommonOptions, binary: &Path) -> Report {
-    let setup = part.setup(&options.http);
-    let cluster = setup.cluster("flashsale", binary);
-    let baseline = setup.baseline(part.baseline(), &cluster);
-    let comparison = Comparison::run([Some(cluster), setup.against(options), baseline], options);
+fn run_case(case: ProductionCase, options: &CommonOptions, binary: &Path) -> Report {
+    let setup = case.setup(&options.http);
+    let cluster = setup.start_cluster_target("flashsale", binary);
+    let baseline = setup.start_baseline_target(case.baseline(), &cluster);
+    let comparison =
+        Comparison::run([Some(cluster), setup.start_other_build_target(options), baseline], options);
     let (metric, baseline) =
-        (if part == Part::Holds { Metric::Rate } else { Metric::Cpu }, part.baseline().name());
-    let row = comparison.row(part.measurement(), metric, baseline, "");
-    comparison.report(part.to_possible_value().unwrap().get_name(), &[baseline], [row])
+        (if case == ProductionCase::Holds { Metric::Rate } else { Metric::Cpu }, case.baseline().name());
+    let row = comparison.ratio_row(case.row_label(), metric, baseline, "");
+    comparison.report(case.to_possible_value().unwrap().get_name(), &[baseline], [row])
 }

@@ -8,12 +8,12 @@ pub(crate) struct Report {
     pub(crate) text: String,
     /// The result as a JSON object.
     pub(crate) json: Value,
-    pub(crate) rows: Vec<Row>,
+    pub(crate) rows: Vec<RatioRow>,
 }
 
 /// A row of `compare table`. The type parameter is `String` if the row was parsed from JSON.
 #[derive(Deserialize, Serialize)]
-pub(crate) struct Row<Text = &'static str> {
+pub(crate) struct RatioRow<Text = &'static str> {
     pub(crate) measurement: String,
     /// The medians of both sides of the ratio, with their units.
     pub(crate) figures: String,
@@ -26,13 +26,13 @@ pub(crate) struct Row<Text = &'static str> {
 impl Report {
     /// Joins the reports of a scenario's parts. Their JSON objects must not share a key.
     pub(crate) fn join(parts: impl IntoIterator<Item = Report>) -> Report {
-        let mut whole = Report { text: String::new(), json: json!({}), rows: Vec::new() };
+        let mut joined = Report { text: String::new(), json: json!({}), rows: Vec::new() };
         for mut part in parts {
-            whole.text += &format!("{}\n\n", part.text.trim_end());
-            whole.json.as_object_mut().unwrap().append(part.json.as_object_mut().unwrap());
-            whole.rows.append(&mut part.rows);
+            joined.text += &format!("{}\n\n", part.text.trim_end());
+            joined.json.as_object_mut().unwrap().append(part.json.as_object_mut().unwrap());
+            joined.rows.append(&mut part.rows);
         }
-        whole
+        joined
     }
 
     pub(crate) fn print(mut self, options: &RunOptions) {
@@ -45,7 +45,7 @@ impl Report {
 }
 
 /// Rounds `value`, which is not negative, and separates its thousands with commas.
-pub(crate) fn thousands(value: f64) -> String {
+pub(crate) fn format_thousands(value: f64) -> String {
     let digits = format!("{value:.0}");
     let groups = digits.as_bytes().rchunks(3).rev().map(|group| str::from_utf8(group).unwrap());
     groups.collect::<Vec<_>>().join(",")

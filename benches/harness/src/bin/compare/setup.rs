@@ -5,15 +5,15 @@ use std::rc::Rc;
 
 use clap::Args;
 use harness::{
-    AUDIENCE, AnalysisOptions, Credentials, GRANTED, HttpOptions, ISSUER, Server, TokenIssuer, Workload,
-    sample_response,
+    AUDIENCE, AnalysisOptions, Credentials, HttpOptions, ISSUER, STATUS_GRANTED, ServerProcess, TokenIssuer,
+    Workload, sample_response,
 };
 
-use crate::baselines::{Baseline, EdgeOptions};
-use crate::target::{Load, Target};
+use crate::baselines::{Baseline, GuardOptions};
+use crate::target::{Load, ServerUnderTest};
 
 /// Enables every limit, with thresholds that the load never reaches.
-const LIMITS: [(&str, &str); 5] = [
+const GENEROUS_LIMITS: [(&str, &str); 5] = [
     ("FLASHSALE__LIMITS__PER_IP", "1000000/s burst 1000000"),
     ("FLASHSALE__LIMITS__PER_BUYER", "1000/s burst 1000"),
     ("FLASHSALE__LIMITS__GLOBAL", "1000000/s burst 1000000"),
@@ -31,30 +31,30 @@ pub(crate) struct CommonOptions {
 
 /// A load, and the configuration that a server needs for it.
 #[derive(Clone)]
-pub(crate) struct Setup {
+pub(crate) struct LoadSetup {
     pub(crate) load: Load,
     pub(crate) has_limits: bool,
 }
 
-impl Setup {
-    /// Returns a setup with the default workload, in which every attempt ends with `status`.
-    pub(crate) fn new(options: &HttpOptions, status: u16) -> Setup {
+impl LoadSetup {
+    /// Returns a setup with the default workload, in which every attempt ends with `expected_status`.
+    pub(crate) fn new(options: &HttpOptions, expected_status: u16) -> LoadSetup {
         let load = Load {
             workload: Workload::default(),
             connections: options.connections,
-            status,
+            expected_status,
             round_duration: options.run.round_duration(),
         };
-        Setup { load, has_limits: false }
+        LoadSetup { load, has_limits: false }
     }
 
-    pub(crate) fn with_jwts(mut self) -> Setup {
+    pub(crate) fn with_jwts(mut self) -> LoadSetup {
         self.load.workload.credentials = Credentials::Jwt(Rc::new(TokenIssuer::generate()));
         self
     }
 
     /// Changes the load to batches from `connections` clients.
-    pub(crate) fn with_batches(mut self, size: usize, connections: usize) -> Setup {
+    pub(crate) fn with_batches(mut self, size: usize, connections: usize) -> LoadSetup {
         (self.load.workload.batch_size, self.load.connections) = (Some(size), connections);
         self
     }
@@ -68,10 +68,10 @@ impl Setup {
 
     /// Starts a cluster with additional `settings`. If the load expects holds, adds enough stock to the
     /// sample product.
-    pub(crate) fn start_cluster(&self, binary: &Path, settings: &[(&str, &str)]) -> Server {
+    pub(crate) fn start_cluster(&self, binary: &Path, settings: &[(&str, &str)]) -> ServerProcess {
         let mut settings = settings.to_vec();
         if self.has_limits {
-            settings.extend(LIMITS);
+            settings.extend(GENEROUS_LIMITS);
         }
         if let Some(key_file) = self.key_file() {
             settings.extend([
@@ -82,43 +82,47 @@ impl Setup {
             ]);
         }
         let flags: &[&str] = if self.load.workload.uses_tls { &["--tls"] } else { &[] };
-        let server = Server::up(binary, flags, &settings);
-        if self.load.status == GRANTED {
-            server.add_stock(binary);
+        let server = ServerProcess::start_cluster_with_flags(binary, flags, &settings);
+        if self.load.expected_status == STATUS_GRANTED {
+            server.add_sample_stock(binary);
         }
         server
     }
 
     /// Returns a warmed-up target for a running cluster. Batch requests use the cluster's service token.
-    pub(crate) fn target(&self, name: &'static str, cluster: Rc<Server>) -> Target {
+    pub(crate) fn warm_up_target(&self, name: &'static str, cluster: Rc<ServerProcess>) -> ServerUnderTest {
         let mut load = self.load.clone();
         if load.workload.batch_size.is_some() {
             load.workload.credentials = Credentials::Service(cluster.token("service"));
         }
-        Target::warm_up(name, cluster, load)
+        ServerUnderTest::warm_up(name, cluster, load)
     }
 
     /// Starts a cluster and warms it up.
-    pub(crate) fn cluster(&self, name: &'static str, binary: &Path) -> Target {
-        self.target(name, Rc::new(self.start_cluster(binary, &[])))
+    pub(crate) fn start_cluster_target(&self, name: &'static str, binary: &Path) -> ServerUnderTest {
+        self.warm_up_target(name, Rc::new(self.start_cluster(binary, &[])))
     }
 
     /// Starts a cluster of the `--against` build, if one was given.
-    pub(crate) fn against(&self, options: &CommonOptions) -> Option<Target> {
-        Some(self.cluster("against", options.analysis.against.as_ref()?))
+    pub(crate) fn start_other_build_target(&self, options: &CommonOptions) -> Option<ServerUnderTest> {
+        Some(self.start_cluster_target("against", options.analysis.against.as_ref()?))
     }
 
     /// Starts a baseline that gets the same requests as `cluster`, presents the same certificate and returns
     /// responses of the same length. Returns `None` if its database is not available.
-    pub(crate) fn baseline(&self, baseline: Baseline, cluster: &Target) -> Option<Target> {
+    pub(crate) fn start_baseline_target(
+        &self,
+        baseline: Baseline,
+        cluster: &ServerUnderTest,
+    ) -> Option<ServerUnderTest> {
         let workload = Workload { reconnects: false, ..cluster.load.workload.clone() };
         let response_bytes = sample_response(cluster.server.addresses[0], &workload).len();
-        let edge = EdgeOptions {
+        let guard = GuardOptions {
             tls_dir: workload.uses_tls.then(|| cluster.server.data_dir().join("tls")),
             key_file: self.key_file().map(Into::into),
             limits: self.has_limits,
         };
-        let server = baseline.start(response_bytes, &edge)?;
-        Some(Target::warm_up(baseline.name(), Rc::new(server), cluster.load.clone()))
+        let server = baseline.start(response_bytes, &guard)?;
+        Some(ServerUnderTest::warm_up(baseline.name(), Rc::new(server), cluster.load.clone()))
     }
 }

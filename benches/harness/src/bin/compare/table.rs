@@ -12,7 +12,7 @@ use clap::builder::PossibleValuesParser;
 use serde::Deserialize;
 use serde_json::json;
 
-use crate::report::Row;
+use crate::report::RatioRow;
 
 /// The scenarios and their arguments. With these arguments the table takes about eight minutes on two cores,
 /// not counting the time to fill the clusters of `restart` with orders.
@@ -48,8 +48,8 @@ pub(crate) struct Options {
 
 /// The part of a scenario's JSON output that the table uses.
 #[derive(Deserialize)]
-struct Output {
-    rows: Vec<Row<String>>,
+struct ScenarioOutput {
+    rows: Vec<RatioRow<String>>,
     /// Baselines that could not be started.
     #[serde(default)]
     missing: Vec<String>,
@@ -57,8 +57,9 @@ struct Output {
 
 /// Prints the table. Returns a failure if a scenario fails or one of its baselines cannot be started.
 pub(crate) fn run(options: &Options) -> ExitCode {
-    let is_selected =
-        |name: &str| options.scenarios.is_empty() || options.scenarios.iter().any(|one| one == name);
+    let is_selected = |name: &str| {
+        options.scenarios.is_empty() || options.scenarios.iter().any(|selected| selected == name)
+    };
     let (mut rows, mut failures) = (Vec::new(), Vec::new());
     for (name, arguments) in SCENARIOS.into_iter().filter(|(name, _)| is_selected(name)) {
         if name == "restart" && options.against.is_none() && !options.quick {
@@ -78,13 +79,13 @@ pub(crate) fn run(options: &Options) -> ExitCode {
     if options.json {
         println!("{}", json!({ "rows": rows, "failures": failures }));
     } else {
-        println!("{}", markdown(&rows));
+        println!("{}", format_markdown(&rows));
     }
     failures.iter().for_each(|failure| eprintln!("the table is incomplete: {failure}"));
     if failures.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-fn run_scenario(name: &str, arguments: &str, options: &Options) -> Result<Output, String> {
+fn run_scenario(name: &str, arguments: &str, options: &Options) -> Result<ScenarioOutput, String> {
     let mut command = Command::new(std::env::current_exe().unwrap());
     command
         .args([name, "--json"])
@@ -102,9 +103,9 @@ fn run_scenario(name: &str, arguments: &str, options: &Options) -> Result<Output
     serde_json::from_slice(&output.stdout).map_err(|error| format!("invalid output: {error}"))
 }
 
-pub(crate) fn markdown(rows: &[Row<impl Display>]) -> String {
+pub(crate) fn format_markdown(rows: &[RatioRow<impl Display>]) -> String {
     let mut table = "| Measurement | Medians | Ratio (range) | Target |\n|---|---|---|---|".to_owned();
-    for Row { measurement, figures, ratio: [min, median, max], target } in rows {
+    for RatioRow { measurement, figures, ratio: [min, median, max], target } in rows {
         let range = if min < max { format!(" ({min:.2} to {max:.2})") } else { String::new() };
         table += &format!("\n| {measurement} | {figures} | {median:.2}{range} | {target} |");
     }

@@ -4,11 +4,14 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use harness::{HttpClients, Profile, Server, Workload, cpu_time, min_median_max, ratio, sample_response};
+use harness::{
+    CpuProfile, HttpClients, ServerProcess, Workload, cpu_time, min_median_max, ratio_min_median_max,
+    sample_response,
+};
 use serde_json::{Value, json};
 
 /// After its warm-up, a server must return only the expected status in one of at most this many short runs.
-const SETTLE_RUNS: usize = 20;
+const SETTLE_RUNS_MAX: usize = 20;
 const SETTLE_RUN_DURATION: Duration = Duration::from_millis(100);
 
 /// A closed-loop load.
@@ -17,72 +20,80 @@ pub(crate) struct Load {
     pub(crate) workload: Workload,
     pub(crate) connections: usize,
     /// The status that every attempt must have.
-    pub(crate) status: u16,
+    pub(crate) expected_status: u16,
     pub(crate) round_duration: Duration,
 }
 
 /// A server under one load, and its measurements.
-pub(crate) struct Target {
+pub(crate) struct ServerUnderTest {
     pub(crate) name: &'static str,
-    pub(crate) server: Rc<Server>,
+    pub(crate) server: Rc<ServerProcess>,
     pub(crate) load: Load,
-    rounds: Vec<Round>,
-    pub(crate) profile: Option<Profile>,
+    rounds: Vec<RoundResult>,
+    pub(crate) profile: Option<CpuProfile>,
 }
 
 /// The results of one round. `rate` is in attempts per second, latencies are in microseconds per request, and
 /// CPU times are in microseconds per attempt.
-pub(crate) struct Round {
-    pub(crate) rate: f64,
-    pub(crate) p50: f64,
-    pub(crate) p99: f64,
-    pub(crate) client_cpu: f64,
-    pub(crate) process_cpu: Vec<f64>,
-    pub(crate) thread_group_cpu: BTreeMap<&'static str, f64>,
+pub(crate) struct RoundResult {
+    pub(crate) attempts_per_second: f64,
+    pub(crate) p50_us: f64,
+    pub(crate) p99_us: f64,
+    pub(crate) client_cpu_us: f64,
+    pub(crate) process_cpu_us: Vec<f64>,
+    pub(crate) thread_group_cpu_us: BTreeMap<&'static str, f64>,
 }
 
-impl Round {
+impl RoundResult {
     /// Returns the CPU time of all the server's processes.
-    pub(crate) fn cpu(&self) -> f64 {
-        self.process_cpu.iter().sum()
+    pub(crate) fn total_cpu_us(&self) -> f64 {
+        self.process_cpu_us.iter().sum()
     }
 }
 
-impl Target {
+impl ServerUnderTest {
     /// Applies unmeasured load for the length of a round, and until every attempt has the expected status.
     /// This sells out the sample product unless stock was added.
-    pub(crate) fn warm_up(name: &'static str, server: Rc<Server>, load: Load) -> Target {
-        let target = Target { name, server, load, rounds: Vec::new(), profile: None };
-        let Load { workload, status, round_duration, .. } = &target.load;
-        let mut clients = target.clients();
-        clients.run_closed_loop(*round_duration, *status);
-        if !(0..SETTLE_RUNS).any(|_| clients.run_closed_loop(SETTLE_RUN_DURATION, *status).unexpected == 0) {
+    pub(crate) fn warm_up(name: &'static str, server: Rc<ServerProcess>, load: Load) -> ServerUnderTest {
+        let target = ServerUnderTest { name, server, load, rounds: Vec::new(), profile: None };
+        let Load { workload, expected_status, round_duration, .. } = &target.load;
+        let mut clients = target.connect_clients();
+        clients.run_closed_loop(*round_duration, *expected_status);
+        if !(0..SETTLE_RUNS_MAX)
+            .any(|_| clients.run_closed_loop(SETTLE_RUN_DURATION, *expected_status).unexpected_count == 0)
+        {
             let response = sample_response(target.server.addresses[0], workload);
-            panic!("{name}: expected status {status}, but got {:.1000}", String::from_utf8_lossy(&response));
+            panic!(
+                "{name}: expected status {expected_status}, but got {:.1000}",
+                String::from_utf8_lossy(&response)
+            );
         }
         target.server.wait_until_idle();
         target
     }
 
-    fn clients(&self) -> HttpClients {
+    fn connect_clients(&self) -> HttpClients {
         HttpClients::with_workload(&self.server.addresses, self.load.connections, &self.load.workload)
     }
 
     /// Runs and records one round.
-    pub(crate) fn measure(&mut self) {
+    pub(crate) fn measure_round(&mut self) {
         let cpu_times =
-            || self.server.pids.iter().map(|&pid| cpu_time::by_thread_group(pid)).collect::<Vec<_>>();
-        let (name, Load { status, round_duration, .. }) = (self.name, &self.load);
-        let mut clients = self.clients();
-        clients.presign(*round_duration);
+            || self.server.pids.iter().map(|&pid| cpu_time::nanos_by_thread_group(pid)).collect::<Vec<_>>();
+        let (name, Load { expected_status, round_duration, .. }) = (self.name, &self.load);
+        let mut clients = self.connect_clients();
+        clients.presign_tokens(*round_duration);
         let before = cpu_times();
-        let result = clients.run_closed_loop(*round_duration, *status);
+        let result = clients.run_closed_loop(*round_duration, *expected_status);
         let after = cpu_times();
-        assert_eq!(result.unexpected, 0, "{name}: some attempts had a status other than {status}");
+        assert_eq!(
+            result.unexpected_count, 0,
+            "{name}: some attempts had a status other than {expected_status}"
+        );
         drop(clients);
         self.server.wait_until_idle();
-        let requests = result.expected as f64;
-        let (mut process_cpu, mut thread_group_cpu) = (Vec::new(), BTreeMap::new());
+        let requests = result.expected_count as f64;
+        let (mut process_cpu_us, mut thread_group_cpu_us) = (Vec::new(), BTreeMap::new());
         for (before, after) in before.iter().zip(after) {
             let mut process_micros = 0.0;
             for (group, nanos) in after {
@@ -91,70 +102,79 @@ impl Target {
                 let before = before.get(group).copied().unwrap_or(0);
                 let micros = (nanos as f64 - before as f64) / 1e3 / requests;
                 process_micros += micros;
-                *thread_group_cpu.entry(group).or_insert(0.0) += micros;
+                *thread_group_cpu_us.entry(group).or_insert(0.0) += micros;
             }
-            process_cpu.push(process_micros);
+            process_cpu_us.push(process_micros);
         }
-        let latency = |quantile| result.latency.value_at_quantile(quantile) as f64;
-        self.rounds.push(Round {
-            rate: result.rate(),
-            p50: latency(0.5),
-            p99: latency(0.99),
-            client_cpu: result.micros_per_request(result.client_cpu),
-            process_cpu,
-            thread_group_cpu,
+        let latency = |quantile| result.latency_us.value_at_quantile(quantile) as f64;
+        self.rounds.push(RoundResult {
+            attempts_per_second: result.rate(),
+            p50_us: latency(0.5),
+            p99_us: latency(0.99),
+            client_cpu_us: result.micros_per_request(result.client_cpu_nanos),
+            process_cpu_us,
+            thread_group_cpu_us,
         });
     }
 
     /// Runs an extra round under `perf` to break down the measured CPU time.
     pub(crate) fn record_profile(&mut self, duration: Duration) {
-        let mut clients = self.clients();
-        clients.presign(duration);
-        let run_load = || drop(clients.run_closed_loop(duration, self.load.status));
-        self.profile = Some(Profile::record(&self.server.pids, self.median(Round::cpu), duration, run_load));
+        let mut clients = self.connect_clients();
+        clients.presign_tokens(duration);
+        let run_load = || drop(clients.run_closed_loop(duration, self.load.expected_status));
+        self.profile = Some(CpuProfile::record(
+            &self.server.pids,
+            self.median(RoundResult::total_cpu_us),
+            duration,
+            run_load,
+        ));
     }
 
-    pub(crate) fn min_median_max(&self, metric: impl Fn(&Round) -> f64) -> [f64; 3] {
+    pub(crate) fn min_median_max(&self, metric: impl Fn(&RoundResult) -> f64) -> [f64; 3] {
         min_median_max(&self.rounds, metric)
     }
 
-    pub(crate) fn median(&self, metric: impl Fn(&Round) -> f64) -> f64 {
+    pub(crate) fn median(&self, metric: impl Fn(&RoundResult) -> f64) -> f64 {
         self.min_median_max(metric)[1]
     }
 
     /// Returns the minimum, median and maximum of the per-round ratios of `metric` to that of `baseline`.
-    pub(crate) fn ratio_to(&self, baseline: &Target, metric: impl Fn(&Round) -> f64) -> [f64; 3] {
-        ratio(&self.rounds, &baseline.rounds, metric)
+    pub(crate) fn ratio_to(
+        &self,
+        baseline: &ServerUnderTest,
+        metric: impl Fn(&RoundResult) -> f64,
+    ) -> [f64; 3] {
+        ratio_min_median_max(&self.rounds, &baseline.rounds, metric)
     }
 
     /// Returns the median CPU time of each process.
     pub(crate) fn cpu_by_process(&self) -> Vec<f64> {
-        (0..self.server.pids.len()).map(|index| self.median(|round| round.process_cpu[index])).collect()
+        (0..self.server.pids.len()).map(|index| self.median(|round| round.process_cpu_us[index])).collect()
     }
 
     /// Returns the median CPU time of each thread group, summed over all processes.
     pub(crate) fn cpu_by_thread_group(&self) -> BTreeMap<&'static str, f64> {
-        let groups = self.rounds[0].thread_group_cpu.keys();
-        groups.map(|&group| (group, self.median(|round| round.thread_group_cpu[group]))).collect()
+        let groups = self.rounds[0].thread_group_cpu_us.keys();
+        groups.map(|&group| (group, self.median(|round| round.thread_group_cpu_us[group]))).collect()
     }
 
     /// Returns all measurements as JSON, with ratios to each of `baselines`.
-    pub(crate) fn to_json(&self, baselines: &[&Target]) -> Value {
+    pub(crate) fn to_json(&self, baselines: &[&ServerUnderTest]) -> Value {
         let ratios = baselines.iter().map(|baseline| {
-            let ratio = |metric: fn(&Round) -> f64| self.ratio_to(baseline, metric);
-            (baseline.name, json!({"attempts": ratio(|round| round.rate), "cpu": ratio(Round::cpu)}))
+            let ratio = |metric: fn(&RoundResult) -> f64| self.ratio_to(baseline, metric);
+            (baseline.name, json!({"attempts": ratio(|round| round.attempts_per_second), "cpu": ratio(RoundResult::total_cpu_us)}))
         });
         json!({
             "name": self.name,
             "beside": ratios.collect::<BTreeMap<_, _>>(),
-            "attempts_per_second": self.min_median_max(|round| round.rate),
-            "cpu_us": self.min_median_max(Round::cpu),
+            "attempts_per_second": self.min_median_max(|round| round.attempts_per_second),
+            "cpu_us": self.min_median_max(RoundResult::total_cpu_us),
             "cpu_us_by_process": self.cpu_by_process(),
             "cpu_us_by_part": self.cpu_by_thread_group(),
-            "profile": self.profile.as_ref().map(Profile::to_json),
-            "client_cpu_us": self.median(|round| round.client_cpu),
-            "p50_us": self.min_median_max(|round| round.p50),
-            "p99_us": self.min_median_max(|round| round.p99),
+            "profile": self.profile.as_ref().map(CpuProfile::to_json),
+            "client_cpu_us": self.median(|round| round.client_cpu_us),
+            "p50_us": self.min_median_max(|round| round.p50_us),
+            "p99_us": self.min_median_max(|round| round.p99_us),
         })
     }
 }

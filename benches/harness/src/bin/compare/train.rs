@@ -7,17 +7,17 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use clap::{Args, Parser};
-use harness::{GRANTED, HttpOptions, REFUSED};
+use harness::{HttpOptions, STATUS_GRANTED, STATUS_REFUSED};
 
 use crate::baselines::Baseline;
 use crate::batch;
-use crate::production::Part;
-use crate::setup::Setup;
-use crate::target::Target;
+use crate::production::ProductionCase;
+use crate::setup::LoadSetup;
+use crate::target::ServerUnderTest;
 
 /// A snapshot threshold that is low enough for the nodes to write a snapshot, and to load it when they
 /// restart.
-const SNAPSHOT_OFTEN: (&str, &str) = ("FLASHSALE__STORAGE__SNAPSHOT_LOG_BYTES", "2MiB");
+const LOW_SNAPSHOT_THRESHOLD: (&str, &str) = ("FLASHSALE__STORAGE__SNAPSHOT_LOG_BYTES", "2MiB");
 
 #[derive(Args)]
 pub(crate) struct Options {
@@ -31,13 +31,15 @@ pub(crate) struct Options {
 
 pub(crate) fn run(options: &Options, binary: &Path) {
     let defaults = HttpOptions::parse_from(["train"]);
-    let lasting = |mut setup: Setup, seconds: u64| {
+    let with_duration = |mut setup: LoadSetup, seconds: u64| {
         setup.load.round_duration = Duration::from_millis(if options.quick { 100 } else { seconds * 1_000 });
         setup
     };
-    let batched = |setup: &Setup| setup.clone().with_batches(batch::SIZE.into(), batch::CONNECTIONS.into());
-    let train_baseline = |setup: &Setup, baseline: Baseline, cluster: &Target| {
-        if !options.no_baselines && setup.baseline(baseline, cluster).is_none() {
+    let batched = |setup: &LoadSetup| {
+        setup.clone().with_batches(batch::DEFAULT_SIZE.into(), batch::DEFAULT_CONNECTIONS.into())
+    };
+    let train_baseline = |setup: &LoadSetup, baseline: Baseline, cluster: &ServerUnderTest| {
+        if !options.no_baselines && setup.start_baseline_target(baseline, cluster).is_none() {
             eprintln!(
                 "the {} baseline is not trained because its database is not installed",
                 baseline.name()
@@ -46,32 +48,32 @@ pub(crate) fn run(options: &Options, binary: &Path) {
     };
 
     eprintln!("training: refusals");
-    let refusals = lasting(Setup::new(&defaults, REFUSED), 4);
-    let cluster = refusals.cluster("refusals", binary);
+    let refusals = with_duration(LoadSetup::new(&defaults, STATUS_REFUSED), 4);
+    let cluster = refusals.start_cluster_target("refusals", binary);
     train_baseline(&refusals, Baseline::Bare, &cluster);
-    lasting(batched(&refusals), 2).target("batched refusals", cluster.server);
+    with_duration(batched(&refusals), 2).warm_up_target("batched refusals", cluster.server);
 
     eprintln!("training: holds and a restart");
-    let holds = lasting(Setup::new(&defaults, GRANTED), 4);
-    let mut server = Rc::new(holds.start_cluster(binary, &[SNAPSHOT_OFTEN]));
-    for setup in [holds.clone(), lasting(batched(&holds), 2)] {
-        train_baseline(&setup, Baseline::Redis, &setup.target("holds", Rc::clone(&server)));
+    let holds = with_duration(LoadSetup::new(&defaults, STATUS_GRANTED), 4);
+    let mut server = Rc::new(holds.start_cluster(binary, &[LOW_SNAPSHOT_THRESHOLD]));
+    for setup in [holds.clone(), with_duration(batched(&holds), 2)] {
+        train_baseline(&setup, Baseline::Redis, &setup.warm_up_target("holds", Rc::clone(&server)));
     }
     Rc::get_mut(&mut server).unwrap().restart();
-    lasting(holds, 1).target("holds after a restart", server);
+    with_duration(holds, 1).warm_up_target("holds after a restart", server);
 
     eprintln!("training: TLS, JWTs, limits and new connections");
-    for part in [Part::All, Part::Holds] {
-        let mut setup = lasting(part.setup(&defaults), 2);
-        let cluster = setup.cluster("new connections", binary);
-        train_baseline(&setup, part.baseline(), &cluster);
+    for case in [ProductionCase::All, ProductionCase::Holds] {
+        let mut setup = with_duration(case.setup(&defaults), 2);
+        let cluster = setup.start_cluster_target("new connections", binary);
+        train_baseline(&setup, case.baseline(), &cluster);
         setup.load.workload.reconnects = false;
-        train_baseline(&setup, part.baseline(), &setup.target("keep-alive", cluster.server));
+        train_baseline(&setup, case.baseline(), &setup.warm_up_target("keep-alive", cluster.server));
     }
 
     eprintln!("training: JWTs that were seen before");
-    let mut setup = lasting(refusals.with_jwts(), 1);
-    let cluster = setup.cluster("first-seen JWTs", binary);
+    let mut setup = with_duration(refusals.with_jwts(), 1);
+    let cluster = setup.start_cluster_target("first-seen JWTs", binary);
     setup.load.workload.repeats_buyer = true;
-    setup.target("known JWTs", cluster.server);
+    setup.warm_up_target("known JWTs", cluster.server);
 }

@@ -7,11 +7,11 @@ use engine::archive::{ArchiveFileId, ArchiveOrders, RestoreOrder};
 use engine::view::{CaptureStatus, OrderView, RefundStatus};
 use engine::{ConflictState, OrderId, ProductId, RefundId, Refusal};
 
-use super::records::{DAY, Order, REFUND_RECHECK_PERIOD, Refund, add_millis};
+use super::model_shard::ModelShard;
+use super::records::{DAY_MS, Order, REFUND_RECHECK_PERIOD_MS, Refund, add_millis};
 use super::refusals::Refusals;
-use super::shop::Shop;
 
-const STALE: Refusal = Refusal::Conflict(ConflictState::ArchiveChanged);
+const STALE_ARCHIVE_REFUSAL: Refusal = Refusal::Conflict(ConflictState::ArchiveChanged);
 
 #[derive(Default)]
 pub(crate) struct Archive {
@@ -19,13 +19,13 @@ pub(crate) struct Archive {
     /// The current version of each file, by number. A file without orders is not listed.
     pub(crate) files: BTreeMap<u64, ArchiveFileId>,
     /// The orders by file number and position.
-    pub(crate) orders: BTreeMap<(u64, u16), Archived>,
+    pub(crate) orders: BTreeMap<(u64, u16), ArchivedRecord>,
     /// For each prepared `ArchiveOrders` command, by its digest: a description of its orders at the time of
     /// preparation.
-    pub(crate) prepared: BTreeMap<u64, String>,
+    pub(crate) prepared_commands: BTreeMap<u64, String>,
 }
 
-pub(crate) struct Archived {
+pub(crate) struct ArchivedRecord {
     pub(crate) order: Order,
     pub(crate) refunds: Vec<(RefundId, Refund)>,
     pub(crate) view: OrderView,
@@ -34,16 +34,16 @@ pub(crate) struct Archived {
     pub(crate) counts_in_group: bool,
 }
 
-impl Shop {
+impl ModelShard {
     /// Returns whether an order can leave memory: nothing about it is in progress or needs an operator.
     pub(crate) fn is_archivable(&self, id: OrderId) -> bool {
         let Some(order) = self.orders.get(&id) else { return false };
         let is_finished = |refund: &Refund| {
-            let is_polled = !refund.is_outside && refund.provider_id.is_some();
+            let is_polled = !refund.is_made_at_provider && refund.provider_id.is_some();
             let is_rechecked = refund.status == RefundStatus::Succeeded
-                && self.now < add_millis(refund.created_at, REFUND_RECHECK_PERIOD);
+                && self.now < add_millis(refund.created_at, REFUND_RECHECK_PERIOD_MS);
             refund.status != RefundStatus::Pending
-                && add_millis(refund.created_at, DAY) <= self.now
+                && add_millis(refund.created_at, DAY_MS) <= self.now
                 && !(is_polled && (is_rechecked || refund.events_received > refund.events_polled))
         };
         self.products[&order.product].is_archived
@@ -69,8 +69,9 @@ impl Shop {
     pub(crate) fn check_archive_orders(&self, command: &ArchiveOrders, refusals: &mut Refusals) {
         let is_current = command.file.number == self.archive.generation
             && command.orders.iter().all(|&id| self.is_archivable(id))
-            && self.archive.prepared.get(&command.digest) == Some(&self.describe_orders(&command.orders));
-        refusals.add_if(!is_current, STALE);
+            && self.archive.prepared_commands.get(&command.digest)
+                == Some(&self.describe_orders(&command.orders));
+        refusals.add_if(!is_current, STALE_ARCHIVE_REFUSAL);
     }
 
     pub(crate) fn archive_orders(&mut self, command: &ArchiveOrders) {
@@ -85,7 +86,7 @@ impl Shop {
             self.edge_cases.push(format!("archived order is {:?}", view.status));
             self.edge_cases.push(format!("archived payment is {:?}", view.capture));
             self.edge_cases.push(format!("archived order has {} refunds", refunds.len()));
-            let archived = Archived { order, refunds, view, counts_in_group };
+            let archived = ArchivedRecord { order, refunds, view, counts_in_group };
             self.archive.orders.insert((command.file.number, position), archived);
         }
         self.archive.files.insert(command.file.number, command.file);
@@ -93,18 +94,18 @@ impl Shop {
     }
 
     pub(crate) fn check_restore(&self, command: &RestoreOrder, refusals: &mut Refusals) {
-        let has_unused_ids = |archived: &Archived| {
+        let has_unused_ids = |archived: &ArchivedRecord| {
             !self.orders.contains_key(&archived.view.id)
                 && archived.refunds.iter().all(|(id, _)| !self.refunds.contains_key(id))
         };
         let is_current = self.archive.files.get(&command.file.number) == Some(&command.file)
             && self.archive.orders.get(&(command.file.number, command.position)).is_some_and(has_unused_ids);
-        refusals.add_if(!is_current, STALE);
+        refusals.add_if(!is_current, STALE_ARCHIVE_REFUSAL);
     }
 
-    pub(crate) fn restore(&mut self, command: &RestoreOrder) {
+    pub(crate) fn restore_order(&mut self, command: &RestoreOrder) {
         let number = command.file.number;
-        let Archived { order, refunds, view, .. } =
+        let ArchivedRecord { order, refunds, view, .. } =
             self.archive.orders.remove(&(number, command.position)).expect("existence was checked earlier");
         if order.buyer != *command.order.buyer() {
             self.edge_cases.push("order is redacted as it is restored".into());
@@ -121,10 +122,10 @@ impl Shop {
     pub(crate) fn check_rewrite(&self, file: &ArchiveFileId, refusals: &mut Refusals) {
         let is_current =
             self.archive.files.contains_key(&file.number) && file.version == self.archive.generation;
-        refusals.add_if(!is_current, STALE);
+        refusals.add_if(!is_current, STALE_ARCHIVE_REFUSAL);
     }
 
-    pub(crate) fn rewrite(&mut self, file: ArchiveFileId) {
+    pub(crate) fn rewrite_archive_file(&mut self, file: ArchiveFileId) {
         self.archive.files.insert(file.number, file);
         self.archive.generation += 1;
     }

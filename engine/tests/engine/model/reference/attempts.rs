@@ -3,14 +3,14 @@
 use engine::command::Reserve;
 use engine::saga::PaymentParams;
 use engine::view::ReservationStatus;
-use engine::{BuyerId, ConflictState, Done, Field, Money, PaymentMode, ProductId, Refusal};
+use engine::{BuyerId, CommandSuccess, ConflictState, InvalidField, Money, PaymentMode, ProductId, Refusal};
 
 use super::holds::{check_expected_amount, check_order_id_unused};
+use super::model_shard::ModelShard;
 use super::records::{OrderPayment, PaymentAttempt, Reservation, add_millis};
 use super::refusals::Refusals;
-use super::shop::Shop;
 
-impl Shop {
+impl ModelShard {
     /// Collects every refusal that applies to a reservation request.
     pub(crate) fn check_attempt(
         &self,
@@ -23,24 +23,24 @@ impl Shop {
         let is_at_key_limit = has_key && !self.is_below_key_limit(&reserve.buyer);
         refusals.add_if(is_at_key_limit, Refusal::TooManyKeys);
         let is_invalid = reserve.quantity == 0 || reserve.quantity > 1_000_000;
-        refusals.add_if(is_invalid, Refusal::Invalid(Field::Quantity));
+        refusals.add_if(is_invalid, Refusal::Invalid(InvalidField::Quantity));
         let Some(product) = self.products.get(&reserve.product) else {
             return refusals.add(Refusal::NotFound);
         };
-        let mode = product.terms.payment;
+        let mode = product.terms.payment_mode;
         let lacks_payment_params =
             reserve.order_immediately && !has_payment_params && mode == PaymentMode::Provider;
-        refusals.add_if(lacks_payment_params, Refusal::Invalid(Field::PaymentMethod));
+        refusals.add_if(lacks_payment_params, Refusal::Invalid(InvalidField::PaymentMethod));
         if let Some(params) = params {
             let total = product.terms.price.amount.saturating_mul(u64::from(reserve.quantity));
             check_expected_amount(params, total, refusals);
         }
-        self.check_units(&reserve.product, &reserve.buyer, reserve.quantity, refusals);
-        self.check_state(reserve, has_payment_params, refusals);
+        self.check_can_take_units(&reserve.product, &reserve.buyer, reserve.quantity, refusals);
+        self.check_attempt_conflicts(reserve, has_payment_params, refusals);
     }
 
     /// Collects the reasons why the buyer cannot take `quantity` more units now.
-    pub(crate) fn check_units(
+    pub(crate) fn check_can_take_units(
         &self,
         product: &ProductId,
         buyer: &BuyerId,
@@ -48,14 +48,15 @@ impl Shop {
         refusals: &mut Refusals,
     ) {
         self.check_admitted(product, buyer, refusals);
-        self.check_window(product, refusals);
+        self.check_sale_window(product, refusals);
         self.check_limits(product, buyer, quantity, refusals);
-        let (available, may_return) = (self.available(product), self.held(product) > 0);
-        refusals.add_if(available < u64::from(quantity), Refusal::SoldOut { available, may_return });
+        let (available, may_become_available) = (self.available_units(product), self.held_units(product) > 0);
+        refusals
+            .add_if(available < u64::from(quantity), Refusal::SoldOut { available, may_become_available });
     }
 
     /// Collects the refusals for a sale that has not started, is paused or has ended.
-    pub(crate) fn check_window(&self, id: &ProductId, refusals: &mut Refusals) {
+    pub(crate) fn check_sale_window(&self, id: &ProductId, refusals: &mut Refusals) {
         let product = &self.products[id];
         let opens_at = product.terms.opens_at;
         let is_closed = product.terms.closes_at.is_some_and(|closes_at| self.now >= closes_at);
@@ -77,19 +78,19 @@ impl Shop {
         let exceeds = |limit: u32, units: u64| units + u64::from(quantity) > u64::from(limit);
         let limit = terms.max_per_buyer;
         if exceeds(limit, self.buyer_units(buyer, is_same_product)) {
-            let live = self.live_reservations(buyer, is_same_product);
-            refusals.add(Refusal::LimitReached { limit, in_group: false, live });
+            let live_reservations = self.live_reservations(buyer, is_same_product);
+            refusals.add(Refusal::LimitReached { limit, is_group_limit: false, live_reservations });
         }
         if let Some(limit) = terms.max_per_buyer_in_group
             && exceeds(limit, self.buyer_units(buyer, is_in_group))
         {
-            let live = self.live_reservations(buyer, is_in_group);
-            refusals.add(Refusal::LimitReached { limit, in_group: true, live });
+            let live_reservations = self.live_reservations(buyer, is_in_group);
+            refusals.add(Refusal::LimitReached { limit, is_group_limit: true, live_reservations });
         }
     }
 
-    fn check_state(&self, reserve: &Reserve, has_payment_params: bool, refusals: &mut Refusals) {
-        let mode = self.products[&reserve.product].terms.payment;
+    fn check_attempt_conflicts(&self, reserve: &Reserve, has_payment_params: bool, refusals: &mut Refusals) {
+        let mode = self.products[&reserve.product].terms.payment_mode;
         let wants_order = reserve.order_immediately || has_payment_params;
         let gets_order = mode == PaymentMode::None || (mode == PaymentMode::Provider && has_payment_params);
         if wants_order && !gets_order {
@@ -109,10 +110,10 @@ impl Shop {
 
     /// Holds the units, then starts the payment if there is one. A product without payment is ordered
     /// immediately.
-    pub(crate) fn reserve(&mut self, reserve: &Reserve, has_payment_params: bool) -> Done {
+    pub(crate) fn reserve(&mut self, reserve: &Reserve, has_payment_params: bool) -> CommandSuccess {
         let id = reserve.reservation;
         let terms = &self.products[&reserve.product].terms;
-        let (mode, hold) = (terms.payment, terms.hold);
+        let (mode, hold) = (terms.payment_mode, terms.hold_duration);
         let price = terms.price;
         let amount = price.amount * u64::from(reserve.quantity);
         let reservation = Reservation {
@@ -130,19 +131,19 @@ impl Shop {
             expires_at: add_millis(self.now, hold.0),
             order: None,
             attempts: Vec::new(),
-            seen_events: Vec::new(),
+            recent_event_ids: Vec::new(),
             retained_until: self.now,
         };
         self.reservations.insert(id, reservation);
-        if self.product_count(&reserve.buyer) > 8 {
+        if self.buyer_product_count(&reserve.buyer) > 8 {
             self.edge_cases.push("buyer has more than eight products".into());
         }
         if mode == PaymentMode::None {
             self.create_order(id, reserve.order, OrderPayment::Free);
-            return Done::Ordered(id);
+            return CommandSuccess::Ordered(id);
         }
         if !has_payment_params {
-            return Done::Reserved(id);
+            return CommandSuccess::Reserved(id);
         }
         self.start_payment(id, PaymentAttempt::new(reserve.order))
     }

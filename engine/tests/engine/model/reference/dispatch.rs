@@ -1,35 +1,37 @@
 //! Validates and executes a command in the model.
 
 use engine::command::{AdjustStock, ChangeStock, StatusChange, StockChange};
-use engine::saga::{PaymentOptions, ProviderResult, TaskReport};
+use engine::saga::{PaymentOptions, PaymentTaskReport, ProviderResult};
 use engine::view::{PaymentStatus, PaymentView, ReservationView};
 use engine::{
-    Command, Done, IdempotencyScope, LogTime, Outcome, RefundId, Refusal, ReservationId, ShardResponse,
+    Command, CommandSuccess, IdempotencyScope, LogTime, Outcome, RefundId, Refusal, ReservationId,
+    ShardResponse,
 };
 
 use super::idempotency::{canonical_request, reservation_of};
-use super::products::longest_hold;
-use super::records::{DAY, PaymentAttempt};
+use super::model_shard::ModelShard;
+use super::products::hold_ms_max;
+use super::records::{DAY_MS, PaymentAttempt};
 use super::refusals::Refusals;
-use super::shop::Shop;
 
 /// A command with its batch time, rules (state machine) version, idempotency key and deadline.
 #[derive(Clone, Debug)]
 pub(crate) struct Request {
     /// The batch time. The shard's clock does not go back if this time is in the past.
     pub(crate) now: LogTime,
-    pub(crate) rules: u16,
+    pub(crate) rules_version: u16,
     pub(crate) command: Command,
     pub(crate) key: Option<IdempotencyScope>,
     pub(crate) not_after: LogTime,
 }
 
-impl Shop {
+impl ModelShard {
     /// Applies a request. Returns its outcome and, unless it is refused, the client's response.
     pub(crate) fn send(&mut self, request: &Request) -> (Outcome, Option<ShardResponse>) {
         self.advance_time(request.now);
         let is_init = matches!(request.command, Command::InitShard(_));
-        if !(required_rules(&request.command)..=self.active_rules_version()).contains(&request.rules)
+        if !(required_rules_version(&request.command)..=self.active_rules_version())
+            .contains(&request.rules_version)
             || !(self.is_initialized || is_init)
         {
             return (Outcome::Refused(Refusal::NotReady), None);
@@ -37,12 +39,14 @@ impl Shop {
         let mut refusals = Refusals::default();
         if let Some(record) = request.key.as_ref().and_then(|scope| self.lookup_key(scope)) {
             if record.request == canonical_request(&request.command) {
-                let (done, response) = (record.done.clone(), record.response.clone());
+                let (done, response) = (record.success.clone(), record.response.clone());
                 if record.expires_at().0 == self.now.0 + 1 {
                     self.edge_cases.push("response replayed in its last millisecond".into());
                 }
                 let reservation = reservation_of(&done).map(|id| &self.reservations[&id]);
-                if reservation.is_some_and(|record| record.is_edited) && matches!(done, Done::Reserved(_)) {
+                if reservation.is_some_and(|record| record.is_edited)
+                    && matches!(done, CommandSuccess::Reserved(_))
+                {
                     self.edge_cases.push("reservation request is replayed after an edit".into());
                 }
                 return (Outcome::Replayed(done), Some(response));
@@ -50,15 +54,15 @@ impl Shop {
             refusals.add(Refusal::KeyReused);
         }
         refusals.add_if(request.not_after < self.now, Refusal::TooLate);
-        self.refusals(&request.command, request.key.is_some(), &mut refusals);
-        if let Some(refusal) = refusals.first() {
-            if matches!(refusal, Refusal::LimitReached { in_group: true, .. })
-                && let Some(attempt) = request.command.attempt()
+        self.collect_refusals(&request.command, request.key.is_some(), &mut refusals);
+        if let Some(refusal) = refusals.highest_precedence() {
+            if matches!(refusal, Refusal::LimitReached { is_group_limit: true, .. })
+                && let Some(attempt) = request.command.reservation_attempt()
                 && self
                     .archive
                     .orders
                     .values()
-                    .any(|at| at.order.buyer == attempt.reserve.buyer && at.counts_in_group)
+                    .any(|archived| archived.order.buyer == attempt.reserve.buyer && archived.counts_in_group)
             {
                 self.edge_cases.push("group limit counts an archived order".into());
             }
@@ -70,17 +74,17 @@ impl Shop {
         if let Some(scope) = &request.key {
             self.record_result(scope, &request.command, &done, &response);
         }
-        self.serve_lists();
+        self.advance_waiting_lists();
         (Outcome::Done(done), Some(response))
     }
 
-    fn refusals(&self, command: &Command, has_key: bool, refusals: &mut Refusals) {
+    fn collect_refusals(&self, command: &Command, has_key: bool, refusals: &mut Refusals) {
         match command {
             Command::InitShard(_) => {}
             Command::ActivateRules(rules) => {
                 refusals.add_if(
                     !(self.active_rules_version()..=2).contains(&rules.version),
-                    Refusal::Invalid(engine::Field::Rules),
+                    Refusal::Invalid(engine::InvalidField::Rules),
                 );
             }
             Command::PutProduct(put) => self.check_put(put, refusals),
@@ -103,23 +107,23 @@ impl Shop {
             Command::Cancel(cancel) => self.check_cancel(cancel, refusals),
             Command::Checkout(checkout) => self.check_checkout(checkout, has_key, refusals),
             Command::Confirm(confirm) => self.check_confirm(confirm, refusals),
-            Command::Release(release) => self.check_release(release, refusals),
+            Command::AbandonCheckout(release) => self.check_abandon_checkout(release, refusals),
             Command::Refund(refund) => self.check_refund(refund, has_key, refusals),
             Command::Pay(pay) => self.check_pay(pay, has_key, refusals),
             Command::EditReservation(edit) => self.check_edit(edit, has_key, refusals),
-            Command::AbandonPayment(abandon) => self.check_abandon(abandon, refusals),
+            Command::AbandonPayment(abandon) => self.check_abandon_payment(abandon, refusals),
             Command::ReturnUnits(units) => self.check_return(units, refusals),
             Command::SyncOrder(order) => self.check_sync_request(Some(*order), refusals),
             Command::PaymentChanged(event) => self.check_sync_request(self.order_of_event(event), refusals),
             Command::AdvanceProviderCursor(..) => {}
-            Command::SetRegister(register) => {
-                let revision = self.register.version;
+            Command::SetNodeRegister(register) => {
+                let revision = self.node_register.version;
                 refusals.add_if(register.version != revision + 1, Refusal::RevisionMismatch { revision });
             }
-            Command::Report(report @ TaskReport { result: ProviderResult::Synced(payment), .. }) => {
-                self.check_sync(report, payment, refusals)
-            }
-            Command::Report(report) => match refund_of(&report.result) {
+            Command::ReportTask(
+                report @ PaymentTaskReport { result: ProviderResult::Synced(payment), .. },
+            ) => self.check_sync(report, payment, refusals),
+            Command::ReportTask(report) => match refund_of(&report.result) {
                 Some(refund) => self.check_refund_report(report, refund, refusals),
                 None => self.check_report(report, refusals),
             },
@@ -128,26 +132,28 @@ impl Shop {
             Command::RestoreOrder(command) => self.check_restore(command, refusals),
             Command::RewriteArchiveFile(file) => self.check_rewrite(file, refusals),
             Command::EraseBuyer(buyer) => self.check_erasure(buyer, refusals),
-            Command::Access(command) => {
-                self.check_access(command).unwrap_or_else(|refusal| refusals.add(refusal))
+            Command::WaitingList(command) => {
+                self.check_waiting_list_command(command).unwrap_or_else(|refusal| refusals.add(refusal))
             }
             _ => unreachable!("lanes and the outbox have separate tests"),
         }
     }
 
-    fn execute(&mut self, command: &Command) -> Done {
+    fn execute(&mut self, command: &Command) -> CommandSuccess {
         match command {
             Command::InitShard(_) => self.is_initialized = true,
-            Command::ActivateRules(rules) => self.activate(rules.version),
-            Command::PutProduct(put) => return self.put(put, None, None),
+            Command::ActivateRules(rules) => self.activate_rules(rules.version),
+            Command::PutProduct(put) => return self.put_product(put, None, None),
             Command::PauseProduct(id) => return self.change_status(id, |product| product.is_paused = true),
             Command::ResumeProduct(id) => return self.change_status(id, |product| product.is_paused = false),
             Command::ArchiveProduct(id) => {
                 return self.change_status(id, |product| product.is_archived = true);
             }
-            Command::AdjustStock(adjust) => return self.adjust(&to_change_stock(adjust)),
-            Command::ChangeStock(change) => return self.adjust(change),
-            Command::SaveProduct(save) => return self.put(&save.put, Some(&save.details), save.paused),
+            Command::AdjustStock(adjust) => return self.adjust_stock(&to_change_stock(adjust)),
+            Command::ChangeStock(change) => return self.adjust_stock(change),
+            Command::SaveProduct(save) => {
+                return self.put_product(&save.put, Some(&save.details), save.paused);
+            }
             Command::ChangeStatus(status) => {
                 return self.change_status(&status.product, |product| match status.change {
                     StatusChange::Pause => product.is_paused = true,
@@ -161,78 +167,78 @@ impl Shop {
             Command::Cancel(cancel) => return self.cancel(cancel.reservation),
             Command::Checkout(checkout) => return self.checkout(checkout.reservation),
             Command::Confirm(confirm) => return self.confirm(confirm),
-            Command::Release(release) => return self.release(release.reservation),
-            Command::Refund(refund) => return self.refund(refund),
+            Command::AbandonCheckout(release) => return self.abandon_checkout(release.reservation),
+            Command::Refund(refund) => return self.create_refund(refund),
             Command::Pay(pay) => return self.start_payment(pay.reservation, PaymentAttempt::new(pay.order)),
-            Command::EditReservation(edit) => return self.edit(edit),
-            Command::AbandonPayment(abandon) => return self.abandon(abandon.reservation),
+            Command::EditReservation(edit) => return self.edit_reservation(edit),
+            Command::AbandonPayment(abandon) => return self.abandon_payment(abandon.reservation),
             Command::ReturnUnits(units) => return self.return_units(units),
             Command::SyncOrder(order) => {
                 self.request_sync(*order);
-                return Done::SyncRequested(Box::new(self.order_view(*order)));
+                return CommandSuccess::SyncRequested(Box::new(self.order_view(*order)));
             }
-            Command::PaymentChanged(event) => self.payment_changed(event),
-            Command::SetRegister(register) => self.register.clone_from(register),
+            Command::PaymentChanged(event) => self.apply_payment_changed(event),
+            Command::SetNodeRegister(register) => self.node_register.clone_from(register),
             Command::AdvanceProviderCursor(account, time) => {
                 let cursor = self.provider_cursors.entry(account.clone()).or_default();
                 *cursor = (*cursor).max(*time);
             }
-            Command::Report(report @ TaskReport { result: ProviderResult::Synced(payment), .. }) => {
-                self.sync(report, payment)
-            }
-            Command::Report(report) => match refund_of(&report.result) {
+            Command::ReportTask(
+                report @ PaymentTaskReport { result: ProviderResult::Synced(payment), .. },
+            ) => self.apply_sync_report(report, payment),
+            Command::ReportTask(report) => match refund_of(&report.result) {
                 Some(refund) => self.apply_refund_report(report, refund),
-                None => self.report(report),
+                None => self.apply_task_report(report),
             },
-            Command::ProviderEvent(event) => self.provider_event(event),
+            Command::ProviderEvent(event) => self.apply_provider_event(event),
             Command::ArchiveOrders(command) => self.archive_orders(command),
-            Command::RestoreOrder(command) => self.restore(command),
-            Command::RewriteArchiveFile(file) => self.rewrite(*file),
-            Command::EraseBuyer(buyer) => self.erase(buyer),
-            Command::Access(command) => return self.access(command),
+            Command::RestoreOrder(command) => self.restore_order(command),
+            Command::RewriteArchiveFile(file) => self.rewrite_archive_file(*file),
+            Command::EraseBuyer(buyer) => self.erase_buyer(buyer),
+            Command::WaitingList(command) => return self.execute_waiting_list_command(command),
             _ => unreachable!("lanes and the outbox have separate tests"),
         }
-        Done::Internal
+        CommandSuccess::Internal
     }
 
-    fn activate(&mut self, version: u16) {
-        if version == 2 && !self.is_upgraded {
+    fn activate_rules(&mut self, version: u16) {
+        if version == 2 && !self.is_rules_2_active {
             let attempts = self.reservations.values().flat_map(|record| &record.attempts);
             self.edge_cases.extend(attempts.map(|payment| format!("activation: {:?}", payment.stage)));
-            self.is_upgraded = true;
+            self.is_rules_2_active = true;
         }
     }
 
     /// Replaces the result with the reservation's whole view, if the reservation was edited and is still held
     /// or being paid.
-    fn with_edited_view(&self, done: Done) -> Done {
+    fn with_edited_view(&self, done: CommandSuccess) -> CommandSuccess {
         let is_live_and_edited =
             |id: &ReservationId| self.reservations[id].is_edited && self.reservations[id].status.is_live();
         let id = reservation_of(&done).filter(is_live_and_edited);
-        id.map_or(done, |id| Done::Reservation(Box::new(self.reservation_view(id))))
+        id.map_or(done, |id| CommandSuccess::Reservation(Box::new(self.reservation_view(id))))
     }
 
     /// Returns the response to an executed command: the object's current view. The exception is a
     /// cancellation, whose response always shows an earlier payment as declined, regardless of later provider
     /// results.
-    fn response(&self, done: &Done) -> ShardResponse {
+    fn response(&self, done: &CommandSuccess) -> ShardResponse {
         match done {
-            Done::Internal => ShardResponse::Empty,
-            Done::Product { created, product } => ShardResponse::Product(product.clone(), *created),
-            Done::Adjusted(adjustment) => ShardResponse::Adjustment(adjustment.clone()),
-            Done::Group(summary) => ShardResponse::Group(*summary),
-            Done::Returned(view) => ShardResponse::Return(view.clone()),
-            Done::SyncRequested(view) => ShardResponse::Order(view.clone()),
-            Done::Access(view) => ShardResponse::Access(view.clone()),
-            Done::Entry(view) => ShardResponse::Entry(view.clone()),
-            Done::Refunded(id) | Done::RefundStarted(id) => {
+            CommandSuccess::Internal => ShardResponse::Empty,
+            CommandSuccess::Product { created, product } => ShardResponse::Product(product.clone(), *created),
+            CommandSuccess::Adjusted(adjustment) => ShardResponse::Adjustment(adjustment.clone()),
+            CommandSuccess::Group(summary) => ShardResponse::Group(*summary),
+            CommandSuccess::Returned(view) => ShardResponse::Return(view.clone()),
+            CommandSuccess::SyncRequested(view) => ShardResponse::Order(view.clone()),
+            CommandSuccess::WaitingLists(view) => ShardResponse::WaitingLists(view.clone()),
+            CommandSuccess::Entry(view) => ShardResponse::Entry(view.clone()),
+            CommandSuccess::Refunded(id) | CommandSuccess::RefundStarted(id) => {
                 ShardResponse::Refund(Box::new(self.refund_view(*id)))
             }
             _ => {
                 let id = reservation_of(done).expect("the remaining results refer to a reservation");
                 let view = self.reservation_view(id);
                 let payment = view.payment.map(|payment| match done {
-                    Done::Cancelled(_) => {
+                    CommandSuccess::Cancelled(_) => {
                         Box::new(PaymentView { status: PaymentStatus::Declined, ..*payment })
                     }
                     _ => payment,
@@ -243,7 +249,7 @@ impl Shop {
     }
 }
 
-fn required_rules(command: &Command) -> u16 {
+fn required_rules_version(command: &Command) -> u16 {
     match command {
         Command::SaveProduct(_)
         | Command::ChangeStatus(_)
@@ -255,21 +261,21 @@ fn required_rules(command: &Command) -> u16 {
         | Command::SyncOrder(_)
         | Command::PaymentChanged(_)
         | Command::AdvanceProviderCursor(..)
-        | Command::SetRegister(_)
+        | Command::SetNodeRegister(_)
         | Command::ArchiveOrders(_)
         | Command::RestoreOrder(_)
         | Command::RewriteArchiveFile(_)
         | Command::EraseBuyer(_)
-        | Command::Access(_) => 2,
-        Command::Report(report) if needs_rules_2(&report.result) => 2,
+        | Command::WaitingList(_) => 2,
+        Command::ReportTask(report) if needs_rules_2(&report.result) => 2,
         Command::Pay(pay) if *pay.params.options != PaymentOptions::default() => 2,
         Command::Purchase(purchase) if *purchase.params.options != PaymentOptions::default() => 2,
         Command::PutProduct(put)
-            if (DAY + 1..=longest_hold(put.terms.payment)).contains(&put.terms.hold.0) =>
+            if (DAY_MS + 1..=hold_ms_max(put.terms.payment_mode)).contains(&put.terms.hold_duration.0) =>
         {
             2
         }
-        _ if command.attempt().is_some_and(|attempt| !attempt.reserve.metadata.is_empty()) => 2,
+        _ if command.reservation_attempt().is_some_and(|attempt| !attempt.reserve.metadata.is_empty()) => 2,
         _ => 1,
     }
 }

@@ -4,32 +4,32 @@ use std::collections::BTreeMap;
 
 use engine::view::ReservationStatus;
 use engine::{
-    ChargeKind, ChargeLine, ConflictState, Done, EditReservation, Field, Metadata, MetadataPatch,
-    PaymentMode, Refusal,
+    ChargeKind, ChargeLine, CommandSuccess, ConflictState, EditReservation, InvalidField, Metadata,
+    MetadataPatch, PaymentMode, Refusal,
 };
 
 use super::holds::check_status;
-use super::products::longest_hold;
+use super::model_shard::ModelShard;
+use super::products::hold_ms_max;
 use super::records::{Reservation, add_millis};
 use super::refusals::Refusals;
-use super::shop::Shop;
 
-impl Shop {
+impl ModelShard {
     pub(crate) fn check_edit(&self, edit: &EditReservation, has_key: bool, refusals: &mut Refusals) {
         let is_invalid = edit.quantity.is_some_and(|quantity| quantity == 0 || quantity > 1_000_000);
-        refusals.add_if(is_invalid, Refusal::Invalid(Field::Quantity));
+        refusals.add_if(is_invalid, Refusal::Invalid(InvalidField::Quantity));
         let charges = edit.charges.clone().flatten().unwrap_or_default();
         refusals.add_if(
             charges.len() > 20 || charges.iter().any(is_invalid_charge),
-            Refusal::Invalid(Field::Charges),
+            Refusal::Invalid(InvalidField::Charges),
         );
-        let Some(hold) = self.find_visible(edit.reservation, edit.buyer.as_ref()) else {
+        let Some(hold) = self.find_visible_reservation(edit.reservation, edit.buyer.as_ref()) else {
             return refusals.add(Refusal::NotFound);
         };
         refusals.add_if(has_key && !self.is_below_key_limit(&hold.buyer), Refusal::TooManyKeys);
         check_status(hold, &[ReservationStatus::Held], refusals);
         if edit.is_from_buyer {
-            let needs_permission = !edit.is_contact || edit.quantity.is_some();
+            let needs_permission = !edit.is_contact_details || edit.quantity.is_some();
             let has_permission = self.products[&hold.product].details.buyer_can_edit;
             refusals.add_if(needs_permission && !has_permission, Refusal::EditForbidden);
             refusals.add_if(edit.expires_at.is_some() || edit.charges.is_some(), Refusal::EditForbidden);
@@ -42,9 +42,9 @@ impl Shop {
     }
 
     fn check_edited_hold(&self, hold: &Reservation, edit: &EditReservation, refusals: &mut Refusals) {
-        let mode = self.products[&hold.product].terms.payment;
+        let mode = self.products[&hold.product].terms.payment_mode;
         let (total, limits) =
-            (total(hold, edit), edit.provider_limits.filter(|_| mode == PaymentMode::Provider));
+            (total_after_edit(hold, edit), edit.provider_limits.filter(|_| mode == PaymentMode::Provider));
         // The provider's limits do not block an edit that keeps the total.
         let is_valid = u64::try_from(total).is_ok_and(|total| {
             total == hold.price.amount
@@ -52,22 +52,22 @@ impl Shop {
                     limits.min <= total && total <= limits.max && total % limits.step == 0
                 })
         });
-        refusals.add_if(!is_valid, Refusal::Invalid(Field::TotalAmount { total, limits }));
-        let latest = add_millis(hold.created_at, longest_hold(mode));
+        refusals.add_if(!is_valid, Refusal::Invalid(InvalidField::TotalAmount { total, limits }));
+        let latest = add_millis(hold.created_at, hold_ms_max(mode));
         let is_out_of_range = edit.expires_at.is_some_and(|at| at <= self.now || at > latest);
-        refusals.add_if(is_out_of_range, Refusal::Invalid(Field::ExpiresAt { latest }));
-        refusals.add_if(metadata(hold, edit).is_none(), Refusal::Invalid(Field::Metadata));
+        refusals.add_if(is_out_of_range, Refusal::Invalid(InvalidField::ExpiresAt { latest }));
+        refusals.add_if(metadata_after_edit(hold, edit).is_none(), Refusal::Invalid(InvalidField::Metadata));
         if let Some(quantity) = edit.quantity.filter(|&quantity| quantity > hold.quantity) {
-            self.check_units(&hold.product, &hold.buyer, quantity - hold.quantity, refusals);
+            self.check_can_take_units(&hold.product, &hold.buyer, quantity - hold.quantity, refusals);
         }
     }
 
-    pub(crate) fn edit(&mut self, edit: &EditReservation) -> Done {
+    pub(crate) fn edit_reservation(&mut self, edit: &EditReservation) -> CommandSuccess {
         let id = edit.reservation;
         let before = self.reservation_view(id);
         let hold = self.reservations.get_mut(&id).expect("existence was checked earlier");
-        hold.price.amount = u64::try_from(total(hold, edit)).expect("it was validated");
-        hold.metadata = metadata(hold, edit).expect("it was validated");
+        hold.price.amount = u64::try_from(total_after_edit(hold, edit)).expect("it was validated");
+        hold.metadata = metadata_after_edit(hold, edit).expect("it was validated");
         hold.quantity = edit.quantity.unwrap_or(hold.quantity);
         hold.expires_at = edit.expires_at.unwrap_or(hold.expires_at);
         hold.charges = edit.charges.clone().unwrap_or(hold.charges.take());
@@ -79,7 +79,7 @@ impl Shop {
                 self.edge_cases.push("hold is edited after a payment under rules version 1".into());
             }
         }
-        Done::Reservation(Box::new(self.reservation_view(id)))
+        CommandSuccess::Reservation(Box::new(self.reservation_view(id)))
     }
 }
 
@@ -90,14 +90,14 @@ fn is_invalid_charge(charge: &ChargeLine) -> bool {
 }
 
 /// Returns the hold's total amount after the edit, including charges such as shipping.
-fn total(hold: &Reservation, edit: &EditReservation) -> i64 {
+fn total_after_edit(hold: &Reservation, edit: &EditReservation) -> i64 {
     let charges = edit.charges.as_ref().unwrap_or(&hold.charges).iter().flatten();
     hold.unit_price.cast_signed() * i64::from(edit.quantity.unwrap_or(hold.quantity))
         + charges.map(|charge| charge.amount).sum::<i64>()
 }
 
 /// Returns the metadata after the edit, or `None` if it exceeds the limits.
-fn metadata(hold: &Reservation, edit: &EditReservation) -> Option<Metadata> {
+fn metadata_after_edit(hold: &Reservation, edit: &EditReservation) -> Option<Metadata> {
     let entries = match &edit.metadata {
         None => return Some(hold.metadata.clone()),
         Some(MetadataPatch::Clear) => BTreeMap::new(),

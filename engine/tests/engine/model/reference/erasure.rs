@@ -1,15 +1,17 @@
 //! The model of the erasure of a buyer's personal data.
 
 use engine::view::{CaptureStatus, RefundStatus};
-use engine::{BuyerId, ConflictState, Done, Field, Metadata, ProductId, Refusal, ShardResponse};
+use engine::{
+    BuyerId, CommandSuccess, ConflictState, InvalidField, Metadata, ProductId, Refusal, ShardResponse,
+};
 
-use super::records::{PaymentAttempt, Stage};
+use super::model_shard::ModelShard;
+use super::records::{PaymentAttempt, PaymentStage};
 use super::refusals::Refusals;
-use super::shop::Shop;
 
-impl Shop {
+impl ModelShard {
     pub(crate) fn check_erasure(&self, buyer: &BuyerId, refusals: &mut Refusals) {
-        refusals.add_if(buyer.is_erased(), Refusal::Invalid(Field::Buyer));
+        refusals.add_if(buyer.is_erased(), Refusal::Invalid(InvalidField::Buyer));
         let conflicts = [
             (self.is_waiting(buyer), ConflictState::BuyerIsWaiting),
             (!self.live_reservations(buyer, |_| true).is_empty(), ConflictState::BuyerHasOpenHold),
@@ -19,13 +21,13 @@ impl Shop {
         conflicts.into_iter().for_each(|(applies, state)| refusals.add_if(applies, Refusal::Conflict(state)));
     }
 
-    pub(crate) fn erase(&mut self, buyer: &BuyerId) {
+    pub(crate) fn erase_buyer(&mut self, buyer: &BuyerId) {
         self.erase_entries(buyer);
-        let mut places = Vec::new();
-        let mut redact = |place: &str, owner: &mut BuyerId, metadata: &mut Metadata| {
+        let mut labels = Vec::new();
+        let mut redact = |record_kind: &str, owner: &mut BuyerId, metadata: &mut Metadata| {
             if owner == buyer {
                 (*owner, *metadata) = (BuyerId::erased(), Metadata::default());
-                places.push(format!("erasure changes {place}"));
+                labels.push(format!("erasure changes {record_kind}"));
             }
         };
         for hold in self.reservations.values_mut() {
@@ -50,19 +52,19 @@ impl Shop {
                 }
                 _ => {}
             }
-            match (&mut record.done, &record.response) {
-                (Done::Reservation(view), ShardResponse::Reservation(new)) => view.clone_from(new),
-                (Done::SyncRequested(view), ShardResponse::Order(new)) => view.clone_from(new),
-                (Done::Returned(view), ShardResponse::Return(new)) => view.clone_from(new),
+            match (&mut record.success, &record.response) {
+                (CommandSuccess::Reservation(view), ShardResponse::Reservation(new)) => view.clone_from(new),
+                (CommandSuccess::SyncRequested(view), ShardResponse::Order(new)) => view.clone_from(new),
+                (CommandSuccess::Returned(view), ShardResponse::Return(new)) => view.clone_from(new),
                 _ => {}
             }
         }
-        self.edge_cases.extend(places);
+        self.edge_cases.extend(labels);
         self.archive.generation += 1;
     }
 
     /// Returns whether the state needs the buyer's id for any purpose.
-    pub(crate) fn knows(&self, buyer: &BuyerId) -> bool {
+    pub(crate) fn references_buyer(&self, buyer: &BuyerId) -> bool {
         let mut responses = self.idempotency_records.iter().filter_map(|record| match &record.response {
             ShardResponse::Order(view) => Some(&view.buyer),
             ShardResponse::Return(view) => Some(&view.order.buyer),
@@ -77,8 +79,10 @@ impl Shop {
 
     fn has_open_payment(&self, buyer: &BuyerId) -> bool {
         let is_open = |payment: &PaymentAttempt| match payment.stage {
-            Stage::Captured => false,
-            Stage::Closed => payment.events_received > payment.events_polled && payment.intent.is_some(),
+            PaymentStage::Captured => false,
+            PaymentStage::Closed => {
+                payment.events_received > payment.events_polled && payment.intent.is_some()
+            }
             _ => true,
         };
         let holds = self.reservations.values().filter(|hold| hold.buyer == *buyer);

@@ -1,13 +1,15 @@
 //! Commands on a hold (an unpaid reservation): cancellation, payment and order creation.
 
-use engine::command::{AbandonPayment, Cancel, Checkout, Confirm, Pay, Release};
+use engine::command::{AbandonCheckout, AbandonPayment, Cancel, Checkout, Confirm, Pay};
 use engine::saga::PaymentParams;
 use engine::view::{PaymentError, ReservationStatus};
-use engine::{BuyerId, ConflictState, Done, Field, OrderId, PaymentMode, Refusal, ReservationId};
+use engine::{
+    BuyerId, CommandSuccess, ConflictState, InvalidField, OrderId, PaymentMode, Refusal, ReservationId,
+};
 
-use super::records::{DAY, Order, OrderPayment, PaymentAttempt, Reservation, Stage, add_millis};
+use super::model_shard::ModelShard;
+use super::records::{DAY_MS, Order, OrderPayment, PaymentAttempt, PaymentStage, Reservation, add_millis};
 use super::refusals::Refusals;
-use super::shop::Shop;
 
 /// The maximum number of payment attempts per reservation, not counting attempts that ended with
 /// `RequestFailed`.
@@ -15,24 +17,26 @@ const PAYMENT_ATTEMPTS_MAX: usize = 3;
 /// The maximum number of payment attempts per reservation, counting every attempt.
 const PAYMENT_ATTEMPTS_HARD_MAX: usize = 10;
 
-impl Shop {
+impl ModelShard {
     pub(crate) fn check_cancel(&self, cancel: &Cancel, refusals: &mut Refusals) {
-        let Some(reservation) = self.find_visible(cancel.reservation, cancel.buyer.as_ref()) else {
+        let Some(reservation) = self.find_visible_reservation(cancel.reservation, cancel.buyer.as_ref())
+        else {
             return refusals.add(Refusal::NotFound);
         };
         use ReservationStatus::{Cancelled, Held};
         check_status(reservation, &[Held, Cancelled], refusals);
     }
 
-    pub(crate) fn cancel(&mut self, id: ReservationId) -> Done {
+    pub(crate) fn cancel(&mut self, id: ReservationId) -> CommandSuccess {
         if self.reservations[&id].status == ReservationStatus::Held {
-            self.finish(id, ReservationStatus::Cancelled);
+            self.finalize_reservation(id, ReservationStatus::Cancelled);
         }
-        Done::Cancelled(id)
+        CommandSuccess::Cancelled(id)
     }
 
     pub(crate) fn check_checkout(&self, checkout: &Checkout, has_key: bool, refusals: &mut Refusals) {
-        let Some(reservation) = self.find_visible(checkout.reservation, checkout.buyer.as_ref()) else {
+        let Some(reservation) = self.find_visible_reservation(checkout.reservation, checkout.buyer.as_ref())
+        else {
             return refusals.add(Refusal::NotFound);
         };
         refusals.add_if(has_key && !self.is_below_key_limit(&reservation.buyer), Refusal::TooManyKeys);
@@ -41,20 +45,21 @@ impl Shop {
         self.check_charges_set(reservation, refusals);
     }
 
-    pub(crate) fn checkout(&mut self, id: ReservationId) -> Done {
+    pub(crate) fn checkout(&mut self, id: ReservationId) -> CommandSuccess {
         let reservation = self.reservations.get_mut(&id).expect("existence was checked earlier");
         reservation.status = ReservationStatus::Paying;
-        Done::CheckedOut { reservation: id, pay_by: reservation.release_by() }
+        CommandSuccess::CheckedOut { reservation: id, pay_by: reservation.release_by() }
     }
 
     pub(crate) fn check_confirm(&self, confirm: &Confirm, refusals: &mut Refusals) {
-        let Some(reservation) = self.find_visible(confirm.reservation, confirm.buyer.as_ref()) else {
+        let Some(reservation) = self.find_visible_reservation(confirm.reservation, confirm.buyer.as_ref())
+        else {
             return refusals.add(Refusal::NotFound);
         };
         let (paid, price) = (confirm.paid, reservation.price);
         let expected = price.amount;
-        refusals.add_if(paid.amount != expected, Refusal::Invalid(Field::Amount { expected }));
-        refusals.add_if(paid.currency != price.currency, Refusal::Invalid(Field::Currency));
+        refusals.add_if(paid.amount != expected, Refusal::Invalid(InvalidField::Amount { expected }));
+        refusals.add_if(paid.currency != price.currency, Refusal::Invalid(InvalidField::Currency));
         if self.is_paid_by(reservation, confirm) {
             return;
         }
@@ -66,34 +71,39 @@ impl Shop {
         }
     }
 
-    pub(crate) fn confirm(&mut self, confirm: &Confirm) -> Done {
+    pub(crate) fn confirm(&mut self, confirm: &Confirm) -> CommandSuccess {
         let id = confirm.reservation;
         if self.reservations[&id].status.is_live() {
             self.create_order(id, confirm.order, OrderPayment::External(confirm.payment.clone()));
         }
-        Done::Confirmed(id)
+        CommandSuccess::Confirmed(id)
     }
 
-    pub(crate) fn check_release(&self, release: &Release, refusals: &mut Refusals) {
-        let Some(reservation) = self.find_visible(release.reservation, release.buyer.as_ref()) else {
+    pub(crate) fn check_abandon_checkout(&self, release: &AbandonCheckout, refusals: &mut Refusals) {
+        let Some(reservation) = self.find_visible_reservation(release.reservation, release.buyer.as_ref())
+        else {
             return refusals.add(Refusal::NotFound);
         };
         check_status(reservation, &[ReservationStatus::Paying], refusals);
         self.check_external_payment(reservation, refusals);
     }
 
-    pub(crate) fn release(&mut self, id: ReservationId) -> Done {
+    pub(crate) fn abandon_checkout(&mut self, id: ReservationId) -> CommandSuccess {
         if self.now >= self.reservations[&id].expires_at {
-            self.finish(id, ReservationStatus::Expired);
-            return Done::ReleasedToExpired(id);
+            self.finalize_reservation(id, ReservationStatus::Expired);
+            return CommandSuccess::CheckoutAbandonedAndExpired(id);
         }
         self.reservations.get_mut(&id).expect("existence was checked earlier").status =
             ReservationStatus::Held;
-        Done::Released(id)
+        CommandSuccess::CheckoutAbandoned(id)
     }
 
     /// Returns the reservation unless it belongs to another buyer.
-    pub(crate) fn find_visible(&self, id: ReservationId, buyer: Option<&BuyerId>) -> Option<&Reservation> {
+    pub(crate) fn find_visible_reservation(
+        &self,
+        id: ReservationId,
+        buyer: Option<&BuyerId>,
+    ) -> Option<&Reservation> {
         self.reservations.get(&id).filter(|reservation| buyer.is_none_or(|buyer| *buyer == reservation.buyer))
     }
 
@@ -103,7 +113,7 @@ impl Shop {
         if !reservation.status.is_live() {
             return;
         }
-        let mode = self.products[&reservation.product].terms.payment;
+        let mode = self.products[&reservation.product].terms.payment_mode;
         let is_held = reservation.status == ReservationStatus::Held;
         let has_attempts = !reservation.attempts.is_empty();
         refusals.add_if(has_attempts, Refusal::Conflict(ConflictState::Reservation(reservation.status)));
@@ -125,7 +135,7 @@ impl Shop {
     }
 
     pub(crate) fn create_order(&mut self, reservation: ReservationId, id: OrderId, payment: OrderPayment) {
-        self.finish(reservation, ReservationStatus::Paid);
+        self.finalize_reservation(reservation, ReservationStatus::Paid);
         let record = self.reservations.get_mut(&reservation).expect("the record exists");
         record.order = Some(id);
         let order = Order {
@@ -138,12 +148,12 @@ impl Shop {
             metadata: record.metadata.clone(),
             reference: record.reference.clone(),
             charges: record.charges.clone(),
-            paid: record.price.amount,
-            returns: Vec::new(),
+            paid_amount: record.price.amount,
+            return_quantities: Vec::new(),
             disputes: Vec::new(),
             syncs_requested: 0,
             syncs_covered: 0,
-            seen_events: Vec::new(),
+            recent_event_ids: Vec::new(),
             payment,
             is_cancelled: false,
             is_restocked: false,
@@ -153,15 +163,15 @@ impl Shop {
     }
 
     /// Sets a reservation's final status and retains it for another day.
-    pub(crate) fn finish(&mut self, id: ReservationId, status: ReservationStatus) {
-        let retained_until = add_millis(self.now, DAY);
+    pub(crate) fn finalize_reservation(&mut self, id: ReservationId, status: ReservationStatus) {
+        let retained_until = add_millis(self.now, DAY_MS);
         let record = self.reservations.get_mut(&id).expect("the record exists");
         (record.status, record.retained_until) = (status, retained_until);
         self.end_entries_of_hold(id);
     }
 
     pub(crate) fn check_pay(&self, pay: &Pay, has_key: bool, refusals: &mut Refusals) {
-        let Some(reservation) = self.find_visible(pay.reservation, pay.buyer.as_ref()) else {
+        let Some(reservation) = self.find_visible_reservation(pay.reservation, pay.buyer.as_ref()) else {
             return refusals.add(Refusal::NotFound);
         };
         refusals.add_if(has_key && !self.is_below_key_limit(&reservation.buyer), Refusal::TooManyKeys);
@@ -170,7 +180,7 @@ impl Shop {
         if reservation.status != ReservationStatus::Held {
             return;
         }
-        let mode = self.products[&reservation.product].terms.payment;
+        let mode = self.products[&reservation.product].terms.payment_mode;
         let status = self.product_status(&reservation.product);
         let mode_mismatch = Refusal::Conflict(ConflictState::PaymentModeMismatch(status, mode));
         refusals.add_if(mode != PaymentMode::Provider, mode_mismatch);
@@ -186,36 +196,38 @@ impl Shop {
         check_order_id_unused(self, pay.order, refusals);
     }
 
-    pub(crate) fn start_payment(&mut self, id: ReservationId, payment: PaymentAttempt) -> Done {
+    pub(crate) fn start_payment(&mut self, id: ReservationId, payment: PaymentAttempt) -> CommandSuccess {
         let reservation = self.reservations.get_mut(&id).expect("existence was checked earlier");
-        let amount = self.is_upgraded.then_some(reservation.price.amount);
+        let amount = self.is_rules_2_active.then_some(reservation.price.amount);
         reservation.attempts.push(PaymentAttempt { amount, ..payment });
         reservation.status = ReservationStatus::Paying;
         let attempt = u8::try_from(reservation.attempts.len()).expect("at most ten payment attempts");
-        Done::PaymentStarted { reservation: id, attempt }
+        CommandSuccess::PaymentStarted { reservation: id, attempt }
     }
 
-    pub(crate) fn check_abandon(&self, abandon: &AbandonPayment, refusals: &mut Refusals) {
-        let Some(reservation) = self.find_visible(abandon.reservation, abandon.buyer.as_ref()) else {
+    pub(crate) fn check_abandon_payment(&self, abandon: &AbandonPayment, refusals: &mut Refusals) {
+        let Some(reservation) = self.find_visible_reservation(abandon.reservation, abandon.buyer.as_ref())
+        else {
             return refusals.add(Refusal::NotFound);
         };
         check_status(reservation, &[ReservationStatus::Held, ReservationStatus::Paying], refusals);
         let last = reservation.attempts.last();
-        let is_allowed =
-            last.is_some_and(|last| last.stage == Stage::RequiresAction || !last.stage.is_active());
+        let is_allowed = last.is_some_and(|last| {
+            last.stage == PaymentStage::RequiresAction || !last.stage.can_be_authorized()
+        });
         let no_pending_action = Refusal::Conflict(ConflictState::NoPendingAction(reservation.status));
         refusals.add_if(reservation.status.is_live() && !is_allowed, no_pending_action);
     }
 
-    pub(crate) fn abandon(&mut self, id: ReservationId) -> Done {
+    pub(crate) fn abandon_payment(&mut self, id: ReservationId) -> CommandSuccess {
         let reservation = self.reservations.get_mut(&id).expect("existence was checked earlier");
         let last = reservation.attempts.last_mut().expect("existence was checked earlier");
-        if last.stage == Stage::RequiresAction {
+        if last.stage == PaymentStage::RequiresAction {
             last.record_error(PaymentError::Cancelled);
-            last.set_stage(Stage::Cancelling);
+            last.set_stage(PaymentStage::Cancelling);
             self.edge_cases.push("payment is abandoned".into());
         }
-        Done::Reservation(Box::new(self.reservation_view(id)))
+        CommandSuccess::Reservation(Box::new(self.reservation_view(id)))
     }
 }
 
@@ -240,8 +252,8 @@ pub(crate) fn check_status(
     );
 }
 
-pub(crate) fn check_order_id_unused(shop: &Shop, id: OrderId, refusals: &mut Refusals) {
-    if shop.orders.contains_key(&id) {
-        refusals.add(Refusal::Conflict(ConflictState::Order(shop.order_status(id))));
+pub(crate) fn check_order_id_unused(model: &ModelShard, id: OrderId, refusals: &mut Refusals) {
+    if model.orders.contains_key(&id) {
+        refusals.add(Refusal::Conflict(ConflictState::Order(model.order_status(id))));
     }
 }

@@ -1,21 +1,21 @@
 //! Idempotency records: the result of a request with a key is replayed for a day.
 
-use engine::{AccountName, BuyerId, Command, Done, IdempotencyScope, ShardResponse};
+use engine::{AccountName, BuyerId, Command, CommandSuccess, IdempotencyScope, ShardResponse};
 
-use super::records::{DAY, IdempotencyRecord, add_millis};
-use super::shop::Shop;
+use super::model_shard::ModelShard;
+use super::records::{DAY_MS, IdempotencyRecord, add_millis};
 
 /// The maximum number of idempotency records per buyer.
-const KEYS_PER_BUYER: usize = 1_000;
+const IDEMPOTENCY_KEYS_PER_BUYER: usize = 1_000;
 
-impl Shop {
+impl ModelShard {
     pub(crate) fn lookup_key(&self, scope: &IdempotencyScope) -> Option<&IdempotencyRecord> {
         self.idempotency_records.iter().find(|record| record.scope == *scope)
     }
 
     pub(crate) fn is_below_key_limit(&self, buyer: &BuyerId) -> bool {
         let records = self.idempotency_records.iter().filter(|record| record.buyer.as_ref() == Some(buyer));
-        buyer.is_erased() || records.count() < KEYS_PER_BUYER
+        buyer.is_erased() || records.count() < IDEMPOTENCY_KEYS_PER_BUYER
     }
 
     /// Records a result under its key. If the buyer is at the key limit, the result is not recorded: commands
@@ -24,7 +24,7 @@ impl Shop {
         &mut self,
         scope: &IdempotencyScope,
         command: &Command,
-        done: &Done,
+        done: &CommandSuccess,
         response: &ShardResponse,
     ) {
         let buyer = self.buyer_of(done);
@@ -34,21 +34,21 @@ impl Shop {
         if let Some(reservation) = reservation_of(done).and_then(|id| self.reservations.get_mut(&id))
             && !reservation.status.is_live()
         {
-            reservation.retained_until = add_millis(self.now, DAY);
+            reservation.retained_until = add_millis(self.now, DAY_MS);
         }
         self.idempotency_records.push(IdempotencyRecord {
             scope: scope.clone(),
             request: canonical_request(command),
             recorded_at: self.now,
             buyer,
-            done: done.clone(),
+            success: done.clone(),
             response: response.clone(),
         });
     }
 
-    fn buyer_of(&self, done: &Done) -> Option<BuyerId> {
+    fn buyer_of(&self, done: &CommandSuccess) -> Option<BuyerId> {
         let order = match done {
-            Done::Refunded(id) | Done::RefundStarted(id) => Some(self.refunds[id].order),
+            CommandSuccess::Refunded(id) | CommandSuccess::RefundStarted(id) => Some(self.refunds[id].order),
             _ => None,
         };
         let order_buyer = order.map(|id| self.orders[&id].buyer.clone());
@@ -56,27 +56,27 @@ impl Shop {
     }
 }
 
-pub(crate) fn reservation_of(done: &Done) -> Option<engine::ReservationId> {
+pub(crate) fn reservation_of(done: &CommandSuccess) -> Option<engine::ReservationId> {
     match done {
-        Done::Reserved(id)
-        | Done::Ordered(id)
-        | Done::Cancelled(id)
-        | Done::Confirmed(id)
-        | Done::Released(id)
-        | Done::ReleasedToExpired(id)
-        | Done::CheckedOut { reservation: id, .. }
-        | Done::PaymentStarted { reservation: id, .. } => Some(*id),
-        Done::Reservation(view) => Some(view.id),
-        Done::Internal
-        | Done::Returned(_)
-        | Done::SyncRequested(_)
-        | Done::Product { .. }
-        | Done::Group(_)
-        | Done::Access(_)
-        | Done::Entry(_)
-        | Done::Adjusted(_)
-        | Done::Refunded(_)
-        | Done::RefundStarted(_) => None,
+        CommandSuccess::Reserved(id)
+        | CommandSuccess::Ordered(id)
+        | CommandSuccess::Cancelled(id)
+        | CommandSuccess::Confirmed(id)
+        | CommandSuccess::CheckoutAbandoned(id)
+        | CommandSuccess::CheckoutAbandonedAndExpired(id)
+        | CommandSuccess::CheckedOut { reservation: id, .. }
+        | CommandSuccess::PaymentStarted { reservation: id, .. } => Some(*id),
+        CommandSuccess::Reservation(view) => Some(view.id),
+        CommandSuccess::Internal
+        | CommandSuccess::Returned(_)
+        | CommandSuccess::SyncRequested(_)
+        | CommandSuccess::Product { .. }
+        | CommandSuccess::Group(_)
+        | CommandSuccess::WaitingLists(_)
+        | CommandSuccess::Entry(_)
+        | CommandSuccess::Adjusted(_)
+        | CommandSuccess::Refunded(_)
+        | CommandSuccess::RefundStarted(_) => None,
     }
 }
 

@@ -5,7 +5,6 @@
 //! use, deadlines are found by a full scan, and every refusal that applies is collected before one is chosen.
 //! The model trades speed for obvious correctness.
 
-mod access;
 mod archive;
 mod attempts;
 mod dispatch;
@@ -13,19 +12,20 @@ mod edits;
 mod erasure;
 mod holds;
 mod idempotency;
+mod model_shard;
 mod products;
 mod records;
 mod refunds;
 mod refusals;
 mod reports;
 mod returns;
-mod shop;
 mod syncs;
 mod time;
 mod transitions;
 mod views;
+mod waiting_lists;
 
 pub(crate) use dispatch::{Request, needs_rules_2};
-pub(crate) use records::{Order, OrderPayment, PaymentAttempt, Reservation, Stage};
-pub(crate) use shop::Shop;
+pub(crate) use model_shard::ModelShard;
+pub(crate) use records::{Order, OrderPayment, PaymentAttempt, PaymentStage, Reservation};
 pub(crate) use transitions::Transition;

@@ -1,20 +1,20 @@
 //! Operator commands on products.
 
-use engine::access::AccessField;
 use engine::command::{ChangeGroup, ChangeStock, PutProduct, SaveProduct, StockChange};
 use engine::view::{Adjustment, GroupSummary};
+use engine::waiting_lists::WaitingListField;
 use engine::{
-    ConflictState, Details, Done, Field, LogDuration, PaymentMode, ProductId, ProductStatus, Refusal,
-    SaleTerms,
+    CommandSuccess, ConflictState, InvalidField, LogDuration, PaymentMode, ProductDetails, ProductId,
+    ProductStatus, Refusal, SaleTerms,
 };
 
-use super::records::{DAY, Product};
+use super::model_shard::ModelShard;
+use super::records::{DAY_MS, Product};
 use super::refusals::Refusals;
-use super::shop::Shop;
 
 const STOCK_MAX: u64 = 1_000_000_000;
 
-impl Shop {
+impl ModelShard {
     /// Returns a product's status. The first matching condition wins.
     pub(crate) fn product_status(&self, id: &ProductId) -> ProductStatus {
         let product = &self.products[id];
@@ -24,7 +24,7 @@ impl Shop {
             (product.is_paused, ProductStatus::Paused),
             (closes_at.is_some_and(|closes_at| self.now >= closes_at), ProductStatus::Closed),
             (self.now < opens_at, ProductStatus::Scheduled),
-            (self.available(id) == 0, ProductStatus::SoldOut),
+            (self.available_units(id) == 0, ProductStatus::SoldOut),
             (true, ProductStatus::Open),
         ];
         conditions.into_iter().find(|&(applies, _)| applies).expect("the last condition is always true").1
@@ -35,8 +35,9 @@ impl Shop {
         self.check_revision(&put.product, put.if_revision, refusals);
         if let Some(product) = self.products.get(&put.product) {
             let (old, new) = (&product.terms, &put.terms);
-            let is_conflict = product.is_archived || old.stock != new.stock || old.lanes != new.lanes;
-            refusals.add_if(is_conflict, self.conflict(&put.product));
+            let is_conflict =
+                product.is_archived || old.stock != new.stock || old.lane_count != new.lane_count;
+            refusals.add_if(is_conflict, self.product_conflict(&put.product));
             if (old.price, old.max_per_buyer, old.max_per_buyer_in_group)
                 != (new.price, new.max_per_buyer, new.max_per_buyer_in_group)
             {
@@ -47,9 +48,10 @@ impl Shop {
 
     pub(crate) fn check_save(&self, save: &SaveProduct, refusals: &mut Refusals) {
         self.check_put(&save.put, refusals);
-        let valid = 1_000..=longest_hold(save.put.terms.payment);
-        let is_invalid = save.details.offer.is_some_and(|offer| !valid.contains(&offer.0));
-        refusals.add_if(is_invalid, Refusal::Invalid(Field::Access(AccessField::OfferSeconds)));
+        let valid = 1_000..=hold_ms_max(save.put.terms.payment_mode);
+        let is_invalid = save.details.offer_duration.is_some_and(|offer| !valid.contains(&offer.0));
+        refusals
+            .add_if(is_invalid, Refusal::Invalid(InvalidField::WaitingList(WaitingListField::OfferSeconds)));
     }
 
     pub(crate) fn check_revision(&self, id: &ProductId, required: Option<u64>, refusals: &mut Refusals) {
@@ -82,28 +84,33 @@ impl Shop {
         puts.iter().flatten().for_each(|put| self.check_put(put, refusals));
     }
 
-    pub(crate) fn change_group(&mut self, command: &ChangeGroup) -> Done {
+    pub(crate) fn change_group(&mut self, command: &ChangeGroup) -> CommandSuccess {
         let mut summary = GroupSummary::default();
         for put in self.group_puts(command) {
-            summary.products += 1;
-            summary.skipped += u32::from(put.is_none());
+            summary.product_count += 1;
+            summary.skipped_count += u32::from(put.is_none());
             let Some(put) = put else { continue };
             let before = self.product_view(&put.product);
-            self.put(&put, None, command.change.paused);
-            summary.changed += u32::from(before != self.product_view(&put.product));
+            self.put_product(&put, None, command.change.paused);
+            summary.changed_count += u32::from(before != self.product_view(&put.product));
         }
-        Done::Group(summary)
+        CommandSuccess::Group(summary)
     }
 
-    pub(crate) fn put(&mut self, put: &PutProduct, details: Option<&Details>, paused: Option<bool>) -> Done {
+    pub(crate) fn put_product(
+        &mut self,
+        put: &PutProduct,
+        details: Option<&ProductDetails>,
+        paused: Option<bool>,
+    ) -> CommandSuccess {
         let (id, terms) = (&put.product, put.terms.clone());
         let created = !self.products.contains_key(id);
-        let (now, total) = (self.now, terms.stock);
+        let (now, total_units) = (self.now, terms.stock);
         let product = self.products.entry(id.clone()).or_insert_with(|| Product {
             terms: terms.clone(),
             details: details.cloned().unwrap_or_default(),
             revision: 1,
-            total,
+            total_units,
             is_paused: false,
             is_archived: false,
             archived_at: None,
@@ -116,41 +123,45 @@ impl Shop {
             product.terms = terms;
             product.revision += 1;
         }
-        self.product_done(id, created)
+        self.product_success(id, created)
     }
 
     /// Collects the refusals for pausing, resuming or archiving. Archiving an archived product is allowed.
     pub(crate) fn check_status_change(&self, id: &ProductId, archives: bool, refusals: &mut Refusals) {
         let Some(product) = self.products.get(id) else { return refusals.add(Refusal::NotFound) };
         if product.is_archived && !archives {
-            refusals.add(self.conflict(id));
+            refusals.add(self.product_conflict(id));
         }
         if archives && !product.is_archived {
             self.check_not_frozen(id, refusals);
         }
     }
 
-    pub(crate) fn change_status(&mut self, id: &ProductId, change: impl FnOnce(&mut Product)) -> Done {
+    pub(crate) fn change_status(
+        &mut self,
+        id: &ProductId,
+        change: impl FnOnce(&mut Product),
+    ) -> CommandSuccess {
         let product = self.products.get_mut(id).expect("existence was checked earlier");
         change(product);
         product.archived_at = product.archived_at.or(product.is_archived.then_some(self.now));
-        self.product_done(id, false)
+        self.product_success(id, false)
     }
 
     pub(crate) fn check_adjustment(&self, adjust: &ChangeStock, refusals: &mut Refusals) {
         let is_invalid = matches!(adjust.change, StockChange::Delta(delta) if delta == 0 || delta.unsigned_abs() > STOCK_MAX);
-        refusals.add_if(is_invalid, Refusal::Invalid(Field::Delta));
+        refusals.add_if(is_invalid, Refusal::Invalid(InvalidField::Delta));
         let Some(product) = self.products.get(&adjust.product) else {
             return refusals.add(Refusal::NotFound);
         };
         let (total, field) = self.new_total(adjust);
         refusals.add_if(total > i128::from(STOCK_MAX), Refusal::Invalid(field));
         self.check_revision(&adjust.product, adjust.if_revision, refusals);
-        refusals.add_if(product.is_archived, self.conflict(&adjust.product));
-        if total != i128::from(product.total) {
+        refusals.add_if(product.is_archived, self.product_conflict(&adjust.product));
+        if total != i128::from(product.total_units) {
             self.check_not_frozen(&adjust.product, refusals);
         }
-        let (held, sold) = (self.held(&adjust.product), self.sold(&adjust.product));
+        let (held, sold) = (self.held_units(&adjust.product), self.sold_units(&adjust.product));
         refusals.add_if(
             adjust.expected_sold.is_some_and(|expected| expected != sold),
             Refusal::SoldMismatch { sold },
@@ -158,21 +169,21 @@ impl Shop {
         refusals.add_if(total < i128::from(held + sold), Refusal::StockCommitted { held, sold });
     }
 
-    fn new_total(&self, adjust: &ChangeStock) -> (i128, Field) {
+    fn new_total(&self, adjust: &ChangeStock) -> (i128, InvalidField) {
         let stock = self.stock(&adjust.product);
         match adjust.change {
-            StockChange::Delta(delta) => (i128::from(stock.total) + i128::from(delta), Field::Delta),
-            StockChange::Total(total) => (i128::from(total), Field::Total),
-            StockChange::OnHand(units) => (i128::from(units) + i128::from(stock.sold), Field::Total),
+            StockChange::Delta(delta) => (i128::from(stock.total) + i128::from(delta), InvalidField::Delta),
+            StockChange::Total(total) => (i128::from(total), InvalidField::Total),
+            StockChange::OnHand(units) => (i128::from(units) + i128::from(stock.sold), InvalidField::Total),
         }
     }
 
-    pub(crate) fn adjust(&mut self, adjust: &ChangeStock) -> Done {
+    pub(crate) fn adjust_stock(&mut self, adjust: &ChangeStock) -> CommandSuccess {
         let total = u64::try_from(self.new_total(adjust).0).expect("it was validated");
         let product = self.products.get_mut(&adjust.product).expect("existence was checked earlier");
-        let delta = total.cast_signed() - product.total.cast_signed();
-        product.total = total;
-        Done::Adjusted(Box::new(Adjustment {
+        let delta = total.cast_signed() - product.total_units.cast_signed();
+        product.total_units = total;
+        CommandSuccess::Adjusted(Box::new(Adjustment {
             id: adjust.id,
             product: adjust.product.clone(),
             delta,
@@ -182,31 +193,31 @@ impl Shop {
         }))
     }
 
-    fn conflict(&self, id: &ProductId) -> Refusal {
+    fn product_conflict(&self, id: &ProductId) -> Refusal {
         Refusal::Conflict(ConflictState::Product(self.product_status(id)))
     }
 
-    fn product_done(&self, id: &ProductId, created: bool) -> Done {
-        Done::Product { created, product: Box::new(self.product_view(id)) }
+    fn product_success(&self, id: &ProductId, created: bool) -> CommandSuccess {
+        CommandSuccess::Product { created, product: Box::new(self.product_view(id)) }
     }
 }
 
 /// Returns the longest hold in milliseconds.
-pub(crate) fn longest_hold(mode: PaymentMode) -> u64 {
-    if mode == PaymentMode::External { 14 * DAY } else { DAY }
+pub(crate) fn hold_ms_max(mode: PaymentMode) -> u64 {
+    if mode == PaymentMode::External { 14 * DAY_MS } else { DAY_MS }
 }
 
 /// Returns the invalid fields in order of precedence.
-fn invalid_fields(terms: &SaleTerms) -> Vec<Field> {
-    let (shortest, longest) = (LogDuration(1_000), LogDuration(longest_hold(terms.payment)));
+fn invalid_fields(terms: &SaleTerms) -> Vec<InvalidField> {
+    let (shortest, longest) = (LogDuration(1_000), LogDuration(hold_ms_max(terms.payment_mode)));
     let checks = [
-        (terms.stock > STOCK_MAX, Field::Stock),
-        (terms.price.amount > 5_000_000_000, Field::Price),
-        (terms.max_per_buyer < 1, Field::MaxPerBuyer),
-        (terms.max_per_buyer_in_group == Some(0), Field::MaxPerBuyerInGroup),
-        (terms.hold < shortest || terms.hold > longest, Field::HoldSeconds),
-        (terms.closes_at.is_some_and(|closes| closes <= terms.opens_at), Field::ClosesAt),
-        (!(1..=64).contains(&terms.lanes), Field::Lanes),
+        (terms.stock > STOCK_MAX, InvalidField::Stock),
+        (terms.price.amount > 5_000_000_000, InvalidField::Price),
+        (terms.max_per_buyer < 1, InvalidField::MaxPerBuyer),
+        (terms.max_per_buyer_in_group == Some(0), InvalidField::MaxPerBuyerInGroup),
+        (terms.hold_duration < shortest || terms.hold_duration > longest, InvalidField::HoldSeconds),
+        (terms.closes_at.is_some_and(|closes| closes <= terms.opens_at), InvalidField::ClosesAt),
+        (!(1..=64).contains(&terms.lane_count), InvalidField::Lanes),
     ];
     checks.into_iter().filter(|&(is_invalid, _)| is_invalid).map(|(_, field)| field).collect()
 }

@@ -2,23 +2,23 @@
 
 use engine::view::{CaptureStatus, Dispute, PaymentError, PaymentStatus, RefundStatus, ReservationStatus};
 use engine::{
-    BuyerId, ChargeLine, DeclineCode, Details, Done, IdempotencyScope, IntentId, LogTime, Metadata, Money,
-    NextAction, OrderId, PaymentReference, ProductId, ProviderEventId, ProviderRefundId, Reference,
-    ReservationId, SaleTerms, ShardResponse, Sku,
+    BuyerId, ChargeLine, CommandSuccess, DeclineCode, IdempotencyScope, IntentId, LogTime, Metadata, Money,
+    NextAction, OrderId, PaymentReference, ProductDetails, ProductId, ProviderEventId, ProviderRefundId,
+    ReservationId, SaleTerms, ShardResponse, ShopReference, Sku,
 };
 
 // Durations are in milliseconds.
 
 /// The retention period of idempotency records and final reservations.
-pub(crate) const DAY: u64 = 24 * 3_600_000;
+pub(crate) const DAY_MS: u64 = 24 * 3_600_000;
 /// How long a started payment may continue after its hold expires.
-pub(crate) const PAYMENT_GRACE: u64 = 15 * 60_000;
+pub(crate) const PAYMENT_GRACE_MS: u64 = 15 * 60_000;
 /// How long a payment may take after its first request to the provider.
-pub(crate) const PAYMENT_WINDOW: u64 = 120_000;
+pub(crate) const PAYMENT_WINDOW_MS: u64 = 120_000;
 /// How long after its deadline a payment waits for the last check of its intent.
-const FINAL_CHECK_GRACE: u64 = 30_000;
+const FINAL_CHECK_GRACE_MS: u64 = 30_000;
 /// How long a succeeded compensating refund is polled, in case the bank returns it.
-pub(crate) const REFUND_RECHECK_PERIOD: u64 = 30 * DAY;
+pub(crate) const REFUND_RECHECK_PERIOD_MS: u64 = 30 * DAY_MS;
 
 pub(crate) fn add_millis(at: LogTime, millis: u64) -> LogTime {
     LogTime(at.0 + millis)
@@ -26,10 +26,10 @@ pub(crate) fn add_millis(at: LogTime, millis: u64) -> LogTime {
 
 pub(crate) struct Product {
     pub(crate) terms: SaleTerms,
-    pub(crate) details: Details,
+    pub(crate) details: ProductDetails,
     pub(crate) revision: u64,
     /// The initial stock plus all adjustments.
-    pub(crate) total: u64,
+    pub(crate) total_units: u64,
     pub(crate) is_paused: bool,
     pub(crate) is_archived: bool,
     pub(crate) archived_at: Option<LogTime>,
@@ -46,13 +46,13 @@ pub(crate) struct Reservation {
     pub(crate) price: Money,
     pub(crate) is_edited: bool,
     pub(crate) metadata: Metadata,
-    pub(crate) reference: Option<Reference>,
+    pub(crate) reference: Option<ShopReference>,
     pub(crate) status: ReservationStatus,
     pub(crate) created_at: LogTime,
     pub(crate) expires_at: LogTime,
     pub(crate) order: Option<OrderId>,
     pub(crate) attempts: Vec<PaymentAttempt>,
-    pub(crate) seen_events: Vec<ProviderEventId>,
+    pub(crate) recent_event_ids: Vec<ProviderEventId>,
     /// The time at which a final reservation is purged.
     pub(crate) retained_until: LogTime,
 }
@@ -65,19 +65,19 @@ pub(crate) struct Order {
     pub(crate) quantity: u32,
     pub(crate) price: Money,
     pub(crate) metadata: Metadata,
-    pub(crate) reference: Option<Reference>,
+    pub(crate) reference: Option<ShopReference>,
     pub(crate) sku: Option<Sku>,
     pub(crate) charges: Option<Vec<ChargeLine>>,
     /// The total, or less after a partial capture.
-    pub(crate) paid: u64,
+    pub(crate) paid_amount: u64,
     /// The quantities of the order's returns.
-    pub(crate) returns: Vec<u32>,
+    pub(crate) return_quantities: Vec<u32>,
     pub(crate) disputes: Vec<Dispute>,
     /// The number of requests to read the payment, and how many of those requests had been made before the
     /// last reported read.
     pub(crate) syncs_requested: u64,
     pub(crate) syncs_covered: u64,
-    pub(crate) seen_events: Vec<ProviderEventId>,
+    pub(crate) recent_event_ids: Vec<ProviderEventId>,
     pub(crate) payment: OrderPayment,
     /// Whether the capture failed.
     pub(crate) is_cancelled: bool,
@@ -95,7 +95,7 @@ pub(crate) enum OrderPayment {
 impl Order {
     /// Returns the units that the buyer still has.
     pub(crate) fn kept_units(&self) -> u32 {
-        if self.is_restocked { 0 } else { self.quantity - self.returns.iter().sum::<u32>() }
+        if self.is_restocked { 0 } else { self.quantity - self.return_quantities.iter().sum::<u32>() }
     }
 
     pub(crate) fn capture(&self) -> CaptureStatus {
@@ -114,11 +114,11 @@ impl Order {
 #[derive(Clone, Debug)]
 pub(crate) struct Refund {
     pub(crate) order: OrderId,
-    pub(crate) is_outside: bool,
+    pub(crate) is_made_at_provider: bool,
     /// For a refund of an order's whole remaining amount, the amount first requested. The provider may report
     /// that less remains, which reduces `amount`.
-    pub(crate) remainder: Option<u64>,
-    pub(crate) seen_events: Vec<ProviderEventId>,
+    pub(crate) requested_remainder: Option<u64>,
+    pub(crate) recent_event_ids: Vec<ProviderEventId>,
     /// The number of provider events received, and how many of them had arrived before the last reported
     /// poll.
     pub(crate) events_received: u64,
@@ -136,7 +136,7 @@ pub(crate) struct Refund {
 impl Reservation {
     /// Returns the final deadline for any payment, external or through the provider.
     pub(crate) fn release_by(&self) -> LogTime {
-        add_millis(self.expires_at, PAYMENT_GRACE)
+        add_millis(self.expires_at, PAYMENT_GRACE_MS)
     }
 
     /// Returns the time of the next timeout, if any.
@@ -144,9 +144,9 @@ impl Reservation {
         match self.status {
             ReservationStatus::Held => Some(self.expires_at),
             ReservationStatus::Paying => match self.attempts.last() {
-                Some(last) if last.stage.is_active() => {
-                    let has_grace = last.window.is_some() && last.intent.is_some();
-                    let grace = if has_grace { FINAL_CHECK_GRACE } else { 0 };
+                Some(last) if last.stage.can_be_authorized() => {
+                    let has_grace = last.authorization_window_ms.is_some() && last.intent.is_some();
+                    let grace = if has_grace { FINAL_CHECK_GRACE_MS } else { 0 };
                     Some(add_millis(last.pay_by(self.release_by()), grace).min(self.release_by()))
                 }
                 _ => Some(self.release_by()),
@@ -164,19 +164,19 @@ pub(crate) struct IdempotencyRecord {
     pub(crate) recorded_at: LogTime,
     /// The buyer whose key limit the record counts against, or `None` for an operator's request.
     pub(crate) buyer: Option<BuyerId>,
-    pub(crate) done: Done,
+    pub(crate) success: CommandSuccess,
     pub(crate) response: ShardResponse,
 }
 
 impl IdempotencyRecord {
     pub(crate) fn expires_at(&self) -> LogTime {
-        add_millis(self.recorded_at, DAY)
+        add_millis(self.recorded_at, DAY_MS)
     }
 }
 
 /// The stage of a payment attempt: a row of the table in `engine/src/shard/saga/mod.rs`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Stage {
+pub(crate) enum PaymentStage {
     Queued,
     Started,
     Created,
@@ -191,27 +191,27 @@ pub(crate) enum Stage {
     Closed,
 }
 
-impl Stage {
+impl PaymentStage {
     /// Returns whether the attempt can still be authorized.
-    pub(crate) fn is_active(self) -> bool {
-        self <= Stage::RequiresAction
+    pub(crate) fn can_be_authorized(self) -> bool {
+        self <= PaymentStage::RequiresAction
     }
 }
 
 #[derive(Clone, Debug)]
 pub(crate) struct PaymentAttempt {
-    pub(crate) stage: Stage,
+    pub(crate) stage: PaymentStage,
     pub(crate) order: OrderId,
     /// The total to charge. Version 1 of the state machine's rules does not store it.
     pub(crate) amount: Option<u64>,
     /// The time that the buyer has to authorize the payment, if `StartedWithWindow` reported it.
-    pub(crate) window: Option<u64>,
+    pub(crate) authorization_window_ms: Option<u64>,
     pub(crate) started_at: Option<LogTime>,
     pub(crate) intent: Option<IntentId>,
     pub(crate) next_action: Option<NextAction>,
     pub(crate) error: Option<PaymentError>,
     /// The provider's id of the compensating refund.
-    pub(crate) compensation: Option<ProviderRefundId>,
+    pub(crate) compensating_refund_id: Option<ProviderRefundId>,
     /// The time at which the compensating refund succeeded.
     pub(crate) compensated_at: LogTime,
     /// The number of provider events received, and how many of them had arrived before the last reported
@@ -223,22 +223,22 @@ pub(crate) struct PaymentAttempt {
 impl PaymentAttempt {
     pub(crate) fn new(order: OrderId) -> PaymentAttempt {
         PaymentAttempt {
-            stage: Stage::Queued,
+            stage: PaymentStage::Queued,
             order,
             amount: None,
-            window: None,
+            authorization_window_ms: None,
             started_at: None,
             intent: None,
             next_action: None,
             error: None,
-            compensation: None,
+            compensating_refund_id: None,
             compensated_at: LogTime::default(),
             events_received: 0,
             events_polled: 0,
         }
     }
 
-    pub(crate) fn set_stage(&mut self, stage: Stage) {
+    pub(crate) fn set_stage(&mut self, stage: PaymentStage) {
         (self.stage, self.next_action) = (stage, None);
     }
 
@@ -250,21 +250,23 @@ impl PaymentAttempt {
     /// Returns the deadline for the authorization.
     pub(crate) fn pay_by(&self, release_by: LogTime) -> LogTime {
         self.started_at.map_or(release_by, |started_at| {
-            add_millis(started_at, self.window.unwrap_or(PAYMENT_WINDOW)).min(release_by)
+            add_millis(started_at, self.authorization_window_ms.unwrap_or(PAYMENT_WINDOW_MS)).min(release_by)
         })
     }
 
     /// Returns the status that clients see. `is_paying` says whether the reservation is `paying`.
     pub(crate) fn status(&self, is_paying: bool) -> PaymentStatus {
         match self.stage {
-            Stage::Queued => PaymentStatus::Queued,
-            Stage::Started | Stage::Created | Stage::Processing => PaymentStatus::Processing,
-            Stage::RequiresAction => PaymentStatus::RequiresAction,
-            Stage::Authorized | Stage::Captured => PaymentStatus::Authorized,
-            Stage::Cancelling => PaymentStatus::Cancelling,
-            Stage::Compensating if is_paying => PaymentStatus::Cancelling,
-            Stage::Unsettled | Stage::Compensating => PaymentStatus::Unsettled,
-            Stage::Declined | Stage::Closed => PaymentStatus::Declined,
+            PaymentStage::Queued => PaymentStatus::Queued,
+            PaymentStage::Started | PaymentStage::Created | PaymentStage::Processing => {
+                PaymentStatus::Processing
+            }
+            PaymentStage::RequiresAction => PaymentStatus::RequiresAction,
+            PaymentStage::Authorized | PaymentStage::Captured => PaymentStatus::Authorized,
+            PaymentStage::Cancelling => PaymentStatus::Cancelling,
+            PaymentStage::Compensating if is_paying => PaymentStatus::Cancelling,
+            PaymentStage::Unsettled | PaymentStage::Compensating => PaymentStatus::Unsettled,
+            PaymentStage::Declined | PaymentStage::Closed => PaymentStatus::Declined,
         }
     }
 }

@@ -1,15 +1,15 @@
 //! Refunds.
 
 use engine::command::Refund as RefundCommand;
-use engine::saga::{ProviderResult, TaskReport};
+use engine::saga::{PaymentTaskReport, ProviderResult};
 use engine::view::{CaptureStatus, OrderStatus, RefundStatus};
-use engine::{ConflictState, Done, Field, OrderId, RefundId, Refusal};
+use engine::{CommandSuccess, ConflictState, InvalidField, OrderId, RefundId, Refusal};
 
+use super::model_shard::ModelShard;
 use super::records::{Order, OrderPayment, Refund};
 use super::refusals::Refusals;
-use super::shop::Shop;
 
-impl Shop {
+impl ModelShard {
     pub(crate) fn check_refund(&self, command: &RefundCommand, has_key: bool, refusals: &mut Refusals) {
         let Some(order) = self.orders.get(&command.order) else { return refusals.add(Refusal::NotFound) };
         refusals.add_if(has_key && !self.is_below_key_limit(&order.buyer), Refusal::TooManyKeys);
@@ -18,41 +18,45 @@ impl Shop {
         if self.has_nothing_to_refund(command.order) {
             return refusals.add(conflict);
         }
-        let (expected, amount) = (self.refundable(command.order), self.refund_amount(command));
+        let (expected, amount) = (self.refundable_amount(command.order), self.refund_amount(command));
         let is_too_much = amount > expected;
         let is_zero = amount == 0 && order.price.amount > 0;
-        refusals.add_if(is_too_much || is_zero, Refusal::Invalid(Field::Amount { expected }));
+        refusals.add_if(is_too_much || is_zero, Refusal::Invalid(InvalidField::Amount { expected }));
         let cannot_restock = command.restock && (amount != expected || order.is_restocked);
-        refusals.add_if(cannot_restock, Refusal::Invalid(Field::Restock));
+        refusals.add_if(cannot_restock, Refusal::Invalid(InvalidField::Restock));
     }
 
     /// Records a refund: as pending if the order was paid through the provider, and otherwise as succeeded.
-    pub(crate) fn refund(&mut self, command: &RefundCommand) -> Done {
+    pub(crate) fn create_refund(&mut self, command: &RefundCommand) -> CommandSuccess {
         let amount = self.refund_amount(command);
         let order = self.orders.get_mut(&command.order).expect("existence was checked earlier");
         let is_provider_paid = matches!(order.payment, OrderPayment::Provider { .. });
         let status = if is_provider_paid { RefundStatus::Pending } else { RefundStatus::Succeeded };
         order.is_restocked |= command.restock && !is_provider_paid;
-        if command.restock && !order.returns.is_empty() {
+        if command.restock && !order.return_quantities.is_empty() {
             self.edge_cases.push("refund with restock after a return".into());
         }
         let refund = Refund {
-            remainder: (command.amount.is_none() && self.is_upgraded).then_some(amount),
+            requested_remainder: (command.amount.is_none() && self.is_rules_2_active).then_some(amount),
             restock: command.restock,
             status,
             has_succeeded: !is_provider_paid,
             ..self.pending_refund(command.order, amount)
         };
         self.refunds.insert(command.id, refund);
-        if is_provider_paid { Done::RefundStarted(command.id) } else { Done::Refunded(command.id) }
+        if is_provider_paid {
+            CommandSuccess::RefundStarted(command.id)
+        } else {
+            CommandSuccess::Refunded(command.id)
+        }
     }
 
     pub(crate) fn pending_refund(&self, order: OrderId, amount: u64) -> Refund {
         Refund {
             order,
-            is_outside: false,
-            remainder: None,
-            seen_events: Vec::new(),
+            is_made_at_provider: false,
+            requested_remainder: None,
+            recent_event_ids: Vec::new(),
             events_received: 0,
             events_polled: 0,
             amount,
@@ -65,7 +69,12 @@ impl Shop {
         }
     }
 
-    pub(crate) fn check_refund_report(&self, report: &TaskReport, id: RefundId, refusals: &mut Refusals) {
+    pub(crate) fn check_refund_report(
+        &self,
+        report: &PaymentTaskReport,
+        id: RefundId,
+        refusals: &mut Refusals,
+    ) {
         let Some(refund) = self.refunds.get(&id) else { return refusals.add(Refusal::NotFound) };
         let order = &self.orders[&refund.order];
         let Some(capture) = matching_capture(order, report) else { return refusals.add(Refusal::NotFound) };
@@ -73,23 +82,23 @@ impl Shop {
         refusals.add_if(!is_valid, Refusal::Conflict(ConflictState::Order(self.order_status(refund.order))));
     }
 
-    pub(crate) fn apply_refund_report(&mut self, report: &TaskReport, id: RefundId) {
+    pub(crate) fn apply_refund_report(&mut self, report: &PaymentTaskReport, id: RefundId) {
         let refund = self.refunds.get_mut(&id).expect("existence was checked earlier");
         let order = refund.order;
         refund.events_polled = refund.events_polled.max(report.last_seen_event.min(refund.events_received));
         let needs_sync = match &report.result {
             ProviderResult::RefundCreated(_, provider_id) if refund.provider_id.is_none() => {
                 refund.provider_id = Some(provider_id.clone());
-                refund.remainder.is_some_and(|remainder| remainder != refund.amount)
+                refund.requested_remainder.is_some_and(|remainder| remainder != refund.amount)
             }
             ProviderResult::RefundSucceeded(_) if refund.status == RefundStatus::Pending => {
                 (refund.status, refund.has_succeeded) = (RefundStatus::Succeeded, true);
                 self.restock_if_due(order);
-                self.refunded(order) > self.orders[&order].paid
+                self.refunded_amount(order) > self.orders[&order].paid_amount
             }
             ProviderResult::RefundFailed(_, code) if refund.status != RefundStatus::Failed => {
                 (refund.status, refund.error) = (RefundStatus::Failed, Some(code.clone()));
-                refund.has_succeeded |= self.is_upgraded && &**code == "charge_already_refunded";
+                refund.has_succeeded |= self.is_rules_2_active && &**code == "charge_already_refunded";
                 true
             }
             ProviderResult::RefundReduced(_, amount) => {
@@ -107,9 +116,9 @@ impl Shop {
     /// Puts a fully refunded order's units back on sale if one of its refunds asked for a restock. That
     /// refund must have succeeded at some time, or have found nothing left to refund.
     pub(crate) fn restock_if_due(&mut self, id: OrderId) {
-        let is_wanted =
+        let is_restock_requested =
             self.refunds.values().any(|refund| refund.order == id && refund.restock && refund.has_succeeded);
-        let is_due = is_wanted && self.refunded(id) >= self.orders[&id].paid;
+        let is_due = is_restock_requested && self.refunded_amount(id) >= self.orders[&id].paid_amount;
         self.order_mut(id).is_restocked |= is_due;
     }
 
@@ -118,24 +127,24 @@ impl Shop {
         let order = &self.orders[&id];
         order.is_restocked
             && order.capture() == CaptureStatus::Captured
-            && self.refundable(id) > 0
+            && self.refundable_amount(id) > 0
             && !order.disputes.iter().any(|dispute| &*dispute.status == "lost")
     }
 
     fn refund_amount(&self, command: &RefundCommand) -> u64 {
-        command.amount.unwrap_or(self.refundable(command.order))
+        command.amount.unwrap_or(self.refundable_amount(command.order))
     }
 
     /// Returns whether the order is cancelled, or fully covered by succeeded and pending refunds. A free
     /// order can be refunded once.
     fn has_nothing_to_refund(&self, id: OrderId) -> bool {
         let is_final = matches!(self.order_status(id), OrderStatus::Refunded | OrderStatus::Cancelled);
-        is_final || (self.orders[&id].price.amount > 0 && self.refundable(id) == 0)
+        is_final || (self.orders[&id].price.amount > 0 && self.refundable_amount(id) == 0)
     }
 }
 
 /// Returns the order's capture status if the report names the payment attempt that paid for it.
-pub(crate) fn matching_capture(order: &Order, report: &TaskReport) -> Option<CaptureStatus> {
+pub(crate) fn matching_capture(order: &Order, report: &PaymentTaskReport) -> Option<CaptureStatus> {
     match order.payment {
         OrderPayment::Provider { attempt, capture, .. } => {
             (attempt == report.attempt && order.reservation == report.reservation).then_some(capture)
@@ -155,7 +164,7 @@ fn is_valid_result(refund: &Refund, result: &ProviderResult) -> bool {
         ProviderResult::RefundSucceeded(_) => refund.status != RefundStatus::Failed,
         ProviderResult::RefundReduced(_, amount) => {
             let is_unsent = refund.status == RefundStatus::Pending && refund.provider_id.is_none();
-            refund.remainder.is_some() && is_unsent && 0 < *amount && *amount < refund.amount
+            refund.requested_remainder.is_some() && is_unsent && 0 < *amount && *amount < refund.amount
         }
         _ => true,
     }

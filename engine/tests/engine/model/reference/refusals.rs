@@ -22,7 +22,7 @@ impl Refusals {
     }
 
     /// Returns the first refusal in the order of the codes in `docs/api.md`. Ties go to the one added first.
-    pub(crate) fn first(self) -> Option<Refusal> {
+    pub(crate) fn highest_precedence(self) -> Option<Refusal> {
         self.0.into_iter().min_by_key(rank)
     }
 }

@@ -1,19 +1,19 @@
 //! Task reports on payment attempts, and provider events.
 
 use engine::command::ProviderEvent;
-use engine::saga::{ProviderResult, TaskReport};
+use engine::saga::{PaymentTaskReport, ProviderResult};
 use engine::view::{CaptureStatus, PaymentError, RefundStatus, ReservationStatus};
 use engine::{ConflictState, DeclineCode, ProviderEventId, RefundId, Refusal, ReservationId};
 
-use super::records::{DAY, OrderPayment, PaymentAttempt, Reservation, Stage, add_millis};
+use super::model_shard::ModelShard;
+use super::records::{DAY_MS, OrderPayment, PaymentAttempt, PaymentStage, Reservation, add_millis};
 use super::refusals::Refusals;
-use super::shop::Shop;
 use super::transitions::Transition;
 
 /// The number of provider event ids kept per reservation to detect duplicates.
-const SEEN_EVENTS_MAX: usize = 16;
+const RECENT_EVENT_IDS_MAX: usize = 16;
 
-impl Shop {
+impl ModelShard {
     pub(crate) fn payment_attempt(
         &self,
         id: ReservationId,
@@ -23,7 +23,7 @@ impl Shop {
         Some((reservation, reservation.attempts.get(usize::from(attempt).checked_sub(1)?)?))
     }
 
-    pub(crate) fn check_report(&self, report: &TaskReport, refusals: &mut Refusals) {
+    pub(crate) fn check_report(&self, report: &PaymentTaskReport, refusals: &mut Refusals) {
         let Some((reservation, payment)) = self.payment_attempt(report.reservation, report.attempt) else {
             return refusals.add(Refusal::NotFound);
         };
@@ -34,18 +34,18 @@ impl Shop {
         refusals.add_if(is_refused, Refusal::Conflict(ConflictState::Reservation(reservation.status)));
     }
 
-    pub(crate) fn report(&mut self, report: &TaskReport) {
+    pub(crate) fn apply_task_report(&mut self, report: &PaymentTaskReport) {
         let (id, attempt) = (report.reservation, report.attempt);
         let transition = Transition::lookup(self.payment_attempt_mut(id, attempt), &report.result);
         let now = self.now;
         match transition {
             Transition::Refused => unreachable!("invalid reports are refused before this point"),
             Transition::Unchanged => {}
-            Transition::To(stage) => self.advance(id, attempt, stage, &report.result),
+            Transition::ToStage(stage) => self.advance_payment(id, attempt, stage, &report.result),
             Transition::Created(intent) => {
                 let payment = self.payment_attempt_mut(id, attempt);
                 payment.intent = Some(intent);
-                payment.set_stage(Stage::Created);
+                payment.set_stage(PaymentStage::Created);
             }
             Transition::Fail(stage, error) => {
                 let payment = self.payment_attempt_mut(id, attempt);
@@ -55,7 +55,8 @@ impl Shop {
             }
             Transition::CreateOrder(stage) => {
                 self.create_order_or_undo(id, attempt, stage);
-                if let Some(order) = self.reservations[&id].order.filter(|_| stage == Stage::Captured) {
+                if let Some(order) = self.reservations[&id].order.filter(|_| stage == PaymentStage::Captured)
+                {
                     self.record_partial_capture(id, &report.result);
                     self.request_sync(order);
                 }
@@ -63,28 +64,28 @@ impl Shop {
             Transition::TimedOut => {
                 let payment = self.payment_attempt_mut(id, attempt);
                 payment.record_error(PaymentError::TimedOut);
-                payment.set_stage(Stage::Cancelling);
+                payment.set_stage(PaymentStage::Cancelling);
                 self.edge_cases.push("final check times a payment out".into());
             }
             Transition::Captured => {
-                self.payment_attempt_mut(id, attempt).set_stage(Stage::Captured);
+                self.payment_attempt_mut(id, attempt).set_stage(PaymentStage::Captured);
                 self.set_capture(id, CaptureStatus::Captured);
                 self.record_partial_capture(id, &report.result);
             }
             Transition::CaptureFailed(stage, code) => self.fail_capture(id, attempt, stage, &code),
             Transition::CompensationCreated(refund) => {
-                self.payment_attempt_mut(id, attempt).compensation = Some(refund)
+                self.payment_attempt_mut(id, attempt).compensating_refund_id = Some(refund)
             }
             Transition::Compensated => {
                 let payment = self.payment_attempt_mut(id, attempt);
                 payment.compensated_at = now;
-                payment.set_stage(Stage::Closed);
+                payment.set_stage(PaymentStage::Closed);
                 self.revert_to_held_or_expire(id, attempt);
             }
             Transition::CompensationFailed => {
                 let payment = self.payment_attempt_mut(id, attempt);
-                payment.compensation = None;
-                payment.set_stage(Stage::Compensating);
+                payment.compensating_refund_id = None;
+                payment.set_stage(PaymentStage::Compensating);
             }
         }
         let payment = self.payment_attempt_mut(id, attempt);
@@ -92,16 +93,22 @@ impl Shop {
             payment.events_polled.max(report.last_seen_event.min(payment.events_received));
     }
 
-    fn advance(&mut self, id: ReservationId, attempt: u8, stage: Stage, result: &ProviderResult) {
+    fn advance_payment(
+        &mut self,
+        id: ReservationId,
+        attempt: u8,
+        stage: PaymentStage,
+        result: &ProviderResult,
+    ) {
         let now = self.now;
         let payment = self.payment_attempt_mut(id, attempt);
         payment.set_stage(stage);
-        if stage == Stage::Started {
+        if stage == PaymentStage::Started {
             payment.started_at = Some(now);
         }
         match result {
             ProviderResult::ActionRequired(action) => payment.next_action = Some(action.clone()),
-            ProviderResult::StartedWithWindow(window) => payment.window = Some(window.0),
+            ProviderResult::StartedWithWindow(window) => payment.authorization_window_ms = Some(window.0),
             _ => {}
         }
     }
@@ -111,43 +118,43 @@ impl Shop {
             (result, self.reservations[&id].order)
         {
             let order = self.order_mut(order);
-            order.paid = order.paid.min(*amount);
+            order.paid_amount = order.paid_amount.min(*amount);
         }
     }
 
-    fn is_waiting_for(&self, id: ReservationId, attempt: u8) -> bool {
+    fn is_waiting_for_attempt(&self, id: ReservationId, attempt: u8) -> bool {
         let reservation = &self.reservations[&id];
         reservation.status == ReservationStatus::Paying && reservation.attempts.len() == usize::from(attempt)
     }
 
     /// Returns the reservation to `held`, or expires it if its hold has run out.
     pub(crate) fn revert_to_held_or_expire(&mut self, id: ReservationId, attempt: u8) {
-        if !self.is_waiting_for(id, attempt) {
+        if !self.is_waiting_for_attempt(id, attempt) {
             return;
         }
         if self.now < self.reservations[&id].expires_at {
             self.reservations.get_mut(&id).expect("the record exists").status = ReservationStatus::Held;
         } else {
-            self.finish(id, ReservationStatus::Expired);
+            self.finalize_reservation(id, ReservationStatus::Expired);
         }
     }
 
-    fn create_order_or_undo(&mut self, id: ReservationId, attempt: u8, stage: Stage) {
-        let is_waiting = self.is_waiting_for(id, attempt);
+    fn create_order_or_undo(&mut self, id: ReservationId, attempt: u8, stage: PaymentStage) {
+        let is_waiting = self.is_waiting_for_attempt(id, attempt);
         let order = self.payment_attempt_mut(id, attempt).order;
         if !is_waiting || self.orders.contains_key(&order) {
             self.edge_cases.push(format!("cannot create an order for a payment that is {stage:?}"));
             let payment = self.payment_attempt_mut(id, attempt);
             payment.record_error(PaymentError::Cancelled);
             return payment.set_stage(match stage {
-                Stage::Captured => Stage::Compensating,
-                _ => Stage::Cancelling,
+                PaymentStage::Captured => PaymentStage::Compensating,
+                _ => PaymentStage::Cancelling,
             });
         }
         let payment = self.payment_attempt_mut(id, attempt);
         payment.set_stage(stage);
         let intent = payment.intent.clone().expect("the intent is recorded before authorization");
-        let (is_captured, payment) = (stage == Stage::Captured, payment.clone());
+        let (is_captured, payment) = (stage == PaymentStage::Captured, payment.clone());
         if self.now >= payment.pay_by(self.reservations[&id].release_by()) {
             self.edge_cases.push("final check finds an authorization".into());
         }
@@ -156,8 +163,8 @@ impl Shop {
     }
 
     /// Cancels the order, restocks its units and fails the refunds that were waiting for the capture.
-    fn fail_capture(&mut self, id: ReservationId, attempt: u8, stage: Stage, code: &DeclineCode) {
-        let retained_until = add_millis(self.now, DAY);
+    fn fail_capture(&mut self, id: ReservationId, attempt: u8, stage: PaymentStage, code: &DeclineCode) {
+        let retained_until = add_millis(self.now, DAY_MS);
         let payment = self.payment_attempt_mut(id, attempt);
         payment.record_error(PaymentError::CaptureFailed(code.clone()));
         payment.set_stage(stage);
@@ -194,13 +201,13 @@ impl Shop {
     }
 
     /// Counts each distinct event against its payment attempt, which then needs a poll.
-    pub(crate) fn provider_event(&mut self, provider_event: &ProviderEvent) {
+    pub(crate) fn apply_provider_event(&mut self, provider_event: &ProviderEvent) {
         if let Some(refund) = provider_event.refund {
-            return self.refund_event(refund, &provider_event.event);
+            return self.apply_refund_event(refund, &provider_event.event);
         }
         let reservation =
             self.reservations.get_mut(&provider_event.reservation).expect("existence was checked earlier");
-        if !insert_seen(&mut reservation.seen_events, &provider_event.event) {
+        if !insert_recent_event(&mut reservation.recent_event_ids, &provider_event.event) {
             return self.edge_cases.push("duplicate provider event".into());
         }
         let matching_index = reservation
@@ -214,12 +221,12 @@ impl Shop {
     /// Records a webhook event about a refund. A new event triggers a sync (a read of the order's payment
     /// from the provider) if the provider refused the refund, or if the payment may have changed at the
     /// provider.
-    fn refund_event(&mut self, id: RefundId, event: &ProviderEventId) {
+    fn apply_refund_event(&mut self, id: RefundId, event: &ProviderEventId) {
         let refund = self.refunds.get_mut(&id).expect("existence was checked earlier");
         let (order_id, order) = (refund.order, &self.orders[&refund.order]);
         let is_refused = refund.status == RefundStatus::Failed && refund.provider_id.is_none();
-        let may_have_changed = order.syncs_requested > 0 || order.paid < order.price.amount;
-        let is_new = insert_seen(&mut refund.seen_events, event);
+        let may_have_changed = order.syncs_requested > 0 || order.paid_amount < order.price.amount;
+        let is_new = insert_recent_event(&mut refund.recent_event_ids, event);
         refund.events_received += u64::from(is_new);
         if is_new && (is_refused || may_have_changed) {
             self.request_sync(order_id);
@@ -232,13 +239,13 @@ impl Shop {
     }
 }
 
-pub(crate) fn insert_seen(seen: &mut Vec<ProviderEventId>, event: &ProviderEventId) -> bool {
-    if seen.contains(event) {
+pub(crate) fn insert_recent_event(recent_ids: &mut Vec<ProviderEventId>, event: &ProviderEventId) -> bool {
+    if recent_ids.contains(event) {
         return false;
     }
-    seen.push(event.clone());
-    if seen.len() > SEEN_EVENTS_MAX {
-        seen.remove(0);
+    recent_ids.push(event.clone());
+    if recent_ids.len() > RECENT_EVENT_IDS_MAX {
+        recent_ids.remove(0);
     }
     true
 }

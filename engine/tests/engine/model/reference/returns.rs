@@ -2,25 +2,25 @@
 
 use engine::command::ReturnUnits;
 use engine::view::{CaptureStatus, ReturnView};
-use engine::{ConflictState, Done, Field, Refusal};
+use engine::{CommandSuccess, ConflictState, InvalidField, Refusal};
 
+use super::model_shard::ModelShard;
 use super::refusals::Refusals;
-use super::shop::Shop;
 
-impl Shop {
+impl ModelShard {
     pub(crate) fn check_return(&self, command: &ReturnUnits, refusals: &mut Refusals) {
         let Some(order) = self.orders.get(&command.order) else { return refusals.add(Refusal::NotFound) };
         let returnable = order.kept_units();
         let is_invalid = command.quantity == 0 || command.quantity > returnable;
-        refusals.add_if(is_invalid, Refusal::Invalid(Field::ReturnQuantity { returnable }));
+        refusals.add_if(is_invalid, Refusal::Invalid(InvalidField::ReturnQuantity { returnable }));
         let conflict = Refusal::Conflict(ConflictState::CapturePending(self.order_status(command.order)));
         refusals.add_if(order.capture() == CaptureStatus::Pending, conflict);
     }
 
-    pub(crate) fn return_units(&mut self, command: &ReturnUnits) -> Done {
+    pub(crate) fn return_units(&mut self, command: &ReturnUnits) -> CommandSuccess {
         let &ReturnUnits { id, order, quantity } = command;
-        self.order_mut(order).returns.push(quantity);
-        Done::Returned(Box::new(ReturnView {
+        self.order_mut(order).return_quantities.push(quantity);
+        CommandSuccess::Returned(Box::new(ReturnView {
             id,
             quantity,
             created_at: self.now,

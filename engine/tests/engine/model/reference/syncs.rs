@@ -1,26 +1,26 @@
 //! Reads of an order's payment at the provider (syncs): the requests for them, and their reports.
 
 use engine::command::PaymentChanged;
-use engine::saga::{ObservedPayment, ObservedRefund, TaskReport};
+use engine::saga::{ObservedPayment, ObservedRefund, PaymentTaskReport};
 use engine::view::{CaptureStatus, RefundStatus};
 use engine::{ConflictState, EventPayload, OrderId, RefundId, Refusal};
 
+use super::model_shard::ModelShard;
 use super::records::{Order, OrderPayment, Refund};
 use super::refunds::matching_capture;
 use super::refusals::Refusals;
-use super::reports::insert_seen;
-use super::shop::Shop;
+use super::reports::insert_recent_event;
 
 /// A refund and its id. An outside refund (made directly at the provider) has no id until it is recorded.
 type SyncedRefund = (Option<RefundId>, Refund);
 
-impl Shop {
+impl ModelShard {
     pub(crate) fn order_mut(&mut self, id: OrderId) -> &mut Order {
         self.orders.get_mut(&id).expect("the record exists")
     }
 
     pub(crate) fn request_sync(&mut self, order: OrderId) {
-        self.order_mut(order).syncs_requested += u64::from(self.is_upgraded);
+        self.order_mut(order).syncs_requested += u64::from(self.is_rules_2_active);
     }
 
     /// Returns the orders that wait for a read, each with the number of its latest request.
@@ -47,20 +47,25 @@ impl Shop {
             .add_if(!has_payment, Refusal::Conflict(ConflictState::NoProviderPayment(self.order_status(id))));
     }
 
-    pub(crate) fn payment_changed(&mut self, event: &PaymentChanged) {
+    pub(crate) fn apply_payment_changed(&mut self, event: &PaymentChanged) {
         let order = self.order_of_event(event).expect("existence was checked earlier");
-        if insert_seen(&mut self.order_mut(order).seen_events, &event.event) {
+        if insert_recent_event(&mut self.order_mut(order).recent_event_ids, &event.event) {
             self.request_sync(order);
         } else {
             self.edge_cases.push("duplicate event about an order".into());
         }
     }
 
-    pub(crate) fn check_sync(&self, report: &TaskReport, payment: &ObservedPayment, refusals: &mut Refusals) {
+    pub(crate) fn check_sync(
+        &self,
+        report: &PaymentTaskReport,
+        payment: &ObservedPayment,
+        refusals: &mut Refusals,
+    ) {
         let order = self.orders.get(&payment.order).filter(|order| matching_capture(order, report).is_some());
         let Some(order) = order else { return refusals.add(Refusal::NotFound) };
         let covers_request = report.last_seen_event.min(order.syncs_requested) > order.syncs_covered;
-        let paid = payment.captured.min(order.price.amount);
+        let paid = payment.captured_amount.min(order.price.amount);
         let refunds = self.synced_refunds(report, payment);
         let succeeded = refunds.iter().filter(|(_, refund)| refund.status == RefundStatus::Succeeded);
         let fits = paid > 0 && succeeded.map(|(_, refund)| refund.amount).sum::<u64>() <= paid;
@@ -68,7 +73,7 @@ impl Shop {
         refusals.add_if(!is_valid, Refusal::Conflict(ConflictState::Order(self.order_status(payment.order))));
     }
 
-    pub(crate) fn sync(&mut self, report: &TaskReport, payment: &ObservedPayment) {
+    pub(crate) fn apply_sync_report(&mut self, report: &PaymentTaskReport, payment: &ObservedPayment) {
         let mut has_new_failure = false;
         for (id, refund) in self.synced_refunds(report, payment) {
             match id.map(|id| &self.refunds[&id]) {
@@ -83,13 +88,13 @@ impl Shop {
             self.refunds.insert(id, refund);
         }
         let order = self.order_mut(payment.order);
-        order.paid = payment.captured.min(order.price.amount);
+        order.paid_amount = payment.captured_amount.min(order.price.amount);
         order.syncs_covered = report.last_seen_event.min(order.syncs_requested);
         // Request another read: a read that is still under way may have started before the refund failed.
         order.syncs_requested += u64::from(has_new_failure && order.syncs_covered < order.syncs_requested);
         for dispute in &payment.disputes {
-            match order.disputes.iter_mut().find(|known| known.id == dispute.id) {
-                Some(known) => *known = dispute.clone(),
+            match order.disputes.iter_mut().find(|recorded| recorded.id == dispute.id) {
+                Some(recorded) => *recorded = dispute.clone(),
                 None => order.disputes.push(dispute.clone()),
             }
         }
@@ -99,7 +104,7 @@ impl Shop {
     }
 
     /// Returns all refunds of the order as they are after the read.
-    fn synced_refunds(&self, report: &TaskReport, payment: &ObservedPayment) -> Vec<SyncedRefund> {
+    fn synced_refunds(&self, report: &PaymentTaskReport, payment: &ObservedPayment) -> Vec<SyncedRefund> {
         let covers_all_requests = report.last_seen_event >= self.orders[&payment.order].syncs_requested;
         let recorded = self.refunds.iter().filter(|(_, refund)| refund.order == payment.order);
         let mut refunds: Vec<SyncedRefund> =
@@ -109,23 +114,26 @@ impl Shop {
             // This read is newer than any recorded failure. If it shows the provider's refund as not failed,
             // the recorded failure belongs to a different request, so unlink the two.
             if covers_all_requests && observed.status != RefundStatus::Failed {
-                let own = refunds.iter_mut().map(|(_, refund)| refund).filter(|refund| !refund.is_outside);
+                let own =
+                    refunds.iter_mut().map(|(_, refund)| refund).filter(|refund| !refund.is_made_at_provider);
                 own.filter(|refund| has_provider_id(refund) && refund.status == RefundStatus::Failed)
                     .for_each(|refund| refund.provider_id = None);
             }
             let is_request = |(id, refund): &SyncedRefund| {
-                *id == observed.requested_as
+                *id == observed.own_refund_id
                     && refund.provider_id.is_none()
                     && refund.status != RefundStatus::Failed
             };
             let index = refunds.iter().position(|(_, refund)| has_provider_id(refund));
             let index = index.or_else(|| refunds.iter().position(is_request)).unwrap_or_else(|| {
-                let refund =
-                    Refund { is_outside: true, ..self.pending_refund(payment.order, observed.amount) };
+                let refund = Refund {
+                    is_made_at_provider: true,
+                    ..self.pending_refund(payment.order, observed.amount)
+                };
                 refunds.push((None, refund));
                 refunds.len() - 1
             });
-            update(&mut refunds[index].1, observed);
+            update_from_observed(&mut refunds[index].1, observed);
         }
         refunds
     }
@@ -133,7 +141,7 @@ impl Shop {
     /// Returns the id that the engine published for a new outside refund, or a default id if the engine
     /// published no such refund.
     fn outside_refund_id(&self, refund: &Refund) -> RefundId {
-        let mut new = self.published.iter().filter_map(|payload| match payload {
+        let mut new = self.engine_events.iter().filter_map(|payload| match payload {
             EventPayload::Refund(view) if !self.refunds.contains_key(&view.id) => Some(view),
             _ => None,
         });
@@ -143,7 +151,7 @@ impl Shop {
 }
 
 /// Copies the provider's values to a refund. The status only advances: pending, succeeded, failed.
-fn update(refund: &mut Refund, observed: &ObservedRefund) {
+fn update_from_observed(refund: &mut Refund, observed: &ObservedRefund) {
     let statuses = [RefundStatus::Pending, RefundStatus::Succeeded, RefundStatus::Failed];
     let rank = |status| statuses.iter().position(|&known| known == status);
     (refund.provider_id, refund.amount) = (Some(observed.id.clone()), observed.amount);

@@ -3,10 +3,10 @@
 use engine::view::{PaymentError, ReservationStatus};
 use engine::{LogTime, ReservationId};
 
-use super::records::{DAY, PaymentAttempt, REFUND_RECHECK_PERIOD, Stage, add_millis};
-use super::shop::Shop;
+use super::model_shard::ModelShard;
+use super::records::{DAY_MS, PaymentAttempt, PaymentStage, REFUND_RECHECK_PERIOD_MS, add_millis};
 
-impl Shop {
+impl ModelShard {
     /// Advances time to `now`, never backwards. Everything due by then takes effect at the new time.
     pub(crate) fn advance_time(&mut self, now: LogTime) {
         let is_later = now > self.now;
@@ -16,7 +16,7 @@ impl Shop {
             self.fire_timeout(deadline, id);
         }
         if is_later {
-            self.serve_lists();
+            self.advance_waiting_lists();
         }
     }
 
@@ -26,7 +26,7 @@ impl Shop {
     }
 
     /// Returns the future opening and closing times of all sales.
-    pub(crate) fn window_times(&self) -> impl Iterator<Item = LogTime> {
+    pub(crate) fn sale_window_times(&self) -> impl Iterator<Item = LogTime> {
         let on_sale = self.products.values().filter(|product| !product.is_archived);
         let times = on_sale.flat_map(|product| {
             [Some(product.terms.opens_at), product.terms.closes_at].into_iter().flatten()
@@ -48,7 +48,7 @@ impl Shop {
             let when = if reservation.retained_until == now { " exactly on time" } else { "" };
             self.edge_cases
                 .push(format!("reservation is {}{when}", if is_open { "retained" } else { "purged" }));
-            reservation.retained_until = add_millis(now, DAY);
+            reservation.retained_until = add_millis(now, DAY_MS);
             is_open
         });
     }
@@ -72,10 +72,10 @@ impl Shop {
             time_out_attempt(last, is_final);
         }
         if is_final {
-            return self.finish(id, ReservationStatus::Expired);
+            return self.finalize_reservation(id, ReservationStatus::Expired);
         }
         let attempt = u8::try_from(reservation.attempts.len()).expect("at most ten payment attempts");
-        if reservation.attempts.last().is_some_and(|last| last.stage == Stage::Closed) {
+        if reservation.attempts.last().is_some_and(|last| last.stage == PaymentStage::Closed) {
             self.revert_to_held_or_expire(id, attempt);
         }
     }
@@ -83,11 +83,11 @@ impl Shop {
 
 /// Returns whether a payment attempt can still change, which keeps its reservation from being purged.
 fn may_change(payment: &PaymentAttempt, now: LogTime) -> bool {
-    let refund_may_fail =
-        payment.compensation.is_some() && now < add_millis(payment.compensated_at, REFUND_RECHECK_PERIOD);
+    let refund_may_fail = payment.compensating_refund_id.is_some()
+        && now < add_millis(payment.compensated_at, REFUND_RECHECK_PERIOD_MS);
     match payment.stage {
-        Stage::Captured => false,
-        Stage::Closed => {
+        PaymentStage::Captured => false,
+        PaymentStage::Closed => {
             (payment.events_received > payment.events_polled && payment.intent.is_some()) || refund_may_fail
         }
         _ => true,
@@ -97,11 +97,11 @@ fn may_change(payment: &PaymentAttempt, now: LogTime) -> bool {
 /// Times out the last payment attempt. Without a payment intent, the attempt becomes `Closed`. With an
 /// intent, it becomes `Cancelling`, or `Unsettled` at the final deadline.
 fn time_out_attempt(last: &mut PaymentAttempt, is_final: bool) {
-    let next_stage = if is_final { Stage::Unsettled } else { Stage::Cancelling };
-    if last.stage.is_active() {
+    let next_stage = if is_final { PaymentStage::Unsettled } else { PaymentStage::Cancelling };
+    if last.stage.can_be_authorized() {
         last.record_error(PaymentError::TimedOut);
-        last.set_stage(if last.intent.is_some() { next_stage } else { Stage::Closed });
-    } else if last.stage == Stage::Cancelling {
+        last.set_stage(if last.intent.is_some() { next_stage } else { PaymentStage::Closed });
+    } else if last.stage == PaymentStage::Cancelling {
         last.set_stage(next_stage);
     }
 }

@@ -4,7 +4,7 @@ use engine::saga::ProviderResult;
 use engine::view::PaymentError;
 use engine::{DeclineCode, IntentId, ProviderRefundId};
 
-use super::records::{PaymentAttempt, Stage};
+use super::records::{PaymentAttempt, PaymentStage};
 
 /// The effect of a provider result on a payment attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -14,18 +14,18 @@ pub(crate) enum Transition {
     /// The result is accepted without effect.
     Unchanged,
     /// Only the attempt's stage changes.
-    To(Stage),
+    ToStage(PaymentStage),
     /// The intent is recorded.
     Created(IntentId),
     /// The attempt fails, and a reservation that waits for it leaves `paying`.
-    Fail(Stage, Option<PaymentError>),
+    Fail(PaymentStage, Option<PaymentError>),
     /// The order is created. If that is impossible, the payment is undone.
-    CreateOrder(Stage),
+    CreateOrder(PaymentStage),
     Captured,
     /// The attempt starts cancelling. This is valid only once its deadline has passed.
     TimedOut,
     /// The capture failed, so the order is cancelled.
-    CaptureFailed(Stage, DeclineCode),
+    CaptureFailed(PaymentStage, DeclineCode),
     /// The compensating refund is recorded.
     CompensationCreated(ProviderRefundId),
     Compensated,
@@ -61,91 +61,99 @@ impl Transition {
             return Transition::Unchanged;
         }
         match payment.stage {
-            Stage::Queued => queued(result),
-            Stage::Started => started(result),
-            Stage::Created | Stage::Processing | Stage::RequiresAction => awaiting_authorization(result),
-            Stage::Authorized => authorized(result),
-            Stage::Captured => unchanged_if(matches!(result, ProviderResult::Captured)),
-            Stage::Cancelling => cancelling(result),
-            Stage::Declined => abandoned(result, Transition::To(Stage::Unsettled)),
-            Stage::Unsettled => abandoned(result, Transition::Unchanged),
-            Stage::Compensating => compensating(payment, result),
-            Stage::Closed => closed(payment, result),
+            PaymentStage::Queued => from_queued(result),
+            PaymentStage::Started => from_started(result),
+            PaymentStage::Created | PaymentStage::Processing | PaymentStage::RequiresAction => {
+                from_awaiting_authorization(result)
+            }
+            PaymentStage::Authorized => from_authorized(result),
+            PaymentStage::Captured => unchanged_if(matches!(result, ProviderResult::Captured)),
+            PaymentStage::Cancelling => from_cancelling(result),
+            PaymentStage::Declined => from_abandoned(result, Transition::ToStage(PaymentStage::Unsettled)),
+            PaymentStage::Unsettled => from_abandoned(result, Transition::Unchanged),
+            PaymentStage::Compensating => from_compensating(payment, result),
+            PaymentStage::Closed => from_closed(payment, result),
         }
     }
 }
 
-fn queued(result: &ProviderResult) -> Transition {
+fn from_queued(result: &ProviderResult) -> Transition {
     match result {
-        ProviderResult::Started => Transition::To(Stage::Started),
-        ProviderResult::Rejected(code) => declined(Stage::Closed, code),
+        ProviderResult::Started => Transition::ToStage(PaymentStage::Started),
+        ProviderResult::Rejected(code) => fail_as_declined(PaymentStage::Closed, code),
         _ => Transition::Refused,
     }
 }
 
-fn started(result: &ProviderResult) -> Transition {
+fn from_started(result: &ProviderResult) -> Transition {
     match result {
         ProviderResult::Created(intent) => Transition::Created(intent.clone()),
-        ProviderResult::Rejected(code) | ProviderResult::Declined(code) => declined(Stage::Closed, code),
+        ProviderResult::Rejected(code) | ProviderResult::Declined(code) => {
+            fail_as_declined(PaymentStage::Closed, code)
+        }
         _ => Transition::Refused,
     }
 }
 
-fn awaiting_authorization(result: &ProviderResult) -> Transition {
+fn from_awaiting_authorization(result: &ProviderResult) -> Transition {
     match result {
-        ProviderResult::Rejected(code) | ProviderResult::Declined(code) => declined(Stage::Declined, code),
-        ProviderResult::ActionRequired(_) => Transition::To(Stage::RequiresAction),
-        ProviderResult::Processing => Transition::To(Stage::Processing),
+        ProviderResult::Rejected(code) | ProviderResult::Declined(code) => {
+            fail_as_declined(PaymentStage::Declined, code)
+        }
+        ProviderResult::ActionRequired(_) => Transition::ToStage(PaymentStage::RequiresAction),
+        ProviderResult::Processing => Transition::ToStage(PaymentStage::Processing),
         ProviderResult::TimedOut => Transition::TimedOut,
-        ProviderResult::Authorized { .. } => Transition::CreateOrder(Stage::Authorized),
-        ProviderResult::Captured => Transition::CreateOrder(Stage::Captured),
-        ProviderResult::Cancelled => Transition::Fail(Stage::Closed, Some(PaymentError::Cancelled)),
+        ProviderResult::Authorized { .. } => Transition::CreateOrder(PaymentStage::Authorized),
+        ProviderResult::Captured => Transition::CreateOrder(PaymentStage::Captured),
+        ProviderResult::Cancelled => Transition::Fail(PaymentStage::Closed, Some(PaymentError::Cancelled)),
         _ => Transition::Refused,
     }
 }
 
-fn authorized(result: &ProviderResult) -> Transition {
+fn from_authorized(result: &ProviderResult) -> Transition {
     match result {
         ProviderResult::Authorized { .. } => Transition::Unchanged,
         ProviderResult::Cancelled => {
-            Transition::CaptureFailed(Stage::Closed, "canceled".parse().expect("well formed"))
+            Transition::CaptureFailed(PaymentStage::Closed, "canceled".parse().expect("well formed"))
         }
         ProviderResult::Captured => Transition::Captured,
-        ProviderResult::CaptureFailed(code) => Transition::CaptureFailed(Stage::Unsettled, code.clone()),
+        ProviderResult::CaptureFailed(code) => {
+            Transition::CaptureFailed(PaymentStage::Unsettled, code.clone())
+        }
         _ => Transition::Refused,
     }
 }
 
-fn cancelling(result: &ProviderResult) -> Transition {
+fn from_cancelling(result: &ProviderResult) -> Transition {
     match result {
         ProviderResult::Authorized { .. } => Transition::Unchanged,
-        ProviderResult::Cancelled => Transition::Fail(Stage::Closed, Some(PaymentError::Cancelled)),
-        ProviderResult::Captured => Transition::To(Stage::Compensating),
+        ProviderResult::Cancelled => Transition::Fail(PaymentStage::Closed, Some(PaymentError::Cancelled)),
+        ProviderResult::Captured => Transition::ToStage(PaymentStage::Compensating),
         _ => Transition::Refused,
     }
 }
 
 /// Handles an abandoned attempt whose intent is being cancelled in the background.
-fn abandoned(result: &ProviderResult, on_authorized: Transition) -> Transition {
+fn from_abandoned(result: &ProviderResult, on_authorized: Transition) -> Transition {
     match result {
         ProviderResult::Authorized { .. } => on_authorized,
-        ProviderResult::Cancelled => Transition::To(Stage::Closed),
-        ProviderResult::Captured => Transition::To(Stage::Compensating),
+        ProviderResult::Cancelled => Transition::ToStage(PaymentStage::Closed),
+        ProviderResult::Captured => Transition::ToStage(PaymentStage::Compensating),
         _ => Transition::Refused,
     }
 }
 
-fn compensating(payment: &PaymentAttempt, result: &ProviderResult) -> Transition {
+fn from_compensating(payment: &PaymentAttempt, result: &ProviderResult) -> Transition {
     match result {
         ProviderResult::Captured => Transition::Unchanged,
-        ProviderResult::CompensationCreated(refund) if payment.compensation.is_none() => {
+        ProviderResult::CompensationCreated(refund) if payment.compensating_refund_id.is_none() => {
             Transition::CompensationCreated(refund.clone())
         }
         ProviderResult::CompensationCreated(refund) => {
-            unchanged_if(payment.compensation.as_ref() == Some(refund))
+            unchanged_if(payment.compensating_refund_id.as_ref() == Some(refund))
         }
         // A refund must be recorded before it can succeed.
-        ProviderResult::Compensated if payment.compensation.is_some() => Transition::Compensated,
+        ProviderResult::Compensated if payment.compensating_refund_id.is_some() => Transition::Compensated,
         ProviderResult::CompensationFailed(_) => Transition::CompensationFailed,
         _ => Transition::Refused,
     }
@@ -153,21 +161,21 @@ fn compensating(payment: &PaymentAttempt, result: &ProviderResult) -> Transition
 
 /// Handles a closed attempt. If it has no recorded intent, nothing was ever confirmed, so every result is
 /// refused.
-fn closed(payment: &PaymentAttempt, result: &ProviderResult) -> Transition {
+fn from_closed(payment: &PaymentAttempt, result: &ProviderResult) -> Transition {
     match result {
         _ if payment.intent.is_none() => Transition::Refused,
-        ProviderResult::Authorized { .. } => Transition::To(Stage::Unsettled),
+        ProviderResult::Authorized { .. } => Transition::ToStage(PaymentStage::Unsettled),
         ProviderResult::Cancelled => Transition::Unchanged,
-        ProviderResult::Captured => Transition::To(Stage::Compensating),
-        ProviderResult::Compensated => unchanged_if(payment.compensation.is_some()),
-        ProviderResult::CompensationFailed(_) if payment.compensation.is_some() => {
+        ProviderResult::Captured => Transition::ToStage(PaymentStage::Compensating),
+        ProviderResult::Compensated => unchanged_if(payment.compensating_refund_id.is_some()),
+        ProviderResult::CompensationFailed(_) if payment.compensating_refund_id.is_some() => {
             Transition::CompensationFailed
         }
         _ => Transition::Refused,
     }
 }
 
-fn declined(stage: Stage, code: &DeclineCode) -> Transition {
+fn fail_as_declined(stage: PaymentStage, code: &DeclineCode) -> Transition {
     Transition::Fail(stage, Some(PaymentError::Declined(code.clone())))
 }
 

@@ -6,16 +6,16 @@ use engine::view::{
 };
 use engine::{Extension, OrderId, PaymentReference, ProductId, RefundId, ReservationId, Stock};
 
+use super::model_shard::ModelShard;
 use super::records::OrderPayment;
-use super::shop::Shop;
 
-impl Shop {
+impl ModelShard {
     pub(crate) fn stock(&self, id: &ProductId) -> Stock {
         Stock {
-            total: self.products[id].total,
-            available: self.available(id),
-            held: self.held(id),
-            sold: self.sold(id),
+            total: self.products[id].total_units,
+            available: self.available_units(id),
+            held: self.held_units(id),
+            sold: self.sold_units(id),
             version: 0,
         }
     }
@@ -83,8 +83,12 @@ impl Shop {
             charges: Extension(order.charges.clone()),
             quantity: order.quantity,
             // Version 1 of the state machine does not report returned units.
-            returned: Extension(if self.is_upgraded { order.quantity - order.kept_units() } else { 0 }),
-            uncaptured: Extension(order.price.amount - order.paid),
+            returned_units: Extension(if self.is_rules_2_active {
+                order.quantity - order.kept_units()
+            } else {
+                0
+            }),
+            uncaptured_amount: Extension(order.price.amount - order.paid_amount),
             dispute: Extension(order.newest_open_dispute().or(order.disputes.last()).cloned().map(Box::new)),
             price: order.price,
             sku: Extension(order.sku.clone().or_else(|| self.products[&order.product].details.sku.clone())),
@@ -93,7 +97,7 @@ impl Shop {
             payment,
             status: self.order_status(id),
             capture,
-            refunded: self.refunded(id),
+            refunded_amount: self.refunded_amount(id),
             created_at: order.created_at,
         }
     }
@@ -104,7 +108,7 @@ impl Shop {
             id,
             order: refund.order,
             price: engine::Money { amount: refund.amount, ..self.orders[&refund.order].price },
-            is_outside: Extension(refund.is_outside),
+            is_made_at_provider: Extension(refund.is_made_at_provider),
             restock: refund.restock,
             status: refund.status,
             error: refund.error.clone(),

@@ -1,14 +1,14 @@
 //! Tests with valid and forged tokens.
 
-mod confusion;
-mod fetches;
-mod files;
-mod provider;
-mod rules;
-mod time;
+mod algorithm_confusion;
+mod claim_rules;
+mod identity_provider;
+mod key_fetches;
+mod key_files;
+mod validity_period;
 
 use engine::LogTime;
-use provider::{JWKS, SECRET, alice, signed, token};
+use identity_provider::{HS256_SECRET, JWKS, alice_claims, issue_token, token_with_header};
 use serde_json::{Value, json};
 
 use super::error::JwtError;
@@ -20,16 +20,16 @@ const NOW: LogTime = LogTime(1_790_000_000_000);
 
 fn all_keys() -> KeySet {
     let mut secret = KeySet::default();
-    secret.add_secret(SECRET).expect("secret is long enough");
-    secret.merge(&keys(JWKS))
+    secret.add_secret(HS256_SECRET).expect("secret is long enough");
+    secret.merge(&parse_key_set(JWKS))
 }
 
-fn keys(text: &str) -> KeySet {
+fn parse_key_set(text: &str) -> KeySet {
     KeySet::parse(text.as_bytes()).expect("valid keys")
 }
 
 /// Verifies `token` with `keys` and the default policy, and returns the buyer.
-fn buyer(keys: KeySet, token: &str) -> Result<String, JwtError> {
+fn verify_with_keys(keys: KeySet, token: &str) -> Result<String, JwtError> {
     JwtVerifier::new(ClaimsPolicy::default(), keys)
         .verify(token.as_bytes(), NOW)
         .map(|buyer| buyer.to_string())
@@ -38,7 +38,11 @@ fn buyer(keys: KeySet, token: &str) -> Result<String, JwtError> {
 #[test]
 fn each_algorithm_authenticates_buyer() {
     for algorithm in ALGORITHMS {
-        assert_eq!(buyer(all_keys(), &token(algorithm, &alice())), Ok("alice".to_owned()), "{algorithm}");
+        assert_eq!(
+            verify_with_keys(all_keys(), &issue_token(algorithm, &alice_claims())),
+            Ok("alice".to_owned()),
+            "{algorithm}"
+        );
     }
 }
 
@@ -47,23 +51,27 @@ fn each_algorithm_authenticates_buyer() {
 fn pyjwt_tokens_are_accepted() {
     for line in include_str!("keys/pyjwt.txt").lines() {
         let (algorithm, token) = line.split_once(' ').expect("an algorithm and a token");
-        assert_eq!(buyer(all_keys(), token), Ok("alice".to_owned()), "{algorithm}");
+        assert_eq!(verify_with_keys(all_keys(), token), Ok("alice".to_owned()), "{algorithm}");
     }
 }
 
 #[test]
 fn tampered_token_is_rejected() {
     for algorithm in ALGORITHMS {
-        let valid = token(algorithm, &alice());
+        let valid = issue_token(algorithm, &alice_claims());
         let (message, signature) = valid.rsplit_once('.').expect("three parts");
-        let mallory = token(algorithm, &json!({ "sub": "mallory", "exp": 9_999_999_999_u64 }));
+        let mallory = issue_token(algorithm, &json!({ "sub": "mallory", "exp": 9_999_999_999_u64 }));
         let (forged_message, _) = mallory.rsplit_once('.').expect("three parts");
         assert_eq!(
-            buyer(all_keys(), &format!("{forged_message}.{signature}")),
+            verify_with_keys(all_keys(), &format!("{forged_message}.{signature}")),
             Err(JwtError::InvalidSignature),
             "{algorithm}"
         );
-        assert_eq!(buyer(all_keys(), &format!("{message}.")), Err(JwtError::InvalidSignature), "{algorithm}");
+        assert_eq!(
+            verify_with_keys(all_keys(), &format!("{message}.")),
+            Err(JwtError::InvalidSignature),
+            "{algorithm}"
+        );
     }
 }
 
@@ -71,40 +79,44 @@ fn tampered_token_is_rejected() {
 fn malformed_token_is_rejected() {
     let long = "a".repeat(10_000);
     for wrong in ["", ".", "..", "...", "a.b.c", "e30.e30.", "e30.e30.e30", &long, "ä.ö.ü"] {
-        assert_eq!(buyer(all_keys(), wrong), Err(JwtError::Malformed), "{wrong}");
+        assert_eq!(verify_with_keys(all_keys(), wrong), Err(JwtError::Malformed), "{wrong}");
     }
-    let valid = token("HS256", &alice());
+    let valid = issue_token("HS256", &alice_claims());
     for end in 0..valid.len() {
-        assert!(buyer(all_keys(), &valid[..end]).is_err(), "{end}");
+        assert!(verify_with_keys(all_keys(), &valid[..end]).is_err(), "{end}");
     }
 }
 
 #[test]
 fn unknown_critical_header_is_rejected() {
     let header = json!({ "alg": "HS256", "crit": ["exp"], "exp": 1 });
-    let token = signed(&header, &alice(), |message| provider::sign("HS256", message));
-    assert_eq!(buyer(all_keys(), &token), Err(JwtError::Malformed));
+    let token =
+        token_with_header(&header, &alice_claims(), |message| identity_provider::sign("HS256", message));
+    assert_eq!(verify_with_keys(all_keys(), &token), Err(JwtError::Malformed));
 }
 
 fn verify_claims(policy: &ClaimsPolicy, claims: &Value) -> Result<String, JwtError> {
     let jwt = JwtVerifier::new(policy.clone(), all_keys());
-    jwt.verify(token("HS256", claims).as_bytes(), NOW).map(|buyer| buyer.to_string())
+    jwt.verify(issue_token("HS256", claims).as_bytes(), NOW).map(|buyer| buyer.to_string())
 }
 
 #[test]
 fn subject_must_be_valid_buyer_id() {
-    let sub = |sub: Value| {
+    let verify_subject = |sub: Value| {
         verify_claims(&ClaimsPolicy::default(), &json!({ "sub": sub, "exp": 9_999_999_999_u64 }))
     };
     let long = "b".repeat(255);
-    assert_eq!(sub(json!("auth0|5f7c8ec7c33c6c004bbafe82")).as_deref(), Ok("auth0|5f7c8ec7c33c6c004bbafe82"));
-    assert_eq!(sub(json!(long)), Ok(long.clone()));
+    assert_eq!(
+        verify_subject(json!("auth0|5f7c8ec7c33c6c004bbafe82")).as_deref(),
+        Ok("auth0|5f7c8ec7c33c6c004bbafe82")
+    );
+    assert_eq!(verify_subject(json!(long)), Ok(long.clone()));
     for wrong in ["", "two words", "é", &format!("{long}b")] {
-        assert_eq!(sub(json!(wrong)), Err(JwtError::InvalidSubject), "{wrong}");
+        assert_eq!(verify_subject(json!(wrong)), Err(JwtError::InvalidSubject), "{wrong}");
     }
-    assert_eq!(sub(json!(null)), Err(JwtError::InvalidClaim("sub".to_owned())));
+    assert_eq!(verify_subject(json!(null)), Err(JwtError::InvalidClaim("sub".to_owned())));
     for wrong in [json!(7), json!(["alice"]), json!({})] {
-        let result = sub(wrong.clone());
+        let result = verify_subject(wrong.clone());
         assert!(
             matches!(result, Err(JwtError::InvalidClaim(_) | JwtError::MalformedClaims)),
             "{wrong}: {result:?}"
@@ -115,7 +127,7 @@ fn subject_must_be_valid_buyer_id() {
 #[test]
 fn issuer_and_audience_are_checked_if_configured() {
     let claims = |extra: Value| {
-        let mut claims = alice();
+        let mut claims = alice_claims();
         claims.as_object_mut().expect("an object").extend(extra.as_object().expect("an object").clone());
         claims
     };
@@ -151,7 +163,10 @@ fn issuer_and_audience_are_checked_if_configured() {
 fn debug_output_omits_keys() {
     let jwt = JwtVerifier::new(ClaimsPolicy::default(), all_keys());
     for output in [format!("{jwt:?}"), format!("{:?}", all_keys())] {
-        let bytes = format!("{:?}", SECRET.as_bytes());
-        assert!(!output.contains(SECRET) && !output.contains(bytes.trim_matches(['[', ']'])), "{output}");
+        let bytes = format!("{:?}", HS256_SECRET.as_bytes());
+        assert!(
+            !output.contains(HS256_SECRET) && !output.contains(bytes.trim_matches(['[', ']'])),
+            "{output}"
+        );
     }
 }

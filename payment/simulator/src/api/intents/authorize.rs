@@ -1,10 +1,10 @@
 //! Card authorization: the card succeeds, declines or requires authentication.
 
 use super::params::ConfirmParams;
-use crate::api::confirmation_tokens::mark_used;
+use crate::api::confirmation_tokens::mark_token_used;
 use crate::api::disputes::open_test_card_disputes;
 use crate::card::{AUTHENTICATION_REQUIRED, CardBehavior, Decline, TestCard};
-use crate::expand::Expand;
+use crate::expand::ExpandPaths;
 use crate::faults::OutcomeOverride;
 use crate::id;
 use crate::object::{
@@ -14,7 +14,7 @@ use crate::object::{
 use crate::store::Transaction;
 
 /// How long an uncaptured authorization stays valid.
-const AUTHORIZATION_SECS: i64 = 7 * 24 * 60 * 60;
+const AUTHORIZATION_LIFETIME_SECS: i64 = 7 * 24 * 60 * 60;
 
 /// Authorizes `intent` on `card`. The caller has checked that the intent can be confirmed.
 pub(super) fn authorize(
@@ -24,7 +24,7 @@ pub(super) fn authorize(
     confirmation: ConfirmParams,
 ) -> Result<Intent, ApiError> {
     if let Some(token) = &confirmation.token {
-        mark_used(txn, token, &intent);
+        mark_token_used(txn, token, &intent);
     }
     if let Some(method) = confirmation.payment_method {
         intent.payment_method = Some(method);
@@ -35,7 +35,7 @@ pub(super) fn authorize(
         intent.hold_seconds = Some(seconds);
     }
     if let Some(OutcomeOverride::Decline(decline)) = txn.context.outcome_override {
-        return Err(decline_with(txn, intent, decline));
+        return Err(decline_payment(txn, intent, decline));
     }
     let needs_authentication = match card.behavior {
         CardBehavior::RequiresAuthentication | CardBehavior::DeclinesAfterAuthentication(_) => true,
@@ -46,7 +46,7 @@ pub(super) fn authorize(
     };
     match card.behavior {
         _ if needs_authentication && confirmation.off_session => {
-            Err(decline_with(txn, intent, AUTHENTICATION_REQUIRED))
+            Err(decline_payment(txn, intent, AUTHENTICATION_REQUIRED))
         }
         _ if needs_authentication && confirmation.error_on_requires_action => {
             Err(fail_on_requires_action(txn, intent))
@@ -56,7 +56,7 @@ pub(super) fn authorize(
             let return_url = confirmation.return_url.filter(|_| confirmation.use_stripe_sdk != Some(true));
             Ok(require_action(txn, intent, return_url))
         }
-        CardBehavior::Declines(decline) => Err(decline_with(txn, intent, decline)),
+        CardBehavior::Declines(decline) => Err(decline_payment(txn, intent, decline)),
         _ => Ok(approve(txn, intent)),
     }
 }
@@ -67,7 +67,8 @@ fn approve(txn: &mut Transaction<'_>, mut intent: Intent) -> Intent {
     let mut charge = new_charge(txn, &intent);
     let now = txn.now_secs();
     if is_manual {
-        charge.capture_before = Some(now.saturating_add(intent.hold_seconds.unwrap_or(AUTHORIZATION_SECS)));
+        charge.capture_before =
+            Some(now.saturating_add(intent.hold_seconds.unwrap_or(AUTHORIZATION_LIFETIME_SECS)));
         intent.status = IntentStatus::RequiresCapture;
     } else {
         charge.captured = true;
@@ -80,18 +81,18 @@ fn approve(txn: &mut Transaction<'_>, mut intent: Intent) -> Intent {
     intent.failure = None;
     txn.put_intent(intent.clone());
     txn.put_charge(charge.clone());
-    txn.emit("charge.succeeded", EventObject::Charge(Box::new(charge.clone())));
+    txn.emit_event("charge.succeeded", EventObject::Charge(Box::new(charge.clone())));
     if charge.captured {
         open_test_card_disputes(txn, charge);
     }
     let event_type =
         if is_manual { "payment_intent.amount_capturable_updated" } else { "payment_intent.succeeded" };
-    txn.emit(event_type, EventObject::Intent(Box::new(intent.clone())));
+    txn.emit_event(event_type, EventObject::Intent(Box::new(intent.clone())));
     intent
 }
 
 /// Records a declined charge, fails the payment and returns the card error.
-fn decline_with(txn: &mut Transaction<'_>, mut intent: Intent, decline: Decline) -> ApiError {
+fn decline_payment(txn: &mut Transaction<'_>, mut intent: Intent, decline: Decline) -> ApiError {
     let mut charge = new_charge(txn, &intent);
     charge.status = ChargeStatus::Failed;
     charge.failure_code = Some(decline.code.to_owned());
@@ -107,14 +108,14 @@ fn decline_with(txn: &mut Transaction<'_>, mut intent: Intent, decline: Decline)
     };
     intent.latest_charge = Some(charge.id.clone());
     txn.put_charge(charge.clone());
-    txn.emit("charge.failed", EventObject::Charge(Box::new(charge)));
+    txn.emit_event("charge.failed", EventObject::Charge(Box::new(charge)));
     fail_payment(txn, intent, failure)
 }
 
 /// Moves the intent back to `requires_payment_method` and returns the error for the response.
 fn fail_payment(txn: &mut Transaction<'_>, mut intent: Intent, failure: LastPaymentError) -> ApiError {
     let kind = if failure.card { ErrorType::Card } else { ErrorType::InvalidRequest };
-    let error = ApiError::new(402, kind, &failure.message).code(&failure.code);
+    let error = ApiError::new(402, kind, &failure.message).with_code(&failure.code);
     let mut details = PaymentErrorDetails {
         decline_code: failure.decline_code.clone(),
         charge: failure.charge.clone(),
@@ -126,16 +127,16 @@ fn fail_payment(txn: &mut Transaction<'_>, mut intent: Intent, failure: LastPaym
     intent.action = None;
     intent.failure = Some(failure);
     txn.put_intent(intent.clone());
-    txn.emit("payment_intent.payment_failed", EventObject::Intent(Box::new(intent.clone())));
-    details.payment_intent = Some(txn.renderer().intent(&intent, &Expand::default()));
-    error.details(details)
+    txn.emit_event("payment_intent.payment_failed", EventObject::Intent(Box::new(intent.clone())));
+    details.payment_intent = Some(txn.renderer().intent(&intent, &ExpandPaths::default()));
+    error.with_details(details)
 }
 
 fn require_action(txn: &mut Transaction<'_>, mut intent: Intent, return_url: Option<String>) -> Intent {
     intent.status = IntentStatus::RequiresAction;
-    intent.action = Some(NextAction { token: id::secret(), return_url });
+    intent.action = Some(NextAction { token: id::random_secret(), return_url });
     txn.put_intent(intent.clone());
-    txn.emit("payment_intent.requires_action", EventObject::Intent(Box::new(intent.clone())));
+    txn.emit_event("payment_intent.requires_action", EventObject::Intent(Box::new(intent.clone())));
     intent
 }
 
@@ -190,14 +191,14 @@ fn new_charge(txn: &mut Transaction<'_>, intent: &Intent) -> Charge {
 pub(crate) fn complete_authentication(txn: &mut Transaction<'_>, intent: Intent, succeeded: bool) -> Intent {
     let id = intent.id.clone();
     let method = intent.payment_method.clone().unwrap_or_default();
-    let behavior = txn.store.card(&method).map(|card| card.behavior);
+    let behavior = txn.store.find_test_card(&method).map(|card| card.behavior);
     match behavior {
         _ if !succeeded => {
             // The client learns of the failure from the intent's `last_payment_error`.
             let _ = fail_payment(txn, intent, authentication_failure(method));
         }
         Some(CardBehavior::DeclinesAfterAuthentication(decline)) => {
-            let _ = decline_with(txn, intent, decline);
+            let _ = decline_payment(txn, intent, decline);
         }
         _ => return approve(txn, intent),
     }

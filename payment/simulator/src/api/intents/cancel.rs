@@ -2,16 +2,16 @@
 
 use super::status::{find_intent, is_confirmable, unexpected_state_error};
 use crate::api::operation::{Operation, TargetIntent};
-use crate::expand::{Expand, ObjectKind};
-use crate::form::Fields;
+use crate::expand::{ExpandPaths, ObjectKind};
+use crate::form::FormFields;
 use crate::object::{ApiError, EventObject, IntentStatus};
 
-const REASONS: &[&str] = &["duplicate", "fraudulent", "requested_by_customer", "abandoned"];
+const CANCELLATION_REASONS: &[&str] = &["duplicate", "fraudulent", "requested_by_customer", "abandoned"];
 
-pub(in crate::api) fn cancel(id: String, mut fields: Fields) -> Result<Operation, ApiError> {
-    let reason = fields.one_of("cancellation_reason", REASONS)?;
-    let expand = Expand::read(&mut fields, ObjectKind::Intent)?;
-    fields.finish()?;
+pub(in crate::api) fn cancel(id: String, mut fields: FormFields) -> Result<Operation, ApiError> {
+    let reason = fields.take_one_of("cancellation_reason", CANCELLATION_REASONS)?;
+    let expand = ExpandPaths::read(&mut fields, ObjectKind::Intent)?;
+    fields.reject_unknown()?;
     Ok(Operation::new(TargetIntent::Intent(id.clone()), move |txn| {
         let mut intent = find_intent(txn, &id)?;
         if !is_confirmable(intent.status) && intent.status != IntentStatus::RequiresCapture {
@@ -28,7 +28,7 @@ pub(in crate::api) fn cancel(id: String, mut fields: Fields) -> Result<Operation
         intent.cancellation_reason = reason;
         intent.action = None;
         txn.put_intent(intent.clone());
-        txn.emit("payment_intent.canceled", EventObject::Intent(Box::new(intent.clone())));
+        txn.emit_event("payment_intent.canceled", EventObject::Intent(Box::new(intent.clone())));
         Ok(txn.renderer().intent(&intent, &expand))
     }))
 }

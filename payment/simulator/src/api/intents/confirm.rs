@@ -4,24 +4,24 @@ use super::authorize::authorize;
 use super::params::{
     ConfirmParams, IntentDetails, check_amount_max, find_card, read_capture_method, read_three_d_secure,
 };
-use super::status::{find_intent, is_confirmable, unexpected_state_error, with_intent};
-use crate::api::confirmation_tokens::usable_token;
+use super::status::{embed_intent_in_error, find_intent, is_confirmable, unexpected_state_error};
+use crate::api::confirmation_tokens::find_usable_token;
 use crate::api::operation::{Operation, TargetIntent};
 use crate::card::TestCard;
 use crate::currency::AMEX_AMOUNT_MAX;
-use crate::expand::{Expand, ObjectKind};
-use crate::form::Fields;
+use crate::expand::{ExpandPaths, ObjectKind};
+use crate::form::FormFields;
 use crate::object::{AcceptedMethods, ApiError, Intent, IntentStatus};
 use crate::store::Transaction;
 
-pub(in crate::api) fn confirm(id: String, mut fields: Fields) -> Result<Operation, ApiError> {
+pub(in crate::api) fn confirm(id: String, mut fields: FormFields) -> Result<Operation, ApiError> {
     let (mut confirmation, _) = ConfirmParams::read(&mut fields)?;
-    confirmation.payment_method = fields.text("payment_method")?;
+    confirmation.payment_method = fields.take_text("payment_method")?;
     let capture_method = read_capture_method(&mut fields)?;
     let three_d_secure = read_three_d_secure(&mut fields)?;
-    let details = IntentDetails::for_confirm(&mut fields)?;
-    let expand = Expand::read(&mut fields, ObjectKind::Intent)?;
-    fields.finish()?;
+    let details = IntentDetails::read_for_confirm(&mut fields)?;
+    let expand = ExpandPaths::read(&mut fields, ObjectKind::Intent)?;
+    fields.reject_unknown()?;
     Ok(Operation::new(TargetIntent::Intent(id.clone()), move |txn| {
         let mut intent = find_intent(txn, &id)?;
         let card = check_confirmable(txn, &intent, &mut confirmation)?;
@@ -43,10 +43,10 @@ pub(super) fn check_confirmable(
     if !is_confirmable(intent.status) {
         return Err(unexpected_state_error(txn, intent, not_confirmable_message(intent)));
     }
-    let embed_intent = |error| with_intent(txn, intent, error);
+    let embed_intent = |error| embed_intent_in_error(txn, intent, error);
     if let Some(id) = &confirmation.token {
-        let token = usable_token(txn, id, intent).map_err(embed_intent)?;
-        confirmation.fill_from(token);
+        let token = find_usable_token(txn, id, intent).map_err(embed_intent)?;
+        confirmation.fill_from_token(token);
     }
     let Some(method) = confirmation.payment_method.as_deref().or(intent.payment_method.as_deref()) else {
         let message = "You cannot confirm this PaymentIntent because it's missing a payment method. You can \
@@ -64,7 +64,7 @@ pub(super) fn check_confirmable(
             provide a `return_url`. If you don't want to accept redirect-based payment methods, set \
             `automatic_payment_methods[enabled]` to `true` and `automatic_payment_methods[allow_redirects]` \
             to `never` when creating Setup Intents and Payment Intents.";
-        return Err(embed_intent(ApiError::invalid(message)));
+        return Err(embed_intent(ApiError::invalid_request(message)));
     }
     Ok(card)
 }

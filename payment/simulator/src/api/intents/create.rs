@@ -11,8 +11,8 @@ use super::params::{
 };
 use crate::api::customers::check_customer;
 use crate::api::operation::{Operation, TargetIntent};
-use crate::expand::{Expand, ObjectKind};
-use crate::form::Fields;
+use crate::expand::{ExpandPaths, ObjectKind};
+use crate::form::FormFields;
 use crate::id;
 use crate::object::{AcceptedMethods, ApiError, CaptureMethod, EventObject, Intent, IntentStatus, Metadata};
 use crate::store::Transaction;
@@ -21,45 +21,47 @@ struct CreateParams {
     amount: i64,
     currency: String,
     capture_method: CaptureMethod,
-    accepts: AcceptedMethods,
+    accepted_methods: AcceptedMethods,
     payment_method: Option<String>,
     customer: Option<String>,
     three_d_secure: Option<String>,
     details: IntentDetails,
     confirmation: Option<ConfirmParams>,
-    expand: Expand,
+    expand: ExpandPaths,
 }
 
-pub(in crate::api) fn create(_: String, mut fields: Fields) -> Result<Operation, ApiError> {
-    let amount = fields.integer_min("amount", 1)?.ok_or_else(|| fields.missing_error("amount"))?;
+pub(in crate::api) fn create(_: String, mut fields: FormFields) -> Result<Operation, ApiError> {
+    let amount = fields.take_integer_at_least("amount", 1)?.ok_or_else(|| fields.missing_error("amount"))?;
     let currency = read_currency(&mut fields)?.ok_or_else(|| fields.missing_error("currency"))?;
     check_amount(amount, &currency)?;
     // The simulator does not support `confirmation_method=manual`, which requires a second confirmation after
     // 3-D Secure.
-    fields.one_of("confirmation_method", &["automatic"])?;
-    let confirm = fields.boolean("confirm")?.unwrap_or(false);
+    fields.take_one_of("confirmation_method", &["automatic"])?;
+    let should_confirm = fields.take_boolean("confirm")?.unwrap_or(false);
     let (mut confirmation, first_confirm_param) = ConfirmParams::read(&mut fields)?;
-    if let (false, Some(name)) = (confirm, first_confirm_param) {
-        return Err(ApiError::invalid(format!("The parameter {name} can only be used with confirm=true."))
-            .param(name));
+    if let (false, Some(name)) = (should_confirm, first_confirm_param) {
+        return Err(ApiError::invalid_request(format!(
+            "The parameter {name} can only be used with confirm=true."
+        ))
+        .with_param(name));
     }
-    let payment_method = fields.text("payment_method")?;
+    let payment_method = fields.take_text("payment_method")?;
     confirmation.payment_method.clone_from(&payment_method);
-    let create = CreateParams {
+    let params = CreateParams {
         amount,
         currency,
         capture_method: read_capture_method(&mut fields)?.unwrap_or(CaptureMethod::AutomaticAsync),
-        accepts: read_accepted_methods(&mut fields)?.unwrap_or(AcceptedMethods::Automatic),
+        accepted_methods: read_accepted_methods(&mut fields)?.unwrap_or(AcceptedMethods::Automatic),
         payment_method,
-        customer: fields.text("customer")?,
+        customer: fields.take_text("customer")?,
         three_d_secure: read_three_d_secure(&mut fields)?,
         details: IntentDetails::read(&mut fields)?,
-        confirmation: confirm.then_some(confirmation),
-        expand: Expand::read(&mut fields, ObjectKind::Intent)?,
+        confirmation: should_confirm.then_some(confirmation),
+        expand: ExpandPaths::read(&mut fields, ObjectKind::Intent)?,
     };
-    fields.finish()?;
-    let target = TargetIntent::New { confirms: confirm };
-    Ok(Operation::new(target, |txn| create.execute(txn)))
+    fields.reject_unknown()?;
+    let target = TargetIntent::New { also_confirms: should_confirm };
+    Ok(Operation::new(target, |txn| params.execute(txn)))
 }
 
 impl CreateParams {
@@ -74,7 +76,7 @@ impl CreateParams {
             id: String::new(),
             serial: 0,
             order: 0,
-            secret: id::secret(),
+            secret: id::random_secret(),
             created: txn.now_secs(),
             amount: self.amount,
             currency: self.currency,
@@ -83,7 +85,7 @@ impl CreateParams {
                 None => IntentStatus::RequiresPaymentMethod,
             },
             capture_method: self.capture_method,
-            accepts: self.accepts,
+            accepts: self.accepted_methods,
             payment_method: self.payment_method,
             customer: self.customer,
             description: None,
@@ -107,9 +109,9 @@ impl CreateParams {
             self.confirmation.as_mut().map(|confirmation| check_confirmable(txn, &intent, confirmation));
         let card = card.transpose().map_err(|error| ApiError { details: None, ..error })?;
         (intent.id, intent.serial) = txn.next_id("pi");
-        intent.order = txn.assign_order_number();
+        intent.order = txn.assign_intent_number();
         txn.put_intent(intent.clone());
-        txn.emit("payment_intent.created", EventObject::Intent(Box::new(intent.clone())));
+        txn.emit_event("payment_intent.created", EventObject::Intent(Box::new(intent.clone())));
         if let (Some(card), Some(confirmation)) = (card, self.confirmation) {
             intent = authorize(txn, intent, card, confirmation)?;
         }

@@ -2,12 +2,12 @@
 
 use crate::card::TestCard;
 use crate::currency;
-use crate::form::{Fields, MetadataUpdate};
+use crate::form::{FormFields, MetadataUpdate};
 use crate::object::{ApiError, CaptureMethod, ConfirmationToken, Intent};
 use crate::store::Transaction;
 
-const DESCRIPTION_MAX: usize = 1_000;
-const DESCRIPTOR_MAX: usize = 22;
+const DESCRIPTION_BYTES_MAX: usize = 1_000;
+const STATEMENT_DESCRIPTOR_BYTES_MAX: usize = 22;
 
 /// Descriptive fields of an intent, which do not affect the payment.
 #[derive(Debug, Default)]
@@ -21,35 +21,47 @@ pub(super) struct IntentDetails {
 }
 
 impl IntentDetails {
-    pub(super) fn read(fields: &mut Fields) -> Result<IntentDetails, ApiError> {
-        let read_bounded = |fields: &mut Fields, name: &str, max: usize| match fields.text_or_unset(name)? {
-            Some(text) if text.len() > max => {
-                Err(ApiError::invalid(format!("Invalid {name}: it may be at most {max} long.")).param(name))
-            }
-            text => Ok(text),
-        };
+    pub(super) fn read(fields: &mut FormFields) -> Result<IntentDetails, ApiError> {
+        let read_bounded =
+            |fields: &mut FormFields, name: &str, max: usize| match fields.take_text_or_unset(name)? {
+                Some(text) if text.len() > max => {
+                    Err(ApiError::invalid_request(format!("Invalid {name}: it may be at most {max} long."))
+                        .with_param(name))
+                }
+                text => Ok(text),
+            };
         Ok(IntentDetails {
-            description: read_bounded(fields, "description", DESCRIPTION_MAX)?,
-            receipt_email: fields.email_or_unset("receipt_email")?,
-            statement_descriptor: read_bounded(fields, "statement_descriptor", DESCRIPTOR_MAX)?,
-            statement_descriptor_suffix: read_bounded(fields, "statement_descriptor_suffix", DESCRIPTOR_MAX)?,
-            transfer_group: read_bounded(fields, "transfer_group", DESCRIPTION_MAX)?,
-            metadata: fields.metadata()?,
+            description: read_bounded(fields, "description", DESCRIPTION_BYTES_MAX)?,
+            receipt_email: fields.take_email_or_unset("receipt_email")?,
+            statement_descriptor: read_bounded(
+                fields,
+                "statement_descriptor",
+                STATEMENT_DESCRIPTOR_BYTES_MAX,
+            )?,
+            statement_descriptor_suffix: read_bounded(
+                fields,
+                "statement_descriptor_suffix",
+                STATEMENT_DESCRIPTOR_BYTES_MAX,
+            )?,
+            transfer_group: read_bounded(fields, "transfer_group", DESCRIPTION_BYTES_MAX)?,
+            metadata: fields.take_metadata()?,
         })
     }
 
     /// Reads `receipt_email`, the only one of these fields that the confirm call accepts.
-    pub(super) fn for_confirm(fields: &mut Fields) -> Result<IntentDetails, ApiError> {
-        let receipt_email = fields.email_or_unset("receipt_email")?;
+    pub(super) fn read_for_confirm(fields: &mut FormFields) -> Result<IntentDetails, ApiError> {
+        let receipt_email = fields.take_email_or_unset("receipt_email")?;
         Ok(IntentDetails { receipt_email, ..IntentDetails::default() })
     }
 
     /// Reads the fields that the capture call accepts: metadata and statement descriptors.
-    pub(super) fn for_capture(fields: &mut Fields) -> Result<IntentDetails, ApiError> {
+    pub(super) fn read_for_capture(fields: &mut FormFields) -> Result<IntentDetails, ApiError> {
         Ok(IntentDetails {
-            metadata: fields.metadata()?,
-            statement_descriptor: fields.text_max("statement_descriptor", DESCRIPTOR_MAX)?,
-            statement_descriptor_suffix: fields.text_max("statement_descriptor_suffix", DESCRIPTOR_MAX)?,
+            metadata: fields.take_metadata()?,
+            statement_descriptor: fields
+                .take_text_up_to("statement_descriptor", STATEMENT_DESCRIPTOR_BYTES_MAX)?,
+            statement_descriptor_suffix: fields
+                .take_text_up_to("statement_descriptor_suffix", STATEMENT_DESCRIPTOR_BYTES_MAX)?,
             ..IntentDetails::default()
         })
     }
@@ -57,14 +69,14 @@ impl IntentDetails {
     /// Applies the fields to an intent. An empty string unsets a field.
     pub(super) fn apply(self, intent: &mut Intent) -> Result<(), ApiError> {
         intent.metadata = self.metadata.applied_to(&intent.metadata)?;
-        for (field, given) in [
+        for (field, new_value) in [
             (&mut intent.description, self.description),
             (&mut intent.receipt_email, self.receipt_email),
             (&mut intent.statement_descriptor, self.statement_descriptor),
             (&mut intent.statement_descriptor_suffix, self.statement_descriptor_suffix),
             (&mut intent.transfer_group, self.transfer_group),
         ] {
-            if let Some(text) = given {
+            if let Some(text) = new_value {
                 *field = Some(text).filter(|text| !text.is_empty());
             }
         }
@@ -88,12 +100,12 @@ pub(super) struct ConfirmParams {
 impl ConfirmParams {
     /// Reads all confirmation parameters except the payment method. Also returns the name of the first
     /// parameter that was present.
-    pub(super) fn read(fields: &mut Fields) -> Result<(ConfirmParams, Option<&'static str>), ApiError> {
-        let token = fields.text("confirmation_token")?;
-        let return_url = fields.url("return_url")?;
-        let off_session = fields.one_of("off_session", &["true", "false", "one_off", "recurring"])?;
-        let error_on_requires_action = fields.boolean("error_on_requires_action")?;
-        let use_stripe_sdk = fields.boolean("use_stripe_sdk")?;
+    pub(super) fn read(fields: &mut FormFields) -> Result<(ConfirmParams, Option<&'static str>), ApiError> {
+        let token = fields.take_text("confirmation_token")?;
+        let return_url = fields.take_url("return_url")?;
+        let off_session = fields.take_one_of("off_session", &["true", "false", "one_off", "recurring"])?;
+        let error_on_requires_action = fields.take_boolean("error_on_requires_action")?;
+        let use_stripe_sdk = fields.take_boolean("use_stripe_sdk")?;
         let present = [
             (token.is_some(), "confirmation_token"),
             (return_url.is_some(), "return_url"),
@@ -113,7 +125,7 @@ impl ConfirmParams {
     }
 
     /// Fills in the parameters that the request omitted with the values from `token`.
-    pub(super) fn fill_from(&mut self, token: &ConfirmationToken) {
+    pub(super) fn fill_from_token(&mut self, token: &ConfirmationToken) {
         self.payment_method.get_or_insert_with(|| token.payment_method.clone());
         self.return_url = self.return_url.take().or_else(|| token.return_url.clone());
         // Stripe sets `use_stripe_sdk` on every token.
@@ -122,16 +134,16 @@ impl ConfirmParams {
 }
 
 /// Reads a supported currency and converts it to lowercase.
-pub(super) fn read_currency(fields: &mut Fields) -> Result<Option<String>, ApiError> {
-    let Some(given) = fields.text("currency")? else { return Ok(None) };
+pub(super) fn read_currency(fields: &mut FormFields) -> Result<Option<String>, ApiError> {
+    let Some(given) = fields.take_text("currency")? else { return Ok(None) };
     let currency = given.to_ascii_lowercase();
     if currency::is_supported(&currency) {
         return Ok(Some(currency));
     }
-    Err(ApiError::invalid(format!(
+    Err(ApiError::invalid_request(format!(
         "Invalid currency: {given}. It takes a three-letter ISO code in lower case."
     ))
-    .param("currency"))
+    .with_param("currency"))
 }
 
 /// Rejects amounts that Stripe does not accept in this currency.
@@ -139,15 +151,17 @@ pub(super) fn check_amount(amount: i64, currency: &str) -> Result<(), ApiError> 
     let min = currency::amount_min(currency);
     if amount < min {
         let min = currency::format_amount(min, currency);
-        return Err(ApiError::invalid(format!("Amount must be at least {min}"))
-            .code("amount_too_small")
-            .param("amount"));
+        return Err(ApiError::invalid_request(format!("Amount must be at least {min}"))
+            .with_code("amount_too_small")
+            .with_param("amount"));
     }
     check_amount_max(amount, currency, currency::AMOUNT_MAX)?;
     let increment = currency::amount_increment(currency);
     if amount % increment != 0 {
-        return Err(ApiError::invalid(format!("Amounts in {currency} must be a multiple of {increment}"))
-            .param("amount"));
+        return Err(ApiError::invalid_request(format!(
+            "Amounts in {currency} must be a multiple of {increment}"
+        ))
+        .with_param("amount"));
     }
     Ok(())
 }
@@ -157,13 +171,13 @@ pub(super) fn check_amount_max(amount: i64, currency: &str, max: i64) -> Result<
         return Ok(());
     }
     let max = currency::format_amount(max, currency);
-    Err(ApiError::invalid(format!("Amount must be no more than {max}"))
-        .code("amount_too_large")
-        .param("amount"))
+    Err(ApiError::invalid_request(format!("Amount must be no more than {max}"))
+        .with_code("amount_too_large")
+        .with_param("amount"))
 }
 
-pub(super) fn read_capture_method(fields: &mut Fields) -> Result<Option<CaptureMethod>, ApiError> {
-    let value = fields.one_of("capture_method", &["automatic", "automatic_async", "manual"])?;
+pub(super) fn read_capture_method(fields: &mut FormFields) -> Result<Option<CaptureMethod>, ApiError> {
+    let value = fields.take_one_of("capture_method", &["automatic", "automatic_async", "manual"])?;
     Ok(value.map(|value| match value.as_str() {
         "manual" => CaptureMethod::Manual,
         "automatic" => CaptureMethod::Automatic,
@@ -172,14 +186,14 @@ pub(super) fn read_capture_method(fields: &mut Fields) -> Result<Option<CaptureM
 }
 
 /// Reads `payment_method_options[card][request_three_d_secure]`.
-pub(super) fn read_three_d_secure(fields: &mut Fields) -> Result<Option<String>, ApiError> {
-    let Some(mut options) = fields.object("payment_method_options")? else { return Ok(None) };
+pub(super) fn read_three_d_secure(fields: &mut FormFields) -> Result<Option<String>, ApiError> {
+    let Some(mut options) = fields.take_object("payment_method_options")? else { return Ok(None) };
     let mut requested = None;
-    if let Some(mut card) = options.object("card")? {
-        requested = card.one_of("request_three_d_secure", &["any", "automatic", "challenge"])?;
-        card.finish()?;
+    if let Some(mut card) = options.take_object("card")? {
+        requested = card.take_one_of("request_three_d_secure", &["any", "automatic", "challenge"])?;
+        card.reject_unknown()?;
     }
-    options.finish()?;
+    options.reject_unknown()?;
     Ok(requested)
 }
 
@@ -189,23 +203,23 @@ pub(super) fn find_card(
     method: &str,
     customer: Option<&str>,
 ) -> Result<&'static TestCard, ApiError> {
-    let card = txn.store.card(method);
+    let card = txn.store.find_test_card(method);
     let card =
         card.ok_or_else(|| ApiError::resource_missing(400, "PaymentMethod", method, "payment_method"))?;
     let owner = txn.store.payment_methods.get(method).and_then(|stored| stored.customer.as_deref());
     match (owner, customer) {
         // Stripe names the parameter `source` here, although the request has no such parameter.
-        (Some(owner), None) => Err(ApiError::invalid(format!(
+        (Some(owner), None) => Err(ApiError::invalid_request(format!(
             "The `payment_method` parameter supplied {method} belongs to the Customer {owner}. Please include the \
              Customer in the `customer` parameter on the PaymentIntent."
         ))
-        .code("parameter_missing")
-        .param("source")),
-        (Some(owner), Some(customer)) if owner != customer => Err(ApiError::invalid(format!(
+        .with_code("parameter_missing")
+        .with_param("source")),
+        (Some(owner), Some(customer)) if owner != customer => Err(ApiError::invalid_request(format!(
             "The PaymentMethod {method} does not belong to the Customer you supplied {customer}. Please use this \
              PaymentMethod with the Customer that it belongs to instead."
         ))
-        .param("payment_method")),
+        .with_param("payment_method")),
         _ => Ok(card),
     }
 }

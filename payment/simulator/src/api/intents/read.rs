@@ -5,8 +5,8 @@ use subtle::ConstantTimeEq;
 use super::status::find_intent;
 use crate::api::operation::{Operation, TargetIntent};
 use crate::api::page::PageParams;
-use crate::expand::{Expand, ObjectKind};
-use crate::form::Fields;
+use crate::expand::{ExpandPaths, ObjectKind};
+use crate::form::FormFields;
 use crate::object::{ApiError, Intent};
 
 /// Fields that Stripe's API reference marks as retrievable with a publishable key.
@@ -38,10 +38,10 @@ const PUBLIC_FIELDS: &[&str] = &[
     "status",
 ];
 
-pub(in crate::api) fn retrieve(id: String, mut fields: Fields) -> Result<Operation, ApiError> {
-    let client_secret = fields.text("client_secret")?;
-    let expand = Expand::read(&mut fields, ObjectKind::Intent)?;
-    fields.finish()?;
+pub(in crate::api) fn retrieve(id: String, mut fields: FormFields) -> Result<Operation, ApiError> {
+    let client_secret = fields.take_text("client_secret")?;
+    let expand = ExpandPaths::read(&mut fields, ObjectKind::Intent)?;
+    fields.reject_unknown()?;
     Ok(Operation::new(TargetIntent::Intent(id.clone()), move |txn| {
         let intent = find_intent(txn, &id)?;
         if let Some(client_secret) = client_secret {
@@ -52,35 +52,40 @@ pub(in crate::api) fn retrieve(id: String, mut fields: Fields) -> Result<Operati
 }
 
 /// Parses a retrieve request made with a publishable key, which requires the intent's client secret.
-pub(in crate::api) fn retrieve_publishable(id: String, mut fields: Fields) -> Result<Operation, ApiError> {
-    let client_secret = fields.text("client_secret")?.ok_or_else(ApiError::secret_key_required)?;
-    fields.finish()?;
+pub(in crate::api) fn retrieve_publishable(
+    id: String,
+    mut fields: FormFields,
+) -> Result<Operation, ApiError> {
+    let client_secret = fields.take_text("client_secret")?.ok_or_else(ApiError::secret_key_required)?;
+    fields.reject_unknown()?;
     Ok(Operation::new(TargetIntent::Intent(id.clone()), move |txn| {
         let intent = find_intent(txn, &id)?;
         check_client_secret(&intent, &client_secret)?;
-        let mut rendered = txn.renderer().intent(&intent, &Expand::default());
-        if let Some(members) = rendered.as_object_mut() {
-            members.retain(|name, _| PUBLIC_FIELDS.contains(&name.as_str()));
+        let mut rendered = txn.renderer().intent(&intent, &ExpandPaths::default());
+        if let Some(json_fields) = rendered.as_object_mut() {
+            json_fields.retain(|name, _| PUBLIC_FIELDS.contains(&name.as_str()));
         }
         Ok(rendered)
     }))
 }
 
-fn check_client_secret(intent: &Intent, given: &str) -> Result<(), ApiError> {
-    if bool::from(given.as_bytes().ct_eq(intent.client_secret().as_bytes())) {
+fn check_client_secret(intent: &Intent, provided_secret: &str) -> Result<(), ApiError> {
+    if bool::from(provided_secret.as_bytes().ct_eq(intent.client_secret().as_bytes())) {
         return Ok(());
     }
-    Err(ApiError::invalid("The client_secret provided does not match the PaymentIntent's client_secret.")
-        .code("payment_intent_client_secret_mismatch")
-        .param("client_secret"))
+    Err(ApiError::invalid_request(
+        "The client_secret provided does not match the PaymentIntent's client_secret.",
+    )
+    .with_code("payment_intent_client_secret_mismatch")
+    .with_param("client_secret"))
 }
 
-pub(in crate::api) fn list(_: String, mut fields: Fields) -> Result<Operation, ApiError> {
+pub(in crate::api) fn list(_: String, mut fields: FormFields) -> Result<Operation, ApiError> {
     let page = PageParams::read_with_created(&mut fields)?;
-    let expand = Expand::read_list(&mut fields, ObjectKind::Intent)?;
-    fields.finish()?;
+    let expand = ExpandPaths::read_list(&mut fields, ObjectKind::Intent)?;
+    fields.reject_unknown()?;
     Ok(Operation::new(TargetIntent::None, move |txn| {
         let to_json = |intent: &Intent| txn.renderer().intent(intent, &expand);
-        page.list(&txn.store.intents, "/v1/payment_intents", "payment_intent", |_| true, to_json)
+        page.render_list(&txn.store.intents, "/v1/payment_intents", "payment_intent", |_| true, to_json)
     }))
 }

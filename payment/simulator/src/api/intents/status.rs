@@ -1,6 +1,6 @@
 //! Intent lookup and status checks.
 
-use crate::expand::Expand;
+use crate::expand::ExpandPaths;
 use crate::object::{ApiError, Intent, IntentStatus, PaymentErrorDetails};
 use crate::store::Transaction;
 
@@ -16,12 +16,16 @@ pub(super) fn unexpected_state_error(
     intent: &Intent,
     message: impl Into<String>,
 ) -> ApiError {
-    with_intent(txn, intent, ApiError::invalid(message).code("payment_intent_unexpected_state"))
+    embed_intent_in_error(
+        txn,
+        intent,
+        ApiError::invalid_request(message).with_code("payment_intent_unexpected_state"),
+    )
 }
 
-pub(super) fn with_intent(txn: &Transaction<'_>, intent: &Intent, error: ApiError) -> ApiError {
-    let payment_intent = Some(txn.renderer().intent(intent, &Expand::default()));
-    error.details(PaymentErrorDetails { payment_intent, ..PaymentErrorDetails::default() })
+pub(super) fn embed_intent_in_error(txn: &Transaction<'_>, intent: &Intent, error: ApiError) -> ApiError {
+    let payment_intent = Some(txn.renderer().intent(intent, &ExpandPaths::default()));
+    error.with_details(PaymentErrorDetails { payment_intent, ..PaymentErrorDetails::default() })
 }
 
 pub(super) fn is_confirmable(status: IntentStatus) -> bool {

@@ -8,8 +8,8 @@ use super::params::{
 };
 use super::status::{find_intent, is_confirmable, unexpected_state_error};
 use crate::api::operation::{Operation, TargetIntent};
-use crate::expand::{Expand, ObjectKind};
-use crate::form::Fields;
+use crate::expand::{ExpandPaths, ObjectKind};
+use crate::form::FormFields;
 use crate::object::{AcceptedMethods, ApiError, CaptureMethod, Intent, IntentStatus};
 use crate::store::Transaction;
 
@@ -18,43 +18,43 @@ struct UpdateParams {
     amount: Option<i64>,
     currency: Option<String>,
     capture_method: Option<CaptureMethod>,
-    accepts: Option<AcceptedMethods>,
+    accepted_methods: Option<AcceptedMethods>,
     payment_method: Option<String>,
     three_d_secure: Option<String>,
     details: IntentDetails,
-    expand: Expand,
+    expand: ExpandPaths,
 }
 
-pub(in crate::api) fn update(id: String, mut fields: Fields) -> Result<Operation, ApiError> {
-    let update = UpdateParams {
+pub(in crate::api) fn update(id: String, mut fields: FormFields) -> Result<Operation, ApiError> {
+    let params = UpdateParams {
         id,
-        amount: fields.integer_min("amount", 1)?,
+        amount: fields.take_integer_at_least("amount", 1)?,
         currency: read_currency(&mut fields)?,
         capture_method: read_capture_method(&mut fields)?,
-        accepts: read_accepted_methods(&mut fields)?,
-        payment_method: fields.text("payment_method")?,
+        accepted_methods: read_accepted_methods(&mut fields)?,
+        payment_method: fields.take_text("payment_method")?,
         three_d_secure: read_three_d_secure(&mut fields)?,
         details: IntentDetails::read(&mut fields)?,
-        expand: Expand::read(&mut fields, ObjectKind::Intent)?,
+        expand: ExpandPaths::read(&mut fields, ObjectKind::Intent)?,
     };
-    fields.finish()?;
-    let target = TargetIntent::Intent(update.id.clone());
-    Ok(Operation::new(target, |txn| update.execute(txn)))
+    fields.reject_unknown()?;
+    let target = TargetIntent::Intent(params.id.clone());
+    Ok(Operation::new(target, |txn| params.execute(txn)))
 }
 
 impl UpdateParams {
     /// Returns the first given parameter that affects the payment. Such parameters can change only while the
     /// intent can still be confirmed.
     fn first_payment_param(&self) -> Option<&'static str> {
-        let given = [
+        let payment_params = [
             (self.amount.is_some(), "amount"),
             (self.currency.is_some(), "currency"),
             (self.payment_method.is_some(), "payment_method"),
             (self.capture_method.is_some(), "capture_method"),
-            (self.accepts.is_some(), "payment_method_types"),
+            (self.accepted_methods.is_some(), "payment_method_types"),
             (self.three_d_secure.is_some(), "payment_method_options"),
         ];
-        given.into_iter().find(|(given, _)| *given).map(|(_, name)| name)
+        payment_params.into_iter().find(|(given, _)| *given).map(|(_, name)| name)
     }
 
     fn check(&self, txn: &Transaction<'_>, intent: &Intent) -> Result<(), ApiError> {
@@ -81,7 +81,7 @@ impl UpdateParams {
         intent.amount = self.amount.unwrap_or(intent.amount);
         intent.currency = self.currency.unwrap_or(intent.currency);
         intent.capture_method = self.capture_method.unwrap_or(intent.capture_method);
-        intent.accepts = self.accepts.unwrap_or(intent.accepts);
+        intent.accepts = self.accepted_methods.unwrap_or(intent.accepts);
         intent.request_three_d_secure = self.three_d_secure.unwrap_or(intent.request_three_d_secure);
         if self.payment_method.is_some() {
             intent.payment_method = self.payment_method;

@@ -7,30 +7,30 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use draw::{LocalBeacon, Manifest, Proof, Signature};
-use engine::access::{DrawSettings, EntryStatus};
+use engine::waiting_lists::{DrawSettings, EntryStatus};
 use engine::{BuyerId, GroupId, LogTime};
 
-use super::list::{Entry, List};
+use super::list::{ExpectedEntry, ListModel};
 
 #[derive(Debug)]
-pub(super) struct Draw {
+pub(super) struct DrawModel {
     pub(super) settings: DrawSettings,
-    pub(super) entries: List,
+    pub(super) entries: ListModel,
     /// Each product's available units when entries closed.
     pub(super) stock: Option<BTreeMap<String, u64>>,
     /// The data from which anyone can repeat the draw. `None` until the commitment is logged.
     proof: Option<Proof>,
     /// The results that are still to come, in ranking order. Set once the signature is known.
-    results: Option<VecDeque<(BuyerId, EntryStatus)>>,
+    pending_results: Option<VecDeque<(BuyerId, EntryStatus)>>,
 }
 
-impl Draw {
-    pub(super) fn new(settings: DrawSettings) -> Draw {
-        Draw { settings, entries: List::default(), stock: None, proof: None, results: None }
+impl DrawModel {
+    pub(super) fn new(settings: DrawSettings) -> DrawModel {
+        DrawModel { settings, entries: ListModel::default(), stock: None, proof: None, pending_results: None }
     }
 
     pub(super) fn is_done(&self) -> bool {
-        self.results.as_ref().is_some_and(VecDeque::is_empty)
+        self.pending_results.as_ref().is_some_and(VecDeque::is_empty)
     }
 
     /// Checks that entries can be added and withdrawn.
@@ -43,13 +43,13 @@ impl Draw {
         let stock = self.stock.clone().filter(|_| self.proof.is_none());
         let manifest = Manifest {
             group: group.to_string(),
-            chain: self.settings.beacon.chain,
+            chain: self.settings.beacon.chain_hash,
             round: self.settings.beacon.round,
             closes_at_ms: self.settings.closes_at.0,
             stock: stock.ok_or("the draw was committed again or before it closed")?,
         };
-        let public_part = |entry: &Entry| {
-            let (product, quantity) = entry.units.as_ref()?;
+        let public_part = |entry: &ExpectedEntry| {
+            let (product, quantity) = entry.product_and_quantity.as_ref()?;
             Some(draw::Entry { ticket: entry.ticket?, product_id: (**product).into(), quantity: *quantity })
         };
         let entries = self.entries.entries.values().filter_map(public_part).collect();
@@ -67,20 +67,24 @@ impl Draw {
         if signature != beacon.sign(self.settings.beacon.round) {
             return Err("the signature is not that of the draw's round".to_owned());
         }
-        let ranking = proof.draw(signature).map_err(|error| error.to_string())?;
+        let ranking = proof.draw_winners(signature).map_err(|error| error.to_string())?;
         let result = |index: u32| {
             let ticket = proof.entries[index as usize].ticket;
             let (buyer, _) = self.entries.entries.iter().find(|(_, entry)| entry.ticket == Some(ticket))?;
             let has_won = proof.winners.as_ref()?.contains(&ticket);
             Some((buyer.clone(), if has_won { EntryStatus::Won } else { EntryStatus::Lost }))
         };
-        self.results = Some(ranking.into_iter().filter_map(result).collect());
+        self.pending_results = Some(ranking.into_iter().filter_map(result).collect());
         Ok(())
     }
 
     /// Checks that a win or a loss is the next result of the ranking.
-    pub(super) fn on_result(&mut self, buyer: &BuyerId, status: EntryStatus) -> Result<&mut Entry, String> {
-        let expected = self.results.as_mut().and_then(VecDeque::pop_front);
+    pub(super) fn on_result(
+        &mut self,
+        buyer: &BuyerId,
+        status: EntryStatus,
+    ) -> Result<&mut ExpectedEntry, String> {
+        let expected = self.pending_results.as_mut().and_then(VecDeque::pop_front);
         if expected != Some((buyer.clone(), status)) {
             return Err(format!("{buyer} became {status:?}, but the next result is {expected:?}"));
         }

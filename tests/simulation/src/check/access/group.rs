@@ -5,58 +5,62 @@
 use std::collections::BTreeMap;
 
 use draw::LocalBeacon;
-use engine::access::{AccessCommand, AccessEvent, EntryStatus, JoinRequest, ListName, Mode, QueueState};
 use engine::view::{ProductView, ReservationStatus, ReservationView};
+use engine::waiting_lists::{
+    EntryStatus, JoinRequest, QueueState, SaleMode, WaitingListCommand, WaitingListEvent, WaitingListName,
+};
 use engine::{BuyerId, GroupId, LogTime, ProductId, ProductStatus, Shard};
 
-use super::draw::Draw;
-use super::list::{Entry, List, Rank};
-use super::queue::Queue;
-use super::status_in;
+use super::draw::DrawModel;
+use super::entry_status_in_shard;
+use super::list::{EntryRank, ExpectedEntry, ListModel};
+use super::queue::QueueModel;
 
 const BYPASS_VIOLATION: &str = "the waitlist let a buyer bypass the queue or the draw";
 
 #[derive(Debug)]
-pub(super) struct Group {
+pub(super) struct GroupModel {
     id: GroupId,
-    pub(super) queue: Option<Queue>,
+    pub(super) queue: Option<QueueModel>,
     /// The latest draw. A finished draw is kept after the group leaves draw mode.
-    draw: Option<Draw>,
+    draw: Option<DrawModel>,
     is_in_draw_mode: bool,
     /// Has a list for every product of the group.
-    pub(super) waitlists: BTreeMap<ProductId, List>,
-    /// The latest sequence number that was assigned for a [`Rank`].
-    last_number: u64,
+    pub(super) waitlists: BTreeMap<ProductId, ListModel>,
+    /// The latest sequence number that was assigned for a [`EntryRank`].
+    last_rank_number: u64,
 }
 
-impl Group {
-    pub(super) fn new(id: GroupId) -> Group {
+impl GroupModel {
+    pub(super) fn new(id: GroupId) -> GroupModel {
         let waitlists = BTreeMap::new();
-        Group { id, queue: None, draw: None, is_in_draw_mode: false, waitlists, last_number: 0 }
+        GroupModel { id, queue: None, draw: None, is_in_draw_mode: false, waitlists, last_rank_number: 0 }
     }
 
-    pub(super) fn lists(&mut self) -> impl Iterator<Item = (ListName, &mut List)> {
-        let queue = self.queue.as_mut().map(|queue| (ListName::Queue(self.id.clone()), &mut queue.places));
-        let draw = self.draw.as_mut().map(|draw| (ListName::Draw(self.id.clone()), &mut draw.entries));
-        let waitlists = self.waitlists.iter_mut().map(|(id, list)| (ListName::Waitlist(id.clone()), list));
+    pub(super) fn lists(&mut self) -> impl Iterator<Item = (WaitingListName, &mut ListModel)> {
+        let queue =
+            self.queue.as_mut().map(|queue| (WaitingListName::Queue(self.id.clone()), &mut queue.places));
+        let draw = self.draw.as_mut().map(|draw| (WaitingListName::Draw(self.id.clone()), &mut draw.entries));
+        let waitlists =
+            self.waitlists.iter_mut().map(|(id, list)| (WaitingListName::Waitlist(id.clone()), list));
         queue.into_iter().chain(draw).chain(waitlists)
     }
 
-    fn queue(&mut self) -> Result<&mut Queue, &'static str> {
+    fn queue(&mut self) -> Result<&mut QueueModel, &'static str> {
         self.queue.as_mut().ok_or("the group has no queue")
     }
 
-    fn draw(&mut self) -> Result<&mut Draw, &'static str> {
+    fn draw(&mut self) -> Result<&mut DrawModel, &'static str> {
         self.draw.as_mut().ok_or("the group has no draw")
     }
 
-    fn waitlist(&mut self, product: &ProductId) -> &mut List {
+    fn waitlist(&mut self, product: &ProductId) -> &mut ListModel {
         self.waitlists.entry(product.clone()).or_default()
     }
 
-    fn next_number(&mut self) -> u64 {
-        self.last_number += 1;
-        self.last_number
+    fn next_rank_number(&mut self) -> u64 {
+        self.last_rank_number += 1;
+        self.last_rank_number
     }
 
     fn has_undecided_draw(&self) -> bool {
@@ -70,68 +74,69 @@ impl Group {
     /// Applies a command that succeeded. `state` is the state after it.
     pub(super) fn on_command(
         &mut self,
-        command: &AccessCommand,
+        command: &WaitingListCommand,
         state: &Shard,
         beacon: &LocalBeacon,
     ) -> Result<(), String> {
         let now = state.now();
         match command {
-            AccessCommand::SetMode { mode, force, .. } => self.set_mode(mode, *force, now)?,
-            AccessCommand::ChangeQueue(_, patch) => self.queue()?.change(patch),
-            AccessCommand::Admit { buyers, expires_at, .. } => {
+            WaitingListCommand::SetMode { mode, force, .. } => self.set_mode(mode, *force, now)?,
+            WaitingListCommand::ChangeQueue(_, patch) => self.queue()?.apply_patch(patch),
+            WaitingListCommand::Admit { buyers, expires_at, .. } => {
                 for buyer in buyers {
-                    let number = self.next_number();
-                    self.queue()?.admit_early(buyer, *expires_at, now, number);
+                    let number = self.next_rank_number();
+                    self.queue()?.admit_by_operator(buyer, *expires_at, now, number);
                 }
             }
-            AccessCommand::ClearWaitlist(product) => self.waitlist(product).entries.clear(),
-            AccessCommand::Join(buyer, request) => self.join(buyer, request, state)?,
-            AccessCommand::Leave(buyer, name) => {
-                if let ListName::Draw(_) = name {
+            WaitingListCommand::ClearWaitlist(product) => self.waitlist(product).entries.clear(),
+            WaitingListCommand::Join(buyer, request) => self.join(buyer, request, state)?,
+            WaitingListCommand::Leave(buyer, name) => {
+                if let WaitingListName::Draw(_) = name {
                     self.draw()?.check_open(now)?;
                 }
                 let list = self.lists().find(|(other, _)| other == name);
                 list.and_then(|(_, list)| list.entries.remove(buyer)).ok_or("the buyer had no entry")?;
             }
-            AccessCommand::Shuffle { .. } => self.queue()?.shuffle(now)?,
-            AccessCommand::CommitDraw { commitment, .. } => {
+            WaitingListCommand::Shuffle { .. } => self.queue()?.shuffle(now)?,
+            WaitingListCommand::CommitDraw { commitment, .. } => {
                 let id = self.id.clone();
                 self.draw()?.commit(&id, *commitment)?;
             }
-            AccessCommand::RevealDraw { signature, .. } => self.draw()?.reveal(beacon, *signature)?,
-            AccessCommand::AllocateDraw { .. } => {}
+            WaitingListCommand::RevealDraw { signature, .. } => self.draw()?.reveal(beacon, *signature)?,
+            WaitingListCommand::AllocateDraw { .. } => {}
         }
         Ok(())
     }
 
-    fn set_mode(&mut self, mode: &Mode, force: bool, now: LogTime) -> Result<(), String> {
+    fn set_mode(&mut self, mode: &SaleMode, force: bool, now: LogTime) -> Result<(), String> {
         match (mode, &mut self.queue, &mut self.draw) {
-            (Mode::Queue(new), Some(queue), _)
+            (SaleMode::Queue(new), Some(queue), _)
                 if queue.is_before_opening(now) || new.opens_at <= Some(now) =>
             {
                 queue.settings = new.clone();
                 return Ok(());
             }
-            (Mode::Draw(new), _, Some(draw)) if self.is_in_draw_mode && draw.settings == *new => {
+            (SaleMode::Draw(new), _, Some(draw)) if self.is_in_draw_mode && draw.settings == *new => {
                 return Ok(());
             }
             (_, _, Some(draw))
-                if draw.settings.beacon.due_at <= now && draw.entries.waiting().count() > 0 =>
+                if draw.settings.beacon.due_at <= now && draw.entries.waiting_entries().count() > 0 =>
             {
                 return Err("the draw was cancelled after its round was due".to_owned());
             }
             _ => {}
         }
-        let count_waiting = |group: &mut Group| group.lists().map(|(_, list)| list.waiting().count()).sum();
+        let count_waiting =
+            |group: &mut GroupModel| group.lists().map(|(_, list)| list.waiting_entries().count()).sum();
         let waiting_before: usize = count_waiting(self);
-        (self.queue, self.is_in_draw_mode) = (None, matches!(mode, Mode::Draw(_)));
+        (self.queue, self.is_in_draw_mode) = (None, matches!(mode, SaleMode::Draw(_)));
         self.draw.take_if(|draw| !draw.is_done());
         match mode {
-            Mode::Open => {}
-            Mode::Queue(settings) => self.queue = Some(Queue::new(settings.clone())),
-            Mode::Draw(settings) => self.draw = Some(Draw::new(settings.clone())),
+            SaleMode::Open => {}
+            SaleMode::Queue(settings) => self.queue = Some(QueueModel::new(settings.clone())),
+            SaleMode::Draw(settings) => self.draw = Some(DrawModel::new(settings.clone())),
         }
-        if *mode != Mode::Open {
+        if *mode != SaleMode::Open {
             self.waitlists.values_mut().for_each(|list| list.entries.clear());
         }
         if force || count_waiting(self) == waiting_before {
@@ -142,14 +147,16 @@ impl Group {
     }
 
     fn join(&mut self, buyer: &BuyerId, request: &JoinRequest, state: &Shard) -> Result<(), String> {
-        let (now, number) = (state.now(), self.next_number());
+        let (now, number) = (state.now(), self.next_rank_number());
         match request {
             JoinRequest::Queue(_) => self.queue()?.join(buyer, now, number),
             JoinRequest::Waitlist { product, quantity } => {
                 let status = self.waitlist(product).status_of(buyer);
                 if !matches!(status, Some(EntryStatus::Waiting | EntryStatus::Offered)) {
-                    let rank = self.waitlist_rank(buyer, product, state)?.unwrap_or(Rank::Last(number));
-                    let entry = Entry::waiting(rank, now, Some((product.clone(), *quantity)));
+                    let rank = self
+                        .waitlist_rank(buyer, product, state)?
+                        .unwrap_or(EntryRank::WithoutQueueEntry(number));
+                    let entry = ExpectedEntry::waiting(rank, now, Some((product.clone(), *quantity)));
                     self.waitlist(product).entries.insert(buyer.clone(), entry);
                 }
             }
@@ -157,8 +164,11 @@ impl Group {
                 let draw = self.draw()?;
                 if draw.entries.status_of(buyer).is_none() {
                     draw.check_open(now)?;
-                    let entry = Entry::waiting(Rank::Random, now, Some((product.clone(), *quantity)));
-                    draw.entries.entries.insert(buyer.clone(), Entry { ticket: Some(*ticket), ..entry });
+                    let entry =
+                        ExpectedEntry::waiting(EntryRank::Random, now, Some((product.clone(), *quantity)));
+                    draw.entries
+                        .entries
+                        .insert(buyer.clone(), ExpectedEntry { ticket: Some(*ticket), ..entry });
                 }
             }
         }
@@ -172,24 +182,24 @@ impl Group {
         buyer: &BuyerId,
         product: &ProductId,
         state: &Shard,
-    ) -> Result<Option<Rank>, &'static str> {
+    ) -> Result<Option<EntryRank>, &'static str> {
         let is_sold_out = || {
-            let queue = state.access(&self.id).ok().and_then(|view| view.queue);
+            let queue = state.group_waiting_lists(&self.id).ok().and_then(|view| view.queue);
             queue.is_some_and(|queue| queue.state == QueueState::SoldOut)
         };
         // Shuffled places have equal ranks.
         let has_later_buyer = |rank| {
             self.waitlists
                 .get(product)
-                .is_some_and(|list| list.waiting().any(|(_, other)| other.rank >= rank))
+                .is_some_and(|list| list.waiting_entries().any(|(_, other)| other.rank >= rank))
         };
-        let Some(Queue { places, .. }) = &self.queue else {
+        let Some(QueueModel { places, .. }) = &self.queue else {
             return if self.has_undecided_draw() { Err(BYPASS_VIOLATION) } else { Ok(None) };
         };
         match places.entries.get(buyer).map(|place| (place.status, place.rank)).ok_or(BYPASS_VIOLATION)? {
             (EntryStatus::Admitted, rank) => Ok(Some(rank)),
             (EntryStatus::Waiting, rank) if is_sold_out() || has_later_buyer(rank) => Ok(Some(rank)),
-            _ if is_sold_out() || places.waiting().count() == 0 => Ok(None),
+            _ if is_sold_out() || places.waiting_entries().count() == 0 => Ok(None),
             _ => Err(BYPASS_VIOLATION),
         }
     }
@@ -198,40 +208,47 @@ impl Group {
     /// `available` is the number of available units before the event.
     pub(super) fn on_access_event(
         &mut self,
-        AccessEvent { list, buyer, entry: view }: &AccessEvent,
+        WaitingListEvent { list, buyer, entry: view }: &WaitingListEvent,
         available: u64,
         now: LogTime,
     ) -> Result<&'static str, String> {
         let (entry, counter) = match list {
-            ListName::Queue(_) => {
+            WaitingListName::Queue(_) => {
                 return Ok(match self.queue()?.on_admission(buyer, now)? {
-                    Rank::Presale(_) => "admissions by an operator",
-                    Rank::Random => "admissions in shuffled order",
-                    Rank::InOrder(_) | Rank::Last(_) => "admissions in order of joining",
+                    EntryRank::Presale(_) => "admissions by an operator",
+                    EntryRank::Random => "admissions in shuffled order",
+                    EntryRank::InOrder(_) | EntryRank::WithoutQueueEntry(_) => {
+                        "admissions in order of joining"
+                    }
                 });
             }
-            ListName::Waitlist(_) if self.has_undecided_draw() => {
+            WaitingListName::Waitlist(_) if self.has_undecided_draw() => {
                 return Err(format!("{buyer} got an offer before the draw was over"));
             }
-            ListName::Waitlist(product) => {
+            WaitingListName::Waitlist(product) => {
                 for status in [EntryStatus::Waiting, EntryStatus::Admitted] {
-                    self.queue.iter_mut().for_each(|queue| queue.finish(buyer, status));
+                    self.queue.iter_mut().for_each(|queue| queue.mark_done_if_status(buyer, status));
                 }
                 let list = self.waitlist(product);
                 let rank = list.entries.get(buyer).map(|entry| entry.rank);
-                let has_skipped = list.waiting().any(|(_, other)| Some(other.rank) < rank);
+                let has_skipped = list.waiting_entries().any(|(_, other)| Some(other.rank) < rank);
                 let counter = if has_skipped { "offers past a larger entry" } else { "offers in order" };
                 (list.serve(buyer, EntryStatus::Offered, available)?, counter)
             }
-            ListName::Draw(_) => {
+            WaitingListName::Draw(_) => {
                 let counter = if view.status == EntryStatus::Won { "draw wins" } else { "draw losses" };
                 (self.draw()?.on_result(buyer, view.status)?, counter)
             }
         };
         entry.reservation = view.reservation;
-        if let (EntryStatus::Lost, Some((product, quantity))) = (entry.status, entry.units.clone()) {
-            let entry =
-                Entry::waiting(Rank::Last(self.next_number()), now, Some((product.clone(), quantity)));
+        if let (EntryStatus::Lost, Some((product, quantity))) =
+            (entry.status, entry.product_and_quantity.clone())
+        {
+            let entry = ExpectedEntry::waiting(
+                EntryRank::WithoutQueueEntry(self.next_rank_number()),
+                now,
+                Some((product.clone(), quantity)),
+            );
             self.waitlist(&product).entries.insert(buyer.clone(), entry);
         }
         Ok(counter)
@@ -260,7 +277,7 @@ impl Group {
     }
 
     /// Closes the draw and ends admissions when they are due. Returns the counters to increment.
-    pub(super) fn on_time(&mut self, state: &Shard) -> Vec<&'static str> {
+    pub(super) fn on_time_advanced(&mut self, state: &Shard) -> Vec<&'static str> {
         let (now, products) = (state.now(), || self.waitlists.keys().filter_map(|id| state.product(id)));
         if let Some(draw) = self.draw.as_mut().filter(|draw| draw.settings.closes_at <= now) {
             let units = |view: ProductView| (view.id.to_string(), view.stock.available);
@@ -269,38 +286,40 @@ impl Group {
         // Trust the shard when it marks a place as done. The engine's model test checks that the buyer then
         // has a hold.
         let is_done = |buyer: &BuyerId| {
-            status_in(state, &ListName::Queue(self.id.clone()), buyer) == Some(EntryStatus::Done)
+            entry_status_in_shard(state, &WaitingListName::Queue(self.id.clone()), buyer)
+                == Some(EntryStatus::Done)
         };
         let awaits_stock = || {
             products().all(|view| view.status != ProductStatus::Open)
                 && products().any(|view| view.status != ProductStatus::Archived)
         };
-        self.queue.as_mut().map_or_else(Vec::new, |queue| queue.expire(now, is_done, awaits_stock))
+        self.queue.as_mut().map_or_else(Vec::new, |queue| queue.expire_admissions(now, is_done, awaits_stock))
     }
 
     /// Checks that the shard has exactly the expected entries, and that no waitlist entry still waits
     /// although enough units are available for it.
-    pub(super) fn compare(&mut self, state: &Shard) -> Result<(), String> {
+    pub(super) fn compare_with_shard(&mut self, state: &Shard) -> Result<(), String> {
         for (name, list) in self.lists() {
-            list.compare(state.now(), |buyer| state.entry(&name, buyer).ok())?;
+            list.compare_with_shard(state.now(), |buyer| state.buyer_entry(&name, buyer).ok())?;
         }
-        let view = state.access(&self.id).map_err(|refusal| format!("{refusal:?}"))?;
-        let queued = self.queue.as_ref().map(|queue| queue.places.waiting().count());
+        let view = state.group_waiting_lists(&self.id).map_err(|refusal| format!("{refusal:?}"))?;
+        let queued = self.queue.as_ref().map(|queue| queue.places.waiting_entries().count());
         let is_running = |id| state.product(id).is_some_and(|view| view.status != ProductStatus::Archived);
-        let waiting = self.waitlists.iter().flat_map(|(id, list)| list.waiting().map(move |_| id));
+        let waiting = self.waitlists.iter().flat_map(|(id, list)| list.waiting_entries().map(move |_| id));
         let waitlisted = waiting.filter(|id| is_running(id)).count() as u64;
-        if (view.queue.as_ref().map(|queue| queue.waiting as usize), view.waitlisted) != (queued, waitlisted)
+        if (view.queue.as_ref().map(|queue| queue.waiting_count as usize), view.waitlisted_count)
+            != (queued, waitlisted)
         {
             return Err(format!("expected {queued:?} queued and {waitlisted} waitlisted, found {view:?}"));
         }
-        if let Some(buyer) = self.queue.as_ref().and_then(|queue| queue.unannounced.first()) {
+        if let Some(buyer) = self.queue.as_ref().and_then(|queue| queue.awaiting_admission_event.first()) {
             return Err(format!("the admission of {buyer} had no event"));
         }
         if waitlisted == 0 || self.has_undecided_draw() {
             return Ok(());
         }
         for product in self.products(state).filter(|product| product.status == ProductStatus::Open) {
-            let mut waiting = self.waitlists[&product.id].waiting();
+            let mut waiting = self.waitlists[&product.id].waiting_entries();
             if let Some((buyer, _)) = waiting.find(|(_, entry)| entry.quantity() <= product.stock.available) {
                 return Err(format!("{buyer} still waits, although {} has {:?}", product.id, product.stock));
             }
@@ -311,14 +330,14 @@ impl Group {
     /// Returns whether the draw is over and the queue has nothing more to do.
     pub(super) fn is_idle(&self, state: &Shard) -> bool {
         let has_free_units = || self.products(state).any(|product| product.status == ProductStatus::Open);
-        let is_busy = |queue: &Queue| {
-            queue.places.with_status(EntryStatus::Admitted).count() > 0
-                || (queue.places.waiting().count() > 0 && !queue.settings.paused && has_free_units())
+        let is_busy = |queue: &QueueModel| {
+            queue.places.entries_with_status(EntryStatus::Admitted).count() > 0
+                || (queue.places.waiting_entries().count() > 0 && !queue.settings.paused && has_free_units())
         };
         // A hold that ends can cause an offer or an admission.
         let may_free_units = || {
-            let has_lists =
-                self.queue.is_some() || self.waitlists.values().flat_map(List::waiting).count() > 0;
+            let has_lists = self.queue.is_some()
+                || self.waitlists.values().flat_map(ListModel::waiting_entries).count() > 0;
             has_lists && self.products(state).any(|product| product.stock.held > 0)
         };
         !self.has_undecided_draw() && !self.queue.as_ref().is_some_and(is_busy) && !may_free_units()

@@ -3,30 +3,31 @@
 
 use std::collections::BTreeMap;
 
-use engine::access::{
-    AccessCommand, AccessConflict, AccessView, EntryStatus, EntryView, JoinRequest, ListName, ModeKind,
+use engine::waiting_lists::{
+    EntryStatus, EntryView, JoinRequest, SaleModeKind, WaitingListCommand, WaitingListConflict,
+    WaitingListName, WaitingListsView,
 };
 use engine::{BuyerId, Command, ConflictState, GroupId, LogDuration, Query, Refusal, Shard, ShardResponse};
 use node::shard::request::ShardOp;
 
 use super::group_of;
 use crate::check::op_record::OpRecord;
-use crate::check::versions::Versions;
+use crate::check::value_history::ValueHistory;
 use crate::check::write_id::reserve_of_op;
 
 #[derive(Debug, Default)]
 pub(crate) struct AccessHistory {
-    entries: Vec<(ListName, BuyerId, Versions<Option<EntryView>>)>,
-    groups: BTreeMap<GroupId, Versions<AccessView>>,
+    entries: Vec<(WaitingListName, BuyerId, ValueHistory<Option<EntryView>>)>,
+    groups: BTreeMap<GroupId, ValueHistory<WaitingListsView>>,
     /// The successful commands with their log indexes.
-    pub(super) commands: Vec<(u64, AccessCommand)>,
+    pub(super) commands: Vec<(u64, WaitingListCommand)>,
 }
 
 impl AccessHistory {
     /// Includes the buyer's entry in later calls of [`AccessHistory::record`].
-    pub(super) fn track(&mut self, list: &ListName, buyer: &BuyerId) {
+    pub(super) fn track(&mut self, list: &WaitingListName, buyer: &BuyerId) {
         if self.versions(list, buyer).is_none() {
-            let mut versions = Versions::default();
+            let mut versions = ValueHistory::default();
             versions.push(0, None);
             self.entries.push((list.clone(), buyer.clone(), versions));
         }
@@ -41,73 +42,78 @@ impl AccessHistory {
         groups: impl Iterator<Item = &'a GroupId>,
     ) {
         for (list, buyer, versions) in &mut self.entries {
-            versions.push(index, state.entry(list, buyer).ok().map(without_queue));
+            versions.push(index, state.buyer_entry(list, buyer).ok().map(without_queue));
         }
-        for view in groups.filter_map(|group| state.access(group).ok()) {
+        for view in groups.filter_map(|group| state.group_waiting_lists(group).ok()) {
             self.groups.entry(view.group.clone()).or_default().push(index, without_slot_time(view));
         }
     }
 
-    fn versions(&self, list: &ListName, buyer: &BuyerId) -> Option<&Versions<Option<EntryView>>> {
+    fn versions(&self, list: &WaitingListName, buyer: &BuyerId) -> Option<&ValueHistory<Option<EntryView>>> {
         self.entries.iter().find(|entry| (&entry.1, &entry.0) == (buyer, list)).map(|entry| &entry.2)
     }
 
     /// Returns the first index in `from..=to` that explains the operation's result, or `Some(None)` if none
     /// does. Returns `None` if the result does not depend on a list or is not checked.
     pub(in crate::check) fn first_match(&self, record: &OpRecord, from: u64, to: u64) -> Option<Option<u64>> {
-        let find = |list: &ListName, buyer, predicate: &dyn Fn(&Option<EntryView>) -> bool| {
+        let find = |list: &WaitingListName, buyer, predicate: &dyn Fn(&Option<EntryView>) -> bool| {
             Some(match self.versions(list, buyer) {
                 Some(versions) => versions.first_match(from, to, predicate),
                 None => predicate(&None).then_some(from),
             })
         };
-        let find_observed = |list: &ListName, buyer| match (record.response(), record.refusal()) {
+        let find_observed = |list: &WaitingListName, buyer| match (record.response(), record.refusal()) {
             (Some(ShardResponse::Entry(view)), _) => {
                 let observed = Some(without_queue(EntryView::clone(view)));
                 find(list, buyer, &|entry| *entry == observed)
             }
             (
                 _,
-                Some(Refusal::NotFound | Refusal::Conflict(ConflictState::Access(AccessConflict::Mode(_)))),
+                Some(
+                    Refusal::NotFound
+                    | Refusal::Conflict(ConflictState::WaitingList(WaitingListConflict::Mode(_))),
+                ),
             ) => find(list, buyer, &Option::is_none),
             _ => None,
         };
         match (&record.op, record.response()) {
             (ShardOp::Query(Query::Entry(list, buyer)), _) => find_observed(list, buyer),
-            (ShardOp::Query(Query::Access(group)), Some(ShardResponse::Access(view))) => {
-                let observed = without_slot_time(AccessView::clone(view));
+            (ShardOp::Query(Query::WaitingLists(group)), Some(ShardResponse::WaitingLists(view))) => {
+                let observed = without_slot_time(WaitingListsView::clone(view));
                 Some(
                     self.groups
                         .get(group)
                         .and_then(|all| all.first_match(from, to, |view| *view == observed)),
                 )
             }
-            (ShardOp::Command(Command::Access(command), _), response) => match (&**command, response) {
-                (AccessCommand::Join(buyer, request), Some(_)) => find_observed(&list_of(request), buyer),
-                (AccessCommand::Leave(buyer, list), None) => find_observed(list, buyer),
+            (ShardOp::Command(Command::WaitingList(command), _), response) => match (&**command, response) {
+                (WaitingListCommand::Join(buyer, request), Some(_)) => {
+                    find_observed(&list_name_of(request), buyer)
+                }
+                (WaitingListCommand::Leave(buyer, list), None) => find_observed(list, buyer),
                 (command, Some(_)) => {
                     let mut logged = self.commands.iter().filter(|(index, _)| from < *index && *index <= to);
                     Some(logged.find(|(_, other)| other == command).map(|(index, _)| *index))
                 }
                 (_, None) => None,
             },
-            (op, _) if record.refusal() == Some(&Refusal::NotAdmitted(ModeKind::Queue)) => {
+            (op, _) if record.refusal() == Some(&Refusal::NotAdmitted(SaleModeKind::Queue)) => {
                 let reserve = reserve_of_op(op)?;
                 let is_not_admitted = |place: &Option<EntryView>| {
                     place.as_ref().is_none_or(|place| place.status != EntryStatus::Admitted)
                 };
-                find(&ListName::Queue(group_of(&reserve.product)), &reserve.buyer, &is_not_admitted)
+                find(&WaitingListName::Queue(group_of(&reserve.product)), &reserve.buyer, &is_not_admitted)
             }
             _ => None,
         }
     }
 }
 
-pub(super) fn list_of(request: &JoinRequest) -> ListName {
+pub(super) fn list_name_of(request: &JoinRequest) -> WaitingListName {
     match request {
-        JoinRequest::Queue(group) => ListName::Queue(group.clone()),
-        JoinRequest::Waitlist { product, .. } => ListName::Waitlist(product.clone()),
-        JoinRequest::Draw { product, .. } => ListName::Draw(group_of(product)),
+        JoinRequest::Queue(group) => WaitingListName::Queue(group.clone()),
+        JoinRequest::Waitlist { product, .. } => WaitingListName::Waitlist(product.clone()),
+        JoinRequest::Draw { product, .. } => WaitingListName::Draw(group_of(product)),
     }
 }
 
@@ -115,8 +121,8 @@ fn without_queue(entry: EntryView) -> EntryView {
     EntryView { queue: None, ..entry }
 }
 
-/// Clears `slot_time`, the mean duration of an admission, because it changes with every batch.
-fn without_slot_time(mut view: AccessView) -> AccessView {
-    view.queue.iter_mut().for_each(|queue| queue.slot_time = LogDuration(0));
+/// Clears `mean_slot_duration`, the mean duration of an admission, because it changes with every batch.
+fn without_slot_time(mut view: WaitingListsView) -> WaitingListsView {
+    view.queue.iter_mut().for_each(|queue| queue.mean_slot_duration = LogDuration(0));
     view
 }

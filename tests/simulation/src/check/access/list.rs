@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use engine::access::{EntryStatus, EntryView, Ticket};
-use engine::limits::{ACCESS_RETENTION, RETENTION};
+use engine::limits::{RECORD_RETENTION, WAITING_LIST_RETENTION};
+use engine::waiting_lists::{DrawTicket, EntryStatus, EntryView};
 use engine::{BuyerId, LogTime, ProductId, ReservationId};
 
 /// An entry's priority: lower ranks are served first. The number in a variant is a sequence number that
 /// increases in log order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Rank {
+pub(super) enum EntryRank {
     /// Admitted by an operator.
     Presale(u64),
     /// Joined a queue before its opening, or entered a draw. Entries with this rank may be served in any
@@ -18,53 +18,68 @@ pub(super) enum Rank {
     /// Joined a queue after its opening.
     InOrder(u64),
     /// Joined a waitlist without a current place in a queue.
-    Last(u64),
+    WithoutQueueEntry(u64),
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Entry {
-    pub(super) rank: Rank,
+pub(super) struct ExpectedEntry {
+    pub(super) rank: EntryRank,
     pub(super) status: EntryStatus,
     pub(super) joined_at: LogTime,
-    pub(super) units: Option<(ProductId, u32)>,
-    pub(super) ticket: Option<Ticket>,
+    pub(super) product_and_quantity: Option<(ProductId, u32)>,
+    pub(super) ticket: Option<DrawTicket>,
     pub(super) reservation: Option<ReservationId>,
     /// When the buyer's admission from the queue expires.
     pub(super) expires_at: Option<LogTime>,
 }
 
-impl Entry {
-    pub(super) fn waiting(rank: Rank, joined_at: LogTime, units: Option<(ProductId, u32)>) -> Entry {
+impl ExpectedEntry {
+    pub(super) fn waiting(
+        rank: EntryRank,
+        joined_at: LogTime,
+        product_and_quantity: Option<(ProductId, u32)>,
+    ) -> ExpectedEntry {
         let status = EntryStatus::Waiting;
-        Entry { rank, status, joined_at, units, ticket: None, reservation: None, expires_at: None }
+        ExpectedEntry {
+            rank,
+            status,
+            joined_at,
+            product_and_quantity,
+            ticket: None,
+            reservation: None,
+            expires_at: None,
+        }
     }
 
     pub(super) fn quantity(&self) -> u64 {
-        self.units.as_ref().map_or(1, |(_, quantity)| u64::from(*quantity))
+        self.product_and_quantity.as_ref().map_or(1, |(_, quantity)| u64::from(*quantity))
     }
 
     fn may_be_purged(&self, now: LogTime) -> bool {
         let is_kept_long = self.status == EntryStatus::Waiting || self.ticket.is_some();
-        now >= self.joined_at.after(if is_kept_long { ACCESS_RETENTION } else { RETENTION })
+        now >= self.joined_at.after(if is_kept_long { WAITING_LIST_RETENTION } else { RECORD_RETENTION })
     }
 }
 
 #[derive(Debug, Default)]
-pub(super) struct List {
-    pub(super) entries: BTreeMap<BuyerId, Entry>,
+pub(super) struct ListModel {
+    pub(super) entries: BTreeMap<BuyerId, ExpectedEntry>,
 }
 
-impl List {
+impl ListModel {
     pub(super) fn status_of(&self, buyer: &BuyerId) -> Option<EntryStatus> {
         self.entries.get(buyer).map(|entry| entry.status)
     }
 
-    pub(super) fn with_status(&self, status: EntryStatus) -> impl Iterator<Item = (&BuyerId, &Entry)> {
+    pub(super) fn entries_with_status(
+        &self,
+        status: EntryStatus,
+    ) -> impl Iterator<Item = (&BuyerId, &ExpectedEntry)> {
         self.entries.iter().filter(move |(_, entry)| entry.status == status)
     }
 
-    pub(super) fn waiting(&self) -> impl Iterator<Item = (&BuyerId, &Entry)> {
-        self.with_status(EntryStatus::Waiting)
+    pub(super) fn waiting_entries(&self) -> impl Iterator<Item = (&BuyerId, &ExpectedEntry)> {
+        self.entries_with_status(EntryStatus::Waiting)
     }
 
     /// Sets the buyer's entry to `status`. Fails if the entry is not waiting, or if a waiting entry with a
@@ -74,13 +89,14 @@ impl List {
         buyer: &BuyerId,
         status: EntryStatus,
         available: u64,
-    ) -> Result<&mut Entry, String> {
+    ) -> Result<&mut ExpectedEntry, String> {
         let entry = self.entries.get(buyer);
-        let Some(&Entry { rank, status: EntryStatus::Waiting, .. }) = entry else {
+        let Some(&ExpectedEntry { rank, status: EntryStatus::Waiting, .. }) = entry else {
             return Err(format!("{buyer} became {status:?} without waiting: {entry:?}"));
         };
-        let is_overtaken = |(_, other): &(_, &Entry)| other.rank < rank && other.quantity() <= available;
-        if let Some((other, entry)) = self.waiting().find(is_overtaken) {
+        let is_overtaken =
+            |(_, other): &(_, &ExpectedEntry)| other.rank < rank && other.quantity() <= available;
+        if let Some((other, entry)) = self.waiting_entries().find(is_overtaken) {
             return Err(format!("{buyer} ({rank:?}) overtook {other}: {entry:?}"));
         }
         let entry = self.entries.get_mut(buyer).expect("the entry was just found");
@@ -90,7 +106,7 @@ impl List {
 
     /// Checks that `find` returns a matching entry from the shard for each expected entry. Forgets the
     /// entries that the shard has purged after their retention period.
-    pub(super) fn compare(
+    pub(super) fn compare_with_shard(
         &mut self,
         now: LogTime,
         find: impl Fn(&BuyerId) -> Option<EntryView>,
@@ -105,16 +121,17 @@ impl List {
         Ok(())
     }
 
-    fn matches(&self, entry: &Entry, view: &EntryView) -> bool {
+    fn matches(&self, entry: &ExpectedEntry, view: &EntryView) -> bool {
         let status = if view.status == EntryStatus::SaleEnded { EntryStatus::Waiting } else { view.status };
-        let ranks = || self.waiting().map(|(_, other)| other.rank);
+        let ranks = || self.waiting_entries().map(|(_, other)| other.rank);
         let is_position_valid = |ahead: u32| {
             let before = ranks().filter(|rank| *rank < entry.rank).count();
             (before..ranks().filter(|rank| *rank <= entry.rank).count()).contains(&(ahead as usize))
         };
-        (status, &view.units, view.ticket) == (entry.status, &entry.units, entry.ticket)
+        (status, &view.product_and_quantity, view.ticket)
+            == (entry.status, &entry.product_and_quantity, entry.ticket)
             && view.reservation == entry.reservation
             && (status != EntryStatus::Admitted || view.expires_at == entry.expires_at)
-            && view.ahead.is_none_or(is_position_valid)
+            && view.entries_ahead.is_none_or(is_position_valid)
     }
 }

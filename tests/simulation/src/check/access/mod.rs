@@ -15,36 +15,40 @@ mod queue;
 mod tests;
 
 use ::draw::LocalBeacon;
-use engine::access::{EntryStatus, ListName};
+use engine::waiting_lists::{EntryStatus, WaitingListName};
 use engine::{
     Batch, BuyerId, Command, Event, GroupId, INITIAL_RULES_VERSION, Outcome, ProductId, Proposal, Shard,
     ShardId,
 };
 
-use self::group::Group;
+use self::group::GroupModel;
 use self::history::AccessHistory;
-use self::model::Model;
+use self::model::AccessModel;
 
 pub(crate) struct AccessCheck {
     /// A copy of the shard. It applies one command at a time, so that each event can be attributed to its
     /// command.
     state: Shard,
-    model: Model,
+    model: AccessModel,
     pub(super) history: AccessHistory,
 }
 
 impl AccessCheck {
     pub(super) fn new(shard: ShardId, beacon: LocalBeacon) -> AccessCheck {
-        AccessCheck { state: Shard::new(shard), model: Model::new(beacon), history: AccessHistory::default() }
+        AccessCheck {
+            state: Shard::new(shard),
+            model: AccessModel::new(beacon),
+            history: AccessHistory::default(),
+        }
     }
 
     /// Checks the log entry at `index`, and returns the counters to increment.
     pub(super) fn on_batch(&mut self, index: u64, batch: &Batch) -> Result<Vec<&'static str>, String> {
         // The first step only advances the clock.
         for proposal in [None].into_iter().chain(batch.proposals.iter().map(Some)) {
-            let (outcome, events) = apply(&mut self.state, batch, proposal);
+            let (outcome, events) = apply_one_proposal(&mut self.state, batch, proposal);
             let command = match (proposal.map(|proposal| &proposal.command), &outcome) {
-                (Some(Command::Access(command)), Some(Outcome::Done(done))) => Some((&**command, done)),
+                (Some(Command::WaitingList(command)), Some(Outcome::Done(done))) => Some((&**command, done)),
                 (Some(_), _) if events.is_empty() => continue,
                 _ => None,
             };
@@ -54,7 +58,7 @@ impl AccessCheck {
             let checked = self.model.on_step(index, command, &events, &self.state);
             checked.map_err(|reason| format!("{reason}, after {command:?}"))?;
             self.history.commands.extend(command.map(|(command, _)| (index, command.clone())));
-            for (name, list) in self.model.groups.values_mut().flat_map(Group::lists) {
+            for (name, list) in self.model.groups.values_mut().flat_map(GroupModel::lists) {
                 list.entries.keys().for_each(|buyer| self.history.track(&name, buyer));
             }
             self.history.record(index, &self.state, self.model.groups.keys());
@@ -70,7 +74,11 @@ impl AccessCheck {
 
 /// Applies one proposal of `batch`. If `proposal` is `None`, only advances the shard's clock to the batch's
 /// time.
-fn apply(state: &mut Shard, batch: &Batch, proposal: Option<&Proposal>) -> (Option<Outcome>, Vec<Event>) {
+fn apply_one_proposal(
+    state: &mut Shard,
+    batch: &Batch,
+    proposal: Option<&Proposal>,
+) -> (Option<Outcome>, Vec<Event>) {
     let (mut outcomes, mut events) = (Vec::new(), Vec::new());
     let step = Batch { proposals: proposal.into_iter().cloned().collect(), ..*batch };
     state.apply(&step, &mut outcomes, &mut events);
@@ -82,6 +90,6 @@ fn group_of(product: &ProductId) -> GroupId {
     product.group().parse().expect("valid group")
 }
 
-fn status_in(state: &Shard, list: &ListName, buyer: &BuyerId) -> Option<EntryStatus> {
-    state.entry(list, buyer).ok().map(|entry| entry.status)
+fn entry_status_in_shard(state: &Shard, list: &WaitingListName, buyer: &BuyerId) -> Option<EntryStatus> {
+    state.buyer_entry(list, buyer).ok().map(|entry| entry.status)
 }

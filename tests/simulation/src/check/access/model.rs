@@ -4,18 +4,18 @@
 use std::collections::BTreeMap;
 
 use draw::LocalBeacon;
-use engine::access::{AccessCommand, AccessEvent, EntryStatus, ListName};
 use engine::view::{ReservationStatus, ReservationView};
-use engine::{Done, Event, EventPayload, GroupId, ReservationId, Shard};
+use engine::waiting_lists::{EntryStatus, WaitingListCommand, WaitingListEvent, WaitingListName};
+use engine::{CommandSuccess, Event, EventPayload, GroupId, ReservationId, Shard};
 
-use super::group::Group;
-use super::history::list_of;
-use super::{group_of, status_in};
+use super::group::GroupModel;
+use super::history::list_name_of;
+use super::{entry_status_in_shard, group_of};
 use crate::check::buyer_limit::BuyerLimitCheck;
 
-pub(super) struct Model {
+pub(super) struct AccessModel {
     beacon: LocalBeacon,
-    pub(super) groups: BTreeMap<GroupId, Group>,
+    pub(super) groups: BTreeMap<GroupId, GroupModel>,
     /// The latest state of each reservation.
     reservations: BTreeMap<ReservationId, ReservationView>,
     buyer_units: BuyerLimitCheck,
@@ -23,9 +23,9 @@ pub(super) struct Model {
     pub(super) counters: Vec<&'static str>,
 }
 
-impl Model {
-    pub(super) fn new(beacon: LocalBeacon) -> Model {
-        Model {
+impl AccessModel {
+    pub(super) fn new(beacon: LocalBeacon) -> AccessModel {
+        AccessModel {
             beacon,
             groups: BTreeMap::new(),
             reservations: BTreeMap::new(),
@@ -34,20 +34,20 @@ impl Model {
         }
     }
 
-    fn group(&mut self, id: GroupId) -> &mut Group {
-        self.groups.entry(id.clone()).or_insert_with(|| Group::new(id))
+    fn group(&mut self, id: GroupId) -> &mut GroupModel {
+        self.groups.entry(id.clone()).or_insert_with(|| GroupModel::new(id))
     }
 
     /// Checks one step: the `events` that one command or the passing of time caused, and the `state` after
-    /// them. `command` is set only for a successful [`AccessCommand`].
+    /// them. `command` is set only for a successful [`WaitingListCommand`].
     pub(super) fn on_step(
         &mut self,
         index: u64,
-        command: Option<(&AccessCommand, &Done)>,
+        command: Option<(&WaitingListCommand, &CommandSuccess)>,
         events: &[Event],
         state: &Shard,
     ) -> Result<(), String> {
-        self.counters.extend(self.groups.values_mut().flat_map(|group| group.on_time(state)));
+        self.counters.extend(self.groups.values_mut().flat_map(|group| group.on_time_advanced(state)));
         if let Some((command, done)) = command {
             let id = group_of_command(command, done, state).ok_or("the command names no group")?;
             let group = self.groups.get_mut(&id).ok_or("the group has no products")?;
@@ -61,15 +61,17 @@ impl Model {
                     self.group(group_of(&view.id)).waitlists.entry(view.id.clone()).or_default();
                 }
                 EventPayload::Reservation(view) => self.on_reservation(view, &events[position..])?,
-                EventPayload::Access(access) => self.on_access_event(access, &events[position..], state)?,
+                EventPayload::WaitingList(access) => {
+                    self.on_access_event(access, &events[position..], state)?
+                }
                 EventPayload::Erasure(buyer) => {
-                    let lists = self.groups.values_mut().flat_map(Group::lists);
+                    let lists = self.groups.values_mut().flat_map(GroupModel::lists);
                     lists.for_each(|(_, list)| drop(list.entries.remove(buyer)));
                 }
                 _ => {}
             }
         }
-        self.groups.values_mut().try_for_each(|group| group.compare(state))
+        self.groups.values_mut().try_for_each(|group| group.compare_with_shard(state))
     }
 
     /// Ends each waitlist entry that the shard has ended as `LimitReached`, provided that the entry really
@@ -78,12 +80,12 @@ impl Model {
         for (product, list) in self.groups.values_mut().flat_map(|group| &mut group.waitlists) {
             for (buyer, entry) in &mut list.entries {
                 let is_ended = entry.status == EntryStatus::Waiting
-                    && status_in(state, &ListName::Waitlist(product.clone()), buyer)
+                    && entry_status_in_shard(state, &WaitingListName::Waitlist(product.clone()), buyer)
                         == Some(EntryStatus::LimitReached);
                 let exceeds_limit = || {
                     let units = self.buyer_units.units_of(product, buyer).and_then(|units| units.latest());
-                    let wanted = units.unwrap_or(&0) + entry.quantity();
-                    state.product(product).is_some_and(|view| wanted > view.terms.max_per_buyer.into())
+                    let total_units = units.unwrap_or(&0) + entry.quantity();
+                    state.product(product).is_some_and(|view| total_units > view.terms.max_per_buyer.into())
                 };
                 if is_ended && exceeds_limit() {
                     entry.status = EntryStatus::LimitReached;
@@ -92,10 +94,11 @@ impl Model {
         }
     }
 
-    /// Checks a reservation event. `rest` has this event and the later events of the step.
-    fn on_reservation(&mut self, view: &ReservationView, rest: &[Event]) -> Result<(), String> {
+    /// Checks a reservation event. `remaining_events` has this event and the later events of the step.
+    fn on_reservation(&mut self, view: &ReservationView, remaining_events: &[Event]) -> Result<(), String> {
         let previous = self.reservations.insert(view.id, view.clone());
-        let is_granted = access_events(rest).any(|event| event.entry.reservation == Some(view.id));
+        let is_granted =
+            access_events(remaining_events).any(|event| event.entry.reservation == Some(view.id));
         let group = self.group(group_of(&view.product));
         if !is_granted && previous.as_ref().is_none_or(|previous| previous.quantity < view.quantity) {
             group.check_admitted(&view.buyer)?;
@@ -103,25 +106,32 @@ impl Model {
         if previous.is_none_or(|previous| previous.status != view.status) {
             group.on_reservation_ended(view);
             let queue = group.queue.as_mut().filter(|_| view.status == ReservationStatus::Paid);
-            queue.into_iter().for_each(|queue| queue.finish(&view.buyer, EntryStatus::Admitted));
+            queue.into_iter().for_each(|queue| queue.mark_done_if_status(&view.buyer, EntryStatus::Admitted));
         }
         Ok(())
     }
 
-    /// Checks an admission, offer, win or loss. `rest` has this event and the later events of the step.
-    fn on_access_event(&mut self, event: &AccessEvent, rest: &[Event], state: &Shard) -> Result<(), String> {
+    /// Checks an admission, offer, win or loss. `remaining_events` has this event and the later events of the step.
+    fn on_access_event(
+        &mut self,
+        event: &WaitingListEvent,
+        remaining_events: &[Event],
+        state: &Shard,
+    ) -> Result<(), String> {
         // A step frees units only before its first offer. The stock before this event is therefore the stock
         // after the step plus the units of this offer and of all later offers.
-        let available = event.entry.units.as_ref().map_or(0, |(product, _)| {
-            let offers = access_events(rest).filter(|later| later.list == event.list);
-            let offered: u64 =
-                offers.flat_map(|offer| &offer.entry.units).map(|units| u64::from(units.1)).sum();
+        let available = event.entry.product_and_quantity.as_ref().map_or(0, |(product, _)| {
+            let offers = access_events(remaining_events).filter(|later| later.list == event.list);
+            let offered: u64 = offers
+                .flat_map(|offer| &offer.entry.product_and_quantity)
+                .map(|units| u64::from(units.1))
+                .sum();
             offered + state.product(product).map_or(0, |view| view.stock.available)
         });
         let hold = event.entry.reservation.and_then(|id| self.reservations.get(&id)).cloned();
         let is_grant = matches!(event.entry.status, EntryStatus::Offered | EntryStatus::Won);
         let granted = hold.as_ref().map(|hold| (&hold.buyer, Some((hold.product.clone(), hold.quantity))));
-        if granted != is_grant.then(|| (&event.buyer, event.entry.units.clone())) {
+        if granted != is_grant.then(|| (&event.buyer, event.entry.product_and_quantity.clone())) {
             return Err(format!("{event:?} does not match its reservation {hold:?}"));
         }
         let group = self.group(group_of_list(&event.list));
@@ -133,28 +143,28 @@ impl Model {
     }
 }
 
-fn access_events(events: &[Event]) -> impl Iterator<Item = &AccessEvent> {
+fn access_events(events: &[Event]) -> impl Iterator<Item = &WaitingListEvent> {
     events.iter().filter_map(|event| match &event.payload {
-        EventPayload::Access(access) => Some(&**access),
+        EventPayload::WaitingList(access) => Some(&**access),
         _ => None,
     })
 }
 
-fn group_of_list(list: &ListName) -> GroupId {
+fn group_of_list(list: &WaitingListName) -> GroupId {
     match list {
-        ListName::Queue(group) | ListName::Draw(group) => group.clone(),
-        ListName::Waitlist(product) => group_of(product),
+        WaitingListName::Queue(group) | WaitingListName::Draw(group) => group.clone(),
+        WaitingListName::Waitlist(product) => group_of(product),
     }
 }
 
-fn group_of_command(command: &AccessCommand, done: &Done, state: &Shard) -> Option<GroupId> {
+fn group_of_command(command: &WaitingListCommand, done: &CommandSuccess, state: &Shard) -> Option<GroupId> {
     match (command, done) {
-        (_, Done::Access(view)) => Some(view.group.clone()),
-        (AccessCommand::Join(_, request), _) => Some(group_of_list(&list_of(request))),
-        (AccessCommand::Leave(_, list), _) => Some(group_of_list(list)),
-        (AccessCommand::ClearWaitlist(product), _) => Some(group_of(product)),
-        (AccessCommand::Shuffle { seed, .. }, _) => {
-            let views = state.access_views().into_iter();
+        (_, CommandSuccess::WaitingLists(view)) => Some(view.group.clone()),
+        (WaitingListCommand::Join(_, request), _) => Some(group_of_list(&list_name_of(request))),
+        (WaitingListCommand::Leave(_, list), _) => Some(group_of_list(list)),
+        (WaitingListCommand::ClearWaitlist(product), _) => Some(group_of(product)),
+        (WaitingListCommand::Shuffle { seed, .. }, _) => {
+            let views = state.waiting_lists_views().into_iter();
             let mut queues = views.filter_map(|view| Some((view.group, view.queue?)));
             queues.find(|(_, queue)| queue.seed == Some(*seed)).map(|(group, _)| group)
         }

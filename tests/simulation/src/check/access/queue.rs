@@ -1,23 +1,28 @@
 //! The expected state of a queue (waiting room). Each buyer in it has a place. An admission lets a buyer
 //! reserve for a limited time, and normally occupies one of the queue's `max_active` slots.
 
-use engine::access::{EntryStatus, QueuePatch, QueueSettings};
+use engine::waiting_lists::{EntryStatus, QueuePatch, QueueSettings};
 use engine::{BuyerId, LogTime};
 
-use super::list::{Entry, List, Rank};
+use super::list::{EntryRank, ExpectedEntry, ListModel};
 
 #[derive(Debug)]
-pub(super) struct Queue {
+pub(super) struct QueueModel {
     pub(super) settings: QueueSettings,
-    pub(super) places: List,
+    pub(super) places: ListModel,
     is_shuffled: bool,
     /// The buyers whom an operator has just admitted, and whose admission events have not been seen yet.
-    pub(super) unannounced: Vec<BuyerId>,
+    pub(super) awaiting_admission_event: Vec<BuyerId>,
 }
 
-impl Queue {
-    pub(super) fn new(settings: QueueSettings) -> Queue {
-        Queue { settings, places: List::default(), is_shuffled: false, unannounced: Vec::new() }
+impl QueueModel {
+    pub(super) fn new(settings: QueueSettings) -> QueueModel {
+        QueueModel {
+            settings,
+            places: ListModel::default(),
+            is_shuffled: false,
+            awaiting_admission_event: Vec::new(),
+        }
     }
 
     pub(super) fn is_before_opening(&self, now: LogTime) -> bool {
@@ -28,18 +33,19 @@ impl Queue {
         self.places.status_of(buyer) == Some(EntryStatus::Admitted)
     }
 
-    pub(super) fn change(&mut self, patch: &QueuePatch) {
+    pub(super) fn apply_patch(&mut self, patch: &QueuePatch) {
         let settings = &mut self.settings;
         settings.max_active = patch.max_active.unwrap_or(settings.max_active);
-        settings.admission = patch.admission.unwrap_or(settings.admission);
+        settings.admission_duration = patch.admission_duration.unwrap_or(settings.admission_duration);
         settings.paused = patch.paused.unwrap_or(settings.paused);
     }
 
     /// Gives the buyer a place, unless they already have one.
     pub(super) fn join(&mut self, buyer: &BuyerId, now: LogTime, number: u64) {
         if matches!(self.places.status_of(buyer), None | Some(EntryStatus::Expired)) {
-            let rank = if self.is_before_opening(now) { Rank::Random } else { Rank::InOrder(number) };
-            self.places.entries.insert(buyer.clone(), Entry::waiting(rank, now, None));
+            let rank =
+                if self.is_before_opening(now) { EntryRank::Random } else { EntryRank::InOrder(number) };
+            self.places.entries.insert(buyer.clone(), ExpectedEntry::waiting(rank, now, None));
         }
     }
 
@@ -51,27 +57,33 @@ impl Queue {
     }
 
     /// Records an operator's admission, which takes no slot.
-    pub(super) fn admit_early(&mut self, buyer: &BuyerId, until: Option<LogTime>, now: LogTime, number: u64) {
+    pub(super) fn admit_by_operator(
+        &mut self,
+        buyer: &BuyerId,
+        until: Option<LogTime>,
+        now: LogTime,
+        number: u64,
+    ) {
         let starts_at = self.settings.opens_at.unwrap_or(now).max(now);
-        let mut expires_at = until.or(Some(starts_at.after(self.settings.admission)));
+        let mut expires_at = until.or(Some(starts_at.after(self.settings.admission_duration)));
         if self.is_admitted(buyer) {
             expires_at = expires_at.max(self.places.entries[buyer].expires_at);
         } else {
-            self.unannounced.push(buyer.clone());
+            self.awaiting_admission_event.push(buyer.clone());
         }
-        let place = Entry::waiting(Rank::Presale(number), now, None);
+        let place = ExpectedEntry::waiting(EntryRank::Presale(number), now, None);
         self.places
             .entries
-            .insert(buyer.clone(), Entry { status: EntryStatus::Admitted, expires_at, ..place });
+            .insert(buyer.clone(), ExpectedEntry { status: EntryStatus::Admitted, expires_at, ..place });
     }
 
     /// Checks an admission event. Returns the place's rank.
-    pub(super) fn on_admission(&mut self, buyer: &BuyerId, now: LogTime) -> Result<Rank, String> {
-        if self.unannounced.extract_if(.., |other| other == buyer).count() > 0 {
+    pub(super) fn on_admission(&mut self, buyer: &BuyerId, now: LogTime) -> Result<EntryRank, String> {
+        if self.awaiting_admission_event.extract_if(.., |other| other == buyer).count() > 0 {
             return Ok(self.places.entries[buyer].rank);
         }
-        let admitted = self.places.with_status(EntryStatus::Admitted);
-        let active = admitted.filter(|(_, place)| !matches!(place.rank, Rank::Presale(_))).count();
+        let admitted = self.places.entries_with_status(EntryStatus::Admitted);
+        let active = admitted.filter(|(_, place)| !matches!(place.rank, EntryRank::Presale(_))).count();
         let is_closed = self.settings.paused || self.is_before_opening(now);
         if is_closed || active >= self.settings.max_active as usize {
             return Err(format!(
@@ -80,8 +92,8 @@ impl Queue {
             ));
         }
         let place = self.places.serve(buyer, EntryStatus::Admitted, u64::MAX)?;
-        place.expires_at = Some(now.after(self.settings.admission));
-        if place.rank == Rank::Random && !self.is_shuffled {
+        place.expires_at = Some(now.after(self.settings.admission_duration));
+        if place.rank == EntryRank::Random && !self.is_shuffled {
             return Err(format!("{buyer} was admitted before the shuffle"));
         }
         Ok(place.rank)
@@ -90,7 +102,7 @@ impl Queue {
     /// Ends the expired admissions, and returns the name of a coverage counter for each. A place becomes
     /// `Done` if `is_done` is true for its buyer. Otherwise it returns to `Waiting` if it occupied a slot and
     /// `awaits_stock` is true, and becomes `Expired` in all other cases.
-    pub(super) fn expire(
+    pub(super) fn expire_admissions(
         &mut self,
         now: LogTime,
         is_done: impl Fn(&BuyerId) -> bool,
@@ -99,11 +111,11 @@ impl Queue {
         let places = self.places.entries.iter_mut();
         let due = places
             .filter(|(_, place)| place.status == EntryStatus::Admitted && place.expires_at <= Some(now));
-        let end = |(buyer, place): (&BuyerId, &mut Entry)| {
+        let end = |(buyer, place): (&BuyerId, &mut ExpectedEntry)| {
             let counter;
             (place.status, counter) = if is_done(buyer) {
                 (EntryStatus::Done, "admissions ended with a hold")
-            } else if !matches!(place.rank, Rank::Presale(_)) && awaits_stock() {
+            } else if !matches!(place.rank, EntryRank::Presale(_)) && awaits_stock() {
                 (EntryStatus::Waiting, "admissions ended without stock")
             } else {
                 (EntryStatus::Expired, "no-shows")
@@ -114,7 +126,7 @@ impl Queue {
     }
 
     /// Marks the buyer's place as done if it has `status`.
-    pub(super) fn finish(&mut self, buyer: &BuyerId, status: EntryStatus) {
+    pub(super) fn mark_done_if_status(&mut self, buyer: &BuyerId, status: EntryStatus) {
         if let Some(place) = self.places.entries.get_mut(buyer).filter(|place| place.status == status) {
             place.status = EntryStatus::Done;
         }

@@ -4,27 +4,28 @@
 use std::collections::BTreeMap;
 
 use ::draw::{Manifest, Proof};
-use engine::access::{
-    AccessCommand, BeaconRound, DrawSettings, EntryStatus, JoinRequest, ListName, Mode, QueueSettings,
-};
 use engine::command::{ActivateRules, InitShard, SaveProduct};
 use engine::view::{ReservationStatus, ReservationView};
+use engine::waiting_lists::{
+    BeaconRound, DrawSettings, EntryStatus, JoinRequest, QueueSettings, SaleMode, WaitingListCommand,
+    WaitingListName,
+};
 use engine::{
-    BuyerId, CommandResult, Details, EventPayload, LogDuration, LogTime, MAX_RULES_VERSION, PaymentMode,
-    Query, Refusal, ShardResponse,
+    BuyerId, CommandResult, EventPayload, LogDuration, LogTime, MAX_RULES_VERSION, PaymentMode,
+    ProductDetails, Query, Refusal, ShardResponse,
 };
 use node::shard::request::ShardOp;
 
-use super::draw::Draw;
-use super::list::{Entry, Rank};
+use super::draw::DrawModel;
+use super::list::{EntryRank, ExpectedEntry};
 use super::*;
-use crate::check::fixtures::{event, reservation};
+use crate::check::fixtures::{reservation_event, sample_reservation};
 use crate::check::op_record::OpRecord;
 use crate::clients::SimCatalog;
 use crate::machine::ClientResult;
 use crate::rng::SimRng;
 
-fn id<T: std::str::FromStr<Err: std::fmt::Debug>>(text: &str) -> T {
+fn parse_id<T: std::str::FromStr<Err: std::fmt::Debug>>(text: &str) -> T {
     text.parse().expect("valid id")
 }
 
@@ -32,31 +33,32 @@ fn beacon() -> LocalBeacon {
     LocalBeacon::new([1; 32], 0, 1)
 }
 
-fn access(command: AccessCommand) -> Command {
-    Command::Access(Box::new(command))
+fn access_command(command: WaitingListCommand) -> Command {
+    Command::WaitingList(Box::new(command))
 }
 
-fn join_queue(buyer: &str) -> AccessCommand {
-    AccessCommand::Join(id(buyer), JoinRequest::Queue(id("thing0")))
+fn join_queue(buyer: &str) -> WaitingListCommand {
+    WaitingListCommand::Join(parse_id(buyer), JoinRequest::Queue(parse_id("thing0")))
 }
 
-fn queue() -> ListName {
-    ListName::Queue(id("thing0"))
+fn queue_name() -> WaitingListName {
+    WaitingListName::Queue(parse_id("thing0"))
 }
 
 /// A shard with two units of `thing0.a`, which go on sale at time 100.
-struct Sale {
+struct SaleFixture {
     check: AccessCheck,
     now: u64,
     index: u64,
 }
 
-impl Sale {
-    fn new() -> Sale {
-        let mut put = SimCatalog::random(&SimRng::new(1), 1, false).products[0].put.clone();
-        (put.terms.stock, put.terms.opens_at, put.terms.payment) = (2, LogTime(100), PaymentMode::External);
-        let details = Details { waitlist: true, ..Details::default() };
-        let mut sale = Sale { check: AccessCheck::new(ShardId(0), beacon()), now: 1, index: 0 };
+impl SaleFixture {
+    fn new() -> SaleFixture {
+        let mut put = SimCatalog::random(&SimRng::new(1), 1, false).products[0].put_command.clone();
+        (put.terms.stock, put.terms.opens_at, put.terms.payment_mode) =
+            (2, LogTime(100), PaymentMode::External);
+        let details = ProductDetails { has_waitlist: true, ..ProductDetails::default() };
+        let mut sale = SaleFixture { check: AccessCheck::new(ShardId(0), beacon()), now: 1, index: 0 };
         sale.run(Command::InitShard(InitShard { secret: [7; 16] }));
         sale.run(Command::ActivateRules(ActivateRules { version: MAX_RULES_VERSION }));
         sale.run(Command::SaveProduct(Box::new(SaveProduct { put, details, paused: None })));
@@ -65,34 +67,38 @@ impl Sale {
 
     /// Returns a sale whose queue admits one buyer at a time. Ann joined before the opening and is admitted.
     /// Bob and Cat joined later, and wait.
-    fn with_queue() -> Sale {
-        let mut sale = Sale::before_shuffle();
-        sale.run(access(AccessCommand::Shuffle { queue: sale.queue_id(), seed: [3; 16] }));
+    fn with_queue() -> SaleFixture {
+        let mut sale = SaleFixture::before_shuffle();
+        sale.run(access_command(WaitingListCommand::Shuffle { queue: sale.queue_id(), seed: [3; 16] }));
         sale
     }
 
-    fn before_shuffle() -> Sale {
-        let mode = Mode::Queue(QueueSettings {
+    fn before_shuffle() -> SaleFixture {
+        let mode = SaleMode::Queue(QueueSettings {
             max_active: 1,
             admit_per_minute: None,
-            admission: LogDuration(1_000),
+            admission_duration: LogDuration(1_000),
             opens_at: Some(LogTime(100)),
             max_waiting: 9,
             paused: false,
             message: None,
         });
-        let mut sale = Sale::new();
-        sale.run(access(AccessCommand::SetMode { group: id("thing0"), mode, force: false }));
-        sale.run(access(join_queue("ann")));
+        let mut sale = SaleFixture::new();
+        sale.run(access_command(WaitingListCommand::SetMode {
+            group: parse_id("thing0"),
+            mode,
+            force: false,
+        }));
+        sale.run(access_command(join_queue("ann")));
         sale.now = 100;
-        sale.run(access(join_queue("bob")));
-        sale.run(access(join_queue("cat")));
+        sale.run(access_command(join_queue("bob")));
+        sale.run(access_command(join_queue("cat")));
         sale
     }
 
     fn queue_id(&self) -> u32 {
-        match self.check.state.access_tasks()[..] {
-            [engine::access::AccessTask::Shuffle { queue, .. }] => queue,
+        match self.check.state.waiting_list_tasks()[..] {
+            [engine::waiting_lists::WaitingListTask::Shuffle { queue, .. }] => queue,
             _ => panic!("the queue does not wait for its shuffle"),
         }
     }
@@ -108,9 +114,9 @@ impl Sale {
     }
 
     /// Applies `command` without showing it to the model, and returns the events.
-    fn run_unseen(&mut self, command: Option<AccessCommand>) -> Vec<Event> {
-        let (batch, proposal) = (self.batch(Vec::new()), command.map(access).map(Proposal::new));
-        apply(&mut self.check.state, &batch, proposal.as_ref()).1
+    fn apply_bypassing_model(&mut self, command: Option<WaitingListCommand>) -> Vec<Event> {
+        let (batch, proposal) = (self.batch(Vec::new()), command.map(access_command).map(Proposal::new));
+        apply_one_proposal(&mut self.check.state, &batch, proposal.as_ref()).1
     }
 
     #[track_caller]
@@ -121,11 +127,11 @@ impl Sale {
 }
 
 /// Returns `events` as if `buyer` had been served.
-fn served_to(mut events: Vec<Event>, buyer: &str) -> Vec<Event> {
+fn with_buyer_replaced(mut events: Vec<Event>, buyer: &str) -> Vec<Event> {
     for event in &mut events {
         match &mut event.payload {
-            EventPayload::Access(access) => access.buyer = id(buyer),
-            EventPayload::Reservation(view) => view.buyer = id(buyer),
+            EventPayload::WaitingList(access) => access.buyer = parse_id(buyer),
+            EventPayload::Reservation(view) => view.buyer = parse_id(buyer),
             _ => {}
         }
     }
@@ -133,67 +139,69 @@ fn served_to(mut events: Vec<Event>, buyer: &str) -> Vec<Event> {
 }
 
 /// Returns a queue in which Ann's admission has just expired, and the event of Bob's admission.
-fn next_admission() -> (Sale, Vec<Event>) {
-    let mut sale = Sale::with_queue();
+fn sale_with_next_admission() -> (SaleFixture, Vec<Event>) {
+    let mut sale = SaleFixture::with_queue();
     sale.now = 1_100;
-    let events = sale.run_unseen(None);
+    let events = sale.apply_bypassing_model(None);
     (sale, events)
 }
 
 #[test]
 fn detects_overtaken_and_duplicated_places() {
-    let (mut sale, events) = next_admission();
-    sale.assert_violation(&served_to(events, "cat"), "overtook bob");
-    let (mut sale, events) = next_admission();
-    sale.assert_violation(&served_to(events, "ann"), "without waiting");
-    let (_, events) = next_admission();
-    Sale::before_shuffle().assert_violation(&events, "overtook ann");
-    Sale::before_shuffle().assert_violation(&served_to(events, "ann"), "before the shuffle");
+    let (mut sale, events) = sale_with_next_admission();
+    sale.assert_violation(&with_buyer_replaced(events, "cat"), "overtook bob");
+    let (mut sale, events) = sale_with_next_admission();
+    sale.assert_violation(&with_buyer_replaced(events, "ann"), "without waiting");
+    let (_, events) = sale_with_next_admission();
+    SaleFixture::before_shuffle().assert_violation(&events, "overtook ann");
+    SaleFixture::before_shuffle().assert_violation(&with_buyer_replaced(events, "ann"), "before the shuffle");
 }
 
 #[test]
 fn detects_admission_without_a_free_slot() {
-    Sale::with_queue().assert_violation(&next_admission().1, "1 slots in use");
+    SaleFixture::with_queue().assert_violation(&sale_with_next_admission().1, "1 slots in use");
 }
 
 #[test]
 fn detects_lost_and_invented_places() {
-    let mut sale = Sale::with_queue();
-    sale.run_unseen(Some(AccessCommand::Leave(id("cat"), queue())));
+    let mut sale = SaleFixture::with_queue();
+    sale.apply_bypassing_model(Some(WaitingListCommand::Leave(parse_id("cat"), queue_name())));
     sale.assert_violation(&[], "for cat, found None");
-    let mut sale = Sale::with_queue();
-    sale.run_unseen(Some(join_queue("dan")));
+    let mut sale = SaleFixture::with_queue();
+    sale.apply_bypassing_model(Some(join_queue("dan")));
     sale.assert_violation(&[], "expected Some(2) queued");
 }
 
 #[test]
 fn detects_units_for_a_buyer_who_was_not_admitted() {
-    let hold = ReservationView { buyer: id("bob"), ..reservation(1, ReservationStatus::Held) };
-    Sale::with_queue().assert_violation(&[event(100, hold)], "bob got units without an admission");
+    let hold = ReservationView { buyer: parse_id("bob"), ..sample_reservation(1, ReservationStatus::Held) };
+    SaleFixture::with_queue()
+        .assert_violation(&[reservation_event(100, hold)], "bob got units without an admission");
 }
 
 #[test]
 fn detects_overtaken_waitlist_entry() {
-    let mut sale = Sale::new();
+    let mut sale = SaleFixture::new();
     for buyer in ["ann", "bob"] {
-        let request = JoinRequest::Waitlist { product: id("thing0.a"), quantity: 2 };
-        sale.run(access(AccessCommand::Join(id(buyer), request)));
+        let request = JoinRequest::Waitlist { product: parse_id("thing0.a"), quantity: 2 };
+        sale.run(access_command(WaitingListCommand::Join(parse_id(buyer), request)));
     }
     sale.now = 100;
-    let events = sale.run_unseen(None);
-    sale.assert_violation(&served_to(events, "bob"), "overtook ann");
+    let events = sale.apply_bypassing_model(None);
+    sale.assert_violation(&with_buyer_replaced(events, "bob"), "overtook ann");
 }
 
 #[test]
 fn detects_results_that_no_state_in_the_interval_explains() {
     // Bob joined at log index 6, and Ann was admitted at index 8.
-    let sale = Sale::with_queue();
+    let sale = SaleFixture::with_queue();
     let first_match = |op, result, from, to| {
         sale.check.history.first_match(&OpRecord::completed(op, ClientResult::Definite(result)), from, to)
     };
-    let read = |buyer| ShardOp::Query(Query::Entry(queue(), id(buyer)));
+    let read = |buyer| ShardOp::Query(Query::Entry(queue_name(), parse_id(buyer)));
     let place_of = |buyer| {
-        let place = sale.check.state.entry(&queue(), &id(buyer)).expect("the buyer has a place");
+        let place =
+            sale.check.state.buyer_entry(&queue_name(), &parse_id(buyer)).expect("the buyer has a place");
         CommandResult::Done { response: ShardResponse::Entry(Box::new(place)), replayed: false }
     };
     let not_found = || CommandResult::Refused(Refusal::NotFound);
@@ -201,29 +209,37 @@ fn detects_results_that_no_state_in_the_interval_explains() {
     assert_eq!(first_match(read("bob"), not_found(), 6, 8), Some(None), "a stale read");
     assert_eq!(first_match(read("ann"), place_of("ann"), 5, 8), Some(Some(8)));
     assert_eq!(first_match(read("ann"), place_of("ann"), 5, 7), Some(None), "an uncommitted admission");
-    let join = ShardOp::Command(access(join_queue("dan")), None);
+    let join = ShardOp::Command(access_command(join_queue("dan")), None);
     assert_eq!(first_match(join, place_of("cat"), 0, 8), Some(None), "an acknowledged join was lost");
-    let leave = ShardOp::Command(access(AccessCommand::Leave(id("bob"), queue())), None);
+    let leave =
+        ShardOp::Command(access_command(WaitingListCommand::Leave(parse_id("bob"), queue_name())), None);
     let done = CommandResult::Done { response: ShardResponse::Empty, replayed: false };
     assert_eq!(first_match(leave, done, 0, 8), Some(None), "an acknowledged leave was lost");
 }
 
 /// Returns a closed draw in which two buyers compete for one unit, its commitment (the hash of the entries
 /// and the stock), and the buyers as `[winner, loser]`.
-fn closed_draw() -> (Draw, [u8; 32], [BuyerId; 2]) {
-    let (chain, stock) = (beacon().chain().hash, BTreeMap::from([("thing0.a".to_owned(), 1)]));
-    let round = BeaconRound { chain, round: 9, due_at: LogTime(8_000) };
-    let settings =
-        DrawSettings { opens_at: None, closes_at: LogTime(5_000), beacon: round, offer: None, message: None };
-    let (mut draw, mut buyers, tickets) = (Draw::new(settings), [id("ann"), id("bob")], [[1; 32], [2; 32]]);
+fn closed_draw() -> (DrawModel, [u8; 32], [BuyerId; 2]) {
+    let (chain_hash, stock) = (beacon().chain().hash, BTreeMap::from([("thing0.a".to_owned(), 1)]));
+    let round = BeaconRound { chain_hash, round: 9, due_at: LogTime(8_000) };
+    let settings = DrawSettings {
+        opens_at: None,
+        closes_at: LogTime(5_000),
+        beacon: round,
+        offer_duration: None,
+        message: None,
+    };
+    let (mut draw, mut buyers, tickets) =
+        (DrawModel::new(settings), [parse_id("ann"), parse_id("bob")], [[1; 32], [2; 32]]);
     draw.stock = Some(stock.clone());
-    let entry = Entry::waiting(Rank::Random, LogTime(0), Some((id("thing0.a"), 1)));
-    let entries = tickets.map(|ticket| Entry { ticket: Some(ticket), ..entry.clone() });
+    let entry = ExpectedEntry::waiting(EntryRank::Random, LogTime(0), Some((parse_id("thing0.a"), 1)));
+    let entries = tickets.map(|ticket| ExpectedEntry { ticket: Some(ticket), ..entry.clone() });
     draw.entries.entries.extend(buyers.clone().into_iter().zip(entries));
-    let manifest = Manifest { group: "thing0".to_owned(), chain, round: 9, closes_at_ms: 5_000, stock };
+    let manifest =
+        Manifest { group: "thing0".to_owned(), chain: chain_hash, round: 9, closes_at_ms: 5_000, stock };
     let entries = tickets.map(|ticket| ::draw::Entry { ticket, product_id: "thing0.a".into(), quantity: 1 });
     let mut proof = Proof::commit(&manifest, entries.to_vec());
-    if proof.draw(beacon().sign(9)).expect("valid manifest") == [1, 0] {
+    if proof.draw_winners(beacon().sign(9)).expect("valid manifest") == [1, 0] {
         buyers.reverse();
     }
     (draw, proof.commitment, buyers)
@@ -231,7 +247,7 @@ fn closed_draw() -> (Draw, [u8; 32], [BuyerId; 2]) {
 
 #[test]
 fn detects_wrong_or_repeated_commitment_and_signature() {
-    let (group, (mut draw, commitment, _)) = (id("thing0"), closed_draw());
+    let (group, (mut draw, commitment, _)) = (parse_id("thing0"), closed_draw());
     draw.entries.entries.pop_last();
     assert!(draw.commit(&group, commitment).is_err(), "the commitment is for other entries");
     let (mut draw, ..) = closed_draw();
@@ -247,7 +263,7 @@ fn detects_wrong_or_repeated_commitment_and_signature() {
 fn detects_wrong_missing_or_repeated_draw_results() {
     let is_valid = |results: &[(usize, EntryStatus)]| {
         let (mut draw, commitment, buyers) = closed_draw();
-        draw.commit(&id("thing0"), commitment).expect("valid commitment");
+        draw.commit(&parse_id("thing0"), commitment).expect("valid commitment");
         draw.reveal(&beacon(), beacon().sign(9)).expect("valid signature");
         results.iter().all(|&(rank, status)| draw.on_result(&buyers[rank], status).is_ok()) && draw.is_done()
     };

@@ -3,15 +3,17 @@
 
 use std::rc::Rc;
 
-use engine::access::{AccessCommand, EntryStatus, EntryView, JoinRequest, ListName, QueueState};
 use engine::view::ReservationStatus;
+use engine::waiting_lists::{
+    EntryStatus, EntryView, JoinRequest, QueueState, WaitingListCommand, WaitingListName,
+};
 use engine::{Command, Query, ShardResponse};
 use node::shard::request::ShardOp;
 
-use super::{AccessSale, SaleKind, buyer_id, response_in};
+use super::{AccessSale, SaleKind, buyer_id, into_response};
 use crate::clients::buyer::Buyer;
 use crate::clients::catalog::SimProduct;
-use crate::clients::client::{SimClient, reservation_in};
+use crate::clients::client::{SimClient, into_reservation};
 use crate::clients::editor;
 
 /// Percentage of admissions, offers and wins that the buyer ignores.
@@ -27,25 +29,25 @@ pub(in crate::clients) async fn run(client: SimClient, sale: Rc<AccessSale>, num
     let buyer = Buyer { id: buyer_id(&sale, number), client };
     let (client, mut round) = (&buyer.client, 0);
     while client.may_start_work() {
-        client.pause(50, 1_200).await;
+        client.sleep_random_ms(50, 1_200).await;
         if !sale.is_ready.get() {
             continue;
         }
         round += 1;
         let product = client.rng.choose(&sale.products);
-        let visit = Visit { buyer: &buyer, client, sale: &sale, product, round };
+        let attempt = PurchaseAttempt { buyer: &buyer, client, sale: &sale, product, round };
         let reserve_percent = if sale.kind == SaleKind::Waitlist { 35 } else { 15 };
         match sale.kind {
-            _ if client.rng.percent(reserve_percent) => buyer.buy(product, round).await,
-            SaleKind::Queue => visit.use_queue().await,
-            SaleKind::Waitlist => visit.use_waitlist().await,
-            SaleKind::Draw => visit.use_draw().await,
+            _ if client.rng.percent_chance(reserve_percent) => buyer.buy(product, round).await,
+            SaleKind::Queue => attempt.use_queue().await,
+            SaleKind::Waitlist => attempt.use_waitlist().await,
+            SaleKind::Draw => attempt.use_draw().await,
         }
     }
 }
 
 /// One attempt to get a product.
-struct Visit<'a> {
+struct PurchaseAttempt<'a> {
     buyer: &'a Buyer,
     client: &'a SimClient,
     sale: &'a AccessSale,
@@ -53,20 +55,20 @@ struct Visit<'a> {
     round: u64,
 }
 
-impl Visit<'_> {
+impl PurchaseAttempt<'_> {
     async fn use_queue(&self) {
-        let list = ListName::Queue(self.sale.group.clone());
+        let list = WaitingListName::Queue(self.sale.group.clone());
         let joined = self.join(|| JoinRequest::Queue(self.sale.group.clone())).await;
-        let Some(place) = self.wait(&list, joined).await else { return };
+        let Some(place) = self.poll_while_waiting(&list, joined).await else { return };
         match place.status {
-            EntryStatus::Admitted if self.client.rng.percent(NO_SHOW_PERCENT) => {
-                self.client.pause(1_000, 3_000).await;
+            EntryStatus::Admitted if self.client.rng.percent_chance(NO_SHOW_PERCENT) => {
+                self.client.sleep_random_ms(1_000, 3_000).await;
             }
-            EntryStatus::Admitted if self.client.rng.percent(80) => {
+            EntryStatus::Admitted if self.client.rng.percent_chance(80) => {
                 self.buyer.buy(self.product, self.round).await;
             }
             // A buyer who is done must leave before joining again.
-            EntryStatus::Done if self.client.rng.percent(80) => self.leave(&list).await,
+            EntryStatus::Done if self.client.rng.percent_chance(80) => self.leave(&list).await,
             _ => self.use_waitlist().await,
         }
     }
@@ -74,19 +76,19 @@ impl Visit<'_> {
     async fn use_waitlist(&self) {
         let (product, quantity) = (&self.product.id, self.random_quantity());
         let joined = self.join(|| JoinRequest::Waitlist { product: product.clone(), quantity }).await;
-        self.follow_waitlist(ListName::Waitlist(product.clone()), joined).await;
+        self.follow_waitlist(WaitingListName::Waitlist(product.clone()), joined).await;
     }
 
-    async fn follow_waitlist(&self, list: ListName, entry: Option<EntryView>) {
-        match self.wait(&list, entry).await {
-            Some(_) if self.client.rng.percent(15) => self.leave(&list).await,
+    async fn follow_waitlist(&self, list: WaitingListName, entry: Option<EntryView>) {
+        match self.poll_while_waiting(&list, entry).await {
+            Some(_) if self.client.rng.percent_chance(15) => self.leave(&list).await,
             Some(entry) => self.use_hold(&entry).await,
             None => {}
         }
     }
 
     async fn use_draw(&self) {
-        let (list, quantity) = (ListName::Draw(self.sale.group.clone()), self.random_quantity());
+        let (list, quantity) = (WaitingListName::Draw(self.sale.group.clone()), self.random_quantity());
         // The gateway generates a new ticket for each retry.
         let request = || JoinRequest::Draw {
             product: self.product.id.clone(),
@@ -96,78 +98,84 @@ impl Visit<'_> {
         // A buyer who has already entered for a different product or quantity is refused, and reads the
         // existing entry instead.
         let entered = match self.join(request).await {
-            None => self.read(&list).await.flatten(),
+            None => self.read_entry(&list).await.flatten(),
             entered => entered,
         };
-        let Some(entry) = self.wait(&list, entered).await else { return };
-        if let (EntryStatus::Lost, Some((product, _))) = (entry.status, &entry.units) {
-            let waitlist = ListName::Waitlist(product.clone());
-            let entry = self.read(&waitlist).await.flatten();
+        let Some(entry) = self.poll_while_waiting(&list, entered).await else { return };
+        if let (EntryStatus::Lost, Some((product, _))) = (entry.status, &entry.product_and_quantity) {
+            let waitlist = WaitingListName::Waitlist(product.clone());
+            let entry = self.read_entry(&waitlist).await.flatten();
             self.follow_waitlist(waitlist, entry).await;
         }
         self.use_hold(&entry).await;
-        if self.client.rng.percent(30) {
+        if self.client.rng.percent_chance(30) {
             self.use_waitlist().await;
         }
     }
 
     /// Polls an entry while it waits. Returns `None` if the buyer gave up or has no entry.
-    async fn wait(&self, list: &ListName, entry: Option<EntryView>) -> Option<EntryView> {
+    async fn poll_while_waiting(
+        &self,
+        list: &WaitingListName,
+        entry: Option<EntryView>,
+    ) -> Option<EntryView> {
         let (rng, mut entry) = (&self.client.rng, entry?);
         while entry.status == EntryStatus::Waiting {
             // The waitlist accepts a waiting buyer only when the group is sold out.
             if let Some(queue) = &entry.queue
-                && rng.percent(if queue.state == QueueState::SoldOut { 40 } else { 2 })
+                && rng.percent_chance(if queue.state == QueueState::SoldOut { 40 } else { 2 })
             {
                 break;
             }
-            self.client.pause(100, 900).await;
+            self.client.sleep_random_ms(100, 900).await;
             let is_stopped = !self.client.may_start_work();
-            if rng.percent(if is_stopped { FINAL_LEAVE_PERCENT } else { LEAVE_PERCENT }) {
+            if rng.percent_chance(if is_stopped { FINAL_LEAVE_PERCENT } else { LEAVE_PERCENT }) {
                 self.leave(list).await;
                 return None;
             }
             if is_stopped {
                 return None;
             }
-            entry = self.read(list).await.unwrap_or(Some(entry))?;
+            entry = self.read_entry(list).await.unwrap_or(Some(entry))?;
         }
         Some(entry)
     }
 
     /// Pays for, cancels or ignores the hold that the shard created for `entry`, if there is one.
     async fn use_hold(&self, entry: &EntryView) {
-        let Some(id) = entry.reservation.filter(|_| !self.client.rng.percent(NO_SHOW_PERCENT)) else {
+        let Some(id) = entry.reservation.filter(|_| !self.client.rng.percent_chance(NO_SHOW_PERCENT)) else {
             return;
         };
         let read = self.sale.query(self.client, Query::Reservation(id, Some(self.buyer.id.clone()))).await;
-        let Some(mut hold) = read.and_then(reservation_in) else { return };
+        let Some(mut hold) = read.and_then(into_reservation) else { return };
         if hold.status != ReservationStatus::Held {
             return;
         }
-        if self.client.rng.percent(30) {
-            *hold = editor::edit(self.client, &hold).await;
+        if self.client.rng.percent_chance(30) {
+            *hold = editor::edit_hold(self.client, &hold).await;
         }
         let product = self.sale.products.iter().find(|product| product.id == hold.product);
-        self.buyer.settle(product.expect("the hold is for a product of the sale"), &hold).await;
+        self.buyer
+            .pay_cancel_or_abandon(product.expect("the hold is for a product of the sale"), &hold)
+            .await;
     }
 
     async fn join(&self, make_request: impl Fn() -> JoinRequest) -> Option<EntryView> {
         let make_op = || {
-            let join = AccessCommand::Join(self.buyer.id.clone(), make_request());
-            ShardOp::Command(Command::Access(Box::new(join)), None)
+            let join = WaitingListCommand::Join(self.buyer.id.clone(), make_request());
+            ShardOp::Command(Command::WaitingList(Box::new(join)), None)
         };
-        entry_in(response_in(self.client.send_with_retry(self.sale.shard, make_op).await?)?)
+        into_entry(into_response(self.client.send_with_retry(self.sale.shard, make_op).await?)?)
     }
 
-    async fn leave(&self, list: &ListName) {
-        self.sale.submit(self.client, AccessCommand::Leave(self.buyer.id.clone(), list.clone())).await;
+    async fn leave(&self, list: &WaitingListName) {
+        self.sale.submit(self.client, WaitingListCommand::Leave(self.buyer.id.clone(), list.clone())).await;
     }
 
     /// Reads the buyer's entry. Returns `Some(None)` if there is no entry, and `None` if the request failed.
-    async fn read(&self, list: &ListName) -> Option<Option<EntryView>> {
+    async fn read_entry(&self, list: &WaitingListName) -> Option<Option<EntryView>> {
         let result = self.sale.query(self.client, Query::Entry(list.clone(), self.buyer.id.clone())).await?;
-        Some(response_in(result).and_then(entry_in))
+        Some(into_response(result).and_then(into_entry))
     }
 
     fn random_quantity(&self) -> u32 {
@@ -175,7 +183,7 @@ impl Visit<'_> {
     }
 }
 
-fn entry_in(response: ShardResponse) -> Option<EntryView> {
+fn into_entry(response: ShardResponse) -> Option<EntryView> {
     match response {
         ShardResponse::Entry(entry) => Some(*entry),
         _ => None,

@@ -8,7 +8,7 @@ pub(super) mod operator;
 use std::cell::Cell;
 use std::sync::Arc;
 
-use engine::access::AccessCommand;
+use engine::waiting_lists::WaitingListCommand;
 use engine::{Command, CommandResult, GroupId, LogDuration, Query, ShardId, ShardResponse};
 use node::shard::request::ShardOp;
 
@@ -50,8 +50,9 @@ impl AccessSale {
         kinds.map(|(kind, group)| {
             let product = |number| {
                 let mut product = random_product(&format!("{group}.{number}"), rng, shards, has_provider);
-                let terms = &mut product.put.terms;
-                (terms.stock, terms.hold) = (rng.in_range(2..=6), LogDuration(rng.in_range(1_500..=4_000)));
+                let terms = &mut product.put_command.terms;
+                (terms.stock, terms.hold_duration) =
+                    (rng.in_range(2..=6), LogDuration(rng.in_range(1_500..=4_000)));
                 product
             };
             let products: Vec<SimProduct> = (0..rng.in_range(1..=2)).map(product).collect();
@@ -67,8 +68,8 @@ impl AccessSale {
     }
 
     /// Sends `command` until the shard accepts or refuses it. Returns the response if the command succeeded.
-    async fn submit(&self, client: &SimClient, command: AccessCommand) -> Option<ShardResponse> {
-        response_in(client.submit(self.shard, Command::Access(Box::new(command)), None).await?)
+    async fn submit(&self, client: &SimClient, command: WaitingListCommand) -> Option<ShardResponse> {
+        into_response(client.submit(self.shard, Command::WaitingList(Box::new(command)), None).await?)
     }
 
     /// Sends `query` once. Returns `None` if the request failed or timed out.
@@ -80,7 +81,7 @@ impl AccessSale {
     }
 }
 
-fn response_in(result: CommandResult) -> Option<ShardResponse> {
+fn into_response(result: CommandResult) -> Option<ShardResponse> {
     match result {
         CommandResult::Done { response, .. } => Some(response),
         CommandResult::Refused(_) => None,

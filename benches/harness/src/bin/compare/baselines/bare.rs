@@ -3,12 +3,12 @@
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::{Json, Router};
 
-use super::frontend::{self, AttemptBody, HEADER_BYTES};
+use super::frontend::{self, HEADER_BYTES, ReserveRequestBody};
 
 /// Returns a router that refuses every request with a response of `response_bytes`, including headers.
-pub(super) fn app(response_bytes: usize) -> Router {
+pub(super) fn router(response_bytes: usize) -> Router {
     let body: &'static str = "x".repeat(response_bytes.saturating_sub(HEADER_BYTES)).leak();
-    frontend::route(async move |headers: HeaderMap, Json(attempt): Json<AttemptBody>| {
+    frontend::reservation_router(async move |headers: HeaderMap, Json(attempt): Json<ReserveRequestBody>| {
         let header_lens =
             ["buyer-id", "idempotency-key"].map(|name| headers.get(name).map_or(0, |value| value.len()));
         let status = if attempt.quantity > 0 && !header_lens.contains(&0) {

@@ -20,28 +20,28 @@ const CONNECT_RETRY_DELAY: Duration = Duration::from_millis(10);
 
 /// The body of a reservation request.
 #[derive(Deserialize)]
-pub(super) struct AttemptBody {
+pub(super) struct ReserveRequestBody {
     pub(super) quantity: u32,
 }
 
 /// A parsed reservation request, with the same inputs that flashsale receives.
-pub(super) struct Attempt {
+pub(super) struct ReserveRequest {
     pub(super) buyer: String,
-    pub(super) key: String,
+    pub(super) idempotency_key: String,
     pub(super) quantity: u32,
     /// The id that the hold gets if it is granted.
-    pub(super) id: String,
+    pub(super) hold_id: String,
 }
 
-impl<S: Send + Sync> FromRequest<S> for Attempt {
+impl<S: Send + Sync> FromRequest<S> for ReserveRequest {
     type Rejection = StatusCode;
 
-    async fn from_request(request: Request, state: &S) -> Result<Attempt, StatusCode> {
+    async fn from_request(request: Request, state: &S) -> Result<ReserveRequest, StatusCode> {
         let buyer = required_header(request.headers(), "buyer-id")?;
-        let key = required_header(request.headers(), "idempotency-key")?;
-        let Json(AttemptBody { quantity }) =
+        let idempotency_key = required_header(request.headers(), "idempotency-key")?;
+        let Json(ReserveRequestBody { quantity }) =
             Json::from_request(request, state).await.map_err(|_| StatusCode::BAD_REQUEST)?;
-        Ok(Attempt { buyer, key, quantity, id: Uuid::now_v7().to_string() })
+        Ok(ReserveRequest { buyer, idempotency_key, quantity, hold_id: Uuid::now_v7().to_string() })
     }
 }
 
@@ -50,7 +50,7 @@ fn required_header(headers: &HeaderMap, name: &str) -> Result<String, StatusCode
     value.map(str::to_owned).ok_or(StatusCode::BAD_REQUEST)
 }
 
-impl Attempt {
+impl ReserveRequest {
     /// Builds the response from `db_result`, which is a hold id or a refusal reason. A granted response is
     /// padded to `response_bytes`.
     pub(super) fn response(&self, db_result: &str, response_bytes: usize) -> Response {
@@ -81,7 +81,7 @@ pub(super) fn write_hold(body: &mut String, id: &str, buyer: &str, quantity: u32
 }
 
 /// Returns a router with only the non-batch reservation endpoint.
-pub(super) fn route<T: 'static>(handler: impl Handler<T, ()>) -> Router {
+pub(super) fn reservation_router<T: 'static>(handler: impl Handler<T, ()>) -> Router {
     Router::new().route("/v1/products/{id}/reservations", post(handler))
 }
 

@@ -19,11 +19,11 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
-use super::edge::App;
+use super::guard::GuardedRouter;
 
 /// Prints the address and process id, then serves forever.
-pub(super) async fn serve(app: App, tls_dir: Option<PathBuf>) {
-    let acceptor = tls_dir.as_deref().map(acceptor);
+pub(super) async fn serve(app: GuardedRouter, tls_dir: Option<PathBuf>) {
+    let acceptor = tls_dir.as_deref().map(tls_acceptor);
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let scheme = if acceptor.is_some() { "https" } else { "http" };
     println!("{scheme}://{}  pid {}\nready", listener.local_addr().unwrap(), std::process::id());
@@ -63,7 +63,7 @@ async fn serve_tls(listener: TcpListener, acceptor: TlsAcceptor, router: Router)
 }
 
 /// Returns an acceptor with the settings of gateway/src/server/tls.rs.
-fn acceptor(dir: &Path) -> TlsAcceptor {
+fn tls_acceptor(dir: &Path) -> TlsAcceptor {
     let chain = CertificateDer::pem_file_iter(dir.join("node-1.crt")).unwrap().map(Result::unwrap).collect();
     let mut config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
         .with_safe_default_protocol_versions()

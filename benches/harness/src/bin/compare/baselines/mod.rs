@@ -1,8 +1,8 @@
 //! Alternative implementations to compare with. This executable runs each one as a child process.
 
 mod bare;
-mod edge;
 mod frontend;
+mod guard;
 mod listener;
 mod postgres;
 mod redis;
@@ -11,7 +11,7 @@ use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
-use harness::Server;
+use harness::ServerProcess;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// An alternative implementation of the reservation endpoint.
@@ -27,7 +27,7 @@ pub(crate) enum Baseline {
 
 /// What a baseline does before it handles a request.
 #[derive(Args)]
-pub(crate) struct EdgeOptions {
+pub(crate) struct GuardOptions {
     /// Serve HTTPS with the certificate of node 1 in this directory.
     #[arg(long)]
     pub(crate) tls_dir: Option<PathBuf>,
@@ -48,7 +48,7 @@ pub(crate) struct ServeOptions {
     #[arg(long)]
     database_dir: Option<PathBuf>,
     #[command(flatten)]
-    edge: EdgeOptions,
+    guard: GuardOptions,
 }
 
 impl Baseline {
@@ -61,7 +61,7 @@ impl Baseline {
     }
 
     /// Starts the server. Returns `None` if its database is not available on this machine.
-    pub(crate) fn start(self, response_bytes: usize, edge: &EdgeOptions) -> Option<Server> {
+    pub(crate) fn start(self, response_bytes: usize, guard: &GuardOptions) -> Option<ServerProcess> {
         let database = match self {
             Baseline::Bare => None,
             Baseline::Redis => Some(redis::start()?),
@@ -70,13 +70,15 @@ impl Baseline {
         let database_dir = database.as_ref().map(|database| database.dir.path().to_owned());
         let (name, bytes) = (self.to_possible_value().unwrap(), response_bytes.to_string());
         let mut arguments = ["serve", name.get_name(), &bytes].map(OsStr::new).to_vec();
-        for (flag, path) in
-            [("--database-dir", &database_dir), ("--tls-dir", &edge.tls_dir), ("--key-file", &edge.key_file)]
-        {
+        for (flag, path) in [
+            ("--database-dir", &database_dir),
+            ("--tls-dir", &guard.tls_dir),
+            ("--key-file", &guard.key_file),
+        ] {
             arguments.extend(path.iter().flat_map(|path| [OsStr::new(flag), path.as_os_str()]));
         }
-        arguments.extend(edge.limits.then_some(OsStr::new("--limits")));
-        Some(Server::spawn_self(&arguments, database))
+        arguments.extend(guard.limits.then_some(OsStr::new("--limits")));
+        Some(ServerProcess::spawn_self(&arguments, database))
     }
 }
 
@@ -91,13 +93,15 @@ pub(crate) fn serve(options: &ServeOptions) {
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let mut terminate = signal(SignalKind::terminate()).unwrap();
         let app = match options.baseline {
-            Baseline::Bare => bare::app(bytes),
-            Baseline::Redis => redis::app(database_dir, bytes).await,
-            Baseline::Postgres => postgres::app(database_dir, bytes).await,
+            Baseline::Bare => bare::router(bytes),
+            Baseline::Redis => redis::router(database_dir, bytes).await,
+            Baseline::Postgres => postgres::router(database_dir, bytes).await,
         };
         // On a worker thread, accepting a connection does not have to wake another thread.
-        let server =
-            tokio::spawn(listener::serve(edge::wrap(app, &options.edge), options.edge.tls_dir.clone()));
+        let server = tokio::spawn(listener::serve(
+            guard::add_guard(app, &options.guard),
+            options.guard.tls_dir.clone(),
+        ));
         tokio::select! {
             result = server => result.unwrap(),
             _ = terminate.recv() => {}

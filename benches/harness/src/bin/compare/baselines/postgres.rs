@@ -8,18 +8,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use axum::Router;
-use harness::Database;
+use harness::DatabaseProcess;
 use tokio_postgres::{Config, NoTls, Statement};
 
-use super::frontend::{self, Attempt};
+use super::frontend::{self, ReserveRequest};
 
 /// Debian's installation directory, which is not on `PATH`.
-const DEBIAN_DIR: &str = "/usr/lib/postgresql";
+const DEBIAN_INSTALL_DIR: &str = "/usr/lib/postgresql";
 /// Connections to the database. More do not help, because requests for one product serialize on its row lock.
 const CONNECTIONS: usize = 16;
 
 /// Starts a private PostgreSQL server. Returns `None` if PostgreSQL is not installed or `initdb` fails.
-pub(super) fn start() -> Option<Database> {
+pub(super) fn start() -> Option<DatabaseProcess> {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");
     let program = |name: &str| {
@@ -39,12 +39,12 @@ pub(super) fn start() -> Option<Database> {
     let mut server = program("postgres");
     server.args(["-c", "listen_addresses=", "-k"]).arg(dir.path()).arg("-D").arg(&data);
     let child = server.spawn().unwrap();
-    Some(Database { child, dir })
+    Some(DatabaseProcess { child, dir })
 }
 
 /// Returns the program from Debian's newest installed version, falling back to `PATH`.
 fn find_program(name: &str) -> std::path::PathBuf {
-    let versions = std::fs::read_dir(DEBIAN_DIR).into_iter().flatten().flatten();
+    let versions = std::fs::read_dir(DEBIAN_INSTALL_DIR).into_iter().flatten().flatten();
     let programs = versions.map(|version| version.path().join("bin").join(name));
     programs.filter(|program| program.exists()).max().unwrap_or_else(|| name.into())
 }
@@ -62,10 +62,10 @@ fn unprivileged_user() -> Option<(u32, u32)> {
 
 struct Connection {
     client: tokio_postgres::Client,
-    reserve: Statement,
+    reserve_statement: Statement,
 }
 
-pub(super) async fn app(dir: &Path, response_bytes: usize) -> Router {
+pub(super) async fn router(dir: &Path, response_bytes: usize) -> Router {
     let mut config = Config::new();
     config.host_path(dir).user("bench").dbname("postgres");
     let connect = async || {
@@ -77,16 +77,17 @@ pub(super) async fn app(dir: &Path, response_bytes: usize) -> Router {
     let mut connections = Vec::new();
     for _ in 0..CONNECTIONS {
         let client = connect().await.unwrap();
-        let reserve = client.prepare("SELECT reserve($1, $2, 'sample', $3, $4)").await.unwrap();
-        connections.push(Connection { client, reserve });
+        let reserve_statement = client.prepare("SELECT reserve($1, $2, 'sample', $3, $4)").await.unwrap();
+        connections.push(Connection { client, reserve_statement });
     }
     let (connections, next_connection) = (Arc::new(connections), Arc::new(AtomicUsize::new(0)));
-    frontend::route(async move |attempt: Attempt| {
-        let Connection { client, reserve } =
+    frontend::reservation_router(async move |attempt: ReserveRequest| {
+        let Connection { client, reserve_statement } =
             &connections[next_connection.fetch_add(1, Ordering::Relaxed) % CONNECTIONS];
-        let Attempt { buyer, key, quantity, id } = &attempt;
+        let ReserveRequest { buyer, idempotency_key, quantity, hold_id } = &attempt;
         let quantity = i32::try_from(*quantity).unwrap();
-        let row = client.query_one(reserve, &[id, buyer, &quantity, key]).await.unwrap();
+        let row =
+            client.query_one(reserve_statement, &[hold_id, buyer, &quantity, idempotency_key]).await.unwrap();
         attempt.response(row.get(0), response_bytes)
     })
 }

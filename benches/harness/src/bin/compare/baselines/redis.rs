@@ -10,29 +10,29 @@ use axum::body::Bytes;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
-use harness::Database;
+use harness::DatabaseProcess;
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, Client, Cmd, Script};
 use serde::Deserialize;
 use uuid::Uuid;
 
-use super::frontend::{self, Attempt, HEADER_BYTES};
+use super::frontend::{self, HEADER_BYTES, ReserveRequest};
 
-const SOCKET: &str = "redis.sock";
+const SOCKET_FILE: &str = "redis.sock";
 /// More stock than a run can reserve.
-const UNITS: u32 = 1_000_000_000;
+const AMPLE_STOCK: u32 = 1_000_000_000;
 /// The number of arguments and the bytes to preallocate for one call of the script.
 const CALL_ARGUMENTS: usize = 11;
 const CALL_BYTES: usize = 256;
 
-struct Store {
+struct RedisStore {
     connection: MultiplexedConnection,
     /// The hash of the loaded script.
-    script: String,
+    script_hash: String,
 }
 
 #[derive(Deserialize)]
-struct Batch<'a> {
+struct BatchRequestBody<'a> {
     #[serde(borrow)]
     attempts: Vec<BatchAttempt<'a>>,
 }
@@ -49,39 +49,40 @@ struct BatchAttempt<'a> {
 }
 
 /// Starts a private Redis server. Returns `None` if Redis is not installed.
-pub(super) fn start() -> Option<Database> {
+pub(super) fn start() -> Option<DatabaseProcess> {
     let dir = tempfile::tempdir().unwrap();
     let mut command = Command::new("redis-server");
-    command.args(["--port", "0", "--unixsocket", SOCKET, "--save", "", "--appendonly", "yes"]);
+    command.args(["--port", "0", "--unixsocket", SOCKET_FILE, "--save", "", "--appendonly", "yes"]);
     command.args(["--appendfsync", "always", "--dir"]).arg(dir.path()).current_dir(dir.path());
     let child = command.stdout(Stdio::null()).spawn().ok()?;
-    Some(Database { child, dir })
+    Some(DatabaseProcess { child, dir })
 }
 
-pub(super) async fn app(dir: &Path, response_bytes: usize) -> Router {
-    let client = Client::open(format!("redis+unix://{}", dir.join(SOCKET).display())).unwrap();
+pub(super) async fn router(dir: &Path, response_bytes: usize) -> Router {
+    let client = Client::open(format!("redis+unix://{}", dir.join(SOCKET_FILE).display())).unwrap();
     // No timeout: a slow response should be measured, not fail.
     let config = AsyncConnectionConfig::new().set_response_timeout(None);
     let connect = async || client.get_multiplexed_async_connection_with_config(&config).await;
     let mut connection = frontend::connect_with_retry(connect).await;
-    let () = redis::cmd("SET").arg("free:sample").arg(UNITS).query_async(&mut connection).await.unwrap();
-    let script = Script::new(include_str!("redis.lua")).load_async(&mut connection).await.unwrap();
-    let store = Arc::new(Store { connection, script });
+    let () =
+        redis::cmd("SET").arg("free:sample").arg(AMPLE_STOCK).query_async(&mut connection).await.unwrap();
+    let script_hash = Script::new(include_str!("redis.lua")).load_async(&mut connection).await.unwrap();
+    let store = Arc::new(RedisStore { connection, script_hash });
     let batch_store = Arc::clone(&store);
-    let single = async move |attempt: Attempt| {
-        let Attempt { buyer, key, quantity, id } = &attempt;
-        let call = store.call("sample", buyer, key, *quantity, id);
+    let single = async move |attempt: ReserveRequest| {
+        let ReserveRequest { buyer, idempotency_key, quantity, hold_id } = &attempt;
+        let call = store.reserve_command("sample", buyer, idempotency_key, *quantity, hold_id);
         let db_result: String = call.query_async(&mut store.connection.clone()).await.unwrap();
         attempt.response(&db_result, response_bytes)
     };
     let batch = async move |body: Bytes| batch_store.reserve_batch(&body, response_bytes).await;
-    frontend::route(single).route("/v1/reservations/batch", post(batch))
+    frontend::reservation_router(single).route("/v1/reservations/batch", post(batch))
 }
 
-impl Store {
-    fn call(&self, product: &str, buyer: &str, key: &str, quantity: u32, id: &str) -> Cmd {
+impl RedisStore {
+    fn reserve_command(&self, product: &str, buyer: &str, key: &str, quantity: u32, id: &str) -> Cmd {
         let mut call = Cmd::with_capacity(CALL_ARGUMENTS, CALL_BYTES);
-        call.arg("EVALSHA").arg(&self.script).arg(5);
+        call.arg("EVALSHA").arg(&self.script_hash).arg(5);
         call.arg(format!("answer:{buyer}:{key}")).arg(format!("bought:{product}:{buyer}"));
         call.arg(format!("free:{product}")).arg(format!("hold:{id}")).arg("ends");
         call.arg(id).arg(buyer).arg(quantity);
@@ -90,13 +91,13 @@ impl Store {
 
     /// Runs the script once per attempt, all in one pipeline.
     async fn reserve_batch(&self, body: &[u8], response_bytes: usize) -> Response {
-        let Ok(Batch { attempts }) = serde_json::from_slice(body) else {
+        let Ok(BatchRequestBody { attempts }) = serde_json::from_slice(body) else {
             return StatusCode::BAD_REQUEST.into_response();
         };
         let mut pipeline = redis::pipe();
         for BatchAttempt { product_id, buyer_id, idempotency_key, quantity } in &attempts {
             let id = Uuid::now_v7().to_string();
-            pipeline.add_command(self.call(product_id, buyer_id, idempotency_key, *quantity, &id));
+            pipeline.add_command(self.reserve_command(product_id, buyer_id, idempotency_key, *quantity, &id));
         }
         let db_results: Vec<String> = pipeline.query_async(&mut self.connection.clone()).await.unwrap();
         let mut body = String::with_capacity(response_bytes);

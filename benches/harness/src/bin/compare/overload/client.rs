@@ -9,19 +9,19 @@ use tokio::net::{TcpSocket, TcpStream};
 
 /// The next client's source IP address. Each client has its own, so that clients stay within
 /// `limits.connections_per_ip` and do not run out of ports.
-static NEXT_SOURCE: AtomicU32 = AtomicU32::new(Ipv4Addr::new(127, 1, 0, 0).to_bits());
+static NEXT_SOURCE_IP: AtomicU32 = AtomicU32::new(Ipv4Addr::new(127, 1, 0, 0).to_bits());
 
-pub(super) struct Client {
-    source: Ipv4Addr,
+pub(super) struct ReconnectingClient {
+    source_ip: Ipv4Addr,
     server: SocketAddr,
     stream: Option<TcpStream>,
     response: Vec<u8>,
 }
 
-impl Client {
-    pub(super) fn new(server: SocketAddr) -> Client {
-        let source = Ipv4Addr::from_bits(NEXT_SOURCE.fetch_add(1, Ordering::Relaxed));
-        Client { source, server, stream: None, response: Vec::with_capacity(1_024) }
+impl ReconnectingClient {
+    pub(super) fn new(server: SocketAddr) -> ReconnectingClient {
+        let source_ip = Ipv4Addr::from_bits(NEXT_SOURCE_IP.fetch_add(1, Ordering::Relaxed));
+        ReconnectingClient { source_ip, server, stream: None, response: Vec::with_capacity(1_024) }
     }
 
     pub(super) fn is_connected(&self) -> bool {
@@ -39,15 +39,15 @@ impl Client {
             Some(stream) => stream,
             None => {
                 let socket = TcpSocket::new_v4()?;
-                socket.bind((self.source, 0).into())?;
+                socket.bind((self.source_ip, 0).into())?;
                 socket.connect(self.server).await?
             }
         };
         stream.write_all(request).await?;
         self.response.clear();
         while stream.read_buf(&mut self.response).await? > 0 {
-            if let Some((status, is_last)) = parse(&self.response) {
-                self.stream = (!is_last).then_some(stream);
+            if let Some((status, closes_connection)) = parse_response(&self.response) {
+                self.stream = (!closes_connection).then_some(stream);
                 return Ok(status);
             }
         }
@@ -56,12 +56,12 @@ impl Client {
 }
 
 /// Returns the status of a complete response, and whether the connection closes after it.
-fn parse(response: &[u8]) -> Option<(u16, bool)> {
+fn parse_response(response: &[u8]) -> Option<(u16, bool)> {
     let mut headers = [httparse::EMPTY_HEADER; 32];
     let mut parsed = httparse::Response::new(&mut headers);
     let httparse::Status::Complete(head_len) = parsed.parse(response).unwrap() else { return None };
     let header = |name| parsed.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name));
     let length: usize = str::from_utf8(header("content-length").unwrap().value).unwrap().parse().unwrap();
-    let is_last = header("connection").is_some_and(|header| header.value == b"close");
-    (response.len() >= head_len + length).then_some((parsed.code?, is_last))
+    let closes_connection = header("connection").is_some_and(|header| header.value == b"close");
+    (response.len() >= head_len + length).then_some((parsed.code?, closes_connection))
 }

@@ -2,7 +2,7 @@
 
 mod client;
 pub(crate) mod connections;
-mod crowd;
+mod load;
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -10,13 +10,13 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use futures_util::future::join_all;
-use harness::{RunOptions, http_client, min_median_max, ratio};
+use harness::{RunOptions, http_client, min_median_max, ratio_min_median_max};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use self::client::Client;
-use self::crowd::{Rates, Shop, next_buyer, runtime};
-use crate::report::{Report, Row, thousands};
+use self::client::ReconnectingClient;
+use self::load::{ClusterFixture, OutcomeRates, current_thread_runtime, next_buyer_id};
+use crate::report::{RatioRow, Report, format_thousands};
 
 /// Time between payments. The rate is within the provider simulator's limit.
 const PAYMENT_INTERVAL: Duration = Duration::from_millis(100);
@@ -44,53 +44,58 @@ pub(crate) struct Options {
 
 /// The measurements for one size of the crowd.
 #[derive(Default, Serialize)]
-struct Case {
+struct ClientCountResults {
     clients: usize,
-    rounds: Vec<Rates>,
+    rounds: Vec<OutcomeRates>,
     /// The milliseconds that each payment took, or `None` if it failed.
     payments: Vec<Option<f64>>,
 }
 
 pub(crate) fn run(options: &Options, binary: &Path) -> Report {
     let limit = if options.run.quick { options.limit.div_ceil(QUICK_DIVISOR) } else { options.limit };
-    let shop = Shop::start(binary, Some(limit), options.in_flight);
-    let (address, duration) = (shop.address, options.run.round_duration());
-    let case = |percent| Case { clients: shop.connections_max * percent / 100, ..Case::default() };
-    let mut cases: Vec<Case> = options.percent.iter().map(case).collect();
+    let fixture = ClusterFixture::start(binary, Some(limit), options.in_flight);
+    let (address, duration) = (fixture.address, options.run.round_duration());
+    let case = |percent| ClientCountResults {
+        clients: fixture.connections_max * percent / 100,
+        ..ClientCountResults::default()
+    };
+    let mut cases: Vec<ClientCountResults> = options.percent.iter().map(case).collect();
     for _ in 0..options.run.rounds() {
         for case in &mut cases {
-            let requests = prepare_payments(&shop, duration.as_millis() / PAYMENT_INTERVAL.as_millis());
-            let (rates, payments) = shop.run_crowd(case.clients, duration, move || pay(address, &requests));
+            let requests = prepare_payments(&fixture, duration.as_millis() / PAYMENT_INTERVAL.as_millis());
+            let (rates, payments) =
+                fixture.run_load(case.clients, duration, move || send_payments(address, &requests));
             eprintln!("{} clients: {:.0} refusals/s", case.clients, rates.refusals);
             case.rounds.push(rates);
             case.payments.extend(payments);
         }
     }
-    report(shop.connections_max, &cases)
+    report(fixture.connections_max, &cases)
 }
 
 /// Reserves a unit for each of `count` buyers, and returns their payment requests.
-fn prepare_payments(shop: &Shop, count: u128) -> Vec<String> {
-    let (client, url) = (http_client(), format!("http://{}/v1/products/plenty/reservations", shop.address));
+fn prepare_payments(fixture: &ClusterFixture, count: u128) -> Vec<String> {
+    let (client, url) =
+        (http_client(), format!("http://{}/v1/products/plenty/reservations", fixture.address));
     let prepare = |_| {
-        let buyer = String::from_utf8(next_buyer().into()).unwrap();
-        let request = client.post(&url).bearer_auth(&shop.service_token).json(&json!({ "quantity": 1 }));
+        let buyer = String::from_utf8(next_buyer_id().into()).unwrap();
+        let request = client.post(&url).bearer_auth(&fixture.service_token).json(&json!({ "quantity": 1 }));
         let response = request.header("buyer-id", &buyer).header("idempotency-key", &buyer).send().unwrap();
         let reservation: Value = response.error_for_status().unwrap().json().unwrap();
         let path = format!("/v1/reservations/{}/payment", reservation["id"].as_str().unwrap());
-        shop.request(&path, &buyer, r#"{"payment_method":"pm_card_visa"}"#)
+        fixture.format_request(&path, &buyer, r#"{"payment_method":"pm_card_visa"}"#)
     };
     (0..count).map(prepare).collect()
 }
 
 /// Sends each request once, on a new connection and at a fixed rate. Returns the milliseconds that each took,
 /// or `None` if the payment did not start.
-fn pay(address: SocketAddr, requests: &[String]) -> Vec<Option<f64>> {
+fn send_payments(address: SocketAddr, requests: &[String]) -> Vec<Option<f64>> {
     let started_at = Instant::now();
     let payments = (0..).zip(requests).map(async |(index, request): (u32, _)| {
         let due = started_at + index * PAYMENT_INTERVAL;
         tokio::time::sleep_until(due.into()).await;
-        let mut client = Client::new(address);
+        let mut client = ReconnectingClient::new(address);
         let status = tokio::time::timeout(PAYMENT_TIMEOUT, client.send(request.as_bytes())).await;
         match status {
             Ok(Ok(202)) => return Some(due.elapsed().as_secs_f64() * 1e3),
@@ -100,11 +105,11 @@ fn pay(address: SocketAddr, requests: &[String]) -> Vec<Option<f64>> {
         }
         None
     });
-    runtime().block_on(join_all(payments))
+    current_thread_runtime().block_on(join_all(payments))
 }
 
-fn report(limit: usize, cases: &[Case]) -> Report {
-    let (base, limit_text) = (&cases[0], thousands(limit as f64));
+fn report(limit: usize, cases: &[ClientCountResults]) -> Report {
+    let (base, limit_text) = (&cases[0], format_thousands(limit as f64));
     let mut text = format!(
         "Connection limit: {limit_text}\n\n{RATES_HEADER} Payments started | Median (ms) | Slowest (ms) |\n{}|\n",
         "|---".repeat(9)
@@ -114,22 +119,22 @@ fn report(limit: usize, cases: &[Case]) -> Report {
         let latencies: Vec<f64> = case.payments.iter().flatten().copied().collect();
         let [_, median, slowest] = match latencies.as_slice() {
             [] => ["–"; 3].map(String::from),
-            latencies => min_median_max(latencies, |millis| *millis).map(thousands),
+            latencies => min_median_max(latencies, |millis| *millis).map(format_thousands),
         };
         let started = format!("{} of {}", latencies.len(), case.payments.len());
-        let cells = rates_cells(case.clients, &case.rounds, &base.rounds);
+        let cells = format_rate_cells(case.clients, &case.rounds, &base.rounds);
         text += &format!("{cells} {started} | {median} | {slowest} |\n");
         if case.clients > limit {
-            let [clients, base_clients] = [case, base].map(|case| thousands(case.clients as f64));
-            rows.push(Row {
+            let [clients, base_clients] = [case, base].map(|case| format_thousands(case.clients as f64));
+            rows.push(RatioRow {
                 measurement: format!(
                     "Refusals/s with {clients} clients for {limit_text} connections ÷ with {base_clients}"
                 ),
-                figures: refusal_figures(&case.rounds, &base.rounds),
-                ratio: ratio(&case.rounds, &base.rounds, |rates| rates.refusals),
+                figures: format_refusal_medians(&case.rounds, &base.rounds),
+                ratio: ratio_min_median_max(&case.rounds, &base.rounds, |rates| rates.refusals),
                 target: "",
             });
-            rows.push(Row {
+            rows.push(RatioRow {
                 measurement: format!("Payments started ÷ sent on new connections, beside {clients} clients"),
                 figures: format!("{started}; median {median} ms, slowest {slowest} ms"),
                 ratio: [latencies.len() as f64 / case.payments.len() as f64; 3],
@@ -140,23 +145,23 @@ fn report(limit: usize, cases: &[Case]) -> Report {
     Report { text, json: json!({ "limit": limit, "cases": cases }), rows }
 }
 
-fn median(rounds: &[Rates], rate: impl Fn(&Rates) -> f64) -> String {
-    thousands(min_median_max(rounds, rate)[1])
+fn format_median(rounds: &[OutcomeRates], rate: impl Fn(&OutcomeRates) -> f64) -> String {
+    format_thousands(min_median_max(rounds, rate)[1])
 }
 
 /// Formats the cells under [`RATES_HEADER`].
-fn rates_cells(clients: usize, rounds: &[Rates], base: &[Rates]) -> String {
+fn format_rate_cells(clients: usize, rounds: &[OutcomeRates], base: &[OutcomeRates]) -> String {
     format!(
         "| {} | {} | {:.2} | {} | {} | {} |",
-        thousands(clients as f64),
-        median(rounds, |rates| rates.refusals),
-        ratio(rounds, base, |rates| rates.refusals)[1],
-        median(rounds, |rates| rates.shed),
-        median(rounds, |rates| rates.lost),
-        median(rounds, |rates| rates.reconnects)
+        format_thousands(clients as f64),
+        format_median(rounds, |rates| rates.refusals),
+        ratio_min_median_max(rounds, base, |rates| rates.refusals)[1],
+        format_median(rounds, |rates| rates.shed),
+        format_median(rounds, |rates| rates.lost),
+        format_median(rounds, |rates| rates.reconnects)
     )
 }
 
-fn refusal_figures(rounds: &[Rates], base: &[Rates]) -> String {
-    [rounds, base].map(|rounds| format!("{}/s", median(rounds, |rates| rates.refusals))).join(" ÷ ")
+fn format_refusal_medians(rounds: &[OutcomeRates], base: &[OutcomeRates]) -> String {
+    [rounds, base].map(|rounds| format!("{}/s", format_median(rounds, |rates| rates.refusals))).join(" ÷ ")
 }

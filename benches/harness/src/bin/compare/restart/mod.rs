@@ -16,10 +16,10 @@ use rustix::process::Signal;
 use serde_json::json;
 
 use crate::cluster::{Cluster, Topology};
-use crate::report::{Report, Row, thousands};
+use crate::report::{RatioRow, Report, format_thousands};
 
 /// The ways to stop a cluster before a measured restart, each with its description.
-const STOPS: [(&str, Signal); 2] = [("a graceful stop", Signal::TERM), ("kill -9", Signal::KILL)];
+const STOP_METHODS: [(&str, Signal); 2] = [("a graceful stop", Signal::TERM), ("kill -9", Signal::KILL)];
 
 #[derive(clap::Args)]
 pub(crate) struct Options {
@@ -39,14 +39,14 @@ pub(crate) struct Options {
 
 /// One restart, in seconds.
 #[derive(Clone, Copy, serde::Serialize)]
-struct Sample {
+struct RestartTiming {
     elapsed: f64,
     /// The CPU time of all nodes.
     cpu: f64,
 }
 
-/// One binary's samples, for each of [`STOPS`].
-type Samples = [Vec<Sample>; STOPS.len()];
+/// One binary's samples, for each of [`STOP_METHODS`].
+type TimingsByStopMethod = [Vec<RestartTiming>; STOP_METHODS.len()];
 
 pub(crate) fn run(options: &Options, binary: &Path) -> Report {
     let temporary = tempfile::tempdir().unwrap();
@@ -54,13 +54,13 @@ pub(crate) fn run(options: &Options, binary: &Path) -> Report {
     let binaries = [("measured", Some(binary)), ("against", options.against.as_deref())];
     let prepare = |(name, binary): (&str, Option<&Path>)| {
         let dir = root.join(format!("{name}-{}", options.orders));
-        Some((filled_cluster(binary?, dir, options.orders), Samples::default()))
+        Some((filled_cluster(binary?, dir, options.orders), TimingsByStopMethod::default()))
     };
     let mut clusters: Vec<_> = binaries.into_iter().filter_map(prepare).collect();
     for round in 1..=options.run.rounds() {
-        for (index, (stop, _)) in STOPS.iter().enumerate() {
+        for (index, (stop, _)) in STOP_METHODS.iter().enumerate() {
             for (cluster, samples) in &mut clusters {
-                let sample = restart(cluster, options.orders);
+                let sample = measure_restart(cluster, options.orders);
                 eprintln!(
                     "round {round}, {}, after {stop}: {:.1} s",
                     cluster.binary.display(),
@@ -69,7 +69,7 @@ pub(crate) fn run(options: &Options, binary: &Path) -> Report {
                 samples[index].push(sample);
                 // Stop with the signal that the next sample measures. The first sample of a round needs a
                 // graceful stop, which both the previous round and `filled_cluster` end with.
-                cluster.stop(STOPS[(index + 1) % STOPS.len()].1);
+                cluster.stop(STOP_METHODS[(index + 1) % STOP_METHODS.len()].1);
             }
         }
     }
@@ -82,7 +82,7 @@ fn filled_cluster(binary: &Path, dir: PathBuf, count: u64) -> Cluster {
     if marker.exists() {
         return Cluster::open(binary, dir, Topology::default());
     }
-    eprintln!("{}: placing {} orders", binary.display(), thousands(count as f64));
+    eprintln!("{}: placing {} orders", binary.display(), format_thousands(count as f64));
     let mut cluster = Cluster::create(binary, dir, Topology::default());
     cluster.start();
     orders::place(&mut cluster, count);
@@ -91,25 +91,26 @@ fn filled_cluster(binary: &Path, dir: PathBuf, count: u64) -> Cluster {
     cluster
 }
 
-fn restart(cluster: &mut Cluster, count: u64) -> Sample {
+fn measure_restart(cluster: &mut Cluster, count: u64) -> RestartTiming {
     let started_at = Instant::now();
     cluster.start();
     orders::verify_count(cluster, count);
-    let sample = Sample { elapsed: started_at.elapsed().as_secs_f64(), cpu: cluster.cpu_seconds() };
+    let sample = RestartTiming { elapsed: started_at.elapsed().as_secs_f64(), cpu: cluster.cpu_seconds() };
     orders::verify_retries(cluster, count);
     sample
 }
 
-fn report(orders: u64, measured: &Samples, against: Option<&Samples>) -> Report {
-    let median = |samples: &[Sample], value: fn(&Sample) -> f64| min_median_max(samples, value)[1];
-    let describe = |samples: &[Sample]| {
+fn report(orders: u64, measured: &TimingsByStopMethod, against: Option<&TimingsByStopMethod>) -> Report {
+    let median =
+        |samples: &[RestartTiming], value: fn(&RestartTiming) -> f64| min_median_max(samples, value)[1];
+    let describe = |samples: &[RestartTiming]| {
         let [min, elapsed, max] = min_median_max(samples, |sample| sample.elapsed);
         format!("{elapsed:.1} s ({min:.1} to {max:.1}), {:.1} s of CPU", median(samples, |sample| sample.cpu))
     };
     let (mut text, mut rows, mut results) = (String::new(), Vec::new(), Vec::new());
-    for (index, (stop, _)) in STOPS.iter().enumerate() {
+    for (index, (stop, _)) in STOP_METHODS.iter().enumerate() {
         let (own, other) = (&measured[index], against.map(|samples| &samples[index]));
-        let measurement = format!("Restart with {} orders after {stop}", thousands(orders as f64));
+        let measurement = format!("Restart with {} orders after {stop}", format_thousands(orders as f64));
         writeln!(text, "{measurement}: {}", describe(own)).unwrap();
         results.push(json!({ "after": stop, "measured": own, "against": other }));
         let Some(other) = other else { continue };
@@ -117,7 +118,7 @@ fn report(orders: u64, measured: &Samples, against: Option<&Samples>) -> Report 
         let ratio = min_median_max(&pairs, |(own, other)| own.elapsed / other.elapsed);
         writeln!(text, "  the other binary: {}; ratio {:.2}", describe(other), ratio[1]).unwrap();
         let [own, other] = [own, other].map(|samples| median(samples, |sample| sample.elapsed));
-        rows.push(Row {
+        rows.push(RatioRow {
             measurement: format!("{measurement} ÷ the other binary's"),
             figures: format!("{own:.1} s ÷ {other:.1} s"),
             ratio,

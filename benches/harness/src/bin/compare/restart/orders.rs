@@ -11,37 +11,37 @@ use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 
-use crate::cluster::{Cluster, NODES};
+use crate::cluster::{Cluster, DEFAULT_NODE_COUNT};
 
 /// Concurrent clients per shard: enough that many orders share each disk sync, and few enough for the usual
 /// limit of 1,024 open files.
 const CONNECTIONS_PER_SHARD: usize = 300;
 /// How long a request is retried.
-const TIMEOUT: Duration = Duration::from_secs(600);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(600);
 /// Delay between requests to a node that is not ready. It is short, because it adds to the measured time.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 const ORDER_RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Returns a product id that hashes to `shard`. That mapping is the same in every release.
-fn product(shard: u16) -> &'static str {
+fn product_id_for_shard(shard: u16) -> &'static str {
     ["museum-ticket", "festival-ticket", "concert-ticket"][usize::from(shard)]
 }
 
 /// Returns the number of orders on `shard`, out of `count` in total.
-fn share(count: u64, shard: u16) -> u64 {
-    (count + u64::from(shard)) / u64::from(NODES)
+fn orders_on_shard(count: u64, shard: u16) -> u64 {
+    (count + u64::from(shard)) / u64::from(DEFAULT_NODE_COUNT)
 }
 
 /// Places `count` orders in a new cluster.
 pub(super) fn place(cluster: &mut Cluster, count: u64) {
-    for shard in 0..NODES {
+    for shard in 0..DEFAULT_NODE_COUNT {
         let price = json!({ "amount": 0, "currency": "usd" });
-        let terms =
-            json!({ "name": "Ticket", "price": price, "stock": share(count, shard), "payment": "none" });
+        let terms = json!({ "name": "Ticket", "price": price, "stock": orders_on_shard(count, shard), "payment": "none" });
         request_product(cluster, shard, Method::PUT, Some(&terms));
     }
     purchase_all(cluster, |shard| {
-        let numbers = move |first| (first as u64..share(count, shard)).step_by(CONNECTIONS_PER_SHARD);
+        let numbers =
+            move |first| (first as u64..orders_on_shard(count, shard)).step_by(CONNECTIONS_PER_SHARD);
         (0..CONNECTIONS_PER_SHARD).map(numbers)
     });
     verify_count(cluster, count);
@@ -49,23 +49,27 @@ pub(super) fn place(cluster: &mut Cluster, count: u64) {
 
 /// Waits until each shard answers a linearizable read, and checks that it has all of its orders.
 pub(super) fn verify_count(cluster: &mut Cluster, count: u64) {
-    for shard in 0..NODES {
+    for shard in 0..DEFAULT_NODE_COUNT {
         let product = request_product(cluster, shard, Method::GET, None);
-        assert_eq!(product["current_stock"]["sold"], share(count, shard), "orders of shard {shard}");
+        assert_eq!(
+            product["current_stock"]["sold"],
+            orders_on_shard(count, shard),
+            "orders of shard {shard}"
+        );
     }
 }
 
 /// Repeats each shard's first and last purchase. The products are sold out, so a retry succeeds only if the
 /// result for its idempotency key is still stored.
 pub(super) fn verify_retries(cluster: &Cluster, count: u64) {
-    purchase_all(cluster, |shard| std::iter::once([0, share(count, shard) - 1].into_iter()));
+    purchase_all(cluster, |shard| std::iter::once([0, orders_on_shard(count, shard) - 1].into_iter()));
 }
 
 /// Sends a request for the product of `shard` to the node with the same number as the shard. Retries until it
 /// succeeds.
 fn request_product(cluster: &mut Cluster, shard: u16, method: Method, body: Option<&Value>) -> Value {
-    let url = format!("http://{}/v1/products/{}", cluster.address(shard), product(shard));
-    let (client, deadline) = (http_client(), Instant::now() + TIMEOUT);
+    let url = format!("http://{}/v1/products/{}", cluster.http_address(shard), product_id_for_shard(shard));
+    let (client, deadline) = (http_client(), Instant::now() + RETRY_TIMEOUT);
     loop {
         let request = client.request(method.clone(), &url).bearer_auth(&cluster.admin_token);
         match body.into_iter().fold(request, |request, body| request.json(body)).send() {
@@ -82,8 +86,8 @@ fn request_product(cluster: &mut Cluster, shard: u16, method: Method, body: Opti
 /// the orders that the connection places.
 fn purchase_all<C: Iterator<Item: Iterator<Item = u64>>>(cluster: &Cluster, connections: impl Fn(u16) -> C) {
     // Each request goes to the shard's preferred leader, which saves forwarding it.
-    let clients = (0..NODES).flat_map(|shard| {
-        connections(shard).map(move |numbers| purchase(cluster.address(shard), shard, numbers))
+    let clients = (0..DEFAULT_NODE_COUNT).flat_map(|shard| {
+        connections(shard).map(move |numbers| purchase(cluster.http_address(shard), shard, numbers))
     });
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(join_all(clients));
@@ -91,14 +95,14 @@ fn purchase_all<C: Iterator<Item: Iterator<Item = u64>>>(cluster: &Cluster, conn
 
 async fn purchase(address: SocketAddr, shard: u16, numbers: impl Iterator<Item = u64>) {
     let mut stream = TcpStream::connect(address).await.unwrap();
-    let (product, mut response) = (product(shard), Vec::new());
+    let (product, mut response) = (product_id_for_shard(shard), Vec::new());
     for number in numbers {
         let request = format!(
             "POST /v1/products/{product}/purchases HTTP/1.1\r\nhost: shop\r\nbuyer-id: buyer-{shard}-{number}\r\n\
              idempotency-key: key-{number}\r\ncontent-type: application/json\r\ncontent-length: 14\r\n\r\n\
              {{\"quantity\":1}}"
         );
-        let deadline = Instant::now() + TIMEOUT;
+        let deadline = Instant::now() + RETRY_TIMEOUT;
         loop {
             stream.write_all(request.as_bytes()).await.unwrap();
             read_response(&mut stream, &mut response).await;

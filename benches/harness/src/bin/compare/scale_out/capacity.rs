@@ -3,80 +3,102 @@
 
 use std::path::Path;
 
-use harness::{GRANTED, REFUSED};
+use harness::{STATUS_GRANTED, STATUS_REFUSED};
 
 use super::LoadOptions;
-use super::case::{self, Load, Round, Route};
-use super::shop::{PLENTY, Shop};
-use crate::cluster::{NODES, Topology};
+use super::case::{self, Load, ReserveEndpoint, RoundResult};
+use super::fixture::{AMPLE_STOCK, ClusterFixture};
+use crate::cluster::{DEFAULT_NODE_COUNT, Topology};
 use crate::report::Report;
 
 const SHARDS: u16 = 12;
-const BUSIEST: &str = "CPU time of the busiest node";
+const BUSIEST_NODE_LABEL: &str = "CPU time of the busiest node";
 
-pub(super) fn nodes(options: &LoadOptions, binary: &Path) -> Report {
-    let start = |nodes| Shop::start(format!("{nodes} nodes"), binary, options.topology(nodes, SHARDS), None);
-    let mut shops = [6, 3].map(start);
-    let loads = shops.each_ref().map(|shop| {
-        let load = Load::batched_holds(shop, shop.create_products("plenty", SHARDS, PLENTY, 1));
-        (format!("batched holds, {}", shop.name), shop, load)
+pub(super) fn compare_node_counts(options: &LoadOptions, binary: &Path) -> Report {
+    let start = |nodes| {
+        ClusterFixture::start(format!("{nodes} nodes"), binary, options.topology(nodes, SHARDS), None)
+    };
+    let mut fixtures = [6, 3].map(start);
+    let loads = fixtures.each_ref().map(|fixture| {
+        let load = Load::batched_holds(fixture, fixture.create_products("plenty", SHARDS, AMPLE_STOCK, 1));
+        (format!("batched holds, {}", fixture.name), fixture, load)
     });
-    let cases = case::alternate(&loads, options);
-    let row = cases[0].cpu_row(&cases[1], BUSIEST, Round::busiest_cpu, "at most 0.65");
-    case::finish(&mut shops, &cases, vec![row])
+    let cases = case::measure_in_alternating_rounds(&loads, options);
+    let row = cases[0].cpu_ratio_row(
+        &cases[1],
+        BUSIEST_NODE_LABEL,
+        RoundResult::busiest_node_cpu_us,
+        "at most 0.65",
+    );
+    case::audit_and_report(&mut fixtures, &cases, vec![row])
 }
 
 /// Compares a product with six lanes and a product with one lane. Each has its own cluster, so that the cost
 /// of moving stock between the six lanes does not count for the single lane.
-pub(super) fn lanes(options: &LoadOptions, binary: &Path) -> Report {
-    const LANES: [(&str, u16); 2] = [("6 lanes", 6), ("1 lane", 1)];
-    let mut shops =
-        LANES.map(|(name, _)| Shop::start(name.to_owned(), binary, options.topology(6, SHARDS), None));
+pub(super) fn compare_lane_counts(options: &LoadOptions, binary: &Path) -> Report {
+    const LANE_CASES: [(&str, u16); 2] = [("6 lanes", 6), ("1 lane", 1)];
+    let mut fixtures = LANE_CASES
+        .map(|(name, _)| ClusterFixture::start(name.to_owned(), binary, options.topology(6, SHARDS), None));
     let mut loads = Vec::new();
-    for (shop, (name, lanes)) in shops.iter().zip(LANES) {
-        let holds = Load::batched_holds(shop, shop.create_products("plenty", 1, PLENTY, lanes));
-        let sold_out = shop.create_sold_out_product(lanes);
-        for route in [Route::Batch, Route::Single] {
-            let load =
-                Load { products: sold_out.clone(), status: REFUSED, route, nodes: holds.nodes.clone() };
-            loads.push((format!("{} refusals, {name}", route.name()), shop, load));
+    for (fixture, (name, lanes)) in fixtures.iter().zip(LANE_CASES) {
+        let holds = Load::batched_holds(fixture, fixture.create_products("plenty", 1, AMPLE_STOCK, lanes));
+        let sold_out = fixture.create_sold_out_product(lanes);
+        for endpoint in [ReserveEndpoint::Batch, ReserveEndpoint::Single] {
+            let load = Load {
+                products: sold_out.clone(),
+                expected_status: STATUS_REFUSED,
+                endpoint,
+                nodes: holds.nodes.clone(),
+            };
+            loads.push((format!("{} refusals, {name}", endpoint.name()), fixture, load));
         }
-        loads.push((format!("batched holds, {name}"), shop, holds));
+        loads.push((format!("batched holds, {name}"), fixture, holds));
     }
     // Loads that are compared run one after the other.
-    loads.sort_by_key(|(_, _, load)| (load.status, load.route == Route::Single));
-    let cases = case::alternate(&loads, options);
-    let mut rows = vec![cases[0].cpu_row(&cases[1], BUSIEST, Round::busiest_cpu, "at most 0.7")];
+    loads.sort_by_key(|(_, _, load)| (load.expected_status, load.endpoint == ReserveEndpoint::Single));
+    let cases = case::measure_in_alternating_rounds(&loads, options);
+    let mut rows = vec![cases[0].cpu_ratio_row(
+        &cases[1],
+        BUSIEST_NODE_LABEL,
+        RoundResult::busiest_node_cpu_us,
+        "at most 0.7",
+    )];
     for pair in cases[2..].chunks(2) {
-        rows.push(pair[0].cpu_row(&pair[1], "CPU time of all nodes", Round::total_cpu, "at most 1.3"));
+        rows.push(pair[0].cpu_ratio_row(
+            &pair[1],
+            "CPU time of all nodes",
+            RoundResult::total_cpu_us,
+            "at most 1.3",
+        ));
     }
-    case::finish(&mut shops, &cases, rows)
+    case::audit_and_report(&mut fixtures, &cases, rows)
 }
 
 /// Compares attempts sent to a gateway with attempts sent to the leader. All are for shard 0, so each node
 /// has exactly one role: leader, follower or gateway.
-pub(super) fn gateway(options: &LoadOptions, binary: &Path) -> Report {
+pub(super) fn compare_gateway_with_leader(options: &LoadOptions, binary: &Path) -> Report {
     const LEADER: u16 = 0;
-    const GATEWAY: u16 = NODES;
-    let topology = Topology { gateways: 1, ..options.topology(NODES, NODES) };
-    let shop = Shop::start("leader, follower, follower, gateway".to_owned(), binary, topology, None);
-    assert_eq!(shop.shards[0].leader(), LEADER, "shard 0 is not on its preferred leader");
+    const GATEWAY: u16 = DEFAULT_NODE_COUNT;
+    let topology = Topology { gateways: 1, ..options.topology(DEFAULT_NODE_COUNT, DEFAULT_NODE_COUNT) };
+    let fixture =
+        ClusterFixture::start("leader, follower, follower, gateway".to_owned(), binary, topology, None);
+    assert_eq!(fixture.initial_shards[0].leader(), LEADER, "shard 0 is not on its preferred leader");
     let outcomes = [
-        ("refusals", REFUSED, shop.create_sold_out_product(1)),
-        ("holds", GRANTED, shop.create_products("plenty", 1, PLENTY, 1)),
+        ("refusals", STATUS_REFUSED, fixture.create_sold_out_product(1)),
+        ("holds", STATUS_GRANTED, fixture.create_products("plenty", 1, AMPLE_STOCK, 1)),
     ];
     let mut loads = Vec::new();
-    for (outcome, status, products) in outcomes {
-        for route in [Route::Single, Route::Batch] {
-            for (place, node) in [("gateway", GATEWAY), ("leader", LEADER)] {
-                let load = Load { products: products.clone(), status, route, nodes: vec![node] };
-                loads.push((format!("{} {outcome} at the {place}", route.name()), &shop, load));
+    for (outcome, expected_status, products) in outcomes {
+        for endpoint in [ReserveEndpoint::Single, ReserveEndpoint::Batch] {
+            for (node_role, node) in [("gateway", GATEWAY), ("leader", LEADER)] {
+                let load = Load { products: products.clone(), expected_status, endpoint, nodes: vec![node] };
+                loads.push((format!("{} {outcome} at the {node_role}", endpoint.name()), &fixture, load));
             }
         }
     }
-    let cases = case::alternate(&loads, options);
+    let cases = case::measure_in_alternating_rounds(&loads, options);
     let rows = cases.chunks(2).zip(["at most 0.2", "at most 0.2", "", ""]).map(|(pair, target)| {
-        pair[0].cpu_row(&pair[1], "CPU time of the leader", |round| round.node_cpu(LEADER), target)
+        pair[0].cpu_ratio_row(&pair[1], "CPU time of the leader", |round| round.node_cpu_us(LEADER), target)
     });
-    case::finish(&mut [shop], &cases, rows.collect())
+    case::audit_and_report(&mut [fixture], &cases, rows.collect())
 }

@@ -2,26 +2,26 @@
 
 use std::time::Duration;
 
-use harness::{GRANTED, HttpClients, Workload, cpu_time, min_median_max, ratio};
+use harness::{HttpClients, STATUS_GRANTED, Workload, cpu_time, min_median_max, ratio_min_median_max};
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::LoadOptions;
-use super::shop::Shop;
-use crate::report::{Report, Row, thousands};
+use super::fixture::ClusterFixture;
+use crate::report::{RatioRow, Report, format_thousands};
 
 /// The reservation endpoint to call: one attempt per request, or a batch of attempts.
 #[derive(Clone, Copy, PartialEq)]
-pub(super) enum Route {
+pub(super) enum ReserveEndpoint {
     Single,
     Batch,
 }
 
-impl Route {
+impl ReserveEndpoint {
     pub(super) fn name(self) -> &'static str {
         match self {
-            Route::Single => "single",
-            Route::Batch => "batched",
+            ReserveEndpoint::Single => "single",
+            ReserveEndpoint::Batch => "batched",
         }
     }
 }
@@ -29,8 +29,8 @@ impl Route {
 pub(super) struct Load {
     pub(super) products: Vec<String>,
     /// The status that every attempt should have.
-    pub(super) status: u16,
-    pub(super) route: Route,
+    pub(super) expected_status: u16,
+    pub(super) endpoint: ReserveEndpoint,
     /// The nodes that the clients are spread over.
     pub(super) nodes: Vec<u16>,
 }
@@ -38,7 +38,7 @@ pub(super) struct Load {
 /// The results of one round. CPU times are listed by node, in microseconds per attempt that had the expected
 /// status.
 #[derive(Clone, Serialize)]
-pub(super) struct Round {
+pub(super) struct RoundResult {
     pub(super) attempts: u64,
     pub(super) failed: u64,
     pub(super) seconds: f64,
@@ -48,18 +48,19 @@ pub(super) struct Round {
     main_thread_us: Vec<f64>,
 }
 
-impl Round {
+impl RoundResult {
     /// Joins consecutive rounds into one, which has the median of their p50 and the maximum of their p99.
-    pub(super) fn join(parts: &[Round]) -> Round {
+    pub(super) fn join(parts: &[RoundResult]) -> RoundResult {
         let attempts = parts.iter().map(|part| part.attempts).sum();
-        let mean = |times: fn(&Round) -> &[f64]| {
+        let mean = |times: fn(&RoundResult) -> &[f64]| {
             // A part without attempts has no time per attempt.
-            let counted = || parts.iter().filter(|part| part.attempts > 0);
-            let total =
-                |node: usize| counted().map(|part| times(part)[node] * part.attempts as f64).sum::<f64>();
+            let nonempty_parts = || parts.iter().filter(|part| part.attempts > 0);
+            let total = |node: usize| {
+                nonempty_parts().map(|part| times(part)[node] * part.attempts as f64).sum::<f64>()
+            };
             (0..times(&parts[0]).len()).map(|node| total(node) / attempts as f64).collect()
         };
-        Round {
+        RoundResult {
             attempts,
             failed: parts.iter().map(|part| part.failed).sum(),
             seconds: parts.iter().map(|part| part.seconds).sum(),
@@ -74,54 +75,58 @@ impl Round {
         self.attempts as f64 / self.seconds
     }
 
-    pub(super) fn total_cpu(&self) -> f64 {
+    pub(super) fn total_cpu_us(&self) -> f64 {
         self.cpu_us.iter().sum()
     }
 
-    pub(super) fn busiest_cpu(&self) -> f64 {
+    pub(super) fn busiest_node_cpu_us(&self) -> f64 {
         self.cpu_us.iter().copied().fold(0.0, f64::max)
     }
 
-    pub(super) fn node_cpu(&self, node: u16) -> f64 {
+    pub(super) fn node_cpu_us(&self, node: u16) -> f64 {
         self.cpu_us[usize::from(node)]
     }
 }
 
 impl Load {
     /// Returns a load that sends batches of holds for `products` to all of the cluster's initial nodes.
-    pub(super) fn batched_holds(shop: &Shop, products: Vec<String>) -> Load {
+    pub(super) fn batched_holds(fixture: &ClusterFixture, products: Vec<String>) -> Load {
         Load {
             products,
-            status: GRANTED,
-            route: Route::Batch,
-            nodes: shop.cluster.topology.nodes().collect(),
+            expected_status: STATUS_GRANTED,
+            endpoint: ReserveEndpoint::Batch,
+            nodes: fixture.cluster.topology.initial_nodes().collect(),
         }
     }
 
     /// Connects the clients. Returns a function that runs one round of the given length.
-    pub(super) fn connect(&self, shop: &Shop, options: &LoadOptions) -> impl FnMut(Duration) -> Round {
-        let (batch_size, connections) = match self.route {
-            Route::Single => (None, options.connections),
-            Route::Batch => (Some(options.batch_size.into()), options.batch_connections),
+    pub(super) fn connect(
+        &self,
+        fixture: &ClusterFixture,
+        options: &LoadOptions,
+    ) -> impl FnMut(Duration) -> RoundResult {
+        let (batch_size, connections) = match self.endpoint {
+            ReserveEndpoint::Single => (None, options.connections),
+            ReserveEndpoint::Batch => (Some(options.batch_size.into()), options.batch_connections),
         };
         let workload = Workload { products: self.products.clone(), batch_size, ..Workload::default() };
-        let addresses = Vec::from_iter(self.nodes.iter().map(|&node| shop.cluster.address(node)));
+        let addresses = Vec::from_iter(self.nodes.iter().map(|&node| fixture.cluster.http_address(node)));
         let mut clients = HttpClients::with_workload(&addresses, connections.into(), &workload);
-        let (status, pids) = (self.status, shop.cluster.pids());
+        let (status, pids) = (self.expected_status, fixture.cluster.pids());
         let count_holds = move |(expected, failed)| {
-            if status == GRANTED {
-                shop.count_holds(expected, failed);
+            if status == STATUS_GRANTED {
+                fixture.record_holds(expected, failed);
             }
         };
         count_holds(clients.count_last_responses(status));
         move |duration| {
             let cpu_times = || {
-                [cpu_time::total, cpu_time::main_thread]
+                [cpu_time::total_nanos, cpu_time::main_thread_nanos]
                     .map(|read| Vec::from_iter(pids.iter().copied().map(read)))
             };
             let (before, result, after) =
                 (cpu_times(), clients.run_closed_loop(duration, status), cpu_times());
-            count_holds((result.expected, result.unexpected));
+            count_holds((result.expected_count, result.unexpected_count));
             let [cpu_us, main_thread_us] = [0, 1].map(|kind| {
                 let nanos = after[kind]
                     .iter()
@@ -129,9 +134,9 @@ impl Load {
                     .map(|(after, &before)| after.saturating_sub(before));
                 nanos.map(|nanos| result.micros_per_request(nanos)).collect()
             });
-            Round {
-                attempts: result.expected,
-                failed: result.unexpected,
+            RoundResult {
+                attempts: result.expected_count,
+                failed: result.unexpected_count,
                 seconds: result.elapsed.as_secs_f64(),
                 p50_ms: result.latency_ms(0.5),
                 p99_ms: result.latency_ms(0.99),
@@ -143,25 +148,28 @@ impl Load {
 }
 
 /// The rounds of one load on one cluster.
-pub(super) struct Case {
+pub(super) struct LoadCase {
     pub(super) name: String,
-    pub(super) rounds: Vec<Round>,
+    pub(super) rounds: Vec<RoundResult>,
 }
 
 /// Warms up each named load, and then measures them in alternating rounds. Panics if over 1% of a load's
 /// attempts fail, because their cost would distort the figures.
-pub(super) fn alternate(loads: &[(String, &Shop, Load)], options: &LoadOptions) -> Vec<Case> {
+pub(super) fn measure_in_alternating_rounds(
+    loads: &[(String, &ClusterFixture, Load)],
+    options: &LoadOptions,
+) -> Vec<LoadCase> {
     let mut cases =
-        Vec::from_iter(loads.iter().map(|(name, ..)| Case { name: name.clone(), rounds: Vec::new() }));
+        Vec::from_iter(loads.iter().map(|(name, ..)| LoadCase { name: name.clone(), rounds: Vec::new() }));
     let mut order = Vec::from_iter(0..loads.len());
     for round in 0..=options.run.rounds() {
         for &index in &order {
-            let (_, shop, load) = &loads[index];
-            let result = load.connect(shop, options)(options.run.round_duration());
+            let (_, fixture, load) = &loads[index];
+            let result = load.connect(fixture, options)(options.run.round_duration());
             cases[index].rounds.extend((round > 0).then_some(result));
             // An unoptimized build may never become idle.
             if !options.run.quick {
-                shop.wait_until_idle();
+                fixture.wait_until_idle();
             }
         }
         // Alternate the order, so that a drift in the machine's speed favors no load.
@@ -169,7 +177,7 @@ pub(super) fn alternate(loads: &[(String, &Shop, Load)], options: &LoadOptions) 
     }
     for case in &cases {
         let attempts: u64 = case.rounds.iter().map(|round| round.attempts).sum();
-        let is_valid = attempts > 0 && case.failed() <= attempts / 100;
+        let is_valid = attempts > 0 && case.failed_attempts() <= attempts / 100;
         assert!(
             is_valid,
             "{}: too many attempts failed; use fewer connections\n{}",
@@ -180,62 +188,63 @@ pub(super) fn alternate(loads: &[(String, &Shop, Load)], options: &LoadOptions) 
     cases
 }
 
-impl Case {
-    fn median(&self, metric: impl Fn(&Round) -> f64) -> f64 {
+impl LoadCase {
+    fn median(&self, metric: impl Fn(&RoundResult) -> f64) -> f64 {
         min_median_max(&self.rounds, metric)[1]
     }
 
-    fn failed(&self) -> u64 {
+    fn failed_attempts(&self) -> u64 {
         self.rounds.iter().map(|round| round.failed).sum()
     }
 
-    fn median_by_node(&self, times: fn(&Round) -> &[f64]) -> Vec<f64> {
+    fn median_by_node(&self, times: fn(&RoundResult) -> &[f64]) -> Vec<f64> {
         (0..times(&self.rounds[0]).len()).map(|node| self.median(|round| times(round)[node])).collect()
     }
 
     /// Returns the ratio of a CPU time to that of `baseline`.
-    pub(super) fn cpu_row(
+    pub(super) fn cpu_ratio_row(
         &self,
-        baseline: &Case,
-        what: &str,
-        cpu: impl Fn(&Round) -> f64,
+        baseline: &LoadCase,
+        label: &str,
+        cpu: impl Fn(&RoundResult) -> f64,
         target: &'static str,
-    ) -> Row {
-        Row {
-            measurement: format!("{what}: {} ÷ {}", self.name, baseline.name),
+    ) -> RatioRow {
+        RatioRow {
+            measurement: format!("{label}: {} ÷ {}", self.name, baseline.name),
             figures: format!("{:.2} µs ÷ {:.2} µs", self.median(&cpu), baseline.median(&cpu)),
-            ratio: ratio(&self.rounds, &baseline.rounds, cpu),
+            ratio: ratio_min_median_max(&self.rounds, &baseline.rounds, cpu),
             target,
         }
     }
 
     /// Returns the ratio of the throughput to that of `baseline`.
-    pub(super) fn rate_row(&self, baseline: &Case, target: &'static str) -> Row {
-        Row {
+    pub(super) fn throughput_ratio_row(&self, baseline: &LoadCase, target: &'static str) -> RatioRow {
+        RatioRow {
             measurement: format!("Throughput: {} ÷ {}", self.name, baseline.name),
             figures: [self, baseline]
-                .map(|case| format!("{}/s", thousands(case.median(Round::rate))))
+                .map(|case| format!("{}/s", format_thousands(case.median(RoundResult::rate))))
                 .join(" ÷ "),
-            ratio: ratio(&self.rounds, &baseline.rounds, Round::rate),
+            ratio: ratio_min_median_max(&self.rounds, &baseline.rounds, RoundResult::rate),
             target,
         }
     }
 }
 
 /// Reports the medians of each case as a Markdown table. The JSON also has every round.
-pub(super) fn report(cases: &[Case]) -> Report {
+pub(super) fn report(cases: &[LoadCase]) -> Report {
     let mut text = "| Load | Attempts/s | Failed | p50 ms | p99 ms | CPU µs per attempt | By node | Main thread by node |\n\
                     |---|---|---|---|---|---|---|---|"
         .to_owned();
     let mut results: Vec<Value> = Vec::new();
-    for case @ Case { name, rounds } in cases {
-        let (rate, failed, cpu) = (case.median(Round::rate), case.failed(), case.median(Round::total_cpu));
+    for case @ LoadCase { name, rounds } in cases {
+        let (rate, failed, cpu) =
+            (case.median(RoundResult::rate), case.failed_attempts(), case.median(RoundResult::total_cpu_us));
         let (p50, p99) = (case.median(|round| round.p50_ms), case.median(|round| round.p99_ms));
         let by_node = case.median_by_node(|round| &round.cpu_us);
         let main_threads = case.median_by_node(|round| &round.main_thread_us);
         text += &format!(
             "\n| {name} | {} | {failed} | {p50:.1} | {p99:.1} | {cpu:.2} | {by_node:.2?} | {main_threads:.2?} |",
-            thousands(rate)
+            format_thousands(rate)
         );
         results.push(json!({
             "name": name, "attempts_per_second": rate, "failed": failed, "p50_ms": p50, "p99_ms": p99,
@@ -245,8 +254,12 @@ pub(super) fn report(cases: &[Case]) -> Report {
     Report { text, json: json!({ "loads": results }), rows: Vec::new() }
 }
 
-/// Audits `shops`, and reports them with their cases and ratios.
-pub(super) fn finish(shops: &mut [Shop], cases: &[Case], rows: Vec<Row>) -> Report {
+/// Audits `fixtures`, and reports them with their cases and ratios.
+pub(super) fn audit_and_report(
+    fixtures: &mut [ClusterFixture],
+    cases: &[LoadCase],
+    rows: Vec<RatioRow>,
+) -> Report {
     let loads = Report { rows, ..report(cases) };
-    Report::join([loads].into_iter().chain(shops.iter_mut().map(Shop::finish)))
+    Report::join([loads].into_iter().chain(fixtures.iter_mut().map(ClusterFixture::audit_and_report)))
 }

@@ -4,11 +4,11 @@
 
 mod capacity;
 mod case;
-mod delay;
-mod moves;
+mod delay_proxy;
+mod fixture;
 mod regions;
+mod replica_moves;
 mod shards;
-mod shop;
 
 use std::path::Path;
 
@@ -27,7 +27,7 @@ pub(crate) enum Scenario {
     /// What a leader, a follower and a gateway spend on an attempt, with and without the gateway.
     Gateway(LoadOptions),
     /// Holds while replicas move to a new node, beside holds before that.
-    Moves(moves::Options),
+    Moves(replica_moves::Options),
     /// Latency and throughput with a delay between three zones.
     Regions(regions::Options),
     /// Start, idle cost, throughput and failover by number of shards.
@@ -43,7 +43,7 @@ pub(crate) struct LoadOptions {
     #[arg(long, default_value_t = 256, value_parser = value_parser!(u16).range(1..))]
     connections: u16,
     /// Number of attempts in a batch.
-    #[arg(long, default_value_t = batch::SIZE, default_value_if("quick", "true", "12"))]
+    #[arg(long, default_value_t = batch::DEFAULT_SIZE, default_value_if("quick", "true", "12"))]
     #[arg(value_parser = value_parser!(u16).range(1..=1_000))]
     batch_size: u16,
     /// Number of clients that send batches.
@@ -68,13 +68,13 @@ impl LoadOptions {
 
 pub(crate) fn run(scenario: &Scenario, binary: &Path) {
     let (mut report, load) = match scenario {
-        Scenario::Nodes(options) => (capacity::nodes(options, binary), options),
-        Scenario::Lanes(options) => (capacity::lanes(options, binary), options),
-        Scenario::Gateway(options) => (capacity::gateway(options, binary), options),
-        Scenario::Moves(options) => (moves::run(options, binary), &options.load),
+        Scenario::Nodes(options) => (capacity::compare_node_counts(options, binary), options),
+        Scenario::Lanes(options) => (capacity::compare_lane_counts(options, binary), options),
+        Scenario::Gateway(options) => (capacity::compare_gateway_with_leader(options, binary), options),
+        Scenario::Moves(options) => (replica_moves::run(options, binary), &options.load),
         Scenario::Regions(options) => (regions::run(options, binary), &options.load),
         Scenario::Shards(options) => (shards::run(options, binary), &options.load),
     };
-    report.text = format!("{}\n\n{}", report.text.trim_end(), crate::table::markdown(&report.rows));
+    report.text = format!("{}\n\n{}", report.text.trim_end(), crate::table::format_markdown(&report.rows));
     report.print(&load.run);
 }

@@ -5,11 +5,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use clap::{Args, value_parser};
-use harness::{GRANTED, REFUSED};
+use harness::{STATUS_GRANTED, STATUS_REFUSED};
 
 use super::LoadOptions;
-use super::case::{self, Load, Route};
-use super::shop::{PLENTY, Shop};
+use super::case::{self, Load, ReserveEndpoint};
+use super::fixture::{AMPLE_STOCK, ClusterFixture};
 use crate::cluster::Topology;
 use crate::report::Report;
 
@@ -35,51 +35,65 @@ pub(crate) struct Options {
 }
 
 pub(super) fn run(Options { load: options, round_trips }: &Options, binary: &Path) -> Report {
-    let mut shops = Vec::from_iter(round_trips.iter().map(|&round_trip| start(options, binary, round_trip)));
+    let mut fixtures =
+        Vec::from_iter(round_trips.iter().map(|&round_trip| start_cluster(options, binary, round_trip)));
     let mut loads = Vec::new();
-    for (outcome, status) in [("holds", GRANTED), ("refusals", REFUSED)] {
-        let create = |shop: &Shop| match status {
-            GRANTED => shop.create_products("plenty", 1, PLENTY, 1),
-            _ => shop.create_sold_out_product(1),
+    for (outcome, expected_status) in [("holds", STATUS_GRANTED), ("refusals", STATUS_REFUSED)] {
+        let create = |fixture: &ClusterFixture| match expected_status {
+            STATUS_GRANTED => fixture.create_products("plenty", 1, AMPLE_STOCK, 1),
+            _ => fixture.create_sold_out_product(1),
         };
-        let products = Vec::from_iter(shops.iter().map(create));
+        let products = Vec::from_iter(fixtures.iter().map(create));
         // The clients' nodes are given as offsets from the leader's number. Offset 1 is in another zone.
-        let places = [
-            (Route::Single, "at the leader", 0..1),
-            (Route::Single, "in another zone", 1..2),
-            (Route::Batch, "in all zones", 0..NODES),
+        let client_locations = [
+            (ReserveEndpoint::Single, "at the leader", 0..1),
+            (ReserveEndpoint::Single, "in another zone", 1..2),
+            (ReserveEndpoint::Batch, "in all zones", 0..NODES),
         ];
-        for (route, place, offsets) in places {
-            for (shop, products) in shops.iter().zip(&products) {
-                let nodes =
-                    offsets.clone().map(|offset| (shop.shards[0].leader() + offset) % NODES).collect();
-                let load = Load { products: products.clone(), status, route, nodes };
-                loads.push((format!("{} {outcome} {place}, {}", route.name(), shop.name), shop, load));
+        for (endpoint, location, offsets) in client_locations {
+            for (fixture, products) in fixtures.iter().zip(&products) {
+                let nodes = offsets
+                    .clone()
+                    .map(|offset| (fixture.initial_shards[0].leader() + offset) % NODES)
+                    .collect();
+                let load = Load { products: products.clone(), expected_status, endpoint, nodes };
+                loads.push((
+                    format!("{} {outcome} {location}, {}", endpoint.name(), fixture.name),
+                    fixture,
+                    load,
+                ));
             }
         }
     }
-    let cases = case::alternate(&loads, options);
-    let groups = cases.chunks(shops.len()).zip(loads.chunks(shops.len()));
-    let batched = groups.filter(|(_, loads)| loads[0].2.route == Route::Batch);
-    let rows =
-        batched.flat_map(|(cases, _)| cases[1..].iter().map(|case| case.rate_row(&cases[0], ""))).collect();
-    let report = case::finish(&mut shops, &cases, rows);
-    for shop in &mut shops {
-        assert_eq!(shop.elections(), 0, "{}: elections without a failure\n{}", shop.name, report.text);
+    let cases = case::measure_in_alternating_rounds(&loads, options);
+    let groups = cases.chunks(fixtures.len()).zip(loads.chunks(fixtures.len()));
+    let batched = groups.filter(|(_, loads)| loads[0].2.endpoint == ReserveEndpoint::Batch);
+    let rows = batched
+        .flat_map(|(cases, _)| cases[1..].iter().map(|case| case.throughput_ratio_row(&cases[0], "")))
+        .collect();
+    let report = case::audit_and_report(&mut fixtures, &cases, rows);
+    for fixture in &mut fixtures {
+        assert_eq!(
+            fixture.count_elections(),
+            0,
+            "{}: elections without a failure\n{}",
+            fixture.name,
+            report.text
+        );
     }
     report
 }
 
-fn start(options: &LoadOptions, binary: &Path, round_trip_ms: u64) -> Shop {
+fn start_cluster(options: &LoadOptions, binary: &Path, round_trip_ms: u64) -> ClusterFixture {
     let topology = options.topology(NODES, NODES);
     // The round trip must be shorter than three quarters of the heartbeat interval.
     let heartbeat_ms = options.heartbeat_ms.unwrap_or(topology.heartbeat_ms.max(2 * round_trip_ms));
     let topology = Topology { zones: Some(ZONES), heartbeat_ms, ..topology };
     let name = format!("{round_trip_ms} ms (heartbeat {heartbeat_ms} ms)");
-    let shop = Shop::start(name, binary, topology, Some(Duration::from_millis(round_trip_ms)));
-    for shard in &shop.shards {
+    let fixture = ClusterFixture::start(name, binary, topology, Some(Duration::from_millis(round_trip_ms)));
+    for shard in &fixture.initial_shards {
         let zones = BTreeSet::from_iter(shard.members().map(|node| topology.zone(node)));
         assert_eq!(zones.len(), usize::from(ZONES), "a shard lacks a replica in some zone");
     }
-    shop
+    fixture
 }

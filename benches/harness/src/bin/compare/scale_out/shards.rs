@@ -11,9 +11,9 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::LoadOptions;
-use super::case::{self, Case, Load, Round};
-use super::shop::{PLENTY, Shop};
-use crate::cluster::NODES;
+use super::case::{self, Load, LoadCase, RoundResult};
+use super::fixture::{AMPLE_STOCK, ClusterFixture};
+use crate::cluster::DEFAULT_NODE_COUNT;
 use crate::report::Report;
 
 #[derive(Args)]
@@ -34,7 +34,7 @@ pub(crate) struct Options {
 
 /// One run of a cluster. CPU and memory are means over the nodes.
 #[derive(Serialize)]
-struct Sample {
+struct ClusterMeasurement {
     start_seconds: f64,
     idle_percent_of_core: f64,
     idle_mib: f64,
@@ -45,8 +45,8 @@ struct Sample {
 }
 
 pub(super) fn run(Options { load: options, counts }: &Options, binary: &Path) -> Report {
-    let case = |count| Case { name: format!("batched holds, {count} shards"), rounds: Vec::new() };
-    let (mut cases, mut samples): (Vec<Case>, Vec<Vec<Sample>>) =
+    let case = |count| LoadCase { name: format!("batched holds, {count} shards"), rounds: Vec::new() };
+    let (mut cases, mut samples): (Vec<LoadCase>, Vec<Vec<ClusterMeasurement>>) =
         counts.iter().map(|count| (case(count), Vec::new())).unzip();
     let mut order = Vec::from_iter(0..counts.len());
     for _ in 0..options.run.rounds() {
@@ -63,7 +63,7 @@ pub(super) fn run(Options { load: options, counts }: &Options, binary: &Path) ->
                     |---|---|---|---|---|---|"
         .to_owned();
     for (count, samples) in counts.iter().zip(&samples) {
-        let median = |value: fn(&Sample) -> f64| min_median_max(samples, value)[1];
+        let median = |value: fn(&ClusterMeasurement) -> f64| min_median_max(samples, value)[1];
         text += &format!(
             "\n| {count} | {:.1} | {:.1} | {:.0} | {} | {:.0} |",
             median(|sample| sample.start_seconds),
@@ -75,40 +75,45 @@ pub(super) fn run(Options { load: options, counts }: &Options, binary: &Path) ->
     }
     let results =
         counts.iter().zip(&samples).map(|(count, samples)| json!({ "count": count, "rounds": samples }));
-    let rows = cases[1..].iter().map(|case| case.rate_row(&cases[0], "")).collect();
+    let rows = cases[1..].iter().map(|case| case.throughput_ratio_row(&cases[0], "")).collect();
     Report::join([
         case::report(&cases),
         Report { text, json: json!({ "shards": Vec::from_iter(results) }), rows },
     ])
 }
 
-fn measure(options: &LoadOptions, binary: &Path, count: u16) -> (Sample, Round) {
-    let mut shop = Shop::start(format!("{count} shards"), binary, options.topology(NODES, count), None);
-    let (duration, nodes) = (options.run.round_duration(), f64::from(NODES));
-    let (cpu_before, idle_since) = (shop.cluster.cpu_seconds(), Instant::now());
+fn measure(options: &LoadOptions, binary: &Path, count: u16) -> (ClusterMeasurement, RoundResult) {
+    let mut fixture = ClusterFixture::start(
+        format!("{count} shards"),
+        binary,
+        options.topology(DEFAULT_NODE_COUNT, count),
+        None,
+    );
+    let (duration, nodes) = (options.run.round_duration(), f64::from(DEFAULT_NODE_COUNT));
+    let (cpu_before, idle_since) = (fixture.cluster.cpu_seconds(), Instant::now());
     std::thread::sleep(duration);
-    let idle_cores = (shop.cluster.cpu_seconds() - cpu_before) / idle_since.elapsed().as_secs_f64();
+    let idle_cores = (fixture.cluster.cpu_seconds() - cpu_before) / idle_since.elapsed().as_secs_f64();
 
-    let load = Load::batched_holds(&shop, shop.create_products("plenty", count, PLENTY, 1));
+    let load = Load::batched_holds(&fixture, fixture.create_products("plenty", count, AMPLE_STOCK, 1));
     let round = {
-        let mut run = load.connect(&shop, options);
+        let mut run = load.connect(&fixture, options);
         // The first round is a warm-up.
         run(duration);
         run(duration)
     };
     assert!(round.attempts > 0, "{count} shards: no hold was granted");
-    shop.wait_until_idle();
-    let (elections, leader) = (shop.elections(), shop.wait_for_leaders()[0].leader());
+    fixture.wait_until_idle();
+    let (elections, leader) = (fixture.count_elections(), fixture.wait_for_leaders()[0].leader());
 
     let killed_at = Instant::now();
-    shop.kill(leader);
-    shop.hold_each(&load.products);
+    fixture.kill(leader);
+    fixture.reserve_one_of_each(&load.products);
     let failover_ms = killed_at.elapsed().as_secs_f64() * 1e3;
-    shop.audit();
-    let sample = Sample {
-        start_seconds: shop.start_time.as_secs_f64(),
+    fixture.assert_audit_clean();
+    let sample = ClusterMeasurement {
+        start_seconds: fixture.startup_duration.as_secs_f64(),
         idle_percent_of_core: 100.0 * idle_cores / nodes,
-        idle_mib: shop.idle_mib.iter().sum::<f64>() / nodes,
+        idle_mib: fixture.idle_mib.iter().sum::<f64>() / nodes,
         elections,
         failover_ms,
     };

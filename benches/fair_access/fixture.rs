@@ -1,0 +1,133 @@
+//! The cluster under test and the operator's requests.
+
+use std::time::{Duration, SystemTime};
+
+use cluster::{ApiRequest, Cluster, ClusterSettings, NODES, Product, TestBeacon, let_time_pass, wait_until};
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use crate::connection::Connection;
+
+/// The shard of every product.
+const SHARD: u16 = 0;
+const WAIT_TIMEOUT: Duration = Duration::from_secs(600);
+/// A delay until a queue opens that is longer than any run. The scenario brings the opening forward once all
+/// buyers have joined.
+pub(crate) const DISTANT_OPENING_DELAY: Duration = Duration::from_secs(86_400);
+
+pub(crate) struct ClusterFixture {
+    pub(crate) cluster: Cluster,
+}
+
+impl ClusterFixture {
+    pub(crate) async fn start() -> ClusterFixture {
+        let beacon = Some(TestBeacon::start());
+        // The default of a real cluster.
+        let segment_bytes = 64 << 20;
+        ClusterFixture {
+            cluster: Cluster::start(ClusterSettings {
+                beacon,
+                segment_bytes,
+                ..ClusterSettings::whole_machine()
+            })
+            .await,
+        }
+    }
+
+    /// Opens `count` connections, spread evenly over the nodes.
+    pub(crate) async fn connect(&self, count: usize) -> Vec<Connection> {
+        let mut connections = Vec::new();
+        for node in self.cluster.nodes.iter().cycle().take(count) {
+            connections.push(Connection::open(node.http).await);
+        }
+        connections
+    }
+
+    /// Creates a product with a limit of one unit per buyer. Returns its id, which is also the name of its
+    /// group.
+    pub(crate) async fn add_product(&self, name: &str, stock: u64, fields: Value) -> String {
+        let product = Product::on_shard(SHARD, name, stock);
+        let response = self.cluster.api.put_product_with_fields(&product, fields).await;
+        assert!(response.is_success(), "{response:?}");
+        product.id
+    }
+
+    pub(crate) async fn call_as_admin(&self, request: ApiRequest) -> Value {
+        let response = self.cluster.api.call(1, &request.with_admin_token()).await;
+        assert!(response.is_success(), "{response:?}");
+        response.body
+    }
+
+    /// Returns the group's access object: its mode, and the state of its queue, draw and waitlists.
+    pub(crate) async fn get_access(&self, group: &str) -> Value {
+        self.call_as_admin(ApiRequest::get(format!("/v1/groups/{group}/access"))).await
+    }
+
+    pub(crate) async fn set_access(&self, group: &str, settings: Value) -> Value {
+        self.call_as_admin(ApiRequest::new(Method::PUT, format!("/v1/groups/{group}/access")).body(settings))
+            .await
+    }
+
+    /// Sets a queue's settings. Buyers keep their places if it has not opened yet.
+    pub(crate) async fn set_queue(
+        &self,
+        group: &str,
+        max_active: u64,
+        admission_seconds: u64,
+        opens_at: SystemTime,
+    ) {
+        let settings = json!({
+            "mode": "queue", "max_active": max_active, "admission_seconds": admission_seconds,
+            "opens_at": format_rfc3339(opens_at),
+        });
+        self.set_access(group, settings).await;
+    }
+
+    /// Starts a draw (lottery). Returns the time at which the randomness beacon publishes the round that
+    /// decides it.
+    pub(crate) async fn start_draw(
+        &self,
+        group: &str,
+        closes_at: SystemTime,
+        delay_seconds: u64,
+    ) -> SystemTime {
+        let settings = json!({ "mode": "draw", "closes_at": format_rfc3339(closes_at), "draw_delay_seconds": delay_seconds });
+        cluster::timestamp_field(&self.set_access(group, settings).await["draw"], "round_due_at").unwrap()
+    }
+
+    /// Waits until the group's access object satisfies `condition`.
+    pub(crate) async fn wait_for_access(
+        &self,
+        group: &str,
+        description: &str,
+        condition: impl Fn(&Value) -> bool,
+    ) {
+        wait_until(description, WAIT_TIMEOUT, || async { condition(&self.get_access(group).await) }).await;
+    }
+
+    /// Returns the sum of the Raft terms of all shards, which every election raises.
+    pub(crate) async fn raft_term_sum(&self) -> u64 {
+        let mut highest = 0;
+        for node in NODES {
+            let shards = self.cluster.api.shards(node).await.expect("the node responds");
+            highest = highest.max(shards.iter().map(|shard| shard.term).sum());
+        }
+        highest
+    }
+}
+
+pub(crate) fn format_rfc3339(time: SystemTime) -> String {
+    humantime::format_rfc3339_millis(time).to_string()
+}
+
+pub(crate) fn time_until(time: SystemTime) -> Duration {
+    time.duration_since(SystemTime::now()).unwrap_or_default()
+}
+
+pub(crate) async fn sleep_until(time: SystemTime) {
+    let_time_pass(time_until(time)).await;
+}
+
+pub(crate) fn json_f64(value: &Value) -> f64 {
+    value.as_f64().unwrap()
+}

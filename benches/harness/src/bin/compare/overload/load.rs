@@ -1,0 +1,199 @@
+//! A crowd of clients that try to reserve a sold-out product without pause, on one node.
+
+use std::cell::Cell;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::rc::Rc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use futures_util::{StreamExt, stream};
+use harness::{STATUS_REFUSED, ServerProcess, http_client, zero_padded_digits};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use serde::Serialize;
+use serde_json::json;
+use tokio::runtime::{Builder, Runtime};
+use tokio::task::{LocalSet, spawn_blocking, spawn_local};
+
+use super::client::ReconnectingClient;
+
+/// The default of `limits.connections`, and the file descriptors that a node keeps for other uses.
+const DEFAULT_CONNECTION_LIMIT: usize = 20_000;
+const NODE_RESERVED_FDS: usize = 1_024;
+/// File descriptors of this process that the crowd leaves for payers and for the harness.
+const OWN_RESERVED_FDS: usize = 150;
+/// Number of clients that connect at a time before a run. This many fit in any listen backlog.
+const CONCURRENT_CONNECTS_MAX: usize = 100;
+/// Time from the crowd's start until it is measured.
+const WARM_UP: Duration = Duration::from_secs(1);
+
+/// Makes buyers and idempotency keys unique.
+static NEXT_BUYER_NUMBER: AtomicU64 = AtomicU64::new(0);
+
+/// A cluster with its limits on, and the products `gone` (sold out) and `plenty` (in stock).
+pub(super) struct ClusterFixture {
+    server: ServerProcess,
+    pub(super) address: SocketAddr,
+    pub(super) service_token: String,
+    /// The connection limit in effect, which the open file limit can lower.
+    pub(super) connections_max: usize,
+    /// The largest crowd that the open file limit allows.
+    pub(super) clients_max: usize,
+}
+
+/// Outcomes per second.
+#[derive(Clone, Copy, Default, Serialize)]
+pub(super) struct OutcomeRates {
+    /// `sold_out` responses: the attempts that the cluster decided.
+    pub(super) refusals: f64,
+    /// Other responses, such as `overloaded`.
+    pub(super) shed: f64,
+    /// Requests without a response.
+    pub(super) lost: f64,
+    pub(super) reconnects: f64,
+}
+
+impl ClusterFixture {
+    /// Starts the cluster with these `limits.connections` and `limits.in_flight`. `None` keeps the default.
+    pub(super) fn start(
+        binary: &Path,
+        connections: Option<usize>,
+        in_flight: Option<usize>,
+    ) -> ClusterFixture {
+        let hard_limit = getrlimit(Resource::Nofile).maximum;
+        setrlimit(Resource::Nofile, Rlimit { current: hard_limit, maximum: hard_limit }).unwrap();
+        let fds = hard_limit.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap());
+        let limits =
+            [("FLASHSALE__LIMITS__CONNECTIONS", connections), ("FLASHSALE__LIMITS__IN_FLIGHT", in_flight)];
+        let limits: Vec<_> =
+            limits.iter().filter_map(|&(name, value)| Some((name, value?.to_string()))).collect();
+        let settings: Vec<_> = limits.iter().map(|(name, value)| (*name, value.as_str())).collect();
+        // `ServerProcess::start_cluster_with_flags` adds `--limits` itself if a limit is set.
+        let server = ServerProcess::start_cluster_with_flags(
+            binary,
+            if settings.is_empty() { &["--limits"] } else { &[] },
+            &settings,
+        );
+        let address = server.addresses[0];
+        for (id, stock) in [("gone", 0), ("plenty", 1_000_000)] {
+            let price = json!({ "amount": 1_999, "currency": "usd" });
+            let product = json!({ "name": id, "price": price, "stock": stock, "payment": "provider" });
+            let request = http_client().put(format!("http://{address}/v1/products/{id}")).json(&product);
+            request.bearer_auth(server.admin_token()).send().unwrap().error_for_status().unwrap();
+        }
+        ClusterFixture {
+            address,
+            service_token: server.token("service"),
+            connections_max: connections
+                .unwrap_or(DEFAULT_CONNECTION_LIMIT)
+                .min(fds.saturating_sub(NODE_RESERVED_FDS)),
+            clients_max: fds - OWN_RESERVED_FDS,
+            server,
+        }
+    }
+
+    /// Returns a request from the shop's backend on behalf of `buyer`. The buyer's id is also the idempotency
+    /// key.
+    pub(super) fn format_request(&self, path: &str, buyer: &str, body: &str) -> String {
+        format!(
+            "POST {path} HTTP/1.1\r\nhost: shop\r\nauthorization: Bearer {}\r\nbuyer-id: {buyer}\r\n\
+             idempotency-key: {buyer}\r\ncontent-type: application/json\r\ncontent-length: {}\r\n\r\n{body}",
+            self.service_token,
+            body.len()
+        )
+    }
+
+    /// Measures a crowd of `count` clients for `duration`. Runs `meanwhile` on another thread from the start
+    /// of the measurement, and keeps up the load until `meanwhile` returns.
+    pub(super) fn run_load<T: Send + 'static>(
+        &self,
+        count: usize,
+        duration: Duration,
+        concurrent_work: impl FnOnce() -> T + Send + 'static,
+    ) -> (OutcomeRates, T) {
+        assert!(count <= self.clients_max, "{count} clients exceed the open file limit; raise `ulimit -Hn`");
+        self.server.wait_until_idle();
+        let template = ReserveTemplate::new(self);
+        let totals = Rc::new(Cell::new(OutcomeRates::default()));
+        LocalSet::new().block_on(&current_thread_runtime(), async {
+            let connect = async |index| {
+                let (mut client, mut template) = (ReconnectingClient::new(self.address), template.clone());
+                if index < self.connections_max {
+                    client.send(template.next_request()).await.unwrap();
+                }
+                (client, template)
+            };
+            let clients: Vec<_> =
+                stream::iter(0..count).map(connect).buffer_unordered(CONCURRENT_CONNECTS_MAX).collect().await;
+            for (client, template) in clients {
+                spawn_local(send_in_loop(client, template, Rc::clone(&totals)));
+            }
+            tokio::time::sleep(WARM_UP.min(duration)).await;
+            totals.take();
+            let (started_at, concurrent_task) = (Instant::now(), spawn_blocking(concurrent_work));
+            tokio::time::sleep(duration).await;
+            let (OutcomeRates { refusals, shed, lost, reconnects }, elapsed) =
+                (totals.get(), started_at.elapsed());
+            let [refusals, shed, lost, reconnects] =
+                [refusals, shed, lost, reconnects].map(|total| total / elapsed.as_secs_f64());
+            (OutcomeRates { refusals, shed, lost, reconnects }, concurrent_task.await.unwrap())
+        })
+    }
+}
+
+pub(super) fn current_thread_runtime() -> Runtime {
+    Builder::new_current_thread().enable_all().build().unwrap()
+}
+
+/// Returns a new buyer id.
+pub(super) fn next_buyer_id() -> [u8; 12] {
+    zero_padded_digits(NEXT_BUYER_NUMBER.fetch_add(1, Ordering::Relaxed))
+}
+
+/// A reservation request whose buyer and idempotency key are overwritten in place.
+#[derive(Clone)]
+struct ReserveTemplate {
+    bytes: Vec<u8>,
+    buyer_offsets: Vec<usize>,
+}
+
+impl ReserveTemplate {
+    fn new(fixture: &ClusterFixture) -> ReserveTemplate {
+        let placeholder = "#".repeat(next_buyer_id().len());
+        let text =
+            fixture.format_request("/v1/products/gone/reservations", &placeholder, r#"{"quantity":1}"#);
+        let buyer_offsets = text.match_indices(&placeholder).map(|(offset, _)| offset).collect();
+        ReserveTemplate { bytes: text.into_bytes(), buyer_offsets }
+    }
+
+    fn next_request(&mut self) -> &[u8] {
+        let buyer = next_buyer_id();
+        for &offset in &self.buyer_offsets {
+            self.bytes[offset..][..buyer.len()].copy_from_slice(&buyer);
+        }
+        &self.bytes
+    }
+}
+
+/// Sends attempts until the task is dropped. Ignores `Retry-After`.
+async fn send_in_loop(
+    mut client: ReconnectingClient,
+    mut template: ReserveTemplate,
+    totals: Rc<Cell<OutcomeRates>>,
+) {
+    loop {
+        let result = client.send(template.next_request()).await;
+        let mut counts = totals.get();
+        match result {
+            Ok(STATUS_REFUSED) => counts.refusals += 1.0,
+            Ok(_) => counts.shed += 1.0,
+            Err(_) => counts.lost += 1.0,
+        }
+        counts.reconnects += f64::from(!client.is_connected());
+        totals.set(counts);
+        if result.is_err() {
+            // A failure without I/O would otherwise keep the other tasks from running.
+            tokio::task::yield_now().await;
+        }
+    }
+}

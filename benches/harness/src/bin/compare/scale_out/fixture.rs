@@ -1,0 +1,317 @@
+//! A running cluster, its products, and the number of holds that its audit must find.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use harness::{STATUS_GRANTED, cpu_time, http_client};
+use procfs::process::Process;
+use reqwest::Method;
+use reqwest::blocking::Client;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use super::delay_proxy::DelayProxies;
+use crate::cluster::{Cluster, Topology};
+use crate::report::{Report, format_thousands};
+
+/// More stock than a run can reserve, but within the per-product maximum.
+pub(super) const AMPLE_STOCK: u64 = 999_000_000;
+/// Time limit for each wait and each retried request.
+pub(super) const WAIT_TIMEOUT: Duration = Duration::from_secs(300);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Delay before a failed hold is retried. It is short, because it adds to the measured failover time.
+const RETRY_INTERVAL: Duration = Duration::from_millis(10);
+/// How long the leaders must stay unchanged to count as stable. It is longer than a leader waits before it
+/// transfers leadership to the preferred node.
+const STABLE_DURATION: Duration = Duration::from_secs(4);
+const CREATE_THREADS: usize = 16;
+const BATCH_SIZE_MAX: usize = 1_000;
+
+pub(super) struct ClusterFixture {
+    pub(super) name: String,
+    pub(super) cluster: Cluster,
+    /// Time from starting the nodes until all were ready and every shard had a leader.
+    pub(super) startup_duration: Duration,
+    /// The shards before any load.
+    pub(super) initial_shards: Vec<ShardStatus>,
+    /// The resident memory of each node before any load, in MiB.
+    pub(super) idle_mib: Vec<f64>,
+    granted_holds: Cell<u64>,
+    /// Attempts that should have been granted and failed. Each may have created a hold.
+    failed_holds: Cell<u64>,
+    client: Client,
+    /// The node that gets the admin requests.
+    admin_node: u16,
+    _proxies: Option<DelayProxies>,
+    _dir: TempDir,
+}
+
+#[derive(Deserialize, PartialEq)]
+pub(super) struct ShardStatus {
+    leader: Option<u16>,
+    term: u64,
+    members: Vec<ShardMember>,
+}
+
+#[derive(Deserialize, PartialEq)]
+struct ShardMember {
+    node: u16,
+}
+
+impl ShardStatus {
+    /// Returns the leader's node number, which is one less than its node id.
+    pub(super) fn leader(&self) -> u16 {
+        self.leader.unwrap() - 1
+    }
+
+    /// Returns the members' node numbers.
+    pub(super) fn members(&self) -> impl Iterator<Item = u16> {
+        self.members.iter().map(|member| member.node - 1)
+    }
+}
+
+impl ClusterFixture {
+    /// Starts a cluster with `round_trip` between its zones, and waits until its leaders are balanced and
+    /// stable.
+    pub(super) fn start(
+        name: String,
+        binary: &Path,
+        topology: Topology,
+        round_trip: Option<Duration>,
+    ) -> ClusterFixture {
+        let (dir, client) = (tempfile::tempdir().unwrap(), http_client());
+        let mut cluster = Cluster::create(binary, dir.path().join("cluster"), topology);
+        let peers = topology.initial_nodes().map(|node| cluster.peer_address(node));
+        let proxies = round_trip.map(|round_trip| DelayProxies::start(peers, round_trip / 2));
+        let started_at = Instant::now();
+        for node in topology.initial_nodes() {
+            let proxied_peers =
+                topology.initial_nodes().zip(proxies.iter().flat_map(|proxies| proxies.addresses.clone()));
+            let peers_in_other_zones =
+                proxied_peers.filter(|&(peer, _)| topology.zone(peer) != topology.zone(node));
+            cluster.start_node(node, &Vec::from_iter(peers_in_other_zones));
+        }
+        let mut fixture = ClusterFixture {
+            name,
+            cluster,
+            startup_duration: Duration::ZERO,
+            initial_shards: Vec::new(),
+            idle_mib: Vec::new(),
+            granted_holds: Cell::new(0),
+            failed_holds: Cell::new(0),
+            client,
+            admin_node: 0,
+            _proxies: proxies,
+            _dir: dir,
+        };
+        topology.initial_nodes().for_each(|node| fixture.wait_for_probe(node, "readyz"));
+        fixture.wait_for_leaders();
+        fixture.startup_duration = started_at.elapsed();
+        fixture.wait_until_balanced();
+        fixture.idle_mib = fixture.resident_mib();
+        fixture
+    }
+
+    fn wait_for<T>(&mut self, description: &str, mut poll: impl FnMut(&ClusterFixture) -> Option<T>) -> T {
+        let deadline = Instant::now() + WAIT_TIMEOUT;
+        loop {
+            if let Some(value) = poll(self) {
+                return value;
+            }
+            self.cluster.assert_running();
+            assert!(Instant::now() < deadline, "{}: timed out waiting for {description}", self.name);
+            std::thread::sleep(POLL_INTERVAL);
+        }
+    }
+
+    pub(super) fn wait_for_probe(&mut self, node: u16, probe: &str) {
+        let url = format!("http://{}/{probe}", self.cluster.http_address(node));
+        self.wait_for(&url, |fixture| fixture.client.get(&url).send().ok()?.error_for_status().ok());
+    }
+
+    pub(super) fn wait_for_leaders(&mut self) -> Vec<ShardStatus> {
+        self.wait_for("a leader of every shard", ClusterFixture::read_shards)
+    }
+
+    fn wait_until_balanced(&mut self) {
+        let storage_nodes = self.cluster.topology.storage_nodes;
+        let leaders_per_node_min = usize::from(self.cluster.topology.shards / storage_nodes);
+        self.initial_shards = self.wait_for("balanced and stable leaders", |fixture| {
+            let shards = fixture.read_shards()?;
+            let shards_led_by = |node| shards.iter().filter(|shard| shard.leader() == node).count();
+            if !(0..storage_nodes)
+                .all(|node| (leaders_per_node_min..=leaders_per_node_min + 1).contains(&shards_led_by(node)))
+            {
+                return None;
+            }
+            std::thread::sleep(STABLE_DURATION);
+            fixture.read_shards().filter(|later| *later == shards)
+        });
+    }
+
+    /// Returns the shards if all have a leader.
+    fn read_shards(&self) -> Option<Vec<ShardStatus>> {
+        let mut status = self.admin_caller()(Method::GET, "cluster", None);
+        let shards: Vec<ShardStatus> = serde_json::from_value(status["shards"].take()).unwrap();
+        let shards_with_leader = shards.iter().filter(|shard| shard.leader.is_some()).count();
+        (shards_with_leader == usize::from(self.cluster.topology.shards)).then_some(shards)
+    }
+
+    /// Returns a function that sends an admin request and can be shared by threads. It retries after a 5xx
+    /// response, so the endpoint must be idempotent.
+    fn admin_caller(&self) -> impl Fn(Method, &str, Option<Value>) -> Value + Sync {
+        let (client, token) = (&self.client, &self.cluster.admin_token);
+        let address = self.cluster.http_address(self.admin_node);
+        move |method, path, body| {
+            let (url, deadline) = (format!("http://{address}/v1/{path}"), Instant::now() + WAIT_TIMEOUT);
+            loop {
+                let request = client.request(method.clone(), &url).bearer_auth(token).timeout(WAIT_TIMEOUT);
+                let response = body.iter().fold(request, |request, body| request.json(body)).send().unwrap();
+                if response.status().is_success() {
+                    return response.json().unwrap();
+                }
+                let can_retry = response.status().is_server_error() && Instant::now() < deadline;
+                assert!(can_retry, "{url}: {:?}", response.text());
+                std::thread::sleep(POLL_INTERVAL);
+            }
+        }
+    }
+
+    /// Creates a product on each of the first `count` shards, and returns their ids, which start with
+    /// `prefix`.
+    pub(super) fn create_products(&self, prefix: &str, count: u16, stock: u64, lanes: u16) -> Vec<String> {
+        let mut ids = product_ids(prefix, self.cluster.topology.shards);
+        ids.truncate(count.into());
+        let price = json!({ "amount": 1_999, "currency": "usd" });
+        // No hold expires before the audit.
+        let terms = json!({
+            "name": prefix, "price": price, "stock": stock, "lanes": lanes, "payment": "external", "hold_seconds": 86_400
+        });
+        let admin = self.admin_caller();
+        let put = |id: &String| drop(admin(Method::PUT, &format!("products/{id}"), Some(terms.clone())));
+        std::thread::scope(|scope| {
+            for chunk in ids.chunks(ids.len().div_ceil(CREATE_THREADS)) {
+                scope.spawn(|| chunk.iter().for_each(put));
+            }
+        });
+        ids
+    }
+
+    /// Creates a product on shard 0 and reserves all its units. Returns its id as the only element.
+    pub(super) fn create_sold_out_product(&self, lanes: u16) -> Vec<String> {
+        const STOCK: usize = 600;
+        let ids = self.create_products("sold-out", 1, STOCK as u64, lanes);
+        self.reserve_one_of_each(&vec![ids[0].clone(); STOCK]);
+        ids
+    }
+
+    /// Reserves a unit for each element of `products`, and retries until all are granted. Do not pass the
+    /// same product to two calls: every call uses the same buyers and idempotency keys.
+    pub(super) fn reserve_one_of_each(&self, products: &[String]) {
+        let attempt = |(index, product)| json!({ "product_id": product, "buyer_id": format!("first-{index}"), "idempotency_key": "1", "quantity": 1 });
+        let (admin, deadline) = (self.admin_caller(), Instant::now() + WAIT_TIMEOUT);
+        let mut pending: Vec<Value> = products.iter().enumerate().map(attempt).collect();
+        while !pending.is_empty() {
+            let batch = pending.split_off(pending.len().saturating_sub(BATCH_SIZE_MAX));
+            let unsent = pending.len();
+            let response = admin(Method::POST, "reservations/batch", Some(json!({ "attempts": batch })));
+            for (index, attempt) in batch.into_iter().enumerate() {
+                let result = &response["results"][index];
+                if result["status"] != STATUS_GRANTED {
+                    let can_retry = result["status"].as_u64() >= Some(500) && Instant::now() < deadline;
+                    assert!(can_retry, "{}: {attempt} got {result}", self.name);
+                    pending.push(attempt);
+                }
+            }
+            if pending.len() > unsent {
+                std::thread::sleep(RETRY_INTERVAL);
+            }
+        }
+        self.record_holds(products.len() as u64, 0);
+    }
+
+    pub(super) fn record_holds(&self, granted: u64, failed: u64) {
+        self.granted_holds.set(self.granted_holds.get() + granted);
+        self.failed_holds.set(self.failed_holds.get() + failed);
+    }
+
+    pub(super) fn granted_holds(&self) -> u64 {
+        self.granted_holds.get()
+    }
+
+    /// Kills `node`, and sends further admin requests to another node.
+    pub(super) fn kill(&mut self, node: u16) {
+        self.admin_node = u16::from(node == 0);
+        self.cluster.kill(node);
+    }
+
+    pub(super) fn wait_until_idle(&self) {
+        cpu_time::wait_until_idle(&self.cluster.pids(), || false);
+    }
+
+    fn resident_mib(&self) -> Vec<f64> {
+        let kib = |pid| Process::new(pid).unwrap().status().unwrap().vmrss.unwrap();
+        self.cluster.pids().into_iter().map(|pid| kib(pid) as f64 / 1_024.0).collect()
+    }
+
+    /// Returns the number of Raft terms that have begun since the cluster became stable, over all shards.
+    pub(super) fn count_elections(&mut self) -> u64 {
+        let terms = |shards: &[ShardStatus]| shards.iter().map(|shard| shard.term).sum::<u64>();
+        terms(&self.wait_for_leaders()) - terms(&self.initial_shards)
+    }
+
+    /// Panics unless the audit is clean and recounts as many holds as the clients were granted.
+    pub(super) fn assert_audit_clean(&self) {
+        let (name, audit) = (&self.name, self.admin_caller()(Method::GET, "audit", None));
+        assert!(
+            audit["ok"] == true,
+            "{name}: violations {}, not reached {}",
+            audit["violations"],
+            audit["not_reached"]
+        );
+        // A follower may lag, so use each product's highest count over its replicas.
+        let mut by_product = BTreeMap::<_, u64>::new();
+        for row in audit["products"].as_array().unwrap() {
+            let held = by_product.entry(row["product_id"].as_str()).or_default();
+            *held = row["counted_held"].as_u64().unwrap().max(*held);
+        }
+        let (held, granted, failed) =
+            (by_product.values().sum::<u64>(), self.granted_holds.get(), self.failed_holds.get());
+        assert!(
+            (granted..=granted + failed).contains(&held),
+            "{name}: the audit found {held} holds, but {granted} attempts were granted and {failed} failed"
+        );
+    }
+
+    /// Audits the cluster, and reports its elections and memory.
+    pub(super) fn audit_and_report(&mut self) -> Report {
+        let (resident_mib, elections, holds) =
+            (self.resident_mib(), self.count_elections(), self.granted_holds());
+        self.assert_audit_clean();
+        let text = format!(
+            "{}: {} holds, clean audit, {elections} elections; resident MiB by node: idle {:.0?}, finally {resident_mib:.0?}",
+            self.name,
+            format_thousands(holds as f64),
+            self.idle_mib
+        );
+        let result = json!({ "holds": holds, "elections": elections, "idle_mib": self.idle_mib, "final_mib": resident_mib });
+        Report { text, json: json!({ self.name.as_str(): result }), rows: Vec::new() }
+    }
+}
+
+/// Returns a product id for each shard, in shard order. The mapping is the same in every release.
+fn product_ids(prefix: &str, shards: u16) -> Vec<String> {
+    let (mut by_shard, mut number) = (BTreeMap::new(), 0);
+    while by_shard.len() < usize::from(shards) {
+        let id = format!("{prefix}-{number}");
+        let fnv1a = id.bytes().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
+            (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3)
+        });
+        by_shard.entry((fnv1a >> 16) % u64::from(shards)).or_insert(id);
+        number += 1;
+    }
+    by_shard.into_values().collect()
+}

@@ -1,0 +1,121 @@
+//! Measures throughput while a fourth node takes over a quarter of the replicas in a three-node cluster.
+//!
+//! Each round has a new cluster, because the holds that one round adds would make the next move longer.
+
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+
+use clap::Args;
+use harness::min_median_max;
+use serde_json::json;
+
+use super::LoadOptions;
+use super::case::{self, Load, LoadCase, RoundResult};
+use super::fixture::{AMPLE_STOCK, ClusterFixture, WAIT_TIMEOUT};
+use crate::cluster::DEFAULT_NODE_COUNT;
+use crate::report::Report;
+
+const SHARDS: u16 = 12;
+/// The new node's number.
+const SPARE_NODE: u16 = DEFAULT_NODE_COUNT;
+/// Length of the baseline, in intervals of `--seconds`.
+const BASELINE_INTERVALS: usize = 3;
+
+#[derive(Args)]
+#[command(mut_arg("rounds", |arg| arg.default_value("3")))]
+pub(crate) struct Options {
+    #[command(flatten)]
+    pub(super) load: LoadOptions,
+    /// Number of holds in the cluster before the baseline is measured.
+    #[arg(long, default_value_t = 500_000, default_value_if("quick", "true", "1000"))]
+    holds: u64,
+}
+
+pub(super) fn run(options: &Options, binary: &Path) -> Report {
+    let mut cases = ["holds before the move", "holds during the move", "holds in its slowest interval"]
+        .map(|name| LoadCase { name: name.to_owned(), rounds: Vec::new() });
+    let mut audits = Vec::new();
+    for round in 1..=options.load.run.rounds() {
+        let mut fixture = ClusterFixture::start(
+            format!("round {round}"),
+            binary,
+            options.load.topology(DEFAULT_NODE_COUNT, SHARDS),
+            None,
+        );
+        let [before, during] = measure(&mut fixture, options);
+        let slowest = during.iter().min_by(|one, other| one.rate().total_cmp(&other.rate())).unwrap();
+        for (case, round) in
+            cases.iter_mut().zip([RoundResult::join(&before), RoundResult::join(&during), slowest.clone()])
+        {
+            case.rounds.push(round);
+        }
+        let moved = fixture
+            .wait_for_leaders()
+            .iter()
+            .filter(|shard| shard.members().any(|node| node == SPARE_NODE))
+            .count();
+        assert_eq!(
+            moved,
+            usize::from(SHARDS * DEFAULT_NODE_COUNT / (DEFAULT_NODE_COUNT + 1)),
+            "replicas on the new node"
+        );
+        audits.push(fixture.audit_and_report());
+    }
+    let [before, during, slowest] = &cases;
+    let seconds @ [min, median, max] = min_median_max(&during.rounds, |round| round.seconds);
+    let moves = Report {
+        text: format!(
+            "The move took {median:.1} s ({min:.1} to {max:.1}). Its elections include leadership transfers."
+        ),
+        json: json!({ "move_seconds": seconds }),
+        rows: vec![
+            during.throughput_ratio_row(before, "at least 0.5"),
+            slowest.throughput_ratio_row(before, ""),
+        ],
+    };
+    Report::join([case::report(&cases), moves].into_iter().chain(audits))
+}
+
+/// Returns the intervals before and during the move.
+fn measure(
+    fixture: &mut ClusterFixture,
+    Options { load: options, holds }: &Options,
+) -> [Vec<RoundResult>; 2] {
+    let load = Load::batched_holds(fixture, fixture.create_products("plenty", SHARDS, AMPLE_STOCK, 1));
+    fixture.cluster.start_node(SPARE_NODE, &[]);
+    fixture.wait_for_probe(SPARE_NODE, "healthz");
+    let (mut run, interval) = (load.connect(fixture, options), options.run.round_duration());
+    while fixture.granted_holds() < *holds {
+        assert!(run(interval).attempts > 0, "the cluster grants no holds");
+    }
+    let before = (0..BASELINE_INTERVALS).map(|_| run(interval)).collect();
+    let (mut command, mut during) = (add_spare_node(fixture), Vec::new());
+    let status = loop {
+        let round = run(interval);
+        let status = command.try_wait().unwrap();
+        // Discard the interval in which the move ended, unless it is the only interval. Its time after the
+        // move would inflate the throughput.
+        during.extend((status.is_none() || during.is_empty()).then_some(round));
+        if let Some(status) = status {
+            break status;
+        }
+    };
+    assert!(status.success(), "`cluster add-node` failed with {status}");
+    [before, during]
+}
+
+fn add_spare_node(fixture: &ClusterFixture) -> Child {
+    let cluster = &fixture.cluster;
+    Command::new(&cluster.binary)
+        .args(["cluster", "add-node", &format!("{}={}", SPARE_NODE + 1, cluster.peer_address(SPARE_NODE))])
+        .args([
+            "--url",
+            &format!("http://{}", cluster.http_address(0)),
+            "--within",
+            &format!("{}s", WAIT_TIMEOUT.as_secs()),
+        ])
+        .env("FLASHSALE_TOKEN", &cluster.admin_token)
+        .stdout(Stdio::null())
+        .spawn()
+        .unwrap()
+}

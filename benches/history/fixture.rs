@@ -1,0 +1,112 @@
+//! A single node with past sales, and the requests that the benchmark times.
+
+use std::time::{Duration, Instant};
+
+use cluster::{ApiRequest, Cluster, ClusterSettings, let_time_pass, wait_until};
+use raft::data_dir::DataDirOwner;
+
+use crate::past_sales::{self, buyer_id};
+
+const NODE: u64 = 1;
+/// The defaults of `cluster.shards` and `storage.segment_bytes`.
+const SHARDS: u16 = 3;
+const SEGMENT_BYTES: u32 = 64 << 20;
+const TIMEOUT: Duration = Duration::from_secs(900);
+/// Interval between polls while a wait is being timed.
+const RETRY_INTERVAL: Duration = Duration::from_millis(1);
+/// Interval between polls during archiving. It is long, so that polling does not slow the archiving.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
+/// The step between the numbers of the buyers whose orders are listed. It is a large prime, so that
+/// consecutive requests read different pages.
+const BUYER_STRIDE: u64 = 1_000_003;
+
+pub(crate) struct NodeFixture {
+    pub(crate) order_count: u64,
+    cluster: Cluster,
+    last_buyer: u64,
+}
+
+impl NodeFixture {
+    /// Writes the node's data directory, without starting the node.
+    pub(crate) fn prepare(order_count: u64) -> NodeFixture {
+        let settings =
+            ClusterSettings { nodes: 1, segment_bytes: SEGMENT_BYTES, ..ClusterSettings::light_load() };
+        let owner = DataDirOwner { cluster: settings.name.to_owned(), node: NODE, shards: SHARDS };
+        let cluster = Cluster::prepare(settings);
+        past_sales::write_data_dir(
+            &cluster.data_dir(NODE),
+            &owner,
+            &cluster.ports.peer(NODE).to_string(),
+            order_count,
+        );
+        NodeFixture { order_count, cluster, last_buyer: 0 }
+    }
+
+    /// Starts the node with this `history.archive_after`, and returns the time until it is ready.
+    pub(crate) async fn start(&mut self, archive_after: &str) -> Duration {
+        self.cluster.set_env("FLASHSALE__HISTORY__ARCHIVE_AFTER", archive_after);
+        let started_at = Instant::now();
+        self.cluster.start_node(NODE);
+        while !self.cluster.api.is_ready(NODE).await {
+            self.wait_to_retry(started_at).await;
+        }
+        started_at.elapsed()
+    }
+
+    pub(crate) async fn stop(&mut self) {
+        assert!(self.cluster.stop(NODE).await.success());
+    }
+
+    pub(crate) fn kill(&mut self) {
+        self.cluster.kill(&[NODE]);
+    }
+
+    /// Returns the resident set size.
+    pub(crate) fn memory_mib(&mut self) -> f64 {
+        self.cluster.node(NODE).memory_bytes() as f64 / f64::from(1 << 20)
+    }
+
+    /// Lists the orders of the next buyer. Returns the time that it took, including retries while the node is
+    /// unavailable.
+    pub(crate) async fn time_next_order_list(&mut self) -> Duration {
+        self.last_buyer = (self.last_buyer + BUYER_STRIDE) % self.order_count;
+        let buyer = buyer_id(self.last_buyer);
+        let (request, started_at) =
+            (ApiRequest::get("/v1/orders").with_admin_token().buyer(&buyer), Instant::now());
+        loop {
+            let response = self.cluster.api.client.send(NODE, &request).await;
+            if let Some(response) = response.ok().filter(|response| response.is_definite()) {
+                let (elapsed, orders) = (started_at.elapsed(), &response.body["data"]);
+                assert!(orders[0]["buyer_id"] == buyer && orders[1].is_null(), "{buyer}: {response:?}");
+                return elapsed;
+            }
+            self.wait_to_retry(started_at).await;
+        }
+    }
+
+    pub(crate) async fn wait_until_archived(&self) {
+        wait_until("all orders are archived", TIMEOUT, async || {
+            let_time_pass(PROGRESS_INTERVAL).await;
+            self.cluster.api.metric_sum(NODE, "flashsale_archive_orders", "").await == Some(self.order_count)
+        })
+        .await;
+    }
+
+    /// Waits until the node has replaced the snapshots that contain the archived orders.
+    pub(crate) async fn wait_for_snapshots(&self) {
+        wait_until("the snapshots cover the whole log", TIMEOUT, async || {
+            let_time_pass(PROGRESS_INTERVAL).await;
+            self.cluster.api.shards(NODE).await.is_some_and(|shards| {
+                let mut replicas = shards.iter().map(|shard| shard.replica(NODE));
+                replicas.all(|replica| replica.is_some_and(|it| it.snapshot_index >= it.applied_index))
+            })
+        })
+        .await;
+    }
+
+    async fn wait_to_retry(&mut self, started_at: Instant) {
+        assert_eq!(self.cluster.node(NODE).try_wait(), None, "the node has exited");
+        assert!(started_at.elapsed() < TIMEOUT, "the node is still unavailable after {TIMEOUT:?}");
+        let_time_pass(RETRY_INTERVAL).await;
+    }
+}

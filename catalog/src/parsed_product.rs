@@ -1,0 +1,305 @@
+//! Parses and validates the cells of one product. Checks that need the cluster's existing products are in
+//! `plan`.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::ops::RangeInclusive;
+use std::str::FromStr;
+
+use engine::limits;
+use jiff::Timestamp;
+use serde_json::{Map, Value, json};
+
+use crate::number::{self, DecimalSeparator};
+use crate::record::{self, ProductRecord};
+use crate::report::FieldError;
+use crate::row::CellKind;
+use crate::{Layout, html, money, text, time};
+
+/// One product as parsed from a file.
+#[derive(Debug)]
+pub(crate) struct ParsedProduct {
+    pub(crate) row_number: usize,
+    /// The id to use if no product has this SKU yet.
+    pub(crate) id: String,
+    pub(crate) id_is_explicit: bool,
+    pub(crate) sku: Option<String>,
+    /// A JSON object with the fields that are sent to the API unchanged.
+    pub(crate) fields: Value,
+    pub(crate) price_text: Option<PriceText>,
+    pub(crate) currency: Option<String>,
+    pub(crate) stock: Option<u64>,
+    /// The number of units sold when `stock` was counted. Used to detect an outdated count.
+    pub(crate) expected_sold: Option<u64>,
+    pub(crate) paused: Option<bool>,
+    pub(crate) metadata: BTreeMap<String, String>,
+    pub(crate) warnings: Vec<&'static str>,
+}
+
+/// A price not yet converted to minor units, because its currency may come from the existing product.
+#[derive(Debug)]
+pub(crate) struct PriceText {
+    pub(crate) field: &'static str,
+    number: String,
+    /// The currency symbols or codes around the number and in the column's header.
+    symbols: Vec<String>,
+    separator: DecimalSeparator,
+}
+
+impl PriceText {
+    pub(crate) fn read(record: &ProductRecord<'_>, field: &'static str) -> Option<PriceText> {
+        let (number, [before, after]) = money::split_number_and_symbols(record.text(field)?);
+        let symbols = [before, after, record.header_unit(field)]
+            .into_iter()
+            .filter(|symbol| !symbol.is_empty())
+            .map(text::abbreviate)
+            .collect();
+        Some(PriceText { field, number: number.to_owned(), symbols, separator: record.separator(field) })
+    }
+
+    /// The currency that the cell or its header names.
+    pub(crate) fn currency(&self) -> Option<String> {
+        self.symbols.iter().find_map(|symbol| money::currency_for_symbol(symbol))
+    }
+
+    pub(crate) fn minor_units(&self, currency: &str) -> Result<u64, String> {
+        let code = currency.to_ascii_uppercase();
+        let decimals = money::decimal_places(currency)
+            .ok_or_else(|| format!("{code} is not an ISO 4217 currency; add a currency column"))?;
+        let amount = number::parse(&self.number, decimals, self.separator)?;
+        if let Some(symbol) = self.symbols.iter().find(|symbol| !money::accepts_symbol(currency, symbol)) {
+            return Err(format!(
+                "{symbol:?} does not match the currency {code}; remove it or correct the currency"
+            ));
+        }
+        if amount > limits::UNIT_PRICE_MAX {
+            return Err(format!(
+                "must be at most {}",
+                money::format_with_currency(limits::UNIT_PRICE_MAX, currency)
+            ));
+        }
+        Ok(amount)
+    }
+}
+
+impl ParsedProduct {
+    /// Parses the product in `record`. `option_values`, such as size and color, are appended to its name.
+    pub(crate) fn read(
+        record: &ProductRecord<'_>,
+        id: String,
+        option_values: &[&str],
+    ) -> Result<ParsedProduct, FieldError> {
+        let read_count = |field, range| {
+            record.parse(field, |text| check_range(number::parse(text, 0, record.separator(field))?, range))
+        };
+        let read_limit = |field| read_count(field, 1..=u32::MAX.into());
+        let read_time = |field| {
+            // A header such as `opens_at (UTC)` overrides --timezone.
+            let zone = Some(record.header_unit(field))
+                .filter(|name| !name.is_empty())
+                .and_then(|name| time::parse_zone(name).ok());
+            record.parse(field, |text| {
+                let time = time::parse(text, zone.as_ref().or(record.options.timezone.as_ref()));
+                format_api_time(time.map_err(|error| error.to_string())?)
+            })
+        };
+        let read_seconds = |field| {
+            record.parse(field, |text| {
+                let seconds = number::parse(text, 0, record.separator(field)).or_else(|error| {
+                    if text.contains(char::is_alphabetic) {
+                        time::parse_seconds(text).map_err(|error| error.to_string())
+                    } else {
+                        Err(error)
+                    }
+                });
+                // This is the maximum for external payment. `plan` checks the smaller maximum of the other
+                // payment modes.
+                check_range(seconds?, 1..=limits::EXTERNAL_HOLD_DURATION_MAX.0 / 1_000)
+            })
+        };
+        let name = record.parse("name", |name| {
+            let variant = option_values.join(" / ");
+            let name = if variant.is_empty() || variant == name {
+                name.to_owned()
+            } else {
+                format!("{name} - {variant}")
+            };
+            validate_as::<engine::ProductName>(&text::to_single_line(&name))
+        })?;
+        if record.text("price").is_some_and(|price| price.starts_with('{')) {
+            let message = r#"must be a number, or an object with whole minor units like {"amount": 1999, "currency": "eur"}"#;
+            return Err(("price", message.to_owned()));
+        }
+        let sku = record.parse("sku", parse_sku)?;
+        let mut warnings = Vec::new();
+        if record.cell_kind("sku") == Some(CellKind::Number) {
+            warnings.push("the SKU is stored as a number, so it has no leading zeros; store it as text if it needs them");
+        }
+        let fields = [
+            ("sku", json!(sku)),
+            ("name", json!(name)),
+            ("description", json!(read_description(record)?)),
+            ("image_url", json!(read_image_url(record, &mut warnings)?)),
+            ("payment", json!(record.parse("payment", parse_payment_mode)?)),
+            ("opens_at", json!(read_time("opens_at")?)),
+            ("closes_at", json!(read_time("closes_at")?)),
+            ("hold_seconds", json!(read_seconds("hold_seconds")?)),
+            ("max_per_buyer", json!(read_limit("max_per_buyer")?)),
+            ("max_per_buyer_in_group", json!(read_limit("max_per_buyer_in_group")?)),
+            ("buyer_can_edit", json!(record.parse("buyer_can_edit", parse_bool)?)),
+            ("require_charges", json!(record.parse("require_charges", parse_bool)?)),
+            ("waitlist", json!(record.parse("waitlist", parse_bool)?)),
+            ("offer_seconds", json!(read_seconds("offer_seconds")?)),
+            ("lanes", json!(read_count("lanes", 1..=limits::LANES_MAX.into())?)),
+        ];
+        let is_cleared = |field: &str| {
+            CLEARABLE_FIELDS.contains(&field) && record.cell_kind(field) == Some(CellKind::Null)
+        };
+        Ok(ParsedProduct {
+            row_number: record.row.number,
+            id,
+            id_is_explicit: record.text("id").is_some(),
+            sku,
+            fields: fields
+                .into_iter()
+                .filter(|(field, value)| !value.is_null() || is_cleared(field))
+                .collect(),
+            price_text: PriceText::read(record, "price"),
+            currency: record.parse("currency", money::parse_currency)?,
+            stock: read_count("stock", 0..=limits::STOCK_MAX)?,
+            expected_sold: read_count("expected_sold", 0..=limits::STOCK_MAX)?,
+            paused: read_paused(record)?.max(read_paused(&record.article_record())?),
+            metadata: read_metadata(record)?,
+            warnings,
+        })
+    }
+}
+
+/// The fields that a JSON `null` clears.
+const CLEARABLE_FIELDS: [&str; 6] =
+    ["description", "image_url", "opens_at", "closes_at", "max_per_buyer_in_group", "offer_seconds"];
+
+/// Validates text with the type that the server uses for it.
+pub(crate) fn validate_as<T: FromStr<Err: Display>>(text: &str) -> Result<String, String> {
+    text.parse::<T>().map(|_| text.to_owned()).map_err(|error| format!("must be {error}"))
+}
+
+pub(crate) fn check_range(number: u64, range: RangeInclusive<u64>) -> Result<u64, String> {
+    if range.contains(&number) {
+        Ok(number)
+    } else {
+        Err(format!("must be from {} to {}", range.start(), range.end()))
+    }
+}
+
+/// Formats a time exactly as the API does, so that times can be compared as text.
+pub(crate) fn format_api_time(time: Timestamp) -> Result<String, String> {
+    if time.as_millisecond() > 0 {
+        Ok(format!("{time:.3}"))
+    } else {
+        Err("must be after 1970-01-01".to_owned())
+    }
+}
+
+pub(crate) fn parse_payment_mode(text: &str) -> Result<String, String> {
+    match text.to_ascii_lowercase().as_str() {
+        mode @ ("provider" | "external" | "none") => Ok(mode.to_owned()),
+        _ => Err(format!("{text:?} is not a payment mode; use provider, external or none")),
+    }
+}
+
+pub(crate) fn parse_bool(text: &str) -> Result<bool, String> {
+    // Spreadsheets translate TRUE and FALSE when they save CSV.
+    match text.to_lowercase().trim_end_matches(".0") {
+        "true" | "yes" | "y" | "1" | "wahr" | "vrai" | "verdadero" => Ok(true),
+        "false" | "no" | "n" | "0" | "falsch" | "faux" | "falso" => Ok(false),
+        _ => Err(format!("{text:?} is not recognized; use true or false")),
+    }
+}
+
+fn parse_sku(text: &str) -> Result<String, String> {
+    if record::is_rounded_number(text) {
+        return Err(format!(
+            "{text:?} is a number that a spreadsheet has rounded; format the column as text and enter the SKU again"
+        ));
+    }
+    validate_as::<engine::Sku>(text)
+}
+
+/// Returns whether the `published`, `status` or `paused` column takes the product off sale, or `None` if all
+/// three are empty.
+fn read_paused(record: &ProductRecord<'_>) -> Result<Option<bool>, FieldError> {
+    let is_unpublished = |text: &str| match text.to_lowercase().as_str() {
+        "active" | "published" | "publish" | "open" | "scheduled" | "sold_out" | "closed" => Ok(false),
+        "draft" | "archived" | "unlisted" | "unpublished" | "inactive" | "private" | "pending" | "paused"
+        | "frozen" => Ok(true),
+        "-1" | "2" if record.layout == Layout::WooCommerce => Ok(true),
+        _ => parse_bool(text)
+            .map(|published| !published)
+            .map_err(|error| format!("{error}, or active or draft")),
+    };
+    Ok(record
+        .parse("published", is_unpublished)?
+        .max(record.parse("status", is_unpublished)?)
+        .max(record.parse("paused", parse_bool)?))
+}
+
+fn read_description(record: &ProductRecord<'_>) -> Result<Option<String>, FieldError> {
+    let Some(source) = record.text("description").or(record.text("summary")) else { return Ok(None) };
+    let text = match record.layout {
+        Layout::Plain => source.to_owned(),
+        // WooCommerce writes a line break as a backslash and an `n`.
+        Layout::WooCommerce => html::to_text(&source.replace("\\n", "\n")),
+        Layout::Shopify | Layout::Vendure => html::to_text(source),
+    };
+    (!text.is_empty())
+        .then(|| validate_as::<engine::LongText>(&text))
+        .transpose()
+        .map_err(|error| ("description", error))
+}
+
+fn read_image_url(
+    record: &ProductRecord<'_>,
+    warnings: &mut Vec<&'static str>,
+) -> Result<Option<String>, FieldError> {
+    let Some(urls) = record.text("variant_image").or(record.text("image_url")) else { return Ok(None) };
+    // Take the first URL of a list. A bare comma is not a separator, because it can be part of a URL.
+    let end = ["|", ", ", ",http"].iter().filter_map(|separator| urls.find(separator)).min();
+    match parse_image_url(urls[..end.unwrap_or(urls.len())].trim()) {
+        Ok(url) => Ok(Some(url)),
+        Err(error) if record.layout == Layout::Plain => Err(("image_url", error)),
+        // A shop's export may refer to files on its own disk.
+        Err(_) => {
+            warnings.push("the image is not imported because it is not an http(s) URL");
+            Ok(None)
+        }
+    }
+}
+
+/// Applies the server's URL checks: http(s), a host, a valid port and no credentials.
+fn parse_image_url(text: &str) -> Result<String, String> {
+    let uri = text.replace(|c: char| !c.is_ascii_graphic(), "_").parse::<http::Uri>().unwrap_or_default();
+    let is_plain_host = uri.authority().is_some_and(|authority| {
+        let (full, host) = (authority.as_str(), authority.host());
+        !host.is_empty() && !full.contains('@') && (full == host || authority.port().is_some())
+    });
+    if is_plain_host && matches!(uri.scheme_str(), Some("http" | "https")) {
+        validate_as::<engine::ImageUrl>(text)
+    } else {
+        Err(format!("must be {}", engine::ImageUrl::EXPECTED))
+    }
+}
+
+fn read_metadata(record: &ProductRecord<'_>) -> Result<BTreeMap<String, String>, FieldError> {
+    let object = record.parse("metadata", |text| {
+        serde_json::from_str::<Map<String, Value>>(text)
+            .map_err(|_| "must be a JSON object; or use one metadata.KEY column per key")
+    })?;
+    let entries = object.into_iter().flatten().map(|(key, value)| match value {
+        Value::String(text) => (key, text),
+        Value::Null => (key, String::new()),
+        other => (key, other.to_string()),
+    });
+    let columns = record.metadata().map(|(key, value)| (text::abbreviate(key), value.to_owned()));
+    Ok(entries.chain(columns).filter(|(_, value)| !value.is_empty()).collect())
+}

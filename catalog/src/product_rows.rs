@@ -1,0 +1,250 @@
+//! Turns a sheet's rows into items (parsed products). Each shop system has its own conventions for which rows
+//! are products, and for linking a variant to its article (parent product).
+
+use std::collections::HashMap;
+
+use jiff::{SignedDuration, Timestamp};
+
+use crate::number::{self, DecimalSeparator};
+use crate::parsed_product::{self, ParsedProduct, PriceText};
+use crate::record::{ColumnMap, ProductRecord};
+use crate::report::FieldError;
+use crate::row::{CellKind, Sheet};
+use crate::{Error, ImportReport, Layout, ParseOptions, RowError, SizeLimits, id, money, time};
+
+/// Returns the valid items, and records all other rows in `report`.
+pub(crate) fn read(
+    sheet: &Sheet,
+    options: &ParseOptions,
+    now: Timestamp,
+    report: &mut ImportReport,
+) -> Result<Vec<ParsedProduct>, Error> {
+    let columns = &ColumnMap::new(sheet, report)?;
+    let layout = report.layout;
+    let prices = sheet
+        .rows
+        .iter()
+        .filter_map(|row| columns.cell(row, "price"))
+        .filter(|cell| cell.kind == CellKind::Text);
+    let separator = options.decimal_separator.map_or_else(
+        || number::infer_separator(prices.map(|cell| money::split_number_and_symbols(&cell.text).0)),
+        DecimalSeparator::Fixed,
+    );
+    let mut records: Vec<_> = sheet
+        .rows
+        .iter()
+        .map(|row| ProductRecord { row, options, layout, article_row: None, columns, separator })
+        .collect();
+    link_articles(&mut records);
+    check_inherited_size(&records, options.limits)?;
+
+    // Count the SKUs of invalid rows too, so that fixing such a row later cannot change which product a SKU
+    // refers to.
+    let mut rows_by_sku: HashMap<&str, Vec<usize>> = HashMap::new();
+    for record in records.iter().filter(|record| !is_woocommerce_parent(record)) {
+        if let Some(sku) = record.text("sku") {
+            rows_by_sku.entry(sku).or_default().push(record.row.number);
+        }
+    }
+    let mut products = Vec::new();
+    for record in &records {
+        let row = record.row.number;
+        let article = record.article_record().row;
+        let article_error = || {
+            article
+                .parse_error
+                .as_ref()
+                .map(|_| format!("the article's row {} is malformed; fix it first", article.number))
+        };
+        if let Some(message) = record.row.parse_error.clone().or_else(article_error) {
+            report.invalid.push(RowError { row, column: None, message });
+            continue;
+        }
+        match record.check_formulas().and_then(|()| read_product(record, now, report)) {
+            Ok(Some(product)) => match record.text("sku").map(|sku| (sku, &rows_by_sku[sku])) {
+                Some((sku, rows)) if rows.len() > 1 => {
+                    let message = format!(
+                        "the SKU {sku:?} is repeated ({} rows, first in row {}); make it unique",
+                        rows.len(),
+                        rows[0]
+                    );
+                    report.reject(row, ("sku", message));
+                }
+                _ => products.push(product),
+            },
+            Ok(None) => {}
+            Err(error) => report.reject(row, error),
+        }
+    }
+    Ok(products)
+}
+
+/// Limits the memory used for inherited text, because every variant gets a copy of its article's cells.
+fn check_inherited_size(records: &[ProductRecord<'_>], limits: SizeLimits) -> Result<(), Error> {
+    let mut cells = records.iter().filter_map(|record| record.article_row).flat_map(|row| &row.cells);
+    cells
+        .try_fold(limits.expanded_bytes, |budget, cell| budget.checked_sub(cell.text.len()))
+        .map(drop)
+        .ok_or(Error::TooLarge(limits))
+}
+
+/// Points each variant at the row that describes its article.
+fn link_articles(records: &mut [ProductRecord<'_>]) {
+    let mut articles = HashMap::new();
+    let mut last_named_row = None;
+    for record in records.iter_mut() {
+        let is_named = record.text("name").is_some();
+        let keys = match record.layout {
+            Layout::Shopify if is_named => [record.text("group").map(str::to_owned), None],
+            Layout::WooCommerce if is_woocommerce_parent(record) => woocommerce_keys(record),
+            // A row without a name continues the article above it.
+            Layout::Vendure => {
+                last_named_row = if is_named { Some(record.row) } else { last_named_row };
+                record.article_row = last_named_row;
+                continue;
+            }
+            _ => continue,
+        };
+        for key in keys.into_iter().flatten() {
+            articles.entry(key).or_insert(record.row);
+        }
+    }
+    for record in records {
+        record.article_row = record.article_row.or_else(|| articles.get(record.text("group")?).copied());
+    }
+}
+
+/// Parses a row into an item, or returns `None` if the row is not a product.
+fn read_product(
+    record: &ProductRecord<'_>,
+    now: Timestamp,
+    report: &mut ImportReport,
+) -> Result<Option<ParsedProduct>, FieldError> {
+    match record.layout {
+        Layout::Plain => read_plain(record).map(Some),
+        Layout::Shopify => read_shopify(record),
+        Layout::Vendure => read_vendure(record).map(Some),
+        Layout::WooCommerce if is_woocommerce_parent(record) => Ok(None),
+        Layout::WooCommerce if has_type(record, "grouped") || has_type(record, "external") => {
+            report.warn(
+                record.row.number,
+                "not imported: grouped and external products have no stock of their own",
+            );
+            Ok(None)
+        }
+        Layout::WooCommerce => read_woocommerce(record, now).map(Some),
+    }
+}
+
+fn missing_identifier_error(field: &'static str) -> FieldError {
+    (field, "missing; it is needed to identify the product".to_owned())
+}
+
+fn read_plain(record: &ProductRecord<'_>) -> Result<ParsedProduct, FieldError> {
+    record.parse("id", |id| match id {
+        "." | ".." => Err("must not be . or ..".to_owned()),
+        _ => parsed_product::validate_as::<engine::ProductId>(id),
+    })?;
+    let id = match (record.text("id"), record.text("group"), record.text("sku")) {
+        (Some(id), Some(group), _) if id::group_of(id) != group => {
+            let message =
+                format!("the id {id:?} is in the group {:?}; remove the id or the group", id::group_of(id));
+            return Err(("group", message));
+        }
+        (Some(id), ..) => id.to_owned(),
+        (None, Some(group), Some(sku)) => id::derive(group, &[sku]),
+        (None, None, Some(sku)) => id::derive(sku, &[]),
+        (None, _, None) => return Err(missing_identifier_error("sku")),
+    };
+    ParsedProduct::read(record, id, &[])
+}
+
+fn read_shopify(record: &ProductRecord<'_>) -> Result<Option<ParsedProduct>, FieldError> {
+    let handle = record.text("group").ok_or_else(|| missing_identifier_error("group"))?;
+    let mut options: Vec<_> =
+        ["option1", "option2", "option3"].iter().filter_map(|field| record.text(field)).collect();
+    // Shopify exports each additional image as a row without product data.
+    if options.is_empty()
+        && ["name", "sku", "price", "stock"]
+            .iter()
+            .all(|field| record.columns.text(record.row, field).is_none())
+    {
+        return Ok(None);
+    }
+    let sku = record.text("sku").filter(|_| options.is_empty());
+    options.retain(|option| !option.eq_ignore_ascii_case("Default Title"));
+    let id = id::derive(handle, if sku.is_some() { sku.as_slice() } else { &options });
+    let mut product = ParsedProduct::read(record, id, &options)?;
+    if product.stock.is_some()
+        && record.columns.headers.contains_key("tracker")
+        && record.text("tracker").is_none()
+    {
+        product.warnings.push("Shopify does not track this inventory; check the quantity");
+    }
+    Ok(Some(product))
+}
+
+fn read_vendure(record: &ProductRecord<'_>) -> Result<ParsedProduct, FieldError> {
+    let article = record
+        .article_record()
+        .text("group")
+        .or(record.text("name"))
+        .ok_or_else(|| missing_identifier_error("name"))?;
+    let options: Vec<_> =
+        record.text("options").into_iter().flat_map(|values| values.split('|')).map(str::trim).collect();
+    ParsedProduct::read(record, id::derive(article, &options), &options)
+}
+
+fn has_type(record: &ProductRecord<'_>, product_type: &str) -> bool {
+    record
+        .text("type")
+        .is_some_and(|types| types.split(',').any(|word| word.trim().eq_ignore_ascii_case(product_type)))
+}
+
+/// Returns whether this is a WooCommerce variable product, which is only the parent of its variations.
+fn is_woocommerce_parent(record: &ProductRecord<'_>) -> bool {
+    has_type(record, "variable")
+}
+
+/// Returns the two values by which the `Parent` column can refer to this row: its SKU and its post id.
+fn woocommerce_keys(record: &ProductRecord<'_>) -> [Option<String>; 2] {
+    [record.text("sku").map(str::to_owned), record.text("post_id").map(|id| format!("id:{id}"))]
+}
+
+fn read_woocommerce(record: &ProductRecord<'_>, now: Timestamp) -> Result<ParsedProduct, FieldError> {
+    let key = |record: &ProductRecord<'_>| {
+        woocommerce_keys(record).into_iter().flatten().next().ok_or_else(|| missing_identifier_error("sku"))
+    };
+    let id = match record.text("group") {
+        Some(_) if record.article_row.is_some() => {
+            id::derive(&key(&record.article_record())?, &[&key(record)?])
+        }
+        Some(parent) => id::derive(parent, &[&key(record)?]),
+        None => id::derive(&key(record)?, &[]),
+    };
+    // Applying the --stock default to each variation could oversell the stock that they share.
+    if record.text("stock") == Some("parent") {
+        let message = "variations cannot share their parent's stock; enter a quantity for each".to_owned();
+        return Err(("stock", message));
+    }
+    let mut product = ParsedProduct::read(record, id, &[])?;
+    if product.stock.is_none() && record.text("in_stock").map(parsed_product::parse_bool) == Some(Ok(false)) {
+        product.stock = Some(0);
+    }
+    if let Some(price) = PriceText::read(record, "sale_price") {
+        let read_time =
+            |field| record.parse(field, |text| time::parse(text, record.options.timezone.as_ref()));
+        // An end date without a time includes that day.
+        let is_date_only = record.text("sale_ends").is_some_and(|text| !text.contains(':'));
+        let end_day_length = SignedDuration::from_hours(if is_date_only { 24 } else { 0 });
+        if read_time("sale_starts")?.is_none_or(|start| start <= now)
+            && read_time("sale_ends")?.is_none_or(|end| now.duration_since(end) < end_day_length)
+        {
+            product.price_text = Some(price);
+            product.warnings.push("the sale price is used instead of the regular price");
+        } else {
+            product.warnings.push("the regular price is used because the sale price does not apply today");
+        }
+    }
+    Ok(product)
+}

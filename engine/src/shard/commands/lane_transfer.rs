@@ -1,0 +1,122 @@
+//! Transfers units between lanes: send at the source, receive at the destination, settle at the source. A
+//! lane is one shard's share of a product's stock.
+//!
+//! The transfer number makes each step idempotent, so any node that finds a pending transfer can resume it.
+
+use super::product_edit;
+use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
+use crate::state::{StorageSlot, stock};
+use crate::types::lane::{LaneLink, LaneTransfer};
+use crate::types::limits::STOCK_MAX;
+use crate::types::{ConflictState, InvalidField, Refusal, Stock};
+
+/// Moves the units from the source lane's stock into transit. They can be sold again after [`receive`].
+pub(super) fn send(ctx: &mut ApplyContext<'_>, transfer: &LaneTransfer) -> HandlerResult {
+    let (slot, to) = find_link(ctx, transfer, transfer.from, transfer.to)?;
+    if transfer.number <= to.last_sent_number {
+        return if conflicts_with_pending(transfer, &to) {
+            refuse_mismatch(to.last_sent_number)
+        } else {
+            OK_NO_RESPONSE
+        };
+    }
+    ctx.check_not_frozen(slot)?;
+    let stock = ctx.shard.products.at(slot).stock;
+    if stock.available < transfer.units {
+        return Err(Refusal::SoldOut { available: stock.available, may_become_available: stock.held > 0 });
+    }
+    if to.units_in_transit > 0 || transfer.number - to.last_sent_number > 1 {
+        return refuse_mismatch(to.last_sent_number);
+    }
+    let (available, total) = (stock.available - transfer.units, stock.total.saturating_sub(transfer.units));
+    update_lane(ctx, slot, Stock { available, total, ..stock }, transfer.to, |to| {
+        (to.last_sent_number, to.units_in_transit) = (transfer.number, transfer.units);
+    })
+}
+
+/// Adds the units to the destination lane.
+pub(super) fn receive(ctx: &mut ApplyContext<'_>, transfer: &LaneTransfer) -> HandlerResult {
+    let (slot, from) = find_link(ctx, transfer, transfer.to, transfer.from)?;
+    if transfer.number <= from.last_received_number {
+        return OK_NO_RESPONSE;
+    }
+    ctx.check_not_frozen(slot)?;
+    if transfer.number - from.last_received_number > 1 {
+        return refuse_mismatch(from.last_received_number);
+    }
+    let stock = ctx.shard.products.at(slot).stock;
+    // A product's total fits within one lane's limit, so this fails only for a transfer that was never sent.
+    if transfer.units > STOCK_MAX.saturating_sub(stock.total) {
+        return Err(Refusal::Invalid(InvalidField::Delta));
+    }
+    let [available, total] = [stock.available, stock.total].map(|units| units.saturating_add(transfer.units));
+    update_lane(ctx, slot, Stock { available, total, ..stock }, transfer.from, |from| {
+        from.last_received_number = transfer.number;
+    })
+}
+
+/// Clears the source lane's in-transit units after they have arrived.
+pub(super) fn settle(ctx: &mut ApplyContext<'_>, transfer: &LaneTransfer) -> HandlerResult {
+    let (slot, to) = find_link(ctx, transfer, transfer.from, transfer.to)?;
+    if transfer.number > to.last_sent_number || conflicts_with_pending(transfer, &to) {
+        return refuse_mismatch(to.last_sent_number);
+    }
+    if transfer.number == to.last_sent_number && to.units_in_transit > 0 {
+        let stock = ctx.shard.products.at(slot).stock;
+        return update_lane(ctx, slot, stock, transfer.to, |to| to.units_in_transit = 0);
+    }
+    OK_NO_RESPONSE
+}
+
+/// Returns whether the pending transfer has the same number but different units, because two nodes each
+/// started a transfer at the same time. Continuing with the wrong amount would create or lose units. Settled
+/// transfers need no check: they cannot be received again.
+fn conflicts_with_pending(transfer: &LaneTransfer, to: &LaneLink) -> bool {
+    transfer.number == to.last_sent_number && to.units_in_transit > 0 && transfer.units != to.units_in_transit
+}
+
+/// Validates a transfer. Returns the product's storage index, and lane `local`'s record of its transfers with
+/// lane `peer`.
+fn find_link(
+    ctx: &ApplyContext<'_>,
+    transfer: &LaneTransfer,
+    local: u16,
+    peer: u16,
+) -> Result<(StorageSlot, LaneLink), Refusal> {
+    ctx.check_operator_idempotency_key_limit()?;
+    if !(1..=STOCK_MAX).contains(&transfer.units) {
+        return Err(Refusal::Invalid(InvalidField::Delta));
+    }
+    let slot = product_edit::find_any_lane(ctx, &transfer.product)?;
+    let product = ctx.shard.products.at(slot);
+    let lane = product.lane.as_ref().filter(|lane| lane.index == local);
+    let link = lane.and_then(|lane| lane.link(peer)).ok_or(Refusal::Invalid(InvalidField::Lanes))?;
+    ctx.check_idempotency_key_unused()?;
+    Ok((slot, *link))
+}
+
+fn update_lane(
+    ctx: &mut ApplyContext<'_>,
+    slot: StorageSlot,
+    stock: Stock,
+    peer: u16,
+    update: impl FnOnce(&mut LaneLink),
+) -> HandlerResult {
+    let stock_check =
+        stock::check_invariant(&ctx.shard.products.at(slot).stock).and(stock::check_invariant(&stock));
+    ctx.freeze_on_violation(slot, stock_check)?;
+    let product = ctx.shard.products.mark_changed_mut(slot);
+    if let Some(lane) = &mut product.lane {
+        let sent = product.stock.total.checked_signed_diff(stock.total).unwrap_or(0);
+        lane.net_exported_units = lane.net_exported_units.saturating_add(sent);
+    }
+    product.set_stock(stock);
+    if let Some(link) = product.lane.as_mut().and_then(|lane| lane.link_mut(peer)) {
+        update(link);
+    }
+    OK_NO_RESPONSE
+}
+
+fn refuse_mismatch(last_number: u64) -> HandlerResult {
+    Err(Refusal::Conflict(ConflictState::TransferMismatch { last_number }))
+}

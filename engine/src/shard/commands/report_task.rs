@@ -1,0 +1,76 @@
+//! Applies a report: the result of a call to the payment provider. Refuses it if it does not match the
+//! payment saga's state.
+
+use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
+use crate::state::StorageSlot;
+use crate::types::saga::{ObservedPayment, PaymentTaskReport, ProviderResult};
+use crate::types::view::OrderStatus;
+use crate::types::{ConflictState, RefundId, Refusal};
+
+pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &PaymentTaskReport) -> HandlerResult {
+    ctx.check_operator_idempotency_key_limit()?;
+    if let ProviderResult::Synced(payment) = &command.result {
+        return report_sync(ctx, command, payment);
+    }
+    match refund_id(&command.result) {
+        Some(refund) => report_refund(ctx, command, refund),
+        None => report_payment(ctx, command),
+    }
+}
+
+fn report_payment(ctx: &mut ApplyContext<'_>, command: &PaymentTaskReport) -> HandlerResult {
+    let slot = ctx.shard.find_reservation(command.reservation, None)?;
+    let saga = ctx.shard.sagas.find(command.reservation).ok_or(Refusal::NotFound)?;
+    saga.get(command.attempt).ok_or(Refusal::NotFound)?;
+    ctx.check_idempotency_key_unused()?;
+    let status = ctx.shard.reservations.at(slot).status;
+    let transition = ctx.apply_report(slot, command);
+    transition.map_err(|_| Refusal::Conflict(ConflictState::Reservation(status)))?;
+    OK_NO_RESPONSE
+}
+
+fn report_refund(ctx: &mut ApplyContext<'_>, command: &PaymentTaskReport, refund: RefundId) -> HandlerResult {
+    let slot = ctx.shard.refunds.find(refund).ok_or(Refusal::NotFound)?;
+    let status = check_order(ctx, command, ctx.shard.refunds.at(slot).order)?;
+    let transition = ctx.apply_refund_report(slot, command);
+    transition.map_err(|_| Refusal::Conflict(ConflictState::Order(status)))?;
+    OK_NO_RESPONSE
+}
+
+fn report_sync(
+    ctx: &mut ApplyContext<'_>,
+    command: &PaymentTaskReport,
+    payment: &ObservedPayment,
+) -> HandlerResult {
+    let slot = ctx.shard.orders.find(payment.order).ok_or(Refusal::NotFound)?;
+    let status = check_order(ctx, command, slot)?;
+    let transition = ctx.apply_payment_sync(slot, payment, command.last_seen_event);
+    transition.map_err(|_| Refusal::Conflict(ConflictState::Order(status)))?;
+    OK_NO_RESPONSE
+}
+
+/// Checks that the report is about the payment of this order, and returns the order's status.
+fn check_order(
+    ctx: &ApplyContext<'_>,
+    command: &PaymentTaskReport,
+    order: StorageSlot,
+) -> Result<OrderStatus, Refusal> {
+    let order = ctx.shard.orders.at(order);
+    let charge = order.provider_payment.as_ref().filter(|charge| charge.attempt == command.attempt);
+    if charge.is_none() || order.reservation != command.reservation {
+        return Err(Refusal::NotFound);
+    }
+    ctx.check_idempotency_key_unused()?;
+    Ok(order.status)
+}
+
+fn refund_id(result: &ProviderResult) -> Option<RefundId> {
+    match result {
+        ProviderResult::RefundCreated(refund, _)
+        | ProviderResult::RefundSucceeded(refund)
+        | ProviderResult::RefundReduced(refund, _)
+        | ProviderResult::RefundUnchanged(refund)
+        | ProviderResult::RefundFailed(refund, _) => Some(*refund),
+        _ => None,
+    }
+}

@@ -1,0 +1,21 @@
+//! Replaces the shard's register by compare-and-set. The register is a versioned value that the shard stores
+//! for the node, and that the engine does not interpret.
+
+use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
+use crate::types::command::NodeRegister;
+use crate::types::limits::NODE_REGISTER_BYTES_MAX;
+use crate::types::{InvalidField, Refusal};
+
+pub(super) fn run(ctx: &mut ApplyContext<'_>, cas_value: &NodeRegister) -> HandlerResult {
+    ctx.check_operator_idempotency_key_limit()?;
+    if cas_value.value.len() > NODE_REGISTER_BYTES_MAX {
+        return Err(Refusal::Invalid(InvalidField::NodeRegister));
+    }
+    ctx.check_idempotency_key_unused()?;
+    let current = ctx.shard.cas_value.version;
+    if cas_value.version.checked_sub(1) != Some(current) {
+        return Err(Refusal::RevisionMismatch { revision: current });
+    }
+    ctx.shard.set_cas_value(cas_value.clone());
+    OK_NO_RESPONSE
+}

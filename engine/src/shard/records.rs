@@ -1,0 +1,251 @@
+//! Adds, updates and removes records while keeping the state hash, the statistics and the index of pending
+//! provider calls (tasks) in sync. A `StorageSlot` is a record's index in the shard's storage.
+//!
+//! A saga is the record of a reservation's payment attempts.
+
+use super::Shard;
+use crate::state::archive::ArchivedUnits;
+use crate::state::digest::cas_value_digest;
+use crate::state::idempotency::{IdempotencyRecord, ResultKind, SubjectKind, digest_of_result};
+use crate::state::order::{Order, ProviderPayment};
+use crate::state::provider_events::{RecentEventHashes, digest_of_cursor};
+use crate::state::refund::Refund;
+use crate::state::reservation::Reservation;
+use crate::state::saga::{PaymentAttempt, Saga};
+use crate::state::usage::UsageKey;
+use crate::state::{NO_SLOT, StorageSlot, digest};
+use crate::types::command::NodeRegister;
+use crate::types::{AccountName, LogTime, ReservationId};
+
+impl Shard {
+    /// Returns the key under which a buyer's units of `product` are counted against the per-buyer limits.
+    pub(crate) fn usage_key(&self, product: StorageSlot) -> UsageKey {
+        UsageKey { group: self.products.at(product).group, product }
+    }
+
+    pub(crate) fn add_reservation(&mut self, reservation: Reservation) -> StorageSlot {
+        self.buyers.add_ref(reservation.buyer);
+        self.digest.add(self.reservation_digest(&reservation));
+        self.stats.record_reservation_transition(reservation.product, None, Some(reservation.status));
+        self.reservations.add(reservation)
+    }
+
+    pub(crate) fn change_reservation(&mut self, slot: StorageSlot, change: impl FnOnce(&mut Reservation)) {
+        let before = self.reservations.at(slot);
+        let (old_digest, old_status) = (self.reservation_digest(before), before.status);
+        change(self.reservations.at_mut(slot));
+        let after = self.reservations.at(slot);
+        self.digest.replace(old_digest, self.reservation_digest(after));
+        self.stats.record_reservation_transition(after.product, Some(old_status), Some(after.status));
+    }
+
+    /// Adds a payment attempt to a held reservation and returns its number.
+    pub(crate) fn add_payment_attempt(&mut self, slot: StorageSlot, payment: PaymentAttempt) -> u8 {
+        let reservation = self.reservations.at(slot).id;
+        if self.sagas.find(reservation).is_some() {
+            self.change_saga(slot, |saga| saga.attempts.push(payment));
+        } else {
+            self.add_saga(Saga {
+                reservation,
+                attempts: vec![payment],
+                seen_events: RecentEventHashes::default(),
+            });
+        }
+        self.sagas.find(reservation).map_or(0, Saga::last_attempt_number)
+    }
+
+    pub(crate) fn add_saga(&mut self, saga: Saga) {
+        self.digest.add(saga.digest());
+        let reservation = saga.reservation;
+        self.sagas.add(saga);
+        self.index_saga_tasks(reservation);
+    }
+
+    /// Updates a reservation's saga, and re-arms the reservation's timer if its deadline changed.
+    pub(crate) fn change_saga(&mut self, slot: StorageSlot, change: impl FnOnce(&mut Saga)) {
+        let (id, old_deadline) = (self.reservations.at(slot).id, self.reservation_deadline(slot));
+        let Some(before) = self.sagas.update(id, change) else { return };
+        if let Some(saga) = self.sagas.find(id) {
+            self.digest.replace(before.digest(), saga.digest());
+        }
+        self.index_saga_tasks(id);
+        let new_deadline = self.reservation_deadline(slot);
+        if new_deadline != old_deadline {
+            old_deadline.into_iter().for_each(|deadline| self.timers.disarm(deadline, slot));
+            new_deadline.into_iter().for_each(|deadline| self.timers.arm(deadline, slot));
+        }
+    }
+
+    /// Records whether a saga has a pending task, and when the polling of its succeeded refunds ends.
+    fn index_saga_tasks(&mut self, reservation: ReservationId) {
+        let Some(saga) = self.sagas.find(reservation) else { return };
+        self.pending_tasks.update_saga(reservation, saga.is_open(self.now));
+        let expiries = saga.open_until().filter(|until| *until != LogTime::NEVER);
+        expiries.for_each(|until| self.pending_tasks.add_refund_poll_expiry(reservation, until));
+    }
+
+    fn index_refund_task(&mut self, slot: StorageSlot) {
+        let refund = self.refunds.at(slot);
+        let reservation = self.orders.at(refund.order).reservation;
+        self.pending_tasks.update_refund(reservation, slot, refund.is_open(self.now));
+        let expiry = refund.open_until().filter(|until| *until != LogTime::NEVER);
+        expiry.into_iter().for_each(|until| self.pending_tasks.add_refund_poll_expiry(reservation, until));
+    }
+
+    /// Returns when a `Held` or `Paying` reservation times out, or `None` for any other status.
+    pub(crate) fn reservation_deadline(&self, slot: StorageSlot) -> Option<LogTime> {
+        self.deadline_of(self.reservations.at(slot))
+    }
+
+    /// Like [`Shard::reservation_deadline`], for a reservation that may not be stored yet.
+    pub(crate) fn deadline_of(&self, reservation: &Reservation) -> Option<LogTime> {
+        let release_by = reservation.release_by();
+        reservation.deadline(|| self.sagas.find(reservation.id).map(|saga| saga.deadline(release_by)))
+    }
+
+    pub(crate) fn remove_reservation_and_saga(&mut self, slot: StorageSlot) {
+        if let Some(reservation) = self.reservations.remove(slot) {
+            if let Some(saga) = self.sagas.remove(reservation.id) {
+                self.digest.subtract(saga.digest());
+                self.pending_tasks.update_saga(reservation.id, false);
+            }
+            self.digest.subtract(self.reservation_digest(&reservation));
+            self.stats.record_reservation_transition(reservation.product, Some(reservation.status), None);
+            self.buyers.remove_ref(reservation.buyer);
+        }
+    }
+
+    pub(crate) fn add_order(&mut self, order: Order) -> StorageSlot {
+        self.buyers.add_ref(order.buyer);
+        self.digest.add(self.order_digest(&order));
+        self.stats.add_order(&order);
+        self.orders.add(order)
+    }
+
+    pub(crate) fn change_order(&mut self, slot: StorageSlot, change: impl FnOnce(&mut Order)) {
+        let old_digest = self.order_digest(self.orders.at(slot));
+        let old_sync = self.orders.at(slot).pending_sync();
+        self.stats.remove_order(self.orders.at(slot));
+        self.orders.change(slot, change);
+        self.stats.add_order(self.orders.at(slot));
+        let new_digest = self.order_digest(self.orders.at(slot));
+        self.digest.replace(old_digest, new_digest);
+        let order = self.orders.at(slot);
+        if old_sync.or(order.pending_sync()).is_some() {
+            self.pending_tasks.update_sync(order.reservation, slot, order.pending_sync().is_some());
+        }
+    }
+
+    /// Removes a settled order and its refunds. The statistics keep counting it.
+    pub(crate) fn remove_order_and_refunds(&mut self, slot: StorageSlot) {
+        let Some(order) = self.orders.remove(slot) else { return };
+        for refund in self.refunds.iter_for_order(slot, None).collect::<Vec<_>>() {
+            self.digest.subtract(self.refunds.remove(refund).map_or(0, |refund| refund.digest(order.id)));
+        }
+        self.digest.subtract(self.order_digest(&order));
+        self.buyers.remove_ref(order.buyer);
+    }
+
+    /// Sets the units that a buyer has in archived orders of `product`, and counts them against the buyer's
+    /// limits.
+    pub(crate) fn set_archived_units(&mut self, buyer: StorageSlot, product: StorageSlot, units: u32) {
+        let old = ArchivedUnits { buyer, product, units: self.archived_units.get(buyer, product) };
+        if old.units == units {
+            return;
+        }
+        let new = ArchivedUnits { units, ..old };
+        let (product_hash, buyer_hash) = (self.products.at(product).id_hash, self.buyers.hash(buyer));
+        let usage_key = self.usage_key(product);
+        self.archived_units.set(new);
+        if new.units > 0 {
+            self.digest.add(new.digest(product_hash, buyer_hash));
+            self.buyers.add_units(buyer, usage_key, new.units);
+            self.buyers.add_ref(buyer);
+        }
+        if old.units > 0 {
+            self.digest.subtract(old.digest(product_hash, buyer_hash));
+            self.buyers.remove_units(buyer, usage_key, old.units);
+            self.buyers.remove_ref(buyer);
+        }
+    }
+
+    /// Updates an order's provider payment, if it has one.
+    pub(crate) fn change_provider_payment(
+        &mut self,
+        order: StorageSlot,
+        change: impl FnMut(&mut ProviderPayment),
+    ) {
+        self.change_order(order, |order| order.provider_payment.as_deref_mut().into_iter().for_each(change));
+    }
+
+    pub(crate) fn set_provider_cursor(&mut self, account: AccountName, cursor: LogTime) {
+        let old_digest = self.provider_cursor(&account).map_or(0, |old| digest_of_cursor(&account, old));
+        self.digest.replace(old_digest, digest_of_cursor(&account, cursor));
+        self.provider_cursors.insert(account, cursor);
+    }
+
+    /// Replaces the register, an opaque compare-and-set value that the shard stores for the node.
+    pub(crate) fn set_cas_value(&mut self, cas_value: NodeRegister) {
+        self.digest.replace(cas_value_digest(&self.cas_value), cas_value_digest(&cas_value));
+        self.cas_value = cas_value;
+    }
+
+    pub(crate) fn add_refund(&mut self, refund: Refund) -> StorageSlot {
+        let order = self.orders.at(refund.order);
+        self.digest.add(refund.digest(order.id));
+        let is_provider_refund = refund.provider.is_some();
+        let slot = self.refunds.add(refund);
+        if is_provider_refund {
+            self.index_refund_task(slot);
+        }
+        slot
+    }
+
+    pub(crate) fn change_refund(&mut self, slot: StorageSlot, change: impl FnOnce(&mut Refund)) {
+        let order_id = self.orders.at(self.refunds.at(slot).order).id;
+        let old_digest = self.refunds.at(slot).digest(order_id);
+        change(self.refunds.at_mut(slot));
+        self.digest.replace(old_digest, self.refunds.at(slot).digest(order_id));
+        self.index_refund_task(slot);
+    }
+
+    pub(crate) fn add_idempotency_record(&mut self, record: IdempotencyRecord) {
+        self.digest.add(self.idempotency_digest(&record));
+        if record.owner != NO_SLOT {
+            self.buyers.add_idempotency_ref(record.owner);
+        }
+        self.idempotency.add(record);
+    }
+
+    /// Releases the references of an expired idempotency record that was just removed from the store.
+    pub(crate) fn release_idempotency_record(&mut self, record: &IdempotencyRecord) {
+        self.digest.subtract(self.idempotency_digest(record));
+        if record.kind == ResultKind::Stored {
+            self.idempotency.remove_result(record.subject);
+        }
+        if record.owner != NO_SLOT {
+            self.buyers.remove_idempotency_ref(record.owner);
+        }
+    }
+
+    pub(crate) fn idempotency_digest(&self, record: &IdempotencyRecord) -> u64 {
+        let subject_digest = match record.kind.subject_kind() {
+            SubjectKind::StoredResult => {
+                self.idempotency.stored_result(record.subject).map_or(0, digest_of_result)
+            }
+            SubjectKind::Refund => digest::id_digest(self.refunds.at(record.subject).id.0),
+            SubjectKind::Reservation => digest::id_digest(self.reservations.at(record.subject).id.0),
+        };
+        let owner_hash = if record.owner == NO_SLOT { 0 } else { self.buyers.hash(record.owner) };
+        record.digest(subject_digest, owner_hash)
+    }
+
+    fn reservation_digest(&self, reservation: &Reservation) -> u64 {
+        let product_hash = self.products.at(reservation.product).id_hash;
+        reservation.digest(product_hash, self.buyers.hash(reservation.buyer))
+    }
+
+    fn order_digest(&self, order: &Order) -> u64 {
+        order.digest(self.products.at(order.product).id_hash, self.buyers.hash(order.buyer))
+    }
+}

@@ -1,0 +1,193 @@
+//! Dispatches the commands for queues, waitlists and draws (lotteries), and handles joining and leaving for
+//! all three kinds of list.
+
+use super::{conflict_refusal, draw, mode, queue, waitlist};
+use crate::shard::Shard;
+use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget, OK_NO_RESPONSE};
+use crate::state::StorageSlot;
+use crate::state::waiting_list::{EntryIds, PriorityTier, WaitingListEntry, WaitingListKind};
+use crate::types::waiting_lists::{
+    EntryStatus, JoinRequest, WaitingListCommand, WaitingListConflict, WaitingListId, WaitingListName,
+};
+use crate::types::{BuyerId, CommandSuccess, InvalidField, LogTime, Refusal, ShardResponse};
+
+pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &WaitingListCommand) -> HandlerResult {
+    ctx.check_operator_idempotency_key_limit()?;
+    ctx.check_idempotency_key_unused()?;
+    let product = match command {
+        WaitingListCommand::SetMode { group, mode, force } => mode::set_mode(ctx.shard, group, mode, *force)?,
+        WaitingListCommand::ChangeQueue(group, patch) => mode::change_queue(ctx.shard, group, patch)?,
+        WaitingListCommand::Admit { group, buyers, expires_at } => {
+            queue::admit_by_operator(ctx, group, buyers, *expires_at)?
+        }
+        WaitingListCommand::ClearWaitlist(product) => {
+            return waitlist::clear(ctx.shard, product).and(OK_NO_RESPONSE);
+        }
+        WaitingListCommand::Join(buyer, request) => return join(ctx, buyer, request),
+        WaitingListCommand::Leave(buyer, name) => return leave(ctx, buyer, name).and(OK_NO_RESPONSE),
+        WaitingListCommand::Shuffle { queue, seed } => {
+            return queue::set_shuffle_seed(ctx.shard, *queue, *seed).and(OK_NO_RESPONSE);
+        }
+        WaitingListCommand::CommitDraw { draw, commitment } => draw::commit(ctx.shard, *draw, *commitment)?,
+        WaitingListCommand::RevealDraw { draw, signature } => draw::reveal(ctx.shard, *draw, *signature)?,
+        WaitingListCommand::AllocateDraw { draw, start, entries } => {
+            draw::allocate(ctx, *draw, *start, entries)?
+        }
+    };
+    ctx.run_due_waiting_list_steps();
+    let view = ctx.shard.waiting_lists_view(product).ok_or(Refusal::NotFound)?;
+    Ok((CommandSuccess::WaitingLists(Box::new(view)), IdempotencyTarget::Admin))
+}
+
+/// What a valid request to join would do.
+pub(super) enum JoinPlan {
+    /// Return the buyer's existing entry.
+    Existing(StorageSlot),
+    New {
+        /// `None` for a waitlist that does not exist yet.
+        list: Option<WaitingListId>,
+        product: StorageSlot,
+        position: EntryPosition,
+    },
+}
+
+/// The position of a new entry.
+pub(super) enum EntryPosition {
+    /// Behind the other entries of this tier. A list is sorted by tier first.
+    EndOfTier(PriorityTier),
+    /// At this sort key, which is copied from the buyer's place in the queue.
+    AtSortKey(u64),
+}
+
+impl Shard {
+    /// Returns the result of a buyer's command if it would change nothing, so that the leader can answer
+    /// without a log entry.
+    pub fn answer_without_log_entry(
+        &self,
+        command: &WaitingListCommand,
+    ) -> Option<Result<ShardResponse, Refusal>> {
+        match command {
+            WaitingListCommand::Join(buyer, request) => match self.plan_join(buyer, request) {
+                Ok(JoinPlan::Existing(slot)) => {
+                    Some(Ok(ShardResponse::Entry(Box::new(self.entry_view(self.waiting_lists.entry(slot))))))
+                }
+                Ok(JoinPlan::New { .. }) => None,
+                Err(refusal) => Some(Err(refusal)),
+            },
+            WaitingListCommand::Leave(buyer, name) => self.plan_leave(buyer, name).err().map(Err),
+            _ => None,
+        }
+    }
+
+    fn plan_join(&self, buyer: &BuyerId, request: &JoinRequest) -> Result<JoinPlan, Refusal> {
+        if buyer.is_erased() {
+            return Err(Refusal::Invalid(InvalidField::Buyer));
+        }
+        let join = match request {
+            JoinRequest::Queue(group) => queue::plan_join(self, group, buyer),
+            JoinRequest::Waitlist { product, quantity } => {
+                waitlist::plan_join(self, product, buyer, *quantity)
+            }
+            JoinRequest::Draw { product, quantity, .. } => draw::plan_join(self, product, buyer, *quantity),
+        }?;
+        if let JoinPlan::New { list, .. } = join {
+            self.check_entry_capacity(list, 1)?;
+        }
+        Ok(join)
+    }
+
+    fn plan_leave(&self, buyer: &BuyerId, name: &WaitingListName) -> Result<StorageSlot, Refusal> {
+        let slot = self.find_named_entry(name, buyer)?;
+        match &self.waiting_lists.list(self.waiting_lists.entry(slot).list).kind {
+            WaitingListKind::Draw(draw) => draw::check_open(self, draw)?,
+            WaitingListKind::Waitlist => _ = waitlist::offer_to_cancel(self, slot)?,
+            WaitingListKind::Queue(_) | WaitingListKind::Dropped => {}
+        }
+        Ok(slot)
+    }
+
+    /// Adds a waiting entry. It replaces the buyer's ended entry, if there is one.
+    pub(super) fn add_waiting_entry(
+        &mut self,
+        list: WaitingListId,
+        buyer: &BuyerId,
+        position: EntryPosition,
+        (product, quantity): (StorageSlot, u32),
+        ids: Option<Box<EntryIds>>,
+    ) -> StorageSlot {
+        if let Some(ended) = self.find_entry(list, buyer) {
+            self.remove_entry(ended);
+        }
+        let sort_key = match position {
+            EntryPosition::EndOfTier(tier) => tier.sort_key(self.take_entry_number(list)),
+            EntryPosition::AtSortKey(key) => key,
+        };
+        let (status, deadline) = (EntryStatus::Waiting, LogTime::NEVER);
+        self.add_entry(WaitingListEntry {
+            buyer: buyer.clone(),
+            list,
+            sort_key,
+            status,
+            deadline,
+            product,
+            quantity,
+            ids,
+        })
+    }
+
+    /// Handles a repeated join. Returns the existing entry if the product and quantity are the same, and
+    /// otherwise refuses.
+    pub(super) fn plan_repeated_join(
+        &self,
+        slot: StorageSlot,
+        product: StorageSlot,
+        quantity: u32,
+    ) -> Result<JoinPlan, Refusal> {
+        let entry = self.waiting_lists.entry(slot);
+        let is_same = (entry.product, entry.quantity) == (product, quantity);
+        if is_same {
+            Ok(JoinPlan::Existing(slot))
+        } else {
+            Err(conflict_refusal(WaitingListConflict::EntryExists))
+        }
+    }
+}
+
+fn join(ctx: &mut ApplyContext<'_>, buyer: &BuyerId, request: &JoinRequest) -> HandlerResult {
+    let shard = &mut *ctx.shard;
+    let slot = match shard.plan_join(buyer, request)? {
+        JoinPlan::Existing(slot) => slot,
+        JoinPlan::New { list, product, position } => {
+            let list = list.unwrap_or_else(|| shard.create_list(product, WaitingListKind::Waitlist));
+            let (quantity, ticket) = match *request {
+                JoinRequest::Queue(_) => {
+                    // The retention of a sold-out queue restarts, so that the new place is not purged early.
+                    let now = shard.now;
+                    shard
+                        .waiting_lists
+                        .change_queue(list, |queue| queue.finished_at = queue.finished_at.and(Some(now)));
+                    (1, None)
+                }
+                JoinRequest::Waitlist { quantity, .. } => (quantity, None),
+                JoinRequest::Draw { quantity, ticket, .. } => (quantity, Some(ticket)),
+            };
+            let ids = ticket.map(|_| Box::new(EntryIds { ticket, reservation: None }));
+            shard.add_waiting_entry(list, buyer, position, (product, quantity), ids)
+        }
+    };
+    let joined_entry = ctx.shard.waiting_lists.entry(slot).clone();
+    // The response includes an immediate admission or offer. Steps never add entries, so the slot cannot be
+    // reused, but they may delete this entry.
+    ctx.run_due_waiting_list_steps();
+    let view = ctx.shard.entry_view(ctx.shard.waiting_lists.get_entry(slot).unwrap_or(&joined_entry));
+    Ok((CommandSuccess::Entry(Box::new(view)), IdempotencyTarget::Admin))
+}
+
+fn leave(ctx: &mut ApplyContext<'_>, buyer: &BuyerId, name: &WaitingListName) -> Result<(), Refusal> {
+    let slot = ctx.shard.plan_leave(buyer, name)?;
+    if let Some(hold) = waitlist::offer_to_cancel(ctx.shard, slot)? {
+        crate::shard::commands::cancel::cancel_hold(ctx, hold)?;
+    }
+    ctx.shard.remove_entry(slot);
+    Ok(())
+}

@@ -1,0 +1,198 @@
+//! A draw: a verifiable lottery for the units of a group of products. On another thread, the leader computes
+//! the commitment (a hash of the entries and stock), verifies the randomness beacon's signature and computes
+//! the ranking. The shard records the results, and decides each entry once.
+//!
+//! Each command handler returns a product of the group, from which the caller builds the response.
+
+use std::collections::BTreeSet;
+
+use super::commands::{EntryPosition, JoinPlan};
+use super::{IMMEDIATELY, conflict_refusal};
+use crate::shard::Shard;
+use crate::shard::context::ApplyContext;
+use crate::state::StorageSlot;
+use crate::state::waiting_list::{DrawRecord, PriorityTier, WaitingListEntry, WaitingListKind};
+use crate::state::waiting_lists::{ListSchedule, WaitingListIndex};
+use crate::types::limits::{DRAW_ALLOCATION_ENTRIES_MAX, WAITING_LIST_RETENTION};
+use crate::types::waiting_lists::{DrawPhase, EntryStatus, WaitingListConflict, WaitingListId};
+use crate::types::{BuyerId, ProductId, Refusal};
+
+pub(super) fn plan_join(
+    shard: &Shard,
+    product: &ProductId,
+    buyer: &BuyerId,
+    quantity: u32,
+) -> Result<JoinPlan, Refusal> {
+    let product = shard.find_product_to_join(product, quantity)?;
+    let draw = shard.draw_of(product).filter(|(_, draw)| draw.is_current_mode);
+    let (id, draw) =
+        draw.ok_or_else(|| conflict_refusal(WaitingListConflict::Mode(shard.mode_of(product))))?;
+    if let Some(slot) = shard.find_entry(id, buyer) {
+        return shard.plan_repeated_join(slot, product, quantity);
+    }
+    check_open(shard, draw)?;
+    shard.check_can_buy(product, buyer, quantity)?;
+    Ok(JoinPlan::New { list: Some(id), product, position: EntryPosition::EndOfTier(PriorityTier::Early) })
+}
+
+/// Refuses unless the draw accepts entries now. It checks the clock and not the phase, because the phase
+/// changes late if a batch uses up its budget of steps.
+pub(super) fn check_open(shard: &Shard, draw: &DrawRecord) -> Result<(), Refusal> {
+    match draw.settings.opens_at {
+        Some(opens_at) if shard.now < opens_at => Err(Refusal::SaleNotStarted { opens_at }),
+        _ if shard.now < draw.settings.closes_at => Ok(()),
+        _ => {
+            Err(conflict_refusal(WaitingListConflict::DrawPhase(draw.progress.phase.max(DrawPhase::Closed))))
+        }
+    }
+}
+
+pub(super) fn compute_schedule(draw: &DrawRecord, index: &WaitingListIndex) -> ListSchedule {
+    let phase = draw.progress.phase;
+    let step_at = match phase {
+        DrawPhase::Scheduled => Some(draw.settings.opens_at.unwrap_or(IMMEDIATELY)),
+        DrawPhase::Open => Some(draw.settings.closes_at),
+        DrawPhase::Purged if index.len() > 0 => Some(IMMEDIATELY),
+        _ => None,
+    };
+    let purge_at =
+        draw.done_at.filter(|_| phase == DrawPhase::Done).map(|time| time.after(WAITING_LIST_RETENTION));
+    ListSchedule { step_at, purge_at, needs_leader_command: phase.freezes_products() }
+}
+
+/// Takes the draw's next step, and returns whether a step was due.
+pub(super) fn run_due_step(shard: &mut Shard, id: WaitingListId) -> bool {
+    let Some(draw) = shard.waiting_lists.list(id).draw() else { return false };
+    let ListSchedule { step_at, purge_at, .. } = compute_schedule(draw, shard.waiting_lists.index(id));
+    if step_at.or(purge_at).is_none_or(|time| time > shard.now) {
+        return false;
+    }
+    match draw.progress.phase {
+        DrawPhase::Scheduled => {
+            shard.waiting_lists.change_draw(id, |draw| draw.progress.phase = DrawPhase::Open)
+        }
+        DrawPhase::Open => {
+            let units = |slot| {
+                let product = shard.products.at(slot);
+                let units = if product.archived || product.frozen { 0 } else { product.stock.available };
+                (slot, (units, units))
+            };
+            let stock = shard.products.group_slots(&draw.group).into_iter().map(units).collect();
+            shard
+                .waiting_lists
+                .change_draw(id, |draw| (draw.progress.phase, draw.stock) = (DrawPhase::Closed, stock));
+        }
+        DrawPhase::Done => {
+            shard.waiting_lists.change_draw(id, |draw| draw.progress.phase = DrawPhase::Purged)
+        }
+        _ => return shard.remove_any_entry(id),
+    }
+    true
+}
+
+/// Returns the draw and a product of its group, if the draw is in `phase`.
+fn require_phase(
+    shard: &Shard,
+    id: WaitingListId,
+    phase: DrawPhase,
+) -> Result<(&DrawRecord, StorageSlot), Refusal> {
+    let draw = shard.waiting_lists.get_list(id).and_then(|list| Some((list.draw()?, list.product)));
+    match draw.ok_or(conflict_refusal(WaitingListConflict::Stale))? {
+        (draw, product) if draw.progress.phase == phase => Ok((draw, product)),
+        (draw, _) => Err(conflict_refusal(WaitingListConflict::DrawPhase(draw.progress.phase))),
+    }
+}
+
+pub(super) fn commit(
+    shard: &mut Shard,
+    id: WaitingListId,
+    commitment: [u8; 32],
+) -> Result<StorageSlot, Refusal> {
+    let ((_, product), now) = (require_phase(shard, id, DrawPhase::Closed)?, shard.now);
+    shard.waiting_lists.change_draw(id, |DrawRecord { progress, .. }| {
+        progress.phase = DrawPhase::Committed;
+        (progress.commitment, progress.committed_at) = (Some(commitment), Some(now));
+    });
+    Ok(product)
+}
+
+pub(super) fn reveal(
+    shard: &mut Shard,
+    id: WaitingListId,
+    signature: [u8; 48],
+) -> Result<StorageSlot, Refusal> {
+    let (_, product) = require_phase(shard, id, DrawPhase::Committed)?;
+    shard.waiting_lists.change_draw(id, |DrawRecord { progress, .. }| {
+        (progress.phase, progress.signature) = (DrawPhase::Allocating, Some(signature));
+    });
+    finish_if_decided(shard, id);
+    Ok(product)
+}
+
+/// Decides the next part of the ranking. `entry_numbers` identifies the entries in ranking order, and `start` must
+/// equal the number of entries decided so far.
+pub(super) fn allocate(
+    ctx: &mut ApplyContext<'_>,
+    id: WaitingListId,
+    start: u32,
+    entry_numbers: &[u32],
+) -> Result<StorageSlot, Refusal> {
+    let (draw, product) = require_phase(ctx.shard, id, DrawPhase::Allocating)?;
+    let is_next = start == draw.progress.decided_count
+        && entry_numbers.len() <= DRAW_ALLOCATION_ENTRIES_MAX
+        && entry_numbers.iter().collect::<BTreeSet<_>>().len() == entry_numbers.len();
+    let waiting = &ctx.shard.waiting_lists.index(id).waiting;
+    let find = |&number: &u32| Some(waiting.get(PriorityTier::Early.sort_key(number.into()))?.slot);
+    let slots: Option<Vec<StorageSlot>> = is_next.then(|| entry_numbers.iter().map(find).collect()).flatten();
+    slots
+        .ok_or(conflict_refusal(WaitingListConflict::Stale))?
+        .into_iter()
+        .for_each(|slot| decide_entry(ctx, id, slot));
+    finish_if_decided(ctx.shard, id);
+    Ok(product)
+}
+
+/// Reserves the entry's units if it wins, and otherwise adds the buyer to the waitlist. As in the public
+/// proof, the result depends only on the ranking and the stock at closing. The buyer's limits were checked on
+/// entering, and a pause or the product's own sale window must not change who wins.
+fn decide_entry(ctx: &mut ApplyContext<'_>, id: WaitingListId, slot: StorageSlot) {
+    let WaitingListEntry { buyer, product, quantity, .. } = ctx.shard.waiting_lists.entry(slot).clone();
+    let Some(draw) = ctx.shard.waiting_lists.list(id).draw() else { return };
+    let remaining_units = draw.stock.get(&product).and_then(|&(_, left)| left.checked_sub(quantity.into()));
+    let offer_duration = draw.settings.offer_duration;
+    let remaining_units =
+        remaining_units.filter(|_| ctx.reserve_for_entry(slot, EntryStatus::Won, offer_duration).is_some());
+    ctx.shard.waiting_lists.change_draw(id, |draw| {
+        draw.progress.decided_count = draw.progress.decided_count.saturating_add(1);
+        if let Some(remaining_units) = remaining_units {
+            draw.progress.winner_count = draw.progress.winner_count.saturating_add(1);
+            draw.stock.entry(product).and_modify(|stock| stock.1 = remaining_units);
+        }
+    });
+    if remaining_units.is_none() {
+        let shard = &mut *ctx.shard;
+        shard.change_entry(slot, |entry| entry.status = EntryStatus::Lost);
+        let waitlist = shard
+            .waitlist_of(product)
+            .unwrap_or_else(|| shard.create_list(product, WaitingListKind::Waitlist));
+        shard.add_waiting_entry(
+            waitlist,
+            &buyer,
+            EntryPosition::EndOfTier(PriorityTier::Last),
+            (product, quantity),
+            None,
+        );
+        ctx.emit_entry_event(slot);
+    }
+}
+
+fn finish_if_decided(shard: &mut Shard, id: WaitingListId) {
+    if shard.waiting_lists.index(id).waiting.len() == 0 {
+        let now = shard.now;
+        shard
+            .waiting_lists
+            .change_draw(id, |draw| (draw.progress.phase, draw.done_at) = (DrawPhase::Done, Some(now)));
+        let waitlists = shard.waitlists_of_group(shard.waiting_lists.list(id).product);
+        waitlists.into_iter().for_each(|waitlist| shard.waiting_lists.reschedule(waitlist));
+    }
+}

@@ -1,0 +1,401 @@
+//! Fair access: the three kinds of list that decide which buyers get units. A queue is a waiting room that
+//! admits buyers to a group of products. A waitlist offers a product's freed units to buyers in order. A draw
+//! is a lottery for a group's units. An entry is one buyer's record in a list, and a [`StorageSlot`] is the index at
+//! which an entry, a product or another record is stored.
+//!
+//! Commands add and remove entries. Everything else, such as an admission or an offer, is a step: a change
+//! that each replica derives from the state, without a command. Due steps run at the start of each batch and
+//! after each command, up to a budget per batch. While steps remain, [`Shard::next_deadline`] makes the
+//! leader propose further batches.
+
+mod commands;
+mod draw;
+mod mode;
+mod queue;
+mod views;
+mod waitlist;
+
+pub(super) use commands::run;
+pub use views::DrawSnapshot;
+
+use super::Shard;
+use super::context::ApplyContext;
+use crate::state::StorageSlot;
+use crate::state::waiting_list::{DrawRecord, QueueRecord, WaitingList, WaitingListEntry, WaitingListKind};
+use crate::state::waiting_lists::{GroupLists, ListSchedule, StockSupply, WaitingLists};
+use crate::types::limits::{
+    RECORD_RETENTION, WAITING_LIST_ENTRIES_MAX, WAITING_LIST_ENTRIES_PER_SHARD, WAITING_LIST_STEPS_MIN,
+    WAITING_LIST_STEPS_PER_BATCH, WAITING_LIST_STEPS_PER_MS,
+};
+use crate::types::waiting_lists::{
+    EntryStatus, SaleModeKind, WaitingListConflict, WaitingListEvent, WaitingListId,
+};
+use crate::types::{BuyerId, ConflictState, EventPayload, GroupId, LogDuration, LogTime, Refusal};
+
+/// The time of a step that is due regardless of the clock.
+const IMMEDIATELY: LogTime = LogTime(0);
+
+/// The steps that one list takes before the next list gets a turn.
+const STEPS_PER_TURN: usize = 16;
+
+/// An admission or an offer, with its events, takes about this many times as long as another step.
+const EVENT_STEP_COST: usize = 4;
+
+fn conflict_refusal(conflict: WaitingListConflict) -> Refusal {
+    Refusal::Conflict(ConflictState::WaitingList(conflict))
+}
+
+impl Shard {
+    /// Refuses a reservation unless the product's group is in open mode, or its queue has admitted the buyer.
+    pub(super) fn check_admitted(&self, product: StorageSlot, buyer: &BuyerId) -> Result<(), Refusal> {
+        let is_admitted =
+            |place: &WaitingListEntry| place.status == EntryStatus::Admitted && self.now < place.deadline;
+        match (self.mode_of(product), self.queue_of(product)) {
+            (SaleModeKind::Open, _) => Ok(()),
+            (_, Some((id, _))) if self.entry_of(id, buyer).is_some_and(is_admitted) => Ok(()),
+            (mode, _) => Err(Refusal::NotAdmitted(mode)),
+        }
+    }
+
+    /// Refuses to change the stock, price or limits of a product whose draw has closed and is not over.
+    pub(super) fn check_no_draw_in_progress(&self, product: StorageSlot) -> Result<(), Refusal> {
+        let phase = self.draw_of(product).map(|(_, draw)| draw.progress.phase);
+        phase
+            .filter(|phase| phase.freezes_products())
+            .map_or(Ok(()), |phase| Err(conflict_refusal(WaitingListConflict::DrawPhase(phase))))
+    }
+
+    /// Refuses to split a product's stock over shards (lanes) if its group has a queue or a draw. Those lists
+    /// control only this shard's units.
+    pub(super) fn check_lanes_allowed(&self, group: &str) -> Result<(), Refusal> {
+        let member = self.products.oldest_in_group(group);
+        let is_open = member.is_none_or(|member| self.mode_of(member) == SaleModeKind::Open);
+        if is_open { Ok(()) } else { Err(conflict_refusal(WaitingListConflict::Lanes)) }
+    }
+
+    /// Returns whether the buyer waits in a list, is admitted, or has an entry in an undecided draw.
+    pub(super) fn has_open_entry(&self, buyer: &BuyerId) -> bool {
+        let is_open = |id| {
+            let list = self.waiting_lists.list(id);
+            self.entry_of(id, buyer).is_some_and(|entry| match (&list.kind, entry.status) {
+                (WaitingListKind::Dropped, _) => false,
+                (WaitingListKind::Queue(_), EntryStatus::Waiting) => {
+                    self.supply_of_group(list.product) != StockSupply::SaleEnded
+                }
+                (WaitingListKind::Waitlist, EntryStatus::Waiting) => {
+                    self.sale_ended_at(list.product).is_none()
+                }
+                (_, status) => matches!(status, EntryStatus::Waiting | EntryStatus::Admitted),
+            })
+        };
+        self.waiting_lists.non_empty_lists().any(is_open)
+    }
+
+    /// Removes a buyer's entries. A draw keeps the entry without the buyer's id, because the draw's proof
+    /// needs the entry.
+    pub(super) fn erase_entries(&mut self, buyer: &BuyerId) {
+        let entries = self.waiting_lists.non_empty_lists().filter_map(|id| self.find_entry(id, buyer));
+        for slot in entries.collect::<Vec<_>>() {
+            let entry = self.remove_entry(slot);
+            if self.waiting_lists.list(entry.list).draw().is_some() {
+                self.add_entry(WaitingListEntry { buyer: BuyerId::erased(), ..entry });
+            }
+        }
+    }
+
+    /// Stores a list as the current queue or draw of its group, or as the current waitlist of its product.
+    /// Returns the list that it replaces.
+    pub(crate) fn register_list(&mut self, list: WaitingList) -> Option<WaitingListId> {
+        let (id, product) = (list.id, list.product);
+        self.products.enable_waiting_list_checks(product);
+        let group = self.waiting_lists.groups.entry(self.products.at(product).group).or_default();
+        let replaced = match list.kind {
+            WaitingListKind::Queue(_) => group.queue.replace(id),
+            WaitingListKind::Waitlist => group.waitlists.insert(product, id),
+            WaitingListKind::Draw(_) => group.draw.replace(id),
+            WaitingListKind::Dropped => None,
+        };
+        self.waiting_lists.add_list(list);
+        replaced
+    }
+
+    /// Recomputes the [`StockSupply`] of each changed product, and the [`ListSchedule`] of each affected list.
+    pub(crate) fn update_waiting_list_schedules(&mut self) {
+        while let Some(product) = self.products.pop_waiting_list_recheck() {
+            self.waitlist_of(product).into_iter().for_each(|id| self.waiting_lists.reschedule(id));
+            self.update_supply(product);
+        }
+        while let Some(id) = self.waiting_lists.lists_to_reschedule.pop() {
+            let Some(list) = self.waiting_lists.get_list(id) else { continue };
+            let (product, is_waitlist) = (list.product, matches!(list.kind, WaitingListKind::Waitlist));
+            let schedule = self.schedule_of(list);
+            self.waiting_lists.set_schedule(id, schedule);
+            if is_waitlist {
+                self.update_supply(product);
+            }
+        }
+    }
+
+    fn update_supply(&mut self, slot: StorageSlot) {
+        let product = self.products.at(slot);
+        let is_on_sale = self.now >= product.terms.opens_at && !product.paused && !product.frozen;
+        let supply = if self.sale_ended_at(slot).is_some() {
+            StockSupply::SaleEnded
+        } else if is_on_sale && self.unclaimed_units(slot) > 0 {
+            StockSupply::Available
+        } else if self.now < product.terms.opens_at || product.stock.available > 0 || product.stock.held > 0 {
+            StockSupply::AvailableLater
+        } else {
+            StockSupply::SoldOut
+        };
+        let Some(group) = self.waiting_lists.groups.get_mut(&product.group) else { return };
+        if group.set_supply(slot, supply)
+            && let Some(queue) = group.queue
+        {
+            self.waiting_lists.reschedule(queue);
+        }
+    }
+
+    fn schedule_of(&self, list: &WaitingList) -> ListSchedule {
+        let index = self.waiting_lists.index(list.id);
+        let mut schedule = match &list.kind {
+            WaitingListKind::Queue(queue) => queue::compute_schedule(self, list, queue),
+            WaitingListKind::Waitlist => waitlist::compute_schedule(self, list),
+            WaitingListKind::Draw(draw) => draw::compute_schedule(draw, index),
+            WaitingListKind::Dropped => {
+                ListSchedule { step_at: Some(IMMEDIATELY), ..ListSchedule::default() }
+            }
+        };
+        let oldest =
+            index.other_entries.first().map(|&(time, ..)| time).filter(|&time| time != LogTime::NEVER);
+        schedule.purge_at = schedule.purge_at.into_iter().chain(oldest).min();
+        schedule
+    }
+
+    /// Returns when the product was archived or closed, if it was.
+    fn sale_ended_at(&self, product: StorageSlot) -> Option<LogTime> {
+        let product = self.products.at(product);
+        let archived_at = product.archived.then(|| product.archived_at.unwrap_or_default());
+        archived_at.or(product.terms.closes_at.filter(|&closes_at| closes_at <= self.now))
+    }
+
+    fn group_lists_of(&self, product: StorageSlot) -> Option<&GroupLists> {
+        self.waiting_lists.groups.get(&self.products.at(product).group)
+    }
+
+    fn supply_of_group(&self, product: StorageSlot) -> StockSupply {
+        self.group_lists_of(product).map_or(StockSupply::SaleEnded, GroupLists::supply)
+    }
+
+    fn queue_of(&self, product: StorageSlot) -> Option<(WaitingListId, &QueueRecord)> {
+        let id = self.group_lists_of(product)?.queue?;
+        Some((id, self.waiting_lists.list(id).queue()?))
+    }
+
+    fn draw_of(&self, product: StorageSlot) -> Option<(WaitingListId, &DrawRecord)> {
+        let id = self.group_lists_of(product)?.draw?;
+        Some((id, self.waiting_lists.list(id).draw()?))
+    }
+
+    fn waitlist_of(&self, product: StorageSlot) -> Option<WaitingListId> {
+        self.group_lists_of(product)?.waitlists.get(&product).copied()
+    }
+
+    fn mode_of(&self, product: StorageSlot) -> SaleModeKind {
+        if self.queue_of(product).is_some() {
+            SaleModeKind::Queue
+        } else if self.draw_of(product).is_some_and(|(_, draw)| draw.is_current_mode) {
+            SaleModeKind::Draw
+        } else {
+            SaleModeKind::Open
+        }
+    }
+
+    /// Returns any product of the group.
+    fn any_product_of_group(&self, group: &GroupId) -> Result<StorageSlot, Refusal> {
+        self.products.oldest_in_group(group).ok_or(Refusal::NotFound)
+    }
+
+    fn find_entry(&self, list: WaitingListId, buyer: &BuyerId) -> Option<StorageSlot> {
+        self.waiting_lists.find_entry(self.secret.as_ref()?, list, buyer)
+    }
+
+    fn entry_of(&self, list: WaitingListId, buyer: &BuyerId) -> Option<&WaitingListEntry> {
+        self.find_entry(list, buyer).map(|slot| self.waiting_lists.entry(slot))
+    }
+
+    /// Refuses `count` new entries if the list or the shard has no room for them.
+    fn check_entry_capacity(&self, list: Option<WaitingListId>, count: u32) -> Result<(), Refusal> {
+        let is_full = |id| {
+            self.waiting_lists.index(id).len() + count as usize > WAITING_LIST_ENTRIES_MAX as usize
+                || self.waiting_lists.list(id).next_entry_number > u32::MAX - count
+        };
+        if list.is_some_and(is_full) {
+            Err(Refusal::ListFull { limit: WAITING_LIST_ENTRIES_MAX })
+        } else if self.waiting_lists.entry_count() + count as usize > WAITING_LIST_ENTRIES_PER_SHARD as usize
+        {
+            Err(Refusal::ListFull { limit: WAITING_LIST_ENTRIES_PER_SHARD })
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Creates a list, and drops the list that it replaces.
+    fn create_list(&mut self, product: StorageSlot, kind: WaitingListKind) -> WaitingListId {
+        let id = self.waiting_lists.next_list_id();
+        self.waiting_lists.set_next_list_id(id.wrapping_add(1), &mut self.digest);
+        if let Some(replaced) = self.register_list(WaitingList { id, product, next_entry_number: 0, kind }) {
+            self.waiting_lists.change_list(replaced).kind = WaitingListKind::Dropped;
+        }
+        id
+    }
+
+    fn drop_list(&mut self, id: WaitingListId) {
+        let list = self.waiting_lists.change_list(id);
+        let product = list.product;
+        list.kind = WaitingListKind::Dropped;
+        if let Some(group) = self.waiting_lists.groups.get_mut(&self.products.at(product).group) {
+            group.queue.take_if(|queue| *queue == id);
+            group.draw.take_if(|draw| *draw == id);
+            if group.waitlists.get(&product) == Some(&id) {
+                group.waitlists.remove(&product);
+            }
+        }
+        self.update_supply(product);
+    }
+
+    fn take_entry_number(&mut self, list: WaitingListId) -> u64 {
+        let list = self.waiting_lists.change_list(list);
+        let number = list.next_entry_number;
+        list.next_entry_number = number.wrapping_add(1);
+        number.into()
+    }
+
+    pub(crate) fn add_entry(&mut self, entry: WaitingListEntry) -> StorageSlot {
+        self.waiting_lists.add_entry(&self.secret.unwrap_or_default(), entry, &mut self.digest)
+    }
+
+    fn change_entry(&mut self, slot: StorageSlot, change: impl FnOnce(&mut WaitingListEntry)) {
+        self.waiting_lists.change_entry(slot, &mut self.digest, change);
+    }
+
+    fn remove_entry(&mut self, slot: StorageSlot) -> WaitingListEntry {
+        self.release_admission_slot(slot);
+        self.waiting_lists.remove_entry(&self.secret.unwrap_or_default(), slot, &mut self.digest)
+    }
+
+    /// Gives an entry its final status. The buyer can read it for a day.
+    fn end_entry(&mut self, slot: StorageSlot, status: EntryStatus) {
+        self.release_admission_slot(slot);
+        let deadline = self.now.after(RECORD_RETENTION);
+        self.change_entry(slot, |entry| (entry.status, entry.deadline) = (status, deadline));
+    }
+}
+
+impl ApplyContext<'_> {
+    /// Renews the budget and takes the due steps. Call it at the start of each batch, with the time since the
+    /// previous batch.
+    pub(super) fn begin_waiting_list_steps(&mut self, elapsed: LogDuration) {
+        let steps_for_elapsed_time =
+            usize::try_from(elapsed.0).unwrap_or(usize::MAX).saturating_mul(WAITING_LIST_STEPS_PER_MS);
+        let budget = steps_for_elapsed_time.clamp(WAITING_LIST_STEPS_MIN, WAITING_LIST_STEPS_PER_BATCH);
+        let reserved = budget / 4;
+        self.shard.waiting_lists.step_budget = budget - reserved;
+        self.run_due_waiting_list_steps();
+        let is_exhausted = self.shard.waiting_lists.step_budget == 0;
+        self.shard.waiting_lists.step_budget += reserved;
+        // Waitlists come first in the usual order. Spend the reserved budget in reverse order, so that many
+        // busy waitlists cannot starve queues and draws.
+        if is_exhausted {
+            self.take_due_steps(|access, now| access.due_steps(now).rev().take(access.step_budget).collect());
+        }
+    }
+
+    #[inline]
+    pub(super) fn run_due_waiting_list_steps(&mut self) {
+        if !self.shard.waiting_lists.is_unused() {
+            self.take_due_steps(|access, now| {
+                access.due_steps(now).chain(access.due_purges(now)).take(access.step_budget).collect()
+            });
+        }
+    }
+
+    /// Gives turns to the lists that `due_lists` returns, until none is due or the budget is used up.
+    fn take_due_steps(&mut self, due_lists: fn(&WaitingLists, LogTime) -> Vec<WaitingListId>) {
+        self.shard.update_waiting_list_schedules();
+        loop {
+            let budget_before = self.shard.waiting_lists.step_budget;
+            for id in due_lists(&self.shard.waiting_lists, self.now()) {
+                for _ in 0..STEPS_PER_TURN {
+                    let sequence_before = self.shard.event_sequence;
+                    if self.shard.waiting_lists.step_budget == 0 || !self.run_due_step(id) {
+                        break;
+                    }
+                    let cost = if self.shard.event_sequence == sequence_before { 1 } else { EVENT_STEP_COST };
+                    self.shard.waiting_lists.step_budget =
+                        self.shard.waiting_lists.step_budget.saturating_sub(cost);
+                    self.shard.update_waiting_list_schedules();
+                }
+            }
+            if self.shard.waiting_lists.step_budget == budget_before {
+                return;
+            }
+        }
+    }
+
+    /// Takes the list's next step, and returns whether a step was due.
+    fn run_due_step(&mut self, id: WaitingListId) -> bool {
+        let Some(list) = self.shard.waiting_lists.get_list(id) else { return false };
+        let has_stepped = match list.kind {
+            WaitingListKind::Queue(_) => queue::run_due_step(self, id),
+            WaitingListKind::Waitlist => waitlist::run_due_step(self, id),
+            WaitingListKind::Draw(_) => draw::run_due_step(self.shard, id),
+            WaitingListKind::Dropped => {
+                if !self.shard.remove_any_entry(id) {
+                    self.shard.waiting_lists.remove_list(id, &mut self.shard.digest);
+                }
+                true
+            }
+        };
+        has_stepped || self.shard.purge_oldest_entry(id)
+    }
+
+    /// Updates the queue place or the waitlist entry of a buyer whose hold has just ended.
+    pub(super) fn end_entries_of_hold(&mut self, reservation: StorageSlot) {
+        waitlist::on_hold_ended(self.shard, reservation);
+        queue::on_hold_ended(self.shard, reservation);
+    }
+
+    fn emit_entry_event(&mut self, slot: StorageSlot) {
+        self.emit(|shard| {
+            let entry = shard.waiting_lists.entry(slot);
+            EventPayload::WaitingList(Box::new(WaitingListEvent {
+                list: shard.list_name(entry.list),
+                buyer: entry.buyer.clone(),
+                entry: shard.entry_view(entry),
+            }))
+        });
+    }
+}
+
+impl Shard {
+    /// Removes one entry of the list. Returns `false` if the list is empty.
+    fn remove_any_entry(&mut self, id: WaitingListId) -> bool {
+        let index = self.waiting_lists.index(id);
+        let non_waiting_slot = index.admitted.first().or(index.other_entries.first()).map(|&(.., slot)| slot);
+        let slot = index.waiting.first().map(|waiter| waiter.slot).or(non_waiting_slot);
+        slot.map(|slot| self.remove_entry(slot)).is_some()
+    }
+
+    /// Removes the oldest ended entry if its retention period is over. Returns whether it did.
+    fn purge_oldest_entry(&mut self, id: WaitingListId) -> bool {
+        let oldest = self
+            .waiting_lists
+            .index(id)
+            .other_entries
+            .first()
+            .filter(|&&(time, ..)| time <= self.now)
+            .copied();
+        oldest.map(|(.., slot)| self.remove_entry(slot)).is_some()
+    }
+}

@@ -1,0 +1,288 @@
+//! A queue: the waiting room of a group of products. A buyer's entry is called a place. An admission lets a
+//! buyer reserve for a limited time, and normally takes one of the queue's `max_active` admission slots.
+//! Those are unrelated to the type [`StorageSlot`], which is a record's storage index.
+
+use super::commands::{EntryPosition, JoinPlan};
+use super::{IMMEDIATELY, conflict_refusal};
+use crate::shard::Shard;
+use crate::shard::context::ApplyContext;
+use crate::state::waiting_list::{PriorityTier, QueueRecord, WaitingList};
+use crate::state::waiting_lists::{ListSchedule, StockSupply};
+use crate::state::{StorageSlot, hashing};
+use crate::types::idempotency::keyed_hash;
+use crate::types::limits::{ADMIT_BUYERS_MAX, WAITING_LIST_RETENTION};
+use crate::types::view::ReservationStatus;
+use crate::types::waiting_lists::{
+    EntryStatus, QueueSettings, QueueState, WaitingListConflict, WaitingListField, WaitingListId,
+};
+use crate::types::{BuyerId, GroupId, InvalidField, LogTime, Refusal};
+
+/// How far the admission schedule may lag behind the clock, which bounds a burst of admissions. Batches are
+/// some milliseconds apart, so a high rate needs several admissions in each batch.
+const RATE_TOLERANCE_US: u64 = 100_000;
+
+impl Shard {
+    pub(super) fn require_queue(
+        &self,
+        product: StorageSlot,
+    ) -> Result<(WaitingListId, &QueueRecord), Refusal> {
+        self.queue_of(product)
+            .ok_or_else(|| conflict_refusal(WaitingListConflict::Mode(self.mode_of(product))))
+    }
+
+    pub(super) fn queue_state(&self, list: &WaitingList, queue: &QueueRecord) -> QueueState {
+        match self.supply_of_group(list.product) {
+            StockSupply::SaleEnded => QueueState::Ended,
+            _ if is_before_opening(self, queue) => QueueState::Scheduled,
+            _ if self.has_unshuffled_entries(list.id) => QueueState::Shuffling,
+            StockSupply::SoldOut => QueueState::SoldOut,
+            _ if queue.settings.paused => QueueState::Paused,
+            StockSupply::AvailableLater => QueueState::WaitingForStock,
+            StockSupply::Available => QueueState::Admitting,
+        }
+    }
+
+    /// Returns whether any buyer who joined before the opening has yet to get a random position.
+    pub(super) fn has_unshuffled_entries(&self, queue: WaitingListId) -> bool {
+        self.waiting_lists
+            .index(queue)
+            .waiting
+            .first()
+            .is_some_and(|first| PriorityTier::Early.contains_key(first.key))
+    }
+
+    /// Frees the admission slot, if any, of the entry stored at `slot`. Call it before the admission ends.
+    pub(super) fn release_admission_slot(&mut self, slot: StorageSlot) {
+        let (entry, now) = (self.waiting_lists.entry(slot), self.now);
+        if entry.has_admission_slot() {
+            self.waiting_lists.change_queue(entry.list, |queue| {
+                queue.admission_slots.release(now, queue.settings.max_active)
+            });
+        }
+    }
+}
+
+fn is_before_opening(shard: &Shard, queue: &QueueRecord) -> bool {
+    queue.settings.opens_at.is_some_and(|opens_at| shard.now < opens_at)
+}
+
+/// Returns the time between admissions under the rate limit, or 0 if there is no limit.
+pub(super) fn admission_interval_us(settings: &QueueSettings) -> u64 {
+    settings.admit_per_minute.map_or(0, |rate| 60_000_000_u64.div_ceil(rate.max(1).into()))
+}
+
+/// Validates a request to join. A buyer whose admission expired gets a new place at the back. A buyer with
+/// the status `Done` keeps it, so that a page that joins on every load does not queue a finished buyer again.
+pub(super) fn plan_join(shard: &Shard, group: &GroupId, buyer: &BuyerId) -> Result<JoinPlan, Refusal> {
+    let product = shard.any_product_of_group(group)?;
+    let (id, queue) = shard.require_queue(product)?;
+    let place = shard.find_entry(id, buyer);
+    if let Some(slot) = place.filter(|&slot| shard.waiting_lists.entry(slot).status != EntryStatus::Expired) {
+        return Ok(JoinPlan::Existing(slot));
+    }
+    if shard.supply_of_group(product) == StockSupply::SaleEnded {
+        return Err(Refusal::SaleEnded);
+    }
+    if shard.waiting_lists.index(id).waiting.len() >= queue.settings.max_waiting {
+        return Err(Refusal::ListFull { limit: queue.settings.max_waiting });
+    }
+    let tier = if is_before_opening(shard, queue) { PriorityTier::Early } else { PriorityTier::AfterOpening };
+    Ok(JoinPlan::New { list: Some(id), product, position: EntryPosition::EndOfTier(tier) })
+}
+
+/// Admits `buyers` at an operator's request, for example for a presale. These admissions take no admission
+/// slot, so that a long presale cannot stall the queue.
+pub(super) fn admit_by_operator(
+    ctx: &mut ApplyContext<'_>,
+    group: &GroupId,
+    buyers: &[BuyerId],
+    expires_at: Option<LogTime>,
+) -> Result<StorageSlot, Refusal> {
+    if !(1..=ADMIT_BUYERS_MAX).contains(&buyers.len()) || buyers.iter().any(BuyerId::is_erased) {
+        return Err(Refusal::Invalid(InvalidField::WaitingList(WaitingListField::Buyers)));
+    }
+    if expires_at.is_some_and(|time| time <= ctx.now() || time == LogTime::NEVER) {
+        return Err(Refusal::Invalid(InvalidField::WaitingList(WaitingListField::AdmissionExpiresAt)));
+    }
+    let product = ctx.shard.any_product_of_group(group)?;
+    let (id, QueueRecord { settings, .. }) = ctx.shard.require_queue(product)?;
+    ctx.shard.check_entry_capacity(Some(id), u32::try_from(buyers.len()).unwrap_or(u32::MAX))?;
+    let starts_at = settings.opens_at.unwrap_or_default().max(ctx.now());
+    let deadline = expires_at.unwrap_or(starts_at.after(settings.admission_duration));
+    for buyer in buyers {
+        let shard = &mut *ctx.shard;
+        let old = shard.entry_of(id, buyer).filter(|place| place.status == EntryStatus::Admitted);
+        let old_deadline = old.map(|place| place.deadline);
+        let slot = shard.add_waiting_entry(
+            id,
+            buyer,
+            EntryPosition::EndOfTier(PriorityTier::Early),
+            (product, 1),
+            None,
+        );
+        shard.change_entry(slot, |place| {
+            (place.status, place.deadline) =
+                (EntryStatus::Admitted, deadline.max(old_deadline.unwrap_or_default()));
+        });
+        if old_deadline.is_none() {
+            ctx.emit_entry_event(slot);
+        }
+    }
+    Ok(product)
+}
+
+pub(super) fn set_shuffle_seed(shard: &mut Shard, id: WaitingListId, seed: [u8; 16]) -> Result<(), Refusal> {
+    let queue = shard.waiting_lists.get_list(id).and_then(WaitingList::queue);
+    if !queue.is_some_and(|queue| needs_seed(shard, id, queue)) {
+        return Err(conflict_refusal(WaitingListConflict::Stale));
+    }
+    shard.waiting_lists.change_queue(id, |queue| queue.shuffle_seed = Some(seed));
+    Ok(())
+}
+
+fn needs_seed(shard: &Shard, id: WaitingListId, queue: &QueueRecord) -> bool {
+    queue.has_opened && queue.shuffle_seed.is_none() && shard.has_unshuffled_entries(id)
+}
+
+#[derive(Clone, Copy)]
+enum QueueStep {
+    Open,
+    EndAdmission(StorageSlot),
+    /// Moves the first place to its random position.
+    Shuffle([u8; 16]),
+    /// Records that the group has sold out or ended, or that it is on sale again.
+    SetFinished(bool),
+    Admit,
+}
+
+/// Returns the earliest time at which a step is due, and the step to take. If several steps are due, an
+/// admission comes last.
+fn next_step(shard: &Shard, list: &WaitingList, queue: &QueueRecord) -> Option<(LogTime, QueueStep)> {
+    let index = shard.waiting_lists.index(list.id);
+    let state = shard.queue_state(list, queue);
+    // `queue_state` changes as soon as the clock reaches the opening time, but the schedule must change only
+    // with `QueueStep::Open`. Otherwise a replica that recomputes the schedule after loading a snapshot could
+    // order the lists differently.
+    let state = if queue.has_opened || state == QueueState::Ended { state } else { QueueState::Scheduled };
+    let is_finished = matches!(state, QueueState::SoldOut | QueueState::Ended);
+    let can_admit = state == QueueState::Admitting
+        && index.waiting.len() > 0
+        && queue.admission_slots.active < queue.settings.max_active;
+    let steps = [
+        (!queue.has_opened).then(|| (queue.settings.opens_at.unwrap_or(IMMEDIATELY), QueueStep::Open)),
+        index.admitted.first().map(|&(deadline, _, slot)| (deadline, QueueStep::EndAdmission(slot))),
+        queue
+            .shuffle_seed
+            .filter(|_| shard.has_unshuffled_entries(list.id))
+            .map(|seed| (IMMEDIATELY, QueueStep::Shuffle(seed))),
+        (is_finished != queue.finished_at.is_some())
+            .then_some((IMMEDIATELY, QueueStep::SetFinished(is_finished))),
+        can_admit.then(|| (LogTime(queue.next_admission_us.div_ceil(1_000)), QueueStep::Admit)),
+    ];
+    let earliest = steps.iter().flatten().map(|&(time, _)| time).min()?;
+    let step = steps.into_iter().flatten().find(|&(time, _)| time <= earliest.max(shard.now))?;
+    Some((earliest, step.1))
+}
+
+pub(super) fn compute_schedule(shard: &Shard, list: &WaitingList, queue: &QueueRecord) -> ListSchedule {
+    ListSchedule {
+        // Later than `IMMEDIATELY`, so that waitlist offers run first. An offer can take the free units or
+        // mark a place as done.
+        step_at: next_step(shard, list, queue).map(|(time, _)| time.max(LogTime(IMMEDIATELY.0 + 1))),
+        purge_at: purge_time(shard, list.id, queue),
+        needs_leader_command: needs_seed(shard, list.id, queue),
+    }
+}
+
+fn purge_time(shard: &Shard, id: WaitingListId, queue: &QueueRecord) -> Option<LogTime> {
+    let has_waiting = shard.waiting_lists.index(id).waiting.len() > 0;
+    queue.finished_at.filter(|_| has_waiting).map(|time| time.after(WAITING_LIST_RETENTION))
+}
+
+pub(super) fn run_due_step(ctx: &mut ApplyContext<'_>, id: WaitingListId) -> bool {
+    let (now, shard) = (ctx.now(), &mut *ctx.shard);
+    let list = shard.waiting_lists.list(id);
+    let Some(queue) = list.queue() else { return false };
+    let first = shard.waiting_lists.index(id).waiting.first().map(|waiter| waiter.slot);
+    let step = next_step(shard, list, queue).filter(|&(time, _)| time <= now).map(|(_, step)| step);
+    match (step, first) {
+        (Some(QueueStep::Open), _) => shard.waiting_lists.change_queue(id, |queue| queue.has_opened = true),
+        (Some(QueueStep::EndAdmission(slot)), _) => end_admission(shard, slot),
+        (Some(QueueStep::Shuffle(seed)), Some(slot)) => shard.change_entry(slot, |place| {
+            let [a, b, c, d, ..] = keyed_hash(&seed, &place.number().to_le_bytes());
+            let random = u64::from(u32::from_le_bytes([a, b, c, d]));
+            place.sort_key = PriorityTier::Shuffled.sort_key(random << 32 | u64::from(place.number()));
+        }),
+        (Some(QueueStep::SetFinished(is_finished)), _) => {
+            shard.waiting_lists.change_queue(id, |queue| queue.finished_at = is_finished.then_some(now));
+        }
+        (Some(QueueStep::Admit), Some(slot)) => {
+            let deadline = now.after(queue.settings.admission_duration);
+            admit(shard, id, slot, deadline);
+            ctx.emit_entry_event(slot);
+        }
+        (None, Some(slot)) if purge_time(shard, id, queue).is_some_and(|time| time <= now) => {
+            shard.remove_entry(slot);
+        }
+        _ => return false,
+    }
+    true
+}
+
+fn admit(shard: &mut Shard, id: WaitingListId, slot: StorageSlot, deadline: LogTime) {
+    let now = shard.now;
+    shard.change_entry(slot, |place| (place.status, place.deadline) = (EntryStatus::Admitted, deadline));
+    shard.waiting_lists.change_queue(id, |queue| {
+        let earliest_us = now.0.saturating_mul(1_000).saturating_sub(RATE_TOLERANCE_US);
+        queue.next_admission_us =
+            queue.next_admission_us.max(earliest_us).saturating_add(admission_interval_us(&queue.settings));
+        queue.admission_slots.acquire(now);
+        queue.admitted_total = queue.admitted_total.saturating_add(1);
+    });
+}
+
+/// Ends an admission whose time is up. A buyer with a hold has used the admission, and can still pay for the
+/// hold. If there is nothing to reserve, the buyer is not at fault and waits again at the same position. That
+/// happens because a single returned unit can cause many buyers to be admitted.
+fn end_admission(shard: &mut Shard, slot: StorageSlot) {
+    let place = shard.waiting_lists.entry(slot);
+    let hash = hashing::hash_text(&shard.secret.unwrap_or_default(), &place.buyer);
+    let (buyer, group) = (shard.buyers.find(hash, &place.buyer), shard.usage_key(place.product).group);
+    let supply = shard.supply_of_group(place.product);
+    if buyer.is_some_and(|buyer| shard.buyers.live_reservations_of_group(buyer, group).next().is_some()) {
+        shard.end_entry(slot, EntryStatus::Done);
+    } else if !place.has_admission_slot() || supply == StockSupply::SaleEnded {
+        shard.end_entry(slot, EntryStatus::Expired);
+    } else if supply != StockSupply::Available {
+        shard.release_admission_slot(slot);
+        shard.change_entry(slot, |place| {
+            (place.status, place.deadline) = (EntryStatus::Waiting, LogTime::NEVER)
+        });
+    } else {
+        shard
+            .waiting_lists
+            .change_queue(place.list, |queue| queue.no_show_total = queue.no_show_total.saturating_add(1));
+        shard.end_entry(slot, EntryStatus::Expired);
+    }
+}
+
+/// If the hold was paid, ends the buyer's admission and frees its admission slot.
+pub(super) fn on_hold_ended(shard: &mut Shard, reservation: StorageSlot) {
+    let hold = shard.reservations.at(reservation);
+    if hold.status == ReservationStatus::Paid {
+        mark_entry_done(shard, hold.product, &shard.buyers.id(hold.buyer).clone(), &[EntryStatus::Admitted]);
+    }
+}
+
+/// Marks the buyer's place as done if it has one of `statuses`.
+pub(super) fn mark_entry_done(
+    shard: &mut Shard,
+    product: StorageSlot,
+    buyer: &BuyerId,
+    statuses: &[EntryStatus],
+) {
+    let place = shard.queue_of(product).and_then(|(id, _)| shard.find_entry(id, buyer));
+    if let Some(slot) = place.filter(|&slot| statuses.contains(&shard.waiting_lists.entry(slot).status)) {
+        shard.end_entry(slot, EntryStatus::Done);
+    }
+}

@@ -1,0 +1,198 @@
+//! Reads of queues, waitlists and draws (lotteries).
+
+use std::collections::BTreeMap;
+
+use super::conflict_refusal;
+use crate::shard::Shard;
+use crate::state::StorageSlot;
+use crate::state::paged_slab::SlabSnapshot;
+use crate::state::product::Product;
+use crate::state::waiting_list::{EntryIds, WaitingList, WaitingListEntry, WaitingListKind};
+use crate::types::waiting_lists::{
+    DrawContents, DrawEntry, DrawView, EntryStatus, EntryView, QueueView, WaitingListConflict, WaitingListId,
+    WaitingListName, WaitingListTask, WaitingListsView,
+};
+use crate::types::{BuyerId, GroupId, ProductId, Refusal};
+
+impl Shard {
+    /// Returns a group's mode and lists. Cost: O(the group's waitlists).
+    ///
+    /// # Errors
+    /// Returns [`Refusal::NotFound`] if the group has no products.
+    pub fn group_waiting_lists(&self, group: &GroupId) -> Result<WaitingListsView, Refusal> {
+        self.waiting_lists_view(self.any_product_of_group(group)?).ok_or(Refusal::NotFound)
+    }
+
+    /// Returns every group that has a queue, a draw or a waitlist, in no particular order.
+    pub fn waiting_lists_views(&self) -> Vec<WaitingListsView> {
+        let lists = self.waiting_lists.groups.values().filter_map(|lists| {
+            lists.queue.or(lists.draw).or_else(|| lists.waitlists.values().next().copied())
+        });
+        lists.filter_map(|id| self.waiting_lists_view(self.waiting_lists.list(id).product)).collect()
+    }
+
+    /// Returns a buyer's entry.
+    ///
+    /// # Errors
+    /// Returns [`Refusal::NotFound`] if there is none, and a conflict if the group has no such queue or draw.
+    pub fn buyer_entry(&self, name: &WaitingListName, buyer: &BuyerId) -> Result<EntryView, Refusal> {
+        Ok(self.entry_view(self.waiting_lists.entry(self.find_named_entry(name, buyer)?)))
+    }
+
+    /// Returns the tasks that the leader must do: seeding a queue's shuffle or advancing a draw. Does not
+    /// allocate if there are no tasks.
+    pub fn waiting_list_tasks(&self) -> Vec<WaitingListTask> {
+        let task = |list: &WaitingList| match &list.kind {
+            WaitingListKind::Queue(queue) => {
+                Some(WaitingListTask::Shuffle { queue: list.id, group: queue.group.clone() })
+            }
+            _ => self.draw_view(list).map(|view| WaitingListTask::Draw(Box::new(view))),
+        };
+        self.waiting_lists
+            .lists_awaiting_leader
+            .iter()
+            .filter_map(|&id| task(self.waiting_lists.list(id)))
+            .collect()
+    }
+
+    /// Takes a snapshot of a group's latest draw, to be read on another thread.
+    pub fn draw_snapshot(&self, group: &GroupId) -> Option<DrawSnapshot> {
+        let (id, draw) = self.draw_of(self.any_product_of_group(group).ok()?)?;
+        let stock = draw.stock.iter().map(|(&slot, &(units, _))| (self.products.at(slot).id.clone(), units));
+        Some(DrawSnapshot {
+            view: self.draw_view(self.waiting_lists.list(id))?,
+            stock: stock.collect(),
+            entries: self.waiting_lists.snapshot().entries,
+            products: self.products.snapshot(),
+        })
+    }
+
+    pub(super) fn find_named_entry(
+        &self,
+        name: &WaitingListName,
+        buyer: &BuyerId,
+    ) -> Result<StorageSlot, Refusal> {
+        let list = match name {
+            WaitingListName::Queue(group) => self.require_queue(self.any_product_of_group(group)?)?.0,
+            WaitingListName::Waitlist(product) => {
+                self.waitlist_of(self.find_product(product)?).ok_or(Refusal::NotFound)?
+            }
+            WaitingListName::Draw(group) => {
+                let product = self.any_product_of_group(group)?;
+                self.draw_of(product)
+                    .ok_or_else(|| conflict_refusal(WaitingListConflict::Mode(self.mode_of(product))))?
+                    .0
+            }
+        };
+        self.find_entry(list, buyer).ok_or(Refusal::NotFound)
+    }
+
+    /// Returns the mode and lists of the product's group. Returns `None` if the product's id starts with a
+    /// dot, because the group's name is then empty.
+    pub(super) fn waiting_lists_view(&self, product: StorageSlot) -> Option<WaitingListsView> {
+        Some(WaitingListsView {
+            group: GroupId::new(self.products.at(product).id.group()).ok()?,
+            mode: self.mode_of(product),
+            queue: self.queue_of(product).and_then(|(id, _)| self.queue_view(self.waiting_lists.list(id))),
+            draw: self.draw_of(product).and_then(|(id, _)| self.draw_view(self.waiting_lists.list(id))),
+            waitlisted_count: self.waitlisted_count(product),
+        })
+    }
+
+    fn queue_view(&self, list: &WaitingList) -> Option<QueueView> {
+        let queue = list.queue()?;
+        Some(QueueView {
+            settings: queue.settings.clone(),
+            state: self.queue_state(list, queue),
+            waiting_count: self.waiting_lists.index(list.id).waiting.len(),
+            active_count: queue.admission_slots.active,
+            admitted_total: queue.admitted_total,
+            no_show_total: queue.no_show_total,
+            mean_slot_duration: queue
+                .admission_slots
+                .mean_occupancy_time(self.now, queue.settings.admission_duration),
+            seed: queue.shuffle_seed,
+        })
+    }
+
+    fn draw_view(&self, list: &WaitingList) -> Option<DrawView> {
+        let draw = list.draw()?;
+        Some(DrawView {
+            id: list.id,
+            group: draw.group.clone(),
+            settings: draw.settings.clone(),
+            progress: draw.progress,
+            entry_count: self
+                .waiting_lists
+                .index(list.id)
+                .waiting
+                .len()
+                .saturating_add(draw.progress.decided_count),
+        })
+    }
+
+    pub(super) fn list_name(&self, id: WaitingListId) -> WaitingListName {
+        let list = self.waiting_lists.list(id);
+        match &list.kind {
+            WaitingListKind::Queue(queue) => WaitingListName::Queue(queue.group.clone()),
+            WaitingListKind::Draw(draw) => WaitingListName::Draw(draw.group.clone()),
+            WaitingListKind::Waitlist | WaitingListKind::Dropped => {
+                WaitingListName::Waitlist(self.products.at(list.product).id.clone())
+            }
+        }
+    }
+
+    pub(super) fn entry_view(&self, entry: &WaitingListEntry) -> EntryView {
+        let list = self.waiting_lists.list(entry.list);
+        let is_waiting = entry.status == EntryStatus::Waiting;
+        let (has_ended, is_ordered) = match list.kind {
+            WaitingListKind::Queue(_) => (false, !self.has_unshuffled_entries(list.id)),
+            WaitingListKind::Waitlist => (is_waiting && self.sale_ended_at(entry.product).is_some(), true),
+            WaitingListKind::Draw(_) | WaitingListKind::Dropped => (false, false),
+        };
+        let EntryIds { ticket, reservation } = entry.ids();
+        let hold =
+            reservation.and_then(|id| self.reservations.find(id)).map(|slot| self.reservations.at(slot));
+        let hold_end = hold.filter(|hold| hold.status.is_live()).map(|hold| hold.expires_at());
+        let queue = self.queue_view(list);
+        EntryView {
+            status: if has_ended { EntryStatus::SaleEnded } else { entry.status },
+            entries_ahead: (is_waiting && is_ordered && !has_ended)
+                .then(|| self.waiting_lists.index(entry.list).waiting.count_before(entry.sort_key)),
+            expires_at: (entry.status == EntryStatus::Admitted).then_some(entry.deadline).or(hold_end),
+            product_and_quantity: queue
+                .is_none()
+                .then(|| (self.products.at(entry.product).id.clone(), entry.quantity)),
+            reservation,
+            ticket,
+            queue,
+        }
+    }
+}
+
+/// A point-in-time copy of a draw. Taking it costs one pointer per 2,048 entries of the shard.
+pub struct DrawSnapshot {
+    pub view: DrawView,
+    stock: BTreeMap<ProductId, u64>,
+    entries: SlabSnapshot<WaitingListEntry>,
+    products: SlabSnapshot<Product>,
+}
+
+impl DrawSnapshot {
+    /// Collects and sorts the entries. Cost: O(entries of the shard), so do not call it on the shard's
+    /// thread.
+    pub fn into_contents(self) -> DrawContents {
+        let entries = self.entries.iter().filter(|entry| entry.list == self.view.id);
+        let mut entries: Vec<DrawEntry> = entries
+            .map(|entry| DrawEntry {
+                number: entry.number(),
+                ticket: entry.ids().ticket.unwrap_or_default(),
+                product: self.products.at(entry.product).id.clone(),
+                quantity: entry.quantity,
+                has_won: entry.status == EntryStatus::Won,
+            })
+            .collect();
+        entries.sort_unstable_by_key(|entry| (entry.ticket, entry.number));
+        DrawContents { view: self.view, stock: self.stock, entries }
+    }
+}

@@ -1,0 +1,250 @@
+//! A product's waitlist: buyers who wait, in order, for units to become free. An offer is an ordinary hold
+//! that the shard creates for a waiting buyer. The product's group may also have a queue or a draw (lottery),
+//! which the waitlist must not bypass.
+
+use super::commands::{EntryPosition, JoinPlan};
+use super::{IMMEDIATELY, conflict_refusal, queue};
+use crate::shard::Shard;
+use crate::shard::commands::{attempt, reserve};
+use crate::shard::context::ApplyContext;
+use crate::state::waiters::Waiter;
+use crate::state::waiting_list::{PriorityTier, WaitingList};
+use crate::state::waiting_lists::ListSchedule;
+use crate::state::{StorageSlot, hashing};
+use crate::types::limits::{QUANTITY_MAX, WAITING_LIST_RETENTION};
+use crate::types::view::ReservationStatus;
+use crate::types::waiting_lists::{
+    DrawPhase, EntryStatus, QueueState, SaleModeKind, WaitingListConflict, WaitingListId,
+};
+use crate::types::{BuyerId, ConflictState, InvalidField, LogDuration, LogTime, ProductId, Refusal};
+
+impl Shard {
+    /// Returns the available units that no waitlist entry is about to get. The result differs from the
+    /// available stock only while there are more offers to make than fit in one batch.
+    pub(in crate::shard) fn unclaimed_units(&self, product: StorageSlot) -> u64 {
+        let available = self.products.at(product).stock.available;
+        let waiting = self.waitlist_of(product).map(|id| &self.waiting_lists.index(id).waiting);
+        let claimed = waiting.filter(|waiting| waiting.first_that_fits(available).is_some());
+        available.saturating_sub(claimed.map_or(0, |waiting| waiting.total_units()))
+    }
+
+    pub(super) fn waitlists_of_group(&self, product: StorageSlot) -> Vec<WaitingListId> {
+        self.group_lists_of(product).into_iter().flat_map(|lists| lists.waitlists.values().copied()).collect()
+    }
+
+    /// Counts the waiting entries on the waitlists of the product's group, except those of ended sales.
+    pub(super) fn waitlisted_count(&self, product: StorageSlot) -> u64 {
+        let lists = self.waitlists_of_group(product).into_iter();
+        let running = lists.filter(|&id| self.sale_ended_at(self.waiting_lists.list(id).product).is_none());
+        running.map(|id| u64::from(self.waiting_lists.index(id).waiting.len())).sum()
+    }
+
+    /// Validates the product and quantity that a buyer asks to wait for, and returns the product.
+    pub(super) fn find_product_to_join(
+        &self,
+        product: &ProductId,
+        quantity: u32,
+    ) -> Result<StorageSlot, Refusal> {
+        if !(1..=QUANTITY_MAX).contains(&quantity) {
+            return Err(Refusal::Invalid(InvalidField::Quantity));
+        }
+        self.find_product(product)
+    }
+
+    pub(super) fn find_product(&self, product: &ProductId) -> Result<StorageSlot, Refusal> {
+        self.products.find(self.secret.as_ref().ok_or(Refusal::NotReady)?, product).ok_or(Refusal::NotFound)
+    }
+
+    /// Refuses if the sale has ended, or if `quantity` would exceed the buyer's limits.
+    pub(super) fn check_can_buy(
+        &self,
+        product: StorageSlot,
+        buyer: &BuyerId,
+        quantity: u32,
+    ) -> Result<(), Refusal> {
+        if self.sale_ended_at(product).is_some() {
+            return Err(Refusal::SaleEnded);
+        }
+        attempt::check_limits(self, product, self.find_buyer(buyer), quantity).map(|_| ())
+    }
+
+    fn find_buyer(&self, buyer: &BuyerId) -> Option<StorageSlot> {
+        self.buyers.find(hashing::hash_text(self.secret.as_ref()?, buyer), buyer)
+    }
+
+    /// Returns the phase of the group's draw if it is not done yet. Until then, the waitlist makes no offers.
+    fn undecided_draw_phase(&self, product: StorageSlot) -> Option<DrawPhase> {
+        self.draw_of(product).map(|(_, draw)| draw.progress.phase).filter(|&phase| phase < DrawPhase::Done)
+    }
+}
+
+pub(super) fn plan_join(
+    shard: &Shard,
+    product: &ProductId,
+    buyer: &BuyerId,
+    quantity: u32,
+) -> Result<JoinPlan, Refusal> {
+    let product = shard.find_product_to_join(product, quantity)?;
+    let list = shard.waitlist_of(product);
+    let is_open = |&slot: &StorageSlot| {
+        matches!(shard.waiting_lists.entry(slot).status, EntryStatus::Waiting | EntryStatus::Offered)
+    };
+    if let Some(slot) = list.and_then(|list| shard.find_entry(list, buyer)).filter(is_open) {
+        return shard.plan_repeated_join(slot, product, quantity);
+    }
+    if !shard.products.at(product).details.has_waitlist {
+        return Err(conflict_refusal(WaitingListConflict::WaitlistDisabled));
+    }
+    let position = waitlist_position(shard, product, buyer)?;
+    shard.check_can_buy(product, buyer, quantity)?;
+    // After a draw, the waitlist is the only way to get the remaining units.
+    let can_reserve = shard.mode_of(product) != SaleModeKind::Draw
+        && shard.now >= shard.products.at(product).terms.opens_at
+        && shard.unclaimed_units(product) >= u64::from(quantity);
+    if can_reserve {
+        attempt::check_sale_open(shard, product)?;
+        return Err(conflict_refusal(WaitingListConflict::UnitsAvailable));
+    }
+    Ok(JoinPlan::New { list, product, position })
+}
+
+/// Returns the buyer's position on the waitlist, or refuses a buyer who would bypass the group's mode.
+fn waitlist_position(shard: &Shard, product: StorageSlot, buyer: &BuyerId) -> Result<EntryPosition, Refusal> {
+    let at_end = Ok(EntryPosition::EndOfTier(PriorityTier::Last));
+    if let Some((id, queue)) = shard.queue_of(product) {
+        let is_sold_out = shard.queue_state(shard.waiting_lists.list(id), queue) == QueueState::SoldOut;
+        // Once an offer holds units, the queue is no longer in the state `SoldOut`. A waiting buyer must
+        // still be able to join if buyers from further back in the queue are already on the waitlist.
+        let would_be_overtaken = |key| {
+            let waitlist = shard.waitlist_of(product).map(|id| &shard.waiting_lists.index(id).waiting);
+            !PriorityTier::Early.contains_key(key)
+                && waitlist.is_some_and(|list| list.count_before(key) < list.len())
+        };
+        return match shard.entry_of(id, buyer).map(|place| (place.status, place.sort_key)) {
+            Some((EntryStatus::Admitted, key)) => Ok(EntryPosition::AtSortKey(key)),
+            Some((EntryStatus::Waiting, key)) if is_sold_out || would_be_overtaken(key) => {
+                Ok(EntryPosition::AtSortKey(key))
+            }
+            // These buyers have had their turn, and must not get returned units before those who still wait.
+            Some((EntryStatus::Done | EntryStatus::Expired, _))
+                if is_sold_out || shard.waiting_lists.index(id).waiting.len() == 0 =>
+            {
+                at_end
+            }
+            _ => Err(Refusal::NotAdmitted(SaleModeKind::Queue)),
+        };
+    }
+    let Some((id, _)) = shard.draw_of(product).filter(|(_, draw)| draw.is_current_mode) else {
+        return at_end;
+    };
+    let has_won = shard.entry_of(id, buyer).is_some_and(|entry| entry.status == EntryStatus::Won);
+    let group = shard.usage_key(product).group;
+    let has_units =
+        shard.find_buyer(buyer).is_some_and(|buyer| shard.buyers.units_of_group(buyer, group) > 0);
+    if shard.undecided_draw_phase(product).is_some() || (has_won && has_units) {
+        return Err(Refusal::NotAdmitted(SaleModeKind::Draw));
+    }
+    at_end
+}
+
+pub(super) fn clear(shard: &mut Shard, product: &ProductId) -> Result<(), Refusal> {
+    let product = shard.find_product(product)?;
+    shard.check_no_draw_in_progress(product)?;
+    shard.waitlist_of(product).into_iter().for_each(|id| shard.drop_list(id));
+    Ok(())
+}
+
+/// Returns the offered hold that is cancelled if the entry's buyer leaves. Refuses if the buyer is paying for
+/// that hold.
+pub(super) fn offer_to_cancel(shard: &Shard, entry: StorageSlot) -> Result<Option<StorageSlot>, Refusal> {
+    let entry = shard.waiting_lists.entry(entry);
+    let offer = entry.ids().reservation.filter(|_| entry.status == EntryStatus::Offered);
+    let Some(hold) = offer.and_then(|id| shard.reservations.find(id)) else { return Ok(None) };
+    match shard.reservations.at(hold).status {
+        ReservationStatus::Held => Ok(Some(hold)),
+        status => Err(Refusal::Conflict(ConflictState::Reservation(status))),
+    }
+}
+
+/// Returns the entry that gets the next offer.
+fn next_offer(shard: &Shard, list: &WaitingList) -> Option<Waiter> {
+    let can_offer = attempt::check_sale_open(shard, list.product).is_ok()
+        && shard.undecided_draw_phase(list.product).is_none();
+    let available = if can_offer { shard.products.at(list.product).stock.available } else { 0 };
+    shard.waiting_lists.index(list.id).waiting.first_that_fits(available)
+}
+
+fn purge_time(shard: &Shard, list: &WaitingList) -> Option<LogTime> {
+    shard.waiting_lists.index(list.id).waiting.first()?;
+    Some(shard.sale_ended_at(list.product)?.after(WAITING_LIST_RETENTION))
+}
+
+pub(super) fn compute_schedule(shard: &Shard, list: &WaitingList) -> ListSchedule {
+    ListSchedule {
+        step_at: next_offer(shard, list).map(|_| IMMEDIATELY),
+        purge_at: purge_time(shard, list),
+        needs_leader_command: false,
+    }
+}
+
+pub(super) fn run_due_step(ctx: &mut ApplyContext<'_>, id: WaitingListId) -> bool {
+    let list = ctx.shard.waiting_lists.list(id);
+    let product = list.product;
+    let Some(Waiter { slot, quantity, .. }) = next_offer(ctx.shard, list) else {
+        let is_due = purge_time(ctx.shard, list).is_some_and(|time| time <= ctx.now());
+        return is_due && ctx.shard.remove_any_entry(id);
+    };
+    let buyer = ctx.shard.waiting_lists.entry(slot).buyer.clone();
+    if ctx.shard.check_can_buy(product, &buyer, quantity).is_err() {
+        ctx.shard.end_entry(slot, EntryStatus::LimitReached);
+    } else if let Some(hold) = ctx.reserve_for_entry(slot, EntryStatus::Offered, None) {
+        // The buyer has had a turn. Keeping the place in the queue would let them decline and rejoin at the
+        // front forever.
+        queue::mark_entry_done(ctx.shard, product, &buyer, &[EntryStatus::Waiting, EntryStatus::Admitted]);
+        on_hold_ended(ctx.shard, hold);
+    }
+    true
+}
+
+impl ApplyContext<'_> {
+    /// Reserves an entry's units, gives the entry `status` and emits its event. Returns the reservation, or
+    /// `None` if the product turned out to be inconsistent and was frozen.
+    pub(super) fn reserve_for_entry(
+        &mut self,
+        slot: StorageSlot,
+        status: EntryStatus,
+        duration: Option<LogDuration>,
+    ) -> Option<StorageSlot> {
+        let entry = self.shard.waiting_lists.entry(slot).clone();
+        let product = self.shard.products.at(entry.product);
+        let duration = duration.or(product.details.offer_duration).unwrap_or(product.terms.hold_duration);
+        let duration = duration.min(product.terms.payment_mode.hold_duration_max());
+        let hold =
+            reserve::reserve_on_behalf(self, entry.product, &entry.buyer, entry.quantity, duration).ok()?;
+        let id = self.shard.reservations.at(hold).id;
+        self.shard.change_entry(slot, |entry| {
+            entry.status = status;
+            entry.set_reservation(id);
+        });
+        self.emit_entry_event(slot);
+        Some(hold)
+    }
+}
+
+/// If this reservation was a waitlist offer and has ended, ends the offer's entry.
+pub(super) fn on_hold_ended(shard: &mut Shard, reservation: StorageSlot) {
+    let hold = shard.reservations.at(reservation);
+    let status = match hold.status {
+        ReservationStatus::Held | ReservationStatus::Paying => return,
+        ReservationStatus::Paid => EntryStatus::Done,
+        ReservationStatus::Expired => EntryStatus::Expired,
+        ReservationStatus::Cancelled => EntryStatus::Declined,
+    };
+    let entry =
+        shard.waitlist_of(hold.product).and_then(|id| shard.find_entry(id, shard.buyers.id(hold.buyer)));
+    if let Some(slot) =
+        entry.filter(|&slot| shard.waiting_lists.entry(slot).ids().reservation == Some(hold.id))
+    {
+        shard.end_entry(slot, status);
+    }
+}

@@ -1,0 +1,184 @@
+//! Checks that orders, charges and refunds are consistent with each other and with the payment sagas. A
+//! charge is an order's record of the provider payment that paid for it. A saga is the record of a
+//! reservation's payment attempts.
+
+use std::collections::BTreeMap;
+
+use bincode::{Decode, Encode};
+
+use super::{CappedList, OpenAlarms};
+use crate::snapshot::StateSnapshot;
+use crate::state::order::{Order, ProviderPayment};
+use crate::state::reservation::Reservation;
+use crate::state::saga::{PaymentAttempt, PaymentStage, Saga};
+use crate::state::{NO_SLOT, StorageSlot};
+use crate::types::view::{CaptureStatus, OrderStatus, RefundStatus};
+use crate::types::{OrderId, ProductId, ReservationId};
+
+/// The result of one replica's payment audit.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct PaymentAudit {
+    /// Known payment problems that need attention. They do not indicate an inconsistent state.
+    pub alarms: OpenAlarms,
+    /// Inconsistencies in the state. Any entry indicates a bug.
+    pub mismatches: CappedList<PaymentMismatch>,
+}
+
+/// An inconsistency between an order and its payment.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub struct PaymentMismatch {
+    pub reservation: ReservationId,
+    pub order: Option<OrderId>,
+    pub kind: MismatchKind,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub enum MismatchKind {
+    /// An authorized or captured payment is not the charge of any order.
+    MissingOrder,
+    /// The order's capture status differs from the payment's, or the payment is missing.
+    CaptureStatus,
+    /// The order is cancelled, but its captured amount is not fully refunded or being refunded.
+    CancelledButCaptured,
+    /// The capture failed, but the order is not cancelled.
+    ActiveButCaptureFailed,
+    /// The refunds exceed the amount paid.
+    OverRefunded,
+    /// The order has a refunded amount but was not captured.
+    RefundedBeforeCapture,
+    /// The order's refund totals differ from the sum of its refunds.
+    RefundSum,
+    /// More units were returned than bought, or units were returned before the capture finished.
+    ReturnedUnits,
+}
+
+/// The sums of an order's refunds, in minor units.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+struct RefundSums {
+    succeeded: u64,
+    pending: u64,
+}
+
+impl PaymentAudit {
+    pub fn is_consistent(&self) -> bool {
+        self.mismatches.count == 0
+    }
+}
+
+impl StateSnapshot {
+    /// Checks the orders of one product, or of all, against their charges and refunds, and lists the open
+    /// alarms. Cost: O(records), plus O(log n) for each of the n records with a provider payment.
+    pub fn audit_payments(&self, product: Option<&ProductId>) -> PaymentAudit {
+        let is_selected =
+            |slot: StorageSlot| product.is_none_or(|product| self.products.at(slot).id == *product);
+        let mut audit = PaymentAudit::default();
+        let mut add_mismatch =
+            |reservation, order, kind| audit.mismatches.add(PaymentMismatch { reservation, order, kind });
+        for (reservation, saga) in self.reservations_with_saga() {
+            if is_selected(reservation.product) {
+                audit.alarms.add_saga(saga, &self.products.at(reservation.product).id);
+                for (attempt, payment) in saga.enumerate() {
+                    if self.lacks_order(reservation, attempt, payment) {
+                        let order = self.order_of(reservation).map(|order| order.id);
+                        add_mismatch(reservation.id, order, MismatchKind::MissingOrder);
+                    }
+                }
+            }
+        }
+        let (sagas, refunds) = (self.sagas_by_reservation(), self.refunds_by_order());
+        for order in self.orders.iter().filter(|order| is_selected(order.product)) {
+            audit.alarms.add_order(order, &self.products.at(order.product).id);
+            let refunds = refunds.get(&order.id).copied().unwrap_or_default();
+            let charge_problems = order.provider_payment.iter().flat_map(|charge| {
+                provider_payment_mismatches(order, charge, sagas.get(&order.reservation).copied())
+            });
+            for kind in charge_problems.chain(refund_mismatches(order, refunds)) {
+                add_mismatch(order.reservation, Some(order.id), kind);
+            }
+        }
+        audit
+    }
+
+    /// Returns whether `payment` is authorized or captured, but is not the charge of the reservation's order.
+    fn lacks_order(&self, reservation: &Reservation, attempt: u8, payment: &PaymentAttempt) -> bool {
+        let charge = self.order_of(reservation).and_then(|order| order.provider_payment.as_ref());
+        let is_same_payment = |charge: &ProviderPayment| {
+            charge.attempt == attempt && payment.intent.as_ref() == Some(&charge.intent)
+        };
+        matches!(payment.stage, PaymentStage::Authorized | PaymentStage::Captured)
+            && !charge.is_some_and(|charge| is_same_payment(charge))
+    }
+
+    fn order_of(&self, reservation: &Reservation) -> Option<&Order> {
+        (reservation.order != NO_SLOT).then(|| self.orders.at(reservation.order))
+    }
+
+    fn refunds_by_order(&self) -> BTreeMap<OrderId, RefundSums> {
+        let mut sums = BTreeMap::<OrderId, RefundSums>::new();
+        for refund in self.refunds.iter() {
+            let sum = sums.entry(self.orders.at(refund.order).id).or_default();
+            match refund.status() {
+                RefundStatus::Succeeded => sum.succeeded = sum.succeeded.saturating_add(refund.amount),
+                RefundStatus::Pending => sum.pending = sum.pending.saturating_add(refund.amount),
+                RefundStatus::Failed => {}
+            }
+        }
+        sums
+    }
+}
+
+fn provider_payment_mismatches(
+    order: &Order,
+    charge: &ProviderPayment,
+    saga: Option<&Saga>,
+) -> impl Iterator<Item = MismatchKind> {
+    let (is_cancelled, capture) = (order.status == OrderStatus::Cancelled, charge.capture);
+    let is_captured = capture == CaptureStatus::Captured;
+    let checks = [
+        (!capture_matches_saga(charge, saga), MismatchKind::CaptureStatus),
+        (is_cancelled && is_captured && order.refundable_amount() > 0, MismatchKind::CancelledButCaptured),
+        (!is_cancelled && capture == CaptureStatus::Failed, MismatchKind::ActiveButCaptureFailed),
+        (!is_captured && order.refunded_amount > 0, MismatchKind::RefundedBeforeCapture),
+    ];
+    checks.into_iter().filter_map(|(has_failed, kind)| has_failed.then_some(kind))
+}
+
+/// Returns whether a charge's capture status matches its payment attempt. Finished sagas are purged, so a
+/// missing saga is valid unless the capture is pending.
+fn capture_matches_saga(charge: &ProviderPayment, saga: Option<&Saga>) -> bool {
+    let Some(saga) = saga else { return charge.capture != CaptureStatus::Pending };
+    let stage = saga.get(charge.attempt).map(|payment| &payment.stage);
+    match charge.capture {
+        CaptureStatus::Pending => matches!(stage, Some(PaymentStage::Authorized)),
+        CaptureStatus::Captured => matches!(stage, Some(PaymentStage::Captured)),
+        CaptureStatus::Failed => {
+            matches!(stage, Some(PaymentStage::Unsettled | PaymentStage::Compensating | PaymentStage::Closed))
+        }
+        CaptureStatus::External => false,
+    }
+}
+
+fn refund_mismatches(order: &Order, recounted: RefundSums) -> impl Iterator<Item = MismatchKind> {
+    let pending = order.provider_payment.as_ref().map_or(0, |charge| charge.pending_refund_amount);
+    let recorded = RefundSums { succeeded: order.refunded_amount, pending };
+    let is_settled = matches!(order.capture_status(), CaptureStatus::Captured | CaptureStatus::External);
+    let has_invalid_return = order.returned_units > if is_settled { order.quantity } else { 0 };
+    let checks = [
+        (is_over_refunded(order, pending), MismatchKind::OverRefunded),
+        (has_invalid_return, MismatchKind::ReturnedUnits),
+        (recorded != recounted, MismatchKind::RefundSum),
+    ];
+    checks.into_iter().filter_map(|(has_failed, kind)| has_failed.then_some(kind))
+}
+
+/// Returns whether an order's refunds exceed the amount paid.
+///
+/// If the payment was changed directly at the provider, pending refunds are ignored: they can exceed the
+/// remainder until the provider refuses them. Succeeded refunds can also be out of date until the payment has
+/// been read again.
+fn is_over_refunded(order: &Order, pending: u64) -> bool {
+    match order.changes_at_provider() {
+        None => order.refunded_amount.saturating_add(pending) > order.paid_amount(),
+        Some(_) => order.refunded_amount > order.paid_amount() && order.pending_sync().is_none(),
+    }
+}

@@ -1,0 +1,265 @@
+//! Record storage in fixed-size copy-on-write pages. A snapshot costs one pointer per few thousand records.
+
+use std::collections::BTreeSet;
+
+use triomphe::Arc;
+
+use super::StorageSlot;
+use super::page::{PAGE_LEN, Page, page_and_offset};
+use super::page_directory::PageDirectory;
+
+/// A slab of records, each with a stable index: its slot. Free slots are reused lowest page first.
+pub(crate) struct PagedSlab<T> {
+    pages: PageDirectory<T>,
+    pages_with_vacancy: BTreeSet<usize>,
+    len: usize,
+    /// The slot that [`PagedSlab::append`] uses next.
+    next_append_slot: StorageSlot,
+    /// One shared empty page. It replaces the pages that became empty, so that their memory is released.
+    empty_page: Option<Arc<Page<T>>>,
+    /// The number of the page that most recently became empty. It keeps its memory, so that alternating
+    /// inserts and removals do not allocate.
+    spare_page: Option<usize>,
+}
+
+impl<T> Default for PagedSlab<T> {
+    fn default() -> PagedSlab<T> {
+        PagedSlab {
+            pages: PageDirectory::default(),
+            pages_with_vacancy: BTreeSet::new(),
+            len: 0,
+            next_append_slot: 0,
+            empty_page: None,
+            spare_page: None,
+        }
+    }
+}
+
+impl<T: Clone> PagedSlab<T> {
+    pub(crate) fn len(&self) -> usize {
+        self.len
+    }
+
+    pub(crate) fn get(&self, slot: StorageSlot) -> Option<&T> {
+        let (page, offset) = page_and_offset(slot);
+        self.pages.get(page)?.get(offset)
+    }
+
+    /// Returns the record in `slot`, and panics if there is none. A slot that another record refers to is
+    /// always occupied: referenced records are never removed, and the snapshot loader validates references.
+    pub(crate) fn at(&self, slot: StorageSlot) -> &T {
+        self.get(slot).expect("a referenced slot is occupied")
+    }
+
+    /// Like [`PagedSlab::at`], for writing. Copies the page if a snapshot shares it.
+    pub(crate) fn at_mut(&mut self, slot: StorageSlot) -> &mut T {
+        let (page, offset) = page_and_offset(slot);
+        let record = self.pages.get_mut(page).and_then(|page| page.get_mut(offset));
+        record.expect("a referenced slot is occupied")
+    }
+
+    /// Stores `value` in a free slot. Cost: O(1), plus one page copy if a snapshot shares it.
+    pub(crate) fn insert(&mut self, value: T) -> StorageSlot {
+        let number = self.find_or_add_vacant_page();
+        let page = self.pages.get_mut(number).expect("the page exists");
+        let offset = page.first_free_offset().expect("the page has a free slot");
+        page.put(offset, value);
+        if page.first_free_offset().is_none() {
+            self.pages_with_vacancy.remove(&number);
+        }
+        self.len += 1;
+        slot_of(number, offset)
+    }
+
+    /// Stores `value` in a slot above all that were ever used, so that slot order is insertion order. A slab
+    /// must use either this method or [`PagedSlab::insert`], never both.
+    pub(crate) fn append(&mut self, value: T) -> StorageSlot {
+        let (number, offset) = page_and_offset(self.next_append_slot);
+        if number == self.pages.len() {
+            self.pages.push(Page::new());
+        }
+        self.pages.get_mut(number).expect("the page exists").put(offset, value);
+        self.len += 1;
+        self.next_append_slot += 1;
+        slot_of(number, offset)
+    }
+
+    pub(crate) fn remove(&mut self, slot: StorageSlot) -> Option<T> {
+        self.get(slot)?;
+        let (number, offset) = page_and_offset(slot);
+        let page = self.pages.get_mut(number)?;
+        if page.first_free_offset().is_none() {
+            self.pages_with_vacancy.insert(number);
+        }
+        self.len -= 1;
+        let record = page.take(offset);
+        if page.len() == 0
+            && let Some(previous) = self.spare_page.replace(number).filter(|&previous| previous != number)
+            && self.pages.get(previous).is_some_and(|page| page.len() == 0)
+        {
+            let empty_page = self.empty_page.get_or_insert_with(|| Arc::new(Page::new()));
+            self.pages.replace(previous, Arc::clone(empty_page));
+        }
+        record
+    }
+
+    /// Takes a snapshot that can be sent to another thread. Cost: one pointer per page group.
+    pub(crate) fn snapshot(&self) -> SlabSnapshot<T> {
+        SlabSnapshot { pages: self.pages.clone() }
+    }
+
+    fn find_or_add_vacant_page(&mut self) -> usize {
+        if let Some(&number) = self.pages_with_vacancy.first() {
+            return number;
+        }
+        self.pages.push(Page::new());
+        self.pages_with_vacancy.insert(self.pages.len() - 1);
+        self.pages.len() - 1
+    }
+}
+
+fn slot_of(page: usize, offset: usize) -> StorageSlot {
+    StorageSlot::try_from(page * PAGE_LEN + offset).expect("fewer than 2^32 records fit in memory")
+}
+
+/// An immutable point-in-time view of pages.
+pub(crate) struct SlabSnapshot<T> {
+    pub(crate) pages: PageDirectory<T>,
+}
+
+impl<T> Default for SlabSnapshot<T> {
+    fn default() -> SlabSnapshot<T> {
+        SlabSnapshot { pages: PageDirectory::default() }
+    }
+}
+
+impl<T> Clone for SlabSnapshot<T> {
+    fn clone(&self) -> SlabSnapshot<T> {
+        SlabSnapshot { pages: self.pages.clone() }
+    }
+}
+
+impl<T> SlabSnapshot<T> {
+    pub(crate) fn len(&self) -> u64 {
+        self.pages.iter().map(|page| u64::from(page.len())).sum()
+    }
+
+    pub(crate) fn at(&self, slot: StorageSlot) -> &T {
+        let (page, offset) = page_and_offset(slot);
+        let record = self.pages.get(page).and_then(|page| page.get(offset));
+        record.expect("a referenced slot is occupied")
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &T> {
+        self.pages.iter().flat_map(|page| page.iter())
+    }
+
+    pub(crate) fn enumerate(&self) -> impl Iterator<Item = (StorageSlot, &T)> {
+        let pages = (0..).step_by(PAGE_LEN).zip(self.pages.iter());
+        pages.flat_map(|(first, page)| page.enumerate().map(move |(offset, record)| (first + offset, record)))
+    }
+
+    pub(crate) fn slots_where(self, is_match: impl Fn(&T) -> bool) -> Vec<StorageSlot> {
+        self.enumerate().filter(|(_, record)| is_match(record)).map(|(slot, _)| slot).collect()
+    }
+
+    /// Iterates over the records in pages that are not shared with `old`, as (slot, old record, new record).
+    pub(crate) fn diff<'a>(
+        &'a self,
+        old: &'a SlabSnapshot<T>,
+    ) -> impl Iterator<Item = (StorageSlot, Option<&'a T>, Option<&'a T>)> {
+        self.pages.diff(&old.pages).flat_map(|(number, old, new)| {
+            (0..PAGE_LEN).filter_map(move |offset| {
+                let [old, new] = [old, new].map(|page| page?.get(offset));
+                (old.is_some() || new.is_some()).then_some((slot_of(number, offset), old, new))
+            })
+        })
+    }
+
+    /// Returns a map from each occupied slot to its rank: the number of occupied slots before it.
+    pub(crate) fn ranks(&self) -> SlotRanks {
+        let starts = self.pages.iter().scan(0, |start, page| {
+            let page_start = *start;
+            *start += page.len();
+            Some((page_start, page.occupied_mask()))
+        });
+        SlotRanks { starts: starts.collect() }
+    }
+}
+
+/// The ranks of the occupied slots of a [`SlabSnapshot`]. Stores each page's first rank and occupancy mask.
+pub(crate) struct SlotRanks {
+    starts: Vec<(u32, u32)>,
+}
+
+impl SlotRanks {
+    pub(crate) fn rank_of(&self, slot: StorageSlot) -> u32 {
+        let (page, offset) = page_and_offset(slot);
+        let (start, occupied) = self.starts[page];
+        start + (occupied & ((1 << offset) - 1)).count_ones()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reuses_free_slots_lowest_page_first() {
+        let mut pages = PagedSlab::default();
+        (0..200).for_each(|number| assert_eq!(pages.insert(number), number));
+        for slot in [150, 70, 75] {
+            assert_eq!(pages.remove(slot), Some(slot));
+            assert_eq!(pages.remove(slot), None);
+        }
+        assert_eq!([(); 4].map(|()| pages.insert(0)), [70, 75, 150, 200]);
+        assert_eq!(pages.len(), 201);
+        assert_eq!(pages.get(100_000), None);
+    }
+
+    #[test]
+    fn snapshot_ignores_later_changes() {
+        let mut pages = PagedSlab::default();
+        (0..130).for_each(|number| _ = pages.insert(number));
+        let snapshot = pages.snapshot();
+        *pages.at_mut(3) = 1_000;
+        pages.remove(31);
+        pages.insert(2_000);
+        pages.insert(3_000);
+        assert_eq!(snapshot.iter().copied().collect::<Vec<_>>(), (0..130).collect::<Vec<_>>());
+        assert_eq!((snapshot.len(), *snapshot.at(3), *pages.at_mut(3)), (130, 3, 1_000));
+    }
+
+    #[test]
+    fn diff_covers_only_modified_pages() {
+        let mut pages = PagedSlab::default();
+        for number in 0..100_000 {
+            pages.insert(number);
+        }
+        let old = pages.snapshot();
+        *pages.at_mut(70_000) = 7;
+        pages.remove(99_999);
+        pages.insert(100_000);
+        pages.insert(100_001);
+        let new = pages.snapshot();
+        let changed = new.diff(&old).filter(|(_, old, new)| old != new).collect::<Vec<_>>();
+        let expected = [
+            (70_000, Some(&70_000), Some(&7)),
+            (99_999, Some(&99_999), Some(&100_000)),
+            (100_000, None, Some(&100_001)),
+        ];
+        assert_eq!(changed, expected);
+        assert_eq!(new.diff(&old).count(), 2 * PAGE_LEN + 1);
+        assert_eq!(new.diff(&new).count(), 0);
+        assert!(new.enumerate().all(|(slot, &number)| slot == number || slot == 70_000 || slot > 99_998));
+    }
+
+    #[test]
+    fn ranks_are_dense() {
+        let mut pages = PagedSlab::default();
+        (0..300).for_each(|number| _ = pages.insert(number));
+        (0..300).filter(|slot| slot % 3 != 0).for_each(|slot| _ = pages.remove(slot));
+        let ranks = pages.snapshot().ranks();
+        (0..100).for_each(|rank| assert_eq!(ranks.rank_of(rank * 3), rank));
+    }
+}

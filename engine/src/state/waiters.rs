@@ -1,0 +1,200 @@
+//! The waiting entries of one queue, waitlist or lottery, in serving order. They are stored in sorted chunks,
+//! so an update shifts the entries of at most one chunk, and an entry's position is a sum of chunk lengths.
+
+use std::ops::Range;
+
+use super::StorageSlot;
+
+const CHUNK_LEN_MAX: usize = 1_024;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Waiter {
+    /// Unique within the list. Lower keys are served first.
+    pub(crate) key: u64,
+    pub(crate) slot: StorageSlot,
+    pub(crate) quantity: u32,
+}
+
+#[derive(Default)]
+pub(crate) struct SortedWaiters {
+    /// No chunk is empty.
+    chunks: Vec<Chunk>,
+    /// The length of each chunk. A dense array, because every request for a buyer's position sums a part of
+    /// it.
+    chunk_lens: Vec<u32>,
+    len: u32,
+    total_units: u64,
+}
+
+struct Chunk {
+    /// The upper bound of the chunk's keys. All keys in later chunks are higher.
+    max_key: u64,
+    min_quantity: u32,
+    waiters: Vec<Waiter>,
+}
+
+impl Chunk {
+    fn new(waiters: Vec<Waiter>) -> Chunk {
+        Chunk {
+            max_key: waiters.last().map_or(0, |waiter| waiter.key),
+            min_quantity: waiters.iter().map(|waiter| waiter.quantity).min().unwrap_or(0),
+            waiters,
+        }
+    }
+
+    fn count_before(&self, key: u64) -> usize {
+        self.waiters.partition_point(|waiter| waiter.key < key)
+    }
+}
+
+impl SortedWaiters {
+    pub(crate) fn len(&self) -> u32 {
+        self.len
+    }
+
+    /// Returns the sum of all quantities.
+    pub(crate) fn total_units(&self) -> u64 {
+        self.total_units
+    }
+
+    pub(crate) fn first(&self) -> Option<Waiter> {
+        self.chunks.first()?.waiters.first().copied()
+    }
+
+    /// Returns the first waiter whose quantity is at most `units`.
+    pub(crate) fn first_that_fits(&self, units: u64) -> Option<Waiter> {
+        if units == 0 {
+            return None;
+        }
+        let chunk = self.chunks.iter().find(|chunk| u64::from(chunk.min_quantity) <= units)?;
+        chunk.waiters.iter().find(|waiter| u64::from(waiter.quantity) <= units).copied()
+    }
+
+    pub(crate) fn get(&self, key: u64) -> Option<Waiter> {
+        let chunk = self.chunks.get(self.chunk_index(key))?;
+        chunk.waiters.get(chunk.count_before(key)).copied().filter(|waiter| waiter.key == key)
+    }
+
+    /// Returns the number of waiters with a lower key.
+    pub(crate) fn count_before(&self, key: u64) -> u32 {
+        let index = self.chunk_index(key);
+        let (earlier, rest) = self.chunk_lens.split_at(index);
+        // Sum the shorter side, so that a new buyer at the back costs O(1).
+        let in_earlier_chunks = if earlier.len() <= rest.len() {
+            earlier.iter().sum()
+        } else {
+            self.len - rest.iter().sum::<u32>()
+        };
+        in_earlier_chunks + self.chunks.get(index).map_or(0, |chunk| to_u32(chunk.count_before(key)))
+    }
+
+    pub(crate) fn insert(&mut self, waiter: Waiter) {
+        self.len += 1;
+        self.total_units += u64::from(waiter.quantity);
+        let index = self.chunk_index(waiter.key).min(self.chunks.len().saturating_sub(1));
+        let has_room = |chunk: &&mut Chunk| chunk.waiters.len() < CHUNK_LEN_MAX || waiter.key < chunk.max_key;
+        // Appending starts a new chunk instead of splitting the last, so that arrivals in order fill each
+        // chunk.
+        let is_last = index + 1 >= self.chunks.len();
+        let Some(chunk) = self.chunks.get_mut(index).filter(|chunk| has_room(chunk) || !is_last) else {
+            return self.replace_chunks(self.chunks.len()..self.chunks.len(), [vec![waiter]]);
+        };
+        if chunk.waiters.len() == chunk.waiters.capacity() {
+            // Doubling would waste up to half of the memory.
+            chunk.waiters.reserve_exact(chunk.waiters.len().clamp(4, CHUNK_LEN_MAX / 8));
+        }
+        chunk.waiters.insert(chunk.count_before(waiter.key), waiter);
+        self.chunk_lens[index] += 1;
+        chunk.max_key = chunk.max_key.max(waiter.key);
+        chunk.min_quantity = chunk.min_quantity.min(waiter.quantity);
+        if chunk.waiters.len() > CHUNK_LEN_MAX {
+            let halves = chunk.waiters.split_at(CHUNK_LEN_MAX / 2);
+            let halves = [halves.0.to_vec(), halves.1.to_vec()];
+            self.replace_chunks(index..index + 1, halves);
+        }
+    }
+
+    pub(crate) fn remove(&mut self, key: u64) {
+        let index = self.chunk_index(key);
+        let Some(chunk) = self.chunks.get_mut(index) else { return };
+        let Ok(position) = chunk.waiters.binary_search_by_key(&key, |waiter| waiter.key) else { return };
+        let removed = chunk.waiters.remove(position);
+        self.len -= 1;
+        self.chunk_lens[index] -= 1;
+        self.total_units -= u64::from(removed.quantity);
+        chunk.max_key = chunk.waiters.last().map_or(0, |waiter| waiter.key);
+        if chunk.waiters.is_empty() {
+            return self.replace_chunks(index..index + 1, []);
+        }
+        if !chunk.waiters.iter().any(|waiter| waiter.quantity == chunk.min_quantity) {
+            *chunk = Chunk::new(std::mem::take(&mut chunk.waiters));
+        }
+        self.merge_with_next(index);
+        self.merge_with_next(index.saturating_sub(1));
+    }
+
+    /// Merges small neighbours, so that removals cannot leave one chunk per waiter.
+    fn merge_with_next(&mut self, index: usize) {
+        if let Some([chunk, next]) = self.chunks.get(index..index + 2)
+            && chunk.waiters.len() + next.waiters.len() <= CHUNK_LEN_MAX / 2
+        {
+            let merged = [&chunk.waiters[..], &next.waiters[..]].concat();
+            self.replace_chunks(index..index + 2, [merged]);
+        }
+    }
+
+    /// Replaces a range of chunks with one new chunk for each element of `replacements`.
+    fn replace_chunks<const N: usize>(&mut self, chunks: Range<usize>, replacements: [Vec<Waiter>; N]) {
+        self.chunk_lens.splice(chunks.clone(), replacements.iter().map(|waiters| to_u32(waiters.len())));
+        self.chunks.splice(chunks, replacements.map(Chunk::new));
+    }
+
+    /// Returns the first chunk that could contain `key`, or the number of chunks.
+    fn chunk_index(&self, key: u64) -> usize {
+        self.chunks.partition_point(|chunk| chunk.max_key < key)
+    }
+}
+
+fn to_u32(len: usize) -> u32 {
+    u32::try_from(len).expect("a chunk is small")
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+    use crate::state::hashing::hash_random_bits;
+
+    #[test]
+    fn agrees_with_a_sorted_map_through_growth_and_shrinkage() {
+        let (mut waiting, mut expected) = (SortedWaiters::default(), BTreeMap::new());
+        for step in 0..40_000_u64 {
+            let random = hash_random_bits(step);
+            // Ascending keys first, then random ones; the last steps only remove.
+            let key = if step < 3_000 { step * 2 } else { random % 8_000 };
+            if expected.remove(&key).is_some() {
+                waiting.remove(key);
+            } else if step < 15_000 {
+                let quantity = if random >> 56 == 0 { 1 } else { 2 + u32::from(random >> 40 & 1 == 0) };
+                let waiter = Waiter { key, slot: 0, quantity };
+                expected.insert(key, waiter);
+                waiting.insert(waiter);
+            }
+            if step % 97 == 0 {
+                assert_eq!(waiting.get(key), expected.get(&key).copied());
+                assert_eq!(waiting.count_before(key) as usize, expected.range(..key).count());
+                assert_eq!(waiting.first(), expected.values().next().copied());
+                assert_eq!(
+                    waiting.first_that_fits(1),
+                    expected.values().find(|waiter| waiter.quantity == 1).copied()
+                );
+                assert_eq!(
+                    waiting.total_units(),
+                    expected.values().map(|waiter| u64::from(waiter.quantity)).sum()
+                );
+            }
+        }
+        assert_eq!((waiting.len() as usize, waiting.chunks.len()), (expected.len(), 1));
+    }
+}

@@ -1,0 +1,198 @@
+//! The records of queues, waitlists and draws (lotteries): one [`WaitingList`] for each, and one [`WaitingListEntry`] per buyer
+//! in a list. Snapshots store both types without conversion. They refer to products by `StorageSlot` (storage
+//! index), which is the same on every replica because products are never removed.
+//!
+//! A queue's *slots* are unrelated to `StorageSlot`: they are its `max_active` simultaneous admissions.
+
+use std::collections::BTreeMap;
+
+use bincode::{Decode, Encode};
+
+use super::StorageSlot;
+use super::digest::{self, DigestKind, DigestMixer};
+use crate::types::waiting_lists::{
+    DrawProgress, DrawSettings, DrawTicket, EntryStatus, QueueSettings, WaitingListId,
+};
+use crate::types::{BuyerId, GroupId, LogDuration, LogTime, ReservationId};
+
+#[derive(Clone, Encode, Decode)]
+pub(crate) struct WaitingList {
+    pub(crate) id: WaitingListId,
+    /// A waitlist's product, or any product of a queue's or a draw's group.
+    pub(crate) product: StorageSlot,
+    /// The number of entries ever added.
+    pub(crate) next_entry_number: u32,
+    pub(crate) kind: WaitingListKind,
+}
+
+#[derive(Clone, Encode, Decode)]
+pub(crate) enum WaitingListKind {
+    Queue(Box<QueueRecord>),
+    Waitlist,
+    Draw(Box<DrawRecord>),
+    /// A list that is no longer visible. Its entries are deleted over several batches.
+    Dropped,
+}
+
+impl WaitingList {
+    pub(crate) fn digest(&self) -> u64 {
+        DigestMixer::new(DigestKind::AccessList).mix_encoded(self).finish()
+    }
+
+    pub(crate) fn queue(&self) -> Option<&QueueRecord> {
+        if let WaitingListKind::Queue(queue) = &self.kind { Some(queue) } else { None }
+    }
+
+    pub(crate) fn draw(&self) -> Option<&DrawRecord> {
+        if let WaitingListKind::Draw(draw) = &self.kind { Some(draw) } else { None }
+    }
+}
+
+#[derive(Clone, Encode, Decode)]
+pub(crate) struct QueueRecord {
+    pub(crate) group: GroupId,
+    pub(crate) settings: QueueSettings,
+    pub(crate) shuffle_seed: Option<[u8; 16]>,
+    /// Whether the opening time was reached. Setting this flag is a scheduled step of its own, so that the
+    /// leader notices the opening.
+    pub(crate) has_opened: bool,
+    /// The earliest time of the next admission under the rate limit, in microseconds.
+    pub(crate) next_admission_us: u64,
+    /// When the group sold out or ended, or when the last buyer joined after that.
+    pub(crate) finished_at: Option<LogTime>,
+    pub(crate) admission_slots: AdmissionSlotUsage,
+    pub(crate) admitted_total: u64,
+    /// The number of admissions that ended without a hold or an order although units were free.
+    pub(crate) no_show_total: u64,
+}
+
+/// Counts the slots in use, and measures how long a buyer keeps a slot: the total time in use divided by the
+/// number of releases. Unlike a mean over released slots, this is not misled by the fast buyers finishing
+/// first.
+#[derive(Clone, Copy, Default, Encode, Decode)]
+pub(crate) struct AdmissionSlotUsage {
+    pub(crate) active: u32,
+    busy_ms: u64,
+    releases: u64,
+    updated_at: LogTime,
+}
+
+impl AdmissionSlotUsage {
+    pub(crate) fn acquire(&mut self, now: LogTime) {
+        (self.busy_ms, self.updated_at) = (self.busy_ms_at(now), now);
+        self.active = self.active.saturating_add(1);
+    }
+
+    pub(crate) fn release(&mut self, now: LogTime, max_active: u32) {
+        (self.busy_ms, self.updated_at) = (self.busy_ms_at(now), now);
+        self.active = self.active.saturating_sub(1);
+        self.releases = self.releases.saturating_add(1);
+        // Halving gives recent admissions more weight. Unused admissions expire in waves, so the window spans
+        // several waves.
+        if self.releases >= 8 * u64::from(max_active.max(32)) {
+            (self.busy_ms, self.releases) = (self.busy_ms / 2, self.releases / 2);
+        }
+    }
+
+    /// Returns the mean time for which a buyer keeps a slot, capped at `admission`.
+    pub(crate) fn mean_occupancy_time(&self, now: LogTime, admission: LogDuration) -> LogDuration {
+        self.busy_ms_at(now).checked_div(self.releases).map_or(admission, LogDuration).min(admission)
+    }
+
+    fn busy_ms_at(&self, now: LogTime) -> u64 {
+        self.busy_ms.saturating_add(now.since(self.updated_at).0.saturating_mul(self.active.into()))
+    }
+}
+
+#[derive(Clone, Encode, Decode)]
+pub(crate) struct DrawRecord {
+    pub(crate) group: GroupId,
+    pub(crate) settings: DrawSettings,
+    pub(crate) progress: DrawProgress,
+    /// Whether the group is in draw mode. Otherwise the draw is over and is kept so that its result can be
+    /// verified.
+    pub(crate) is_current_mode: bool,
+    /// For each product, the units available when entries closed, and those not yet won.
+    pub(crate) stock: BTreeMap<StorageSlot, (u64, u64)>,
+    pub(crate) done_at: Option<LogTime>,
+}
+
+/// An entry's priority class, stored in the top two bits of its sort key. The key's low 32 bits are the
+/// entry's number, which makes keys unique.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum PriorityTier {
+    /// Joined a queue before the opening and is not shuffled yet, or was admitted by an operator. Draw
+    /// entries also use this tier, so that their key is their number.
+    Early,
+    /// Joined a queue before the opening and was shuffled. The key has 30 random bits above the number.
+    Shuffled,
+    /// Joined a queue after the opening.
+    AfterOpening,
+    /// Joined a waitlist without a place in a queue.
+    Last,
+}
+
+impl PriorityTier {
+    pub(crate) fn sort_key(self, low_bits: u64) -> u64 {
+        (self as u64) << 62 | (low_bits & (u64::MAX >> 2))
+    }
+
+    pub(crate) fn contains_key(self, key: u64) -> bool {
+        key >> 62 == self as u64
+    }
+}
+
+#[derive(Clone, Encode, Decode)]
+pub(crate) struct WaitingListEntry {
+    pub(crate) buyer: BuyerId,
+    pub(crate) list: WaitingListId,
+    /// The entry's order in its list. See [`PriorityTier`].
+    pub(crate) sort_key: u64,
+    pub(crate) status: EntryStatus,
+    /// When an admission ends, or an ended entry is deleted. [`LogTime::NEVER`] for other entries.
+    pub(crate) deadline: LogTime,
+    pub(crate) product: StorageSlot,
+    pub(crate) quantity: u32,
+    /// Boxed because a waiting queue or waitlist entry has neither id.
+    pub(crate) ids: Option<Box<EntryIds>>,
+}
+
+const _: () = assert!(size_of::<Option<WaitingListEntry>>() <= 64);
+
+#[derive(Clone, Copy, Default, Encode, Decode)]
+pub(crate) struct EntryIds {
+    pub(crate) ticket: Option<DrawTicket>,
+    pub(crate) reservation: Option<ReservationId>,
+}
+
+impl WaitingListEntry {
+    pub(crate) fn ids(&self) -> EntryIds {
+        self.ids.as_deref().copied().unwrap_or_default()
+    }
+
+    pub(crate) fn set_reservation(&mut self, reservation: ReservationId) {
+        self.ids.get_or_insert_default().reservation = Some(reservation);
+    }
+
+    #[expect(clippy::cast_possible_truncation, reason = "the number is the low half of the key")]
+    pub(crate) fn number(&self) -> u32 {
+        self.sort_key as u32
+    }
+
+    /// Returns whether the entry counts against its queue's `max_active`.
+    pub(crate) fn has_admission_slot(&self) -> bool {
+        self.status == EntryStatus::Admitted && !PriorityTier::Early.contains_key(self.sort_key)
+    }
+
+    pub(crate) fn digest(&self) -> u64 {
+        let mix = DigestMixer::new(DigestKind::AccessEntry)
+            .mix_bytes(self.buyer.as_bytes())
+            .mix_u32_pair(self.list, self.status as u32)
+            .mix_u64(self.sort_key)
+            .mix_u64(self.deadline.0)
+            .mix_u32_pair(self.product, self.quantity);
+        let EntryIds { ticket, reservation } = self.ids();
+        let mix = ticket.map_or(mix, |ticket| mix.mix_bytes(&ticket));
+        reservation.map_or(mix, |id| mix.mix_u64(digest::id_digest(id.0))).finish()
+    }
+}

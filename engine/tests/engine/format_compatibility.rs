@@ -1,0 +1,207 @@
+//! Format compatibility: samples of every released encoding, stored as hex lines, must stay readable.
+//!
+//! Never regenerate a sample. A change of encoding needs a new format byte in `engine::codec` and a new
+//! sample next to the old ones; `WRITE_SAMPLES=1` writes missing samples. Snapshots include the state hash,
+//! so the samples also pin the hash function.
+
+use std::path::Path;
+
+use engine::archive::ArchivedOrder;
+use engine::command::NodeRegister;
+use engine::lane::{LaneTransfer, LaneUsage, SyncLane};
+use engine::{
+    Batch, Command, EventBlock, INITIAL_RULES_VERSION, ProductId, Proposal, SaleTerms, Shard, codec,
+};
+
+use crate::fixtures::{self, START_TIME};
+use crate::sample::{
+    SHARD, archived_sample, base_commands, base_shard, payment_commands, shard_with_outbox,
+    shard_with_payments, snapshot_chunks,
+};
+use crate::sample_waiting_lists;
+
+#[test]
+fn reads_format_1_batches() {
+    for (name, commands) in [("batch-1.hex", base_commands()), ("batch-1-payments.hex", payment_commands())] {
+        let proposals = commands.into_iter().map(Proposal::new).collect();
+        let batch = Batch { now: START_TIME, rules_version: INITIAL_RULES_VERSION, proposals };
+        let stored = read_sample(name, || vec![codec::encode(&batch)]);
+        assert_eq!(codec::decode(&stored[0]), Ok(batch), "{name}");
+    }
+}
+
+#[test]
+fn reads_format_1_snapshot() {
+    let stored = read_sample("snapshot-1.hex", || snapshot_chunks(&base_shard()));
+    assert_eq!(load(&stored).state_hash(), base_shard().state_hash());
+    assert_eq!(
+        stored,
+        snapshot_chunks(&base_shard()),
+        "the encoding without provider payments must not change"
+    );
+}
+
+#[test]
+fn reads_format_1_snapshot_with_payments() {
+    let stored = read_sample("snapshot-1-payments.hex", || snapshot_chunks(&shard_with_payments()));
+    let (loaded, shard) = (load(&stored), shard_with_payments());
+    assert_eq!(loaded.state_hash(), shard.state_hash());
+    assert!(loaded.payment_tasks(None).eq(shard.payment_tasks(None)));
+}
+
+/// Replicas of the last release must compute the same bytes and hash until rules (state machine) version 2 is
+/// active.
+#[test]
+fn reads_format_1_snapshot_with_outbox() {
+    let stored = read_sample("snapshot-1-outbox.hex", || snapshot_chunks(&shard_with_outbox()));
+    assert_eq!(stored, snapshot_chunks(&shard_with_outbox()));
+    assert_eq!(load(&stored).take_event_blocks(), shard_with_outbox().take_event_blocks());
+}
+
+#[test]
+fn reads_format_1_snapshot_with_archive() {
+    let stored = read_sample("snapshot-1-archive.hex", || snapshot_chunks(&archived_sample().shard));
+    assert_eq!(load(&stored).state_hash(), archived_sample().shard.state_hash());
+}
+
+/// `ArchiveOrders` carries a hash of the orders, so this sample also pins that hash.
+#[test]
+fn reads_format_1_batch_with_archive_commands() {
+    let proposals = archived_sample().commands.into_iter().map(Proposal::new).collect();
+    let batch = Batch { now: START_TIME, rules_version: 2, proposals };
+    let stored = read_sample("batch-1-archive.hex", || vec![codec::encode(&batch)]);
+    assert_eq!(codec::decode(&stored[0]), Ok(batch));
+}
+
+#[test]
+fn reads_format_1_archived_orders() {
+    let orders: Vec<ArchivedOrder> =
+        archived_sample().archived_orders.into_iter().map(|entry| entry.order).collect();
+    let stored = read_sample("archived-orders-1.hex", || orders.iter().map(codec::encode).collect());
+    assert_eq!(stored.iter().map(|bytes| codec::decode(bytes)).collect::<Result<Vec<_>, _>>(), Ok(orders));
+}
+
+#[test]
+fn reads_format_1_event_blocks() {
+    let blocks = archived_sample().shard.take_event_blocks();
+    let stored = read_sample("event-blocks-1.hex", || blocks.iter().map(codec::encode).collect());
+    let stored: Result<Vec<EventBlock>, _> = stored.iter().map(|bytes| codec::decode(bytes)).collect();
+    assert_eq!(stored, Ok(blocks));
+}
+
+#[test]
+fn reads_format_1_batch_with_waiting_list_commands() {
+    let proposals = sample_waiting_lists::commands().into_iter().flatten().map(Proposal::new).collect();
+    let batch = Batch { now: START_TIME, rules_version: 2, proposals };
+    let stored = read_sample("batch-1-access.hex", || vec![codec::encode(&batch)]);
+    assert_eq!(codec::decode(&stored[0]), Ok(batch));
+}
+
+/// The state hash also pins the queue order that a shuffle seed produces, and the reservation ids of waitlist
+/// offers.
+#[test]
+fn reads_format_1_snapshot_with_waiting_lists() {
+    let shard = sample_waiting_lists::shard();
+    let loaded = load(&read_sample("snapshot-1-access.hex", || snapshot_chunks(&shard)));
+    assert_eq!(
+        (loaded.state_hash(), loaded.waiting_list_tasks()),
+        (shard.state_hash(), shard.waiting_list_tasks())
+    );
+}
+
+#[test]
+fn reads_format_1_waiting_list_events() {
+    let blocks = sample_waiting_lists::shard().take_event_blocks();
+    let stored = read_sample("event-blocks-1-access.hex", || blocks.iter().map(codec::encode).collect());
+    assert_eq!(stored.iter().map(|bytes| codec::decode(bytes)).collect::<Result<Vec<_>, _>>(), Ok(blocks));
+}
+
+#[test]
+fn reads_format_1_waiting_list_views() {
+    let reads = sample_waiting_lists::queries_with_responses();
+    let stored = read_sample("views-1-access.hex", || reads.iter().map(codec::encode).collect());
+    assert_eq!(stored.iter().map(|bytes| codec::decode(bytes)).collect::<Result<Vec<_>, _>>(), Ok(reads));
+}
+
+#[test]
+fn reads_format_1_node_register() {
+    let command = Command::SetNodeRegister(Box::new(NodeRegister { version: 1, value: b"layout".to_vec() }));
+    let batch = Batch { now: START_TIME, rules_version: 2, proposals: vec![Proposal::new(command.clone())] };
+    let stored = read_sample("batch-1-register.hex", || vec![codec::encode(&batch)]);
+    assert_eq!(codec::decode(&stored[0]), Ok(batch));
+
+    let mut shard = Shard::new(SHARD);
+    for command in [fixtures::INIT_SHARD, fixtures::ACTIVATE_RULES_2, command] {
+        fixtures::apply(&mut shard, START_TIME, [Proposal::new(command)]).assert_all_succeeded();
+    }
+    let loaded = load(&read_sample("snapshot-1-register.hex", || snapshot_chunks(&shard)));
+    assert_eq!((loaded.state_hash(), loaded.cas_value()), (shard.state_hash(), shard.cas_value()));
+}
+
+/// The product's stock is split into lanes, one per shard. Lane 0 has a settled stock transfer, a transfer in
+/// transit, and a report of lane 1's counts. Lane 1 has received the first transfer.
+#[test]
+fn reads_format_1_lanes() {
+    let product: ProductId = fixtures::parse_valid("shoe");
+    let run = |shard: &mut Shard, command: Command| {
+        fixtures::apply(shard, START_TIME, [Proposal::new(command)]).assert_all_succeeded();
+    };
+    let mut lanes = [Shard::new(SHARD), Shard::new(SHARD)];
+    for shard in &mut lanes {
+        run(shard, fixtures::INIT_SHARD);
+        run(shard, fixtures::ACTIVATE_RULES_2);
+    }
+    let put = fixtures::put_product("shoe", SaleTerms { lane_count: 3, ..fixtures::sale_terms(1_000, 2) });
+    run(&mut lanes[0], put);
+    let source_terms = lanes[0].lane_terms(&product).expect("lane 0 exists");
+    let transfer = |to, units| LaneTransfer { product: product.clone(), from: 0, to, number: 1, units };
+    let usage = LaneUsage { lane: 1, held: 2, sold: 3, version: 4 };
+    let steps = [
+        (1, Command::SyncLane(Box::new(SyncLane { lane: 1, source_terms }))),
+        (0, Command::SendUnits(transfer(1, 300))),
+        (1, Command::ReceiveUnits(transfer(1, 300))),
+        (0, Command::SettleUnits(transfer(1, 300))),
+        (0, Command::SendUnits(transfer(2, 7))),
+        (0, Command::ReportLanes(product.clone(), vec![usage])),
+    ];
+    let proposals = steps.iter().map(|(_, command)| Proposal::new(command.clone())).collect();
+    let batch = Batch { now: START_TIME, rules_version: 2, proposals };
+    let stored = read_sample("batch-1-lanes.hex", || vec![codec::encode(&batch)]);
+    assert_eq!(codec::decode(&stored[0]), Ok(batch));
+
+    for (lane, command) in steps {
+        run(&mut lanes[lane], command);
+    }
+    for (lane, shard) in lanes.iter().enumerate() {
+        let loaded = load(&read_sample(&format!("snapshot-1-lane-{lane}.hex"), || snapshot_chunks(shard)));
+        assert_eq!(
+            (loaded.state_hash(), loaded.lane_view(&product)),
+            (shard.state_hash(), shard.lane_view(&product))
+        );
+        assert_eq!(loaded.product(&product), shard.product(&product));
+    }
+}
+
+fn load(chunks: &[Vec<u8>]) -> Shard {
+    fixtures::load_snapshot(SHARD, chunks).expect("the sample should load")
+}
+
+fn read_sample(name: &str, generate: impl FnOnce() -> Vec<Vec<u8>>) -> Vec<Vec<u8>> {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/samples").join(name);
+    if !path.exists() && std::env::var_os("WRITE_SAMPLES").is_some() {
+        let lines = generate().iter().map(|bytes| to_hex_line(bytes)).collect::<String>();
+        std::fs::write(&path, lines).expect("failed to write the sample");
+    }
+    let text = std::fs::read_to_string(&path).expect("failed to read the sample");
+    text.lines().map(from_hex_line).collect()
+}
+
+fn to_hex_line(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).chain(["\n".to_owned()]).collect()
+}
+
+fn from_hex_line(line: &str) -> Vec<u8> {
+    let byte_at =
+        |offset: usize| u8::from_str_radix(&line[offset..offset + 2], 16).expect("hexadecimal digits");
+    (0..line.len()).step_by(2).map(byte_at).collect()
+}

@@ -1,0 +1,231 @@
+//! Limits that take many commands to reach: idempotency keys per buyer, idempotency keys of operators,
+//! products per shard, and cursors into the payment provider's events per shard.
+
+use engine::command::{AdjustStock, Confirm, PutProduct, Reserve, SaveProduct};
+use engine::{
+    Command, CommandSuccess, ConflictState, EditReservation, InvalidField, LogTime, Outcome, ProductDetails,
+    Proposal, Refusal, SaleTerms, Shard, ShardId, limits,
+};
+
+use crate::fixtures::{
+    ACTIVATE_RULES_2, INIT_SHARD, START_TIME, adjustment_id, apply, cancel, order_id, parse_valid, proposal,
+    put_product, reload_from_snapshot, reservation_id, reserve_one_unit, sale_terms, usd,
+};
+
+struct TestShard {
+    shard: Shard,
+    now: LogTime,
+}
+
+impl TestShard {
+    fn new() -> TestShard {
+        let mut test_shard = TestShard { shard: Shard::new(ShardId(0)), now: START_TIME };
+        test_shard.send(None, INIT_SHARD);
+        test_shard.send(None, put_open_product("thing"));
+        test_shard
+    }
+
+    fn send(&mut self, key: Option<u32>, command: Command) -> Outcome {
+        self.apply(vec![proposal(key, command)]).remove(0)
+    }
+
+    fn apply(&mut self, proposals: Vec<Proposal>) -> Vec<Outcome> {
+        apply(&mut self.shard, self.now, proposals).outcomes
+    }
+
+    /// Sends a command and asserts that it is executed.
+    #[track_caller]
+    fn execute(&mut self, key: Option<u32>, command: Command) {
+        apply(&mut self.shard, self.now, [proposal(key, command)]).assert_all_succeeded();
+    }
+}
+
+fn put_open_product(product: &str) -> Command {
+    put_product(product, SaleTerms { opens_at: START_TIME, ..sale_terms(1_000, 1) })
+}
+
+fn reserve(buyer: &str, number: u64, quantity: u32) -> Command {
+    Command::Reserve(Reserve { quantity, ..reserve_one_unit(number, "thing", buyer) })
+}
+
+fn confirm(number: u64) -> Command {
+    Command::Confirm(Confirm {
+        reservation: reservation_id(number),
+        buyer: None,
+        order: order_id(number),
+        payment: parse_valid("pay-1"),
+        paid: usd(100),
+    })
+}
+
+fn adjust_stock(delta: i64) -> Command {
+    let (product, reason) = (parse_valid("thing"), parse_valid("why"));
+    Command::AdjustStock(AdjustStock { id: adjustment_id(1), product, delta, reason })
+}
+
+#[test]
+fn buyer_key_limit_refuses_instead_of_evicting() {
+    let mut test_shard = TestShard::new();
+    for key in 0..limits::IDEMPOTENCY_KEYS_PER_BUYER / 2 {
+        let number = u64::from(key);
+        test_shard.execute(Some(2 * key), reserve("alice", number, 1));
+        test_shard.execute(Some(2 * key + 1), cancel(number));
+        test_shard.now.0 += 1;
+    }
+    let too_many_keys = Outcome::Refused(Refusal::TooManyKeys);
+    assert_eq!(test_shard.send(Some(9_000), reserve("alice", 9_000, 1)), too_many_keys);
+    assert_eq!(
+        test_shard.send(Some(9_000), reserve("alice", 9_000, 0)),
+        too_many_keys,
+        "takes precedence over an invalid field"
+    );
+    assert_eq!(
+        test_shard.send(Some(0), reserve("alice", 9_000, 2)),
+        too_many_keys,
+        "takes precedence over a reused key"
+    );
+    let request = reserve_one_unit(9_000, "thing", "alice");
+    let check = |has_key| {
+        test_shard.shard.check_attempt(&request, has_key).map(|availability| availability.available)
+    };
+    assert_eq!(
+        (check(true), check(false)),
+        (Err(Refusal::TooManyKeys), Ok(1_000)),
+        "the leader's check should agree with apply"
+    );
+    let first_result = CommandSuccess::Reserved(reservation_id(0));
+    assert_eq!(test_shard.send(Some(0), reserve("alice", 9_000, 1)), Outcome::Replayed(first_result));
+
+    // The limit does not affect requests without a key, other buyers or operators.
+    test_shard.execute(None, reserve("alice", 9_000, 1));
+    // A hold can be cancelled even at the limit, and repeating the cancellation has the same result.
+    test_shard.execute(Some(9_010), cancel(9_000));
+    assert!(
+        matches!(test_shard.send(Some(9_010), cancel(9_000)), Outcome::Done(_)),
+        "executed but not recorded"
+    );
+    test_shard.execute(Some(9_001), reserve("bob", 9_001, 1));
+    test_shard.execute(Some(9_002), adjust_stock(1));
+
+    // The two oldest records expire after a day, which frees two keys.
+    test_shard.now = START_TIME.after(limits::RECORD_RETENTION);
+    test_shard.execute(Some(9_003), reserve("alice", 9_003, 1));
+    test_shard.execute(Some(9_004), cancel(9_003));
+    assert_eq!(test_shard.send(Some(9_005), reserve("alice", 9_005, 1)), too_many_keys);
+
+    // A confirmation is accepted at the limit because the buyer has already paid.
+    test_shard.execute(None, reserve("alice", 9_006, 1));
+    test_shard.execute(Some(9_011), confirm(9_006));
+    test_shard.execute(Some(9_011), confirm(9_006));
+    assert_eq!(test_shard.shard.state_hash(), test_shard.shard.recompute_state_hash());
+}
+
+#[test]
+fn operators_share_one_key_limit() {
+    let mut test_shard = TestShard::new();
+    for key in 0..limits::OPERATOR_IDEMPOTENCY_KEYS_PER_SHARD {
+        let delta = if key % 2 == 0 { 1 } else { -1 };
+        test_shard.execute(Some(key), adjust_stock(delta));
+    }
+    assert_eq!(test_shard.send(Some(1_000_000), adjust_stock(1)), Outcome::Refused(Refusal::TooManyKeys));
+    test_shard.execute(Some(1_000_000), reserve("alice", 1, 1));
+    assert!(matches!(test_shard.send(Some(7), adjust_stock(-1)), Outcome::Replayed(_)));
+}
+
+#[test]
+fn products_per_shard_are_limited() {
+    let mut test_shard = TestShard::new();
+    for number in 1..limits::PRODUCTS_PER_SHARD {
+        test_shard.execute(None, put_open_product(&format!("p-{number}")));
+    }
+    assert_eq!(
+        test_shard.send(None, put_open_product("one-more")),
+        Outcome::Refused(Refusal::Invalid(InvalidField::Products))
+    );
+    test_shard.execute(None, put_open_product("p-1"));
+    assert_eq!(test_shard.shard.take_changed_products().len(), limits::PRODUCTS_PER_SHARD);
+}
+
+#[test]
+fn deadlines_work_at_maximum_log_time() {
+    let mut test_shard = TestShard::new();
+    test_shard.now = LogTime::NEVER;
+    test_shard.execute(Some(1), reserve("alice", 1, 1));
+    let deadline = test_shard.shard.next_deadline().expect("the hold has a deadline");
+    assert!(deadline > test_shard.shard.now() && deadline < LogTime::NEVER);
+    test_shard.execute(Some(2), cancel(1));
+    assert_eq!(test_shard.shard.next_deadline(), None);
+}
+
+/// With many buyers, a batch prefetches state for its commands. That must not change any outcome.
+#[test]
+fn prefetching_does_not_change_outcomes() {
+    const BUYERS: u32 = 20_000;
+    let (mut batched, mut single) = (TestShard::new(), TestShard::new());
+    for test_shard in [&mut batched, &mut single] {
+        test_shard.send(None, adjust_stock(i64::from(BUYERS)));
+        let attempt = |number: u32| proposal(Some(number), reserve(&buyer(number), u64::from(number), 1));
+        apply(&mut test_shard.shard, test_shard.now, (0..BUYERS).map(attempt)).assert_all_succeeded();
+    }
+    let number = |index: u32| u64::from(index).wrapping_mul(7_919) % u64::from(BUYERS);
+    let mixed_command = |index: u32| match index % 8 {
+        0 => proposal(Some(index), cancel(number(index))),
+        1 => proposal(None, confirm(number(index))),
+        2 => proposal(Some(index / 2), reserve(&buyer(index / 2), u64::from(index / 2), 1)),
+        3 => proposal(None, reserve(&buyer(index), u64::from(BUYERS + index), 1)),
+        4 => proposal(None, reserve(&buyer(BUYERS + index), u64::from(BUYERS + index), 1)),
+        5 => proposal(None, reserve("another-buyer", number(index), 1)),
+        6 => proposal(Some(index), cancel(u64::from(3 * BUYERS + index))),
+        _ => proposal(Some(BUYERS + index), adjust_stock(1)),
+    };
+    let commands = || (0..BUYERS).map(mixed_command);
+    let outcomes = batched.apply(commands().collect());
+    assert_eq!(outcomes, commands().flat_map(|command| single.apply(vec![command])).collect::<Vec<_>>());
+    assert_eq!(batched.shard.state_hash(), single.shard.state_hash());
+    let count =
+        |predicate: fn(&Outcome) -> bool| outcomes.iter().filter(|outcome| predicate(outcome)).count();
+    assert!(count(|outcome| matches!(outcome, Outcome::Done(_))) > 5_000);
+    assert!(count(|outcome| matches!(outcome, Outcome::Replayed(_))) > 1_000);
+    assert!(count(|outcome| matches!(outcome, Outcome::Refused(_))) > 5_000);
+}
+
+fn buyer(number: u32) -> String {
+    format!("buyer-{number}")
+}
+
+#[test]
+fn provider_cursor_limit_refuses_only_new_accounts() {
+    let advance =
+        |number: usize| Command::AdvanceProviderCursor(parse_valid(&format!("account-{number}")), START_TIME);
+    let mut test_shard = TestShard::new();
+    test_shard.execute(None, ACTIVATE_RULES_2);
+    (0..limits::PROVIDER_CURSORS_MAX).for_each(|number| test_shard.execute(None, advance(number)));
+    let refused = Outcome::Refused(Refusal::Invalid(InvalidField::ProviderCursors));
+    assert_eq!(test_shard.send(None, advance(limits::PROVIDER_CURSORS_MAX)), refused);
+    test_shard.execute(None, advance(0));
+}
+
+#[test]
+fn buyer_edit_limit_survives_a_reload_and_does_not_apply_to_the_shop() {
+    let mut test_shard = TestShard::new();
+    test_shard.execute(None, ACTIVATE_RULES_2);
+    let terms = SaleTerms { opens_at: START_TIME, ..sale_terms(1_000, 2) };
+    let put = PutProduct { product: parse_valid("thing"), terms, if_revision: None };
+    let details = ProductDetails { buyer_can_edit: true, ..ProductDetails::default() };
+    test_shard.execute(None, Command::SaveProduct(Box::new(SaveProduct { put, details, paused: None })));
+    test_shard.execute(None, reserve("alice", 1, 1));
+    let edit = |number: u8, is_from_buyer| {
+        let (reservation, quantity) = (reservation_id(1), Some(2 - u32::from(number % 2)));
+        Command::EditReservation(Box::new(EditReservation {
+            reservation,
+            is_from_buyer,
+            quantity,
+            ..EditReservation::default()
+        }))
+    };
+    (0..limits::BUYER_EDITS_MAX).for_each(|number| test_shard.execute(None, edit(number, true)));
+    test_shard.shard = reload_from_snapshot(&test_shard.shard);
+    let refused = Outcome::Refused(Refusal::Conflict(ConflictState::BuyerEditsExhausted));
+    assert_eq!(test_shard.send(None, edit(0, true)), refused);
+    test_shard.execute(None, edit(0, false));
+}

@@ -1,0 +1,385 @@
+//! The model of queues, waitlists and draws (lotteries), which control buyers' access to stock. Each is a
+//! list of entries in the order in which they are served, so a buyer's position is an index, and the entry to
+//! serve is found by a scan from the front.
+
+mod draw;
+mod mode;
+mod queue;
+mod waitlist;
+
+use draw::Draw;
+use engine::command::Reserve;
+use engine::view::ReservationStatus;
+use engine::waiting_lists::{
+    EntryStatus, EntryView, JoinRequest, QueueState, SaleModeKind, WaitingListCommand, WaitingListConflict,
+    WaitingListEvent, WaitingListField, WaitingListId, WaitingListName, WaitingListTask, WaitingListsView,
+};
+use engine::{
+    BuyerId, CommandSuccess, ConflictState, EventPayload, GroupId, InvalidField, LogDuration, LogTime,
+    ProductId, Refusal, ReservationId,
+};
+use queue::Queue;
+use waitlist::Waitlist;
+
+use super::model_shard::ModelShard;
+use super::products::hold_ms_max;
+use super::records::{DAY_MS, add_millis};
+use super::refusals::Refusals;
+use crate::fixtures::{parse_valid, reserve_one_unit};
+
+/// Retention period of a finished draw, and of entries that are still waiting after a sale has ended or a
+/// queue's group has sold out.
+const LIST_RETENTION_MS: u64 = 30 * DAY_MS;
+
+type RefusalOr<T = ()> = Result<T, Refusal>;
+
+#[derive(Default)]
+pub(crate) struct WaitingLists {
+    pub(crate) queues: Vec<Queue>,
+    /// In order of creation.
+    waitlists: Vec<Waitlist>,
+    pub(crate) draws: Vec<Draw>,
+    /// The number of lists ever created, which is the id of the next one.
+    pub(crate) created_count: WaitingListId,
+    /// The admissions, offers, wins and losses since the last comparison.
+    pub(crate) events: Vec<WaitingListEvent>,
+}
+
+impl WaitingLists {
+    fn next_id(&mut self) -> WaitingListId {
+        self.created_count += 1;
+        self.created_count - 1
+    }
+}
+
+/// A buyer's turn in a queue or on a waitlist, earliest first. The last field of each variant is the number
+/// of earlier joins of the list.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum ServeOrder {
+    /// Admitted by an operator.
+    Presale(u32),
+    /// Joined before the queue opened, and is not shuffled yet.
+    Unshuffled(u32),
+    /// The first field is the random position from the shuffle.
+    Shuffled(u32, u32),
+    AfterOpening(u32),
+    /// On a waitlist, without a turn in the queue.
+    Last(u32),
+}
+
+fn list_conflict(conflict: WaitingListConflict) -> Refusal {
+    Refusal::Conflict(ConflictState::WaitingList(conflict))
+}
+
+fn invalid_list_field(field: WaitingListField) -> Refusal {
+    Refusal::Invalid(InvalidField::WaitingList(field))
+}
+
+fn require(condition: bool, refusal: Refusal) -> RefusalOr {
+    if condition { Ok(()) } else { Err(refusal) }
+}
+
+fn first_refusal(check: impl FnOnce(&mut Refusals)) -> RefusalOr {
+    let mut refusals = Refusals::default();
+    check(&mut refusals);
+    refusals.highest_precedence().map_or(Ok(()), Err)
+}
+
+fn count_u32<T>(items: impl Iterator<Item = T>) -> u32 {
+    u32::try_from(items.count()).expect("the lists are short")
+}
+
+fn entry_view(status: EntryStatus) -> EntryView {
+    EntryView {
+        status,
+        entries_ahead: None,
+        expires_at: None,
+        product_and_quantity: None,
+        reservation: None,
+        ticket: None,
+        queue: None,
+    }
+}
+
+impl ModelShard {
+    pub(crate) fn check_waiting_list_command(&self, command: &WaitingListCommand) -> RefusalOr {
+        match command {
+            WaitingListCommand::SetMode { group, mode, force } => self.check_set_mode(group, mode, *force),
+            WaitingListCommand::ChangeQueue(group, patch) => self.patched_settings(group, patch).map(drop),
+            WaitingListCommand::Admit { group, buyers, expires_at } => {
+                self.check_presale(group, buyers, *expires_at)
+            }
+            WaitingListCommand::ClearWaitlist(product) => {
+                require(self.products.contains_key(product), Refusal::NotFound)?;
+                first_refusal(|refusals| self.check_not_frozen(product, refusals))
+            }
+            WaitingListCommand::Join(buyer, _) if buyer.is_erased() => {
+                Err(Refusal::Invalid(InvalidField::Buyer))
+            }
+            WaitingListCommand::Join(buyer, JoinRequest::Queue(group)) => self.check_join_queue(group, buyer),
+            WaitingListCommand::Join(buyer, JoinRequest::Waitlist { product, quantity }) => {
+                self.check_join_waitlist(product, buyer, *quantity)
+            }
+            WaitingListCommand::Join(buyer, JoinRequest::Draw { product, quantity, .. }) => {
+                self.check_enter_draw(product, buyer, *quantity)
+            }
+            WaitingListCommand::Leave(buyer, list) => {
+                let entry = self.entry(list, buyer)?;
+                match list {
+                    WaitingListName::Queue(_) => Ok(()),
+                    WaitingListName::Waitlist(_) => self.check_decline(&entry),
+                    WaitingListName::Draw(group) => self.check_entries_open(group),
+                }
+            }
+            WaitingListCommand::Shuffle { queue, .. } => self.check_shuffle(*queue),
+            WaitingListCommand::CommitDraw { draw, .. } => self.check_commit(*draw),
+            WaitingListCommand::RevealDraw { draw, .. } => self.check_reveal(*draw),
+            WaitingListCommand::AllocateDraw { draw, start, entries } => {
+                self.check_allocate(*draw, *start, entries)
+            }
+        }
+    }
+
+    /// Executes a command. Its result includes the admissions and offers that it causes.
+    pub(crate) fn execute_waiting_list_command(&mut self, command: &WaitingListCommand) -> CommandSuccess {
+        let group = match command {
+            WaitingListCommand::SetMode { group, mode, .. } => {
+                self.set_mode(group, mode);
+                group.clone()
+            }
+            WaitingListCommand::ChangeQueue(group, patch) => {
+                self.set_queue_settings(
+                    group,
+                    self.patched_settings(group, patch).expect("it was validated"),
+                );
+                group.clone()
+            }
+            WaitingListCommand::Admit { group, buyers, expires_at } => {
+                buyers.iter().for_each(|buyer| self.admit_to_presale(group, buyer, *expires_at));
+                group.clone()
+            }
+            WaitingListCommand::ClearWaitlist(product) => {
+                self.waiting_lists.waitlists.retain(|list| list.product != *product);
+                return CommandSuccess::Internal;
+            }
+            WaitingListCommand::Join(buyer, request) => return self.join(buyer, request),
+            WaitingListCommand::Leave(buyer, list) => {
+                match list {
+                    WaitingListName::Queue(group) => self.leave_queue(group, buyer),
+                    WaitingListName::Waitlist(product) => self.leave_waitlist(product, buyer),
+                    WaitingListName::Draw(group) => self.leave_draw(group, buyer),
+                }
+                return CommandSuccess::Internal;
+            }
+            WaitingListCommand::Shuffle { queue, seed } => {
+                self.shuffle(*queue, *seed);
+                return CommandSuccess::Internal;
+            }
+            WaitingListCommand::CommitDraw { draw, commitment } => self.commit_draw(*draw, *commitment),
+            WaitingListCommand::RevealDraw { draw, signature } => self.reveal_draw(*draw, *signature),
+            WaitingListCommand::AllocateDraw { draw, entries, .. } => self.allocate_draw(*draw, entries),
+        };
+        self.advance_waiting_lists();
+        CommandSuccess::WaitingLists(Box::new(
+            self.waiting_lists_view(&group).expect("existence was checked earlier"),
+        ))
+    }
+
+    fn join(&mut self, buyer: &BuyerId, request: &JoinRequest) -> CommandSuccess {
+        let list = match request {
+            JoinRequest::Queue(group) => {
+                self.join_queue(group, buyer);
+                WaitingListName::Queue(group.clone())
+            }
+            JoinRequest::Waitlist { product, quantity } => {
+                self.join_waitlist(product, buyer, *quantity);
+                WaitingListName::Waitlist(product.clone())
+            }
+            JoinRequest::Draw { product, quantity, ticket } => {
+                self.enter_draw(product, buyer, *quantity, *ticket);
+                WaitingListName::Draw(parse_valid(product.group()))
+            }
+        };
+        self.advance_waiting_lists();
+        CommandSuccess::Entry(Box::new(self.entry(&list, buyer).expect("the buyer has just joined")))
+    }
+
+    /// Makes all offers, admissions and draw phase changes that are due. Waitlists go first, so that a queue
+    /// sees only the units that they leave.
+    pub(crate) fn advance_waiting_lists(&mut self) {
+        self.advance_waitlists();
+        self.advance_queues();
+        self.advance_draws();
+    }
+
+    /// Returns the times at which a list changes without a command.
+    pub(crate) fn list_deadlines(&self) -> impl Iterator<Item = LogTime> {
+        let queues = self.waiting_lists.queues.iter().flat_map(|queue| self.queue_deadlines(queue));
+        queues.chain(self.waiting_lists.draws.iter().flat_map(Draw::deadlines)).filter(|&at| at > self.now)
+    }
+
+    /// Returns the work that waits for the leader, oldest list first.
+    pub(crate) fn waiting_list_tasks(&self) -> Vec<WaitingListTask> {
+        let shuffles = self.waiting_lists.queues.iter().filter(|queue| self.check_shuffle(queue.id).is_ok());
+        let shuffles = shuffles.map(|queue| {
+            (queue.id, WaitingListTask::Shuffle { queue: queue.id, group: queue.group.clone() })
+        });
+        let draws = self.waiting_lists.draws.iter().filter(|draw| draw.is_frozen());
+        let draws = draws.map(|draw| (draw.id, WaitingListTask::Draw(Box::new(draw.view()))));
+        let mut tasks: Vec<_> = shuffles.chain(draws).collect();
+        tasks.sort_by_key(|&(id, _)| id);
+        tasks.into_iter().map(|(_, task)| task).collect()
+    }
+
+    pub(crate) fn waiting_lists_view(&self, group: &GroupId) -> RefusalOr<WaitingListsView> {
+        self.check_group_exists(group)?;
+        Ok(WaitingListsView {
+            group: group.clone(),
+            mode: self.mode(group),
+            queue: self.queue(group).map(|queue| self.queue_view(queue)),
+            draw: self.draw(group).map(Draw::view),
+            waitlisted_count: self.waitlisted_count(group),
+        })
+    }
+
+    pub(crate) fn has_waiting_lists(&self, group: &str) -> bool {
+        self.queue(group).is_some()
+            || self.draw(group).is_some()
+            || self.waiting_lists.waitlists.iter().any(|list| list.product.group() == group)
+    }
+
+    pub(crate) fn entry(&self, list: &WaitingListName, buyer: &BuyerId) -> RefusalOr<EntryView> {
+        let entry = match list {
+            WaitingListName::Queue(group) => self.queue_entry_view(self.require_queue(group)?, buyer),
+            WaitingListName::Waitlist(product) => self.waitlist_entry_view(product, buyer),
+            WaitingListName::Draw(group) => {
+                self.check_group_exists(group)?;
+                self.draw_entry_view(self.draw(group).ok_or_else(|| self.wrong_mode_refusal(group))?, buyer)
+            }
+        };
+        entry.ok_or(Refusal::NotFound)
+    }
+
+    /// Returns the list and the buyer of every entry.
+    pub(crate) fn entries(&self) -> Vec<(WaitingListName, BuyerId)> {
+        let WaitingLists { queues, waitlists, draws, .. } = &self.waiting_lists;
+        let places = queues.iter().flat_map(Queue::buyers);
+        places
+            .chain(waitlists.iter().flat_map(Waitlist::buyers))
+            .chain(draws.iter().flat_map(Draw::buyers))
+            .collect()
+    }
+
+    /// Refuses a buyer who may not take units under the mode of the product's group.
+    pub(crate) fn check_admitted(&self, product: &ProductId, buyer: &BuyerId, refusals: &mut Refusals) {
+        let mode = self.mode(product.group());
+        let status = self.queue(product.group()).and_then(|queue| queue.status_of(buyer));
+        refusals.add_if(
+            mode != SaleModeKind::Open && status != Some(EntryStatus::Admitted),
+            Refusal::NotAdmitted(mode),
+        );
+    }
+
+    /// Returns whether one of the buyer's entries can still lead to units.
+    pub(crate) fn is_waiting(&self, buyer: &BuyerId) -> bool {
+        let entries = self.entries().into_iter().filter(|(_, owner)| owner == buyer);
+        entries.filter_map(|(list, _)| self.entry(&list, buyer).ok()).any(|entry| {
+            let has_ended = entry.queue.is_some_and(|queue| queue.state == QueueState::Ended);
+            entry.status == EntryStatus::Admitted || (entry.status == EntryStatus::Waiting && !has_ended)
+        })
+    }
+
+    pub(crate) fn erase_entries(&mut self, buyer: &BuyerId) {
+        for (list, _) in self.entries().into_iter().filter(|(_, owner)| owner == buyer) {
+            match list {
+                WaitingListName::Queue(group) => self.leave_queue(&group, buyer),
+                WaitingListName::Waitlist(product) => self.leave_waitlist(&product, buyer),
+                WaitingListName::Draw(group) => self.anonymize_draw_entry(&group, buyer),
+            }
+            self.edge_cases.push("erasure changes an entry".into());
+        }
+    }
+
+    /// Updates the entries of a buyer whose hold has just ended.
+    pub(crate) fn end_entries_of_hold(&mut self, id: ReservationId) {
+        self.end_offer(id);
+        let hold = &self.reservations[&id];
+        if hold.status == ReservationStatus::Paid {
+            let (product, buyer) = (hold.product.clone(), hold.buyer.clone());
+            self.finish_queue_entry(&product, &buyer, EntryStatus::Admitted);
+        }
+    }
+
+    fn mode(&self, group: &str) -> SaleModeKind {
+        match (self.queue(group), self.draw(group)) {
+            (Some(_), _) => SaleModeKind::Queue,
+            (_, Some(draw)) if draw.is_current_mode => SaleModeKind::Draw,
+            _ => SaleModeKind::Open,
+        }
+    }
+
+    fn wrong_mode_refusal(&self, group: &str) -> Refusal {
+        list_conflict(WaitingListConflict::Mode(self.mode(group)))
+    }
+
+    fn check_group_exists(&self, group: &str) -> RefusalOr {
+        require(self.products.keys().any(|product| product.group() == group), Refusal::NotFound)
+    }
+
+    fn check_product_and_quantity(&self, product: &ProductId, quantity: u32) -> RefusalOr {
+        require((1..=1_000_000).contains(&quantity), Refusal::Invalid(InvalidField::Quantity))?;
+        require(self.products.contains_key(product), Refusal::NotFound)
+    }
+
+    fn check_can_buy(&self, product: &ProductId, buyer: &BuyerId, quantity: u32) -> RefusalOr {
+        require(self.sale_end(product).is_none(), Refusal::SaleEnded)?;
+        first_refusal(|refusals| self.check_limits(product, buyer, quantity, refusals))
+    }
+
+    fn is_on_sale(&self, product: &ProductId) -> bool {
+        first_refusal(|refusals| self.check_sale_window(product, refusals)).is_ok()
+    }
+
+    /// Returns when the product was archived or closed.
+    fn sale_end(&self, product: &ProductId) -> Option<LogTime> {
+        let product = &self.products[product];
+        product.archived_at.or(product.terms.closes_at.filter(|&at| at <= self.now))
+    }
+
+    /// Returns the end of a hold while it is live.
+    fn hold_expires_at(&self, id: Option<ReservationId>) -> Option<LogTime> {
+        self.reservations.get(&id?).filter(|hold| hold.status.is_live()).map(|hold| hold.expires_at)
+    }
+
+    /// Reserves units for an offer or a win, under the reservation and order ids that the engine generated.
+    /// If the engine made no such reservation, the comparison of the events fails.
+    fn reserve_for_entry(
+        &mut self,
+        (product, quantity): (&ProductId, u32),
+        buyer: &BuyerId,
+        duration: Option<LogDuration>,
+    ) -> ReservationId {
+        let mut reserve = Reserve { quantity, ..reserve_one_unit(0, product, buyer) };
+        for payload in &self.engine_events {
+            if let EventPayload::Reservation(hold) = payload
+                && (&hold.product, &hold.buyer) == (product, buyer)
+                && !self.reservations.contains_key(&hold.id)
+            {
+                (reserve.reservation, reserve.order) = (hold.id, hold.order.unwrap_or_default());
+            }
+        }
+        self.reserve(&reserve, false);
+        let product = &self.products[product];
+        let duration = duration.or(product.details.offer_duration).unwrap_or(product.terms.hold_duration);
+        let hold = self.reservations.get_mut(&reserve.reservation).expect("it was just created");
+        if hold.status.is_live() {
+            hold.expires_at = add_millis(self.now, duration.0.min(hold_ms_max(product.terms.payment_mode)));
+        }
+        reserve.reservation
+    }
+
+    fn publish_entry_event(&mut self, list: WaitingListName, buyer: &BuyerId) {
+        let entry = self.entry(&list, buyer).expect("the entry has just changed");
+        self.waiting_lists.events.push(WaitingListEvent { list, buyer: buyer.clone(), entry });
+    }
+}

@@ -1,0 +1,151 @@
+//! The model of changes to a product group's mode (open, queue or draw) and its settings. A draw is a
+//! lottery.
+
+use engine::waiting_lists::{
+    DrawPhase, EntryStatus, QueuePatch, QueueSettings, SaleMode, WaitingListConflict, WaitingListField,
+};
+use engine::{GroupId, LogTime};
+
+use super::draw::Draw;
+use super::queue::Queue;
+use super::{RefusalOr, invalid_list_field, list_conflict, require};
+use crate::model::reference::model_shard::ModelShard;
+use crate::model::reference::records::{DAY_MS, add_millis};
+
+impl ModelShard {
+    pub(super) fn check_set_mode(&self, group: &GroupId, mode: &SaleMode, force: bool) -> RefusalOr {
+        check_settings(mode)?;
+        self.check_group_exists(group)?;
+        if let (SaleMode::Draw(new), Some(Draw { settings: old, phase, .. })) = (mode, self.draw(group)) {
+            let changes_offer = (old.closes_at, old.beacon) == (new.closes_at, new.beacon)
+                && old.offer_duration != new.offer_duration;
+            let is_deciding = (DrawPhase::Closed..DrawPhase::Done).contains(phase);
+            require(!(changes_offer && is_deciding), list_conflict(WaitingListConflict::DrawPhase(*phase)))?;
+        }
+        if self.keeps_list(group, mode) {
+            return Ok(());
+        }
+        if let SaleMode::Draw(settings) = mode {
+            require(settings.closes_at > self.now, invalid_list_field(WaitingListField::DrawClosesAt))?;
+        }
+        let undecided = self.draw(group).map_or(0, |draw| draw.undecided_numbers().len() as u64);
+        if let Some(draw) = self.draw(group).filter(|_| undecided > 0) {
+            let due_at = draw.settings.beacon.due_at;
+            let is_result_known = due_at <= self.now && self.now < add_millis(due_at, DAY_MS);
+            let can_cancel = !is_result_known && draw.phase != DrawPhase::Allocating;
+            require(can_cancel, list_conflict(WaitingListConflict::DrawPhase(draw.phase)))?;
+        }
+        let places = |status| self.queue(group).map_or(0, |queue| u64::from(queue.count(status)));
+        let mut discarded = undecided + places(EntryStatus::Waiting);
+        // Open mode takes nothing from admitted buyers, and keeps the waitlists.
+        if *mode != SaleMode::Open {
+            discarded += places(EntryStatus::Admitted) + self.waitlisted_count(group);
+        }
+        require(force || discarded == 0, list_conflict(WaitingListConflict::BuyersWaiting(discarded)))
+    }
+
+    /// Returns whether `mode` describes the current queue or draw. It describes a new list if it changes a
+    /// draw's closing time or randomness beacon round, or moves a past opening time into the future.
+    fn keeps_list(&self, group: &GroupId, mode: &SaleMode) -> bool {
+        let reopens =
+            |old: Option<LogTime>, new: Option<LogTime>| old <= Some(self.now) && new > Some(self.now);
+        match mode {
+            SaleMode::Open => false,
+            SaleMode::Queue(new) => {
+                self.queue(group).is_some_and(|old| !reopens(old.settings.opens_at, new.opens_at))
+            }
+            SaleMode::Draw(new) => {
+                self.draw(group).is_some_and(|Draw { settings: old, is_current_mode, .. }| {
+                    *is_current_mode
+                        && (old.closes_at, old.beacon) == (new.closes_at, new.beacon)
+                        && !reopens(old.opens_at, new.opens_at)
+                })
+            }
+        }
+    }
+
+    pub(super) fn set_mode(&mut self, group: &GroupId, mode: &SaleMode) {
+        match mode {
+            SaleMode::Queue(settings) if self.keeps_list(group, mode) => {
+                self.edge_cases.push("mode change keeps the queue".into());
+                self.set_queue_settings(group, settings.clone());
+            }
+            SaleMode::Draw(settings) if self.keeps_list(group, mode) => {
+                self.edge_cases.push("mode change keeps the draw".into());
+                self.draw_mut(group).settings = settings.clone();
+            }
+            _ => self.replace_lists(group, mode),
+        }
+    }
+
+    fn replace_lists(&mut self, group: &GroupId, mode: &SaleMode) {
+        let entries_before = self.entries().len();
+        let lists = &mut self.waiting_lists;
+        lists.queues.retain(|queue| queue.group != *group);
+        // A finished draw stays until the next draw, so that its result can be verified.
+        let is_kept = |draw: &Draw| draw.phase >= DrawPhase::Done && !matches!(mode, SaleMode::Draw(_));
+        lists.draws.retain(|draw| draw.group != *group || is_kept(draw));
+        lists
+            .draws
+            .iter_mut()
+            .filter(|draw| draw.group == *group)
+            .for_each(|draw| draw.is_current_mode = false);
+        lists.waitlists.retain(|list| list.product.group() != &**group || *mode == SaleMode::Open);
+        match mode.clone() {
+            SaleMode::Open => {}
+            SaleMode::Queue(settings) => {
+                let queue = Queue::new(lists.next_id(), group.clone(), settings);
+                lists.queues.push(queue);
+            }
+            SaleMode::Draw(settings) => {
+                let draw = Draw::new(lists.next_id(), group.clone(), settings);
+                lists.draws.push(draw);
+            }
+        }
+        if self.entries().len() < entries_before {
+            self.edge_cases.push("mode change discards entries".into());
+        }
+    }
+
+    pub(super) fn patched_settings(&self, group: &GroupId, patch: &QueuePatch) -> RefusalOr<QueueSettings> {
+        let (old, patch) = (self.require_queue(group)?.settings.clone(), patch.clone());
+        let settings = QueueSettings {
+            max_active: patch.max_active.unwrap_or(old.max_active),
+            admit_per_minute: patch.admit_per_minute.unwrap_or(old.admit_per_minute),
+            admission_duration: patch.admission_duration.unwrap_or(old.admission_duration),
+            opens_at: old.opens_at,
+            max_waiting: patch.max_waiting.unwrap_or(old.max_waiting),
+            paused: patch.paused.unwrap_or(old.paused),
+            message: patch.message.unwrap_or(old.message),
+        };
+        check_settings(&SaleMode::Queue(settings.clone())).map(|()| settings)
+    }
+}
+
+fn check_settings(mode: &SaleMode) -> RefusalOr {
+    match mode {
+        SaleMode::Open => Ok(()),
+        SaleMode::Queue(queue) => {
+            require(
+                (1..=2_000_000).contains(&queue.max_active),
+                invalid_list_field(WaitingListField::MaxActive),
+            )?;
+            require(queue.admit_per_minute != Some(0), invalid_list_field(WaitingListField::AdmitPerMinute))?;
+            require(
+                (1_000..=DAY_MS).contains(&queue.admission_duration.0),
+                invalid_list_field(WaitingListField::AdmissionSeconds),
+            )?;
+            require(
+                (1..=2_000_000).contains(&queue.max_waiting),
+                invalid_list_field(WaitingListField::MaxWaiting),
+            )
+        }
+        SaleMode::Draw(draw) => {
+            let is_ordered =
+                draw.opens_at.is_none_or(|at| at < draw.closes_at) && draw.closes_at < draw.beacon.due_at;
+            require(is_ordered, invalid_list_field(WaitingListField::DrawClosesAt))?;
+            let is_valid = draw.offer_duration.is_none_or(|offer| (1_000..=14 * DAY_MS).contains(&offer.0));
+            require(is_valid, invalid_list_field(WaitingListField::OfferSeconds))
+        }
+    }
+}

@@ -1,0 +1,259 @@
+//! The moves (steps) of a random test sequence. A move selects its targets by position instead of by id, so a
+//! sequence stays meaningful when shrinking removes parts of it.
+
+use engine::command::{StatusChange, StockChange};
+use engine::{OrderId, ReservationId};
+
+use super::archiving::ArchivingAction;
+use super::edits::EditSpec;
+use super::reference::{ModelShard, Order, Reservation};
+use super::syncs::SyncSpec;
+use super::waiting_list_steps::WaitingListAction;
+use crate::fixtures::{order_id, reservation_id};
+
+/// An optional change of time, followed by one command.
+#[derive(Clone, Debug)]
+pub(crate) struct TestStep {
+    pub(crate) wait: TimeChange,
+    pub(crate) action: Action,
+    pub(crate) key: Option<KeyChoice>,
+    /// The command's deadline in milliseconds, relative to the batch time.
+    pub(crate) deadline_ms: Option<i64>,
+    /// The batch's rules (state machine) version, if it differs from the active version.
+    pub(crate) rules_version: Option<u16>,
+    /// Whether the second replica's batch ends after this move.
+    pub(crate) ends_batch: bool,
+    /// Whether the first replica is then reloaded from its snapshot.
+    pub(crate) reloads_replica: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum TimeChange {
+    None,
+    Millis(u64),
+    /// Advances to the n-th deadline of this kind, plus an offset in milliseconds.
+    Until(DeadlineKind, u8, i64),
+    /// Gives the batch a timestamp this many milliseconds in the past.
+    BackdateMillis(u64),
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum DeadlineKind {
+    /// A hold or payment times out.
+    Timeout,
+    /// The authorization deadline of a payment.
+    PayBy,
+    /// A sale opens or closes.
+    SaleWindow,
+    /// An idempotency record expires.
+    KeyExpiry,
+    /// A final reservation is purged.
+    Purge,
+    /// A queue or draw (lottery) changes, or the public random value that decides a draw is due.
+    WaitingList,
+}
+
+/// An idempotency key, scoped to the command's caller and route (`Own`) or shared by all commands.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum KeyChoice {
+    Own(u8),
+    Shared(u8),
+}
+
+/// A choice among the existing objects, indexed from the newest.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum TargetChoice {
+    /// Prefers the reservations or orders that the action applies to. For refunds it is the same as `Any`.
+    Preferred(u8),
+    Any(u8),
+    Unknown,
+}
+
+/// The id of a new object.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum IdChoice {
+    Fresh,
+    /// A previously issued id, indexed from the newest.
+    Reused(u8),
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Caller {
+    Service,
+    Owner,
+    Other,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum Action {
+    InitShard,
+    ActivateRules(u16),
+    /// Changes a product. With `Fixed(true)` the command requires the current revision, and with `Fixed(false)`
+    /// a wrong revision.
+    PutProduct(u8, TermsChange, Option<bool>),
+    Pause(u8),
+    Resume(u8),
+    Archive(u8),
+    Adjust(u8, i64),
+    /// Like `PutProduct`, plus the number of the details fixture (0 is none) and a pause flag.
+    SaveProduct(u8, TermsChange, Option<bool>, u8, Option<bool>),
+    /// Pauses, resumes or archives a product. The command requires the current revision if the flag is true,
+    /// and a wrong revision otherwise.
+    ChangeStatus(u8, StatusChange, bool),
+    /// Changes a product's group: the pause flag, and the opening and closing times in milliseconds from now.
+    ChangeGroup(u8, Option<bool>, Option<i64>, Option<Option<i64>>),
+    /// Changes a product's stock. The flags, if set, say whether the sold-count and revision preconditions
+    /// match.
+    ChangeStock(u8, StockChange, Option<bool>, Option<bool>),
+    Reserve(ReserveSpec),
+    /// Like `Reserve`, but prefers a buyer whom the queue has admitted.
+    ReserveAdmitted(ReserveSpec),
+    Cancel(TargetChoice, Caller),
+    Checkout(TargetChoice, Caller),
+    AbandonCheckout(TargetChoice, Caller),
+    Confirm(TargetChoice, Caller, IdChoice, u8, PaidAmount),
+    Pay(TargetChoice, Caller, IdChoice, u8),
+    Refund(TargetChoice, IdChoice, RefundAmount, bool),
+    /// Reports a provider result for a payment attempt, by default the last attempt. An index wraps around,
+    /// except that 7 selects a nonexistent attempt. The `u64` is the last provider event seen.
+    Report(TargetChoice, Option<u8>, u64, ResultChoice),
+    /// Reports on a refund. The flag says whether the report names the right payment attempt.
+    ReportRefund(TargetChoice, u8, bool),
+    /// Delivers the webhook event with this number. The flag, if set, says whether the event names the first
+    /// payment attempt's intent or an unknown intent.
+    ProviderEvent(TargetChoice, u8, Option<bool>),
+    /// Delivers the refund webhook event with this number. The flag says whether it names the right
+    /// reservation.
+    RefundEvent(TargetChoice, u8, bool),
+    Edit(TargetChoice, Caller, EditSpec),
+    AbandonPayment(TargetChoice, Caller),
+    ReturnUnits(TargetChoice, u32),
+    SyncOrder(TargetChoice),
+    PaymentChanged(TargetChoice, u8),
+    ReportSync(TargetChoice, SyncSpec),
+    /// Moves the cursor into a provider account's events to this many milliseconds before now.
+    AdvanceCursor(&'static str, u64),
+    /// Writes this byte to the shard's compare-and-set register. The `u64` is added to the current version to
+    /// give the version of the write.
+    SetNodeRegister(u8, u64),
+    /// An action on the order archive, or the erasure of a buyer.
+    Archiving(ArchivingAction),
+    /// An action on a queue, waitlist or draw.
+    WaitingList(WaitingListAction),
+    /// Resends an earlier command. The flag says whether it keeps its generated ids.
+    Resend(PastRequest, bool),
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct ReserveSpec {
+    pub(crate) product: u8,
+    pub(crate) buyer: u8,
+    pub(crate) quantity: u32,
+    pub(crate) id: IdChoice,
+    pub(crate) order: IdChoice,
+    pub(crate) order_immediately: bool,
+    pub(crate) card: Option<u8>,
+    pub(crate) has_reference: bool,
+    /// The number of metadata entries.
+    pub(crate) metadata_key_count: u8,
+}
+
+/// A change to a product's sale terms.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum TermsChange {
+    Nothing,
+    Price(u64),
+    Stock(u64),
+    Limit(u32),
+    GroupLimit(Option<u32>),
+    Hold(u64),
+    /// Milliseconds from now.
+    Opens(i64),
+    Closes(Option<i64>),
+    /// 0 is external, 1 is no payment, 2 is provider.
+    Mode(u8),
+    Lanes(u16),
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum PaidAmount {
+    Exact,
+    TooLittle,
+    OtherCurrency,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum RefundAmount {
+    All,
+    Remainder,
+    Fixed(u64),
+}
+
+/// The index of a provider result, either among the results that advance the payment attempt or among all
+/// results.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum ResultChoice {
+    Advancing(u8),
+    Any(u8),
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum PastRequest {
+    /// Any earlier request, indexed from the newest.
+    Sent(u8),
+    /// A request with an idempotency record, indexed from the oldest.
+    Recorded(u8),
+}
+
+/// How quickly time passes in a sequence, and which actions are frequent.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum TimePace {
+    /// Frequent time jumps and a balanced mix of actions.
+    Fast,
+    /// Few time jumps and more reports, so that payments can finish.
+    Slow,
+}
+
+/// Picks a reservation that satisfies `is_preferred`, if `pick` is `Preferred` and such a reservation exists.
+/// Otherwise picks a reservation that satisfies `is_eligible`. Falls back to an unknown id.
+pub(crate) fn pick_reservation(
+    pick: TargetChoice,
+    model: &ModelShard,
+    is_preferred: impl Fn(&Reservation) -> bool,
+    is_eligible: impl Fn(&Reservation) -> bool,
+) -> ReservationId {
+    let ids_of = |predicate: &dyn Fn(&Reservation) -> bool| {
+        let all = model.reservations.iter().filter(|(_, reservation)| predicate(reservation));
+        all.map(|(&id, _)| id).collect::<Vec<_>>()
+    };
+    let preferred =
+        if matches!(pick, TargetChoice::Preferred(_)) { ids_of(&is_preferred) } else { Vec::new() };
+    let ids = if preferred.is_empty() { ids_of(&is_eligible) } else { preferred };
+    pick_from(&ids, pick).unwrap_or(reservation_id(0))
+}
+
+/// Picks an order that satisfies `is_preferred`, if `pick` is `Preferred` and such an order exists. Otherwise
+/// picks any order. Falls back to an unknown id.
+pub(crate) fn pick_order(
+    pick: TargetChoice,
+    model: &ModelShard,
+    is_preferred: impl Fn(&Order) -> bool,
+) -> OrderId {
+    let prefers = matches!(pick, TargetChoice::Preferred(_)) && model.orders.values().any(&is_preferred);
+    let orders = model.orders.iter().filter(|(_, order)| !prefers || is_preferred(order));
+    pick_from(&orders.map(|(&id, _)| id).collect::<Vec<_>>(), pick).unwrap_or(order_id(0))
+}
+
+pub(crate) fn pick_from<T: Copy>(items: &[T], pick: TargetChoice) -> Option<T> {
+    match pick {
+        TargetChoice::Preferred(nth) | TargetChoice::Any(nth) => {
+            nth_newest(items.len(), nth).map(|index| items[index])
+        }
+        TargetChoice::Unknown => None,
+    }
+}
+
+/// Returns the index of the n-th item from the end, wrapping around.
+pub(crate) fn nth_newest(len: usize, nth: u8) -> Option<usize> {
+    (len > 0).then(|| len - 1 - usize::from(nth) % len)
+}

@@ -1,0 +1,87 @@
+//! Compares the queues, waitlists and draws (lotteries) of the model and the engine.
+//!
+//! Every buyer's status and position must match in every list, so a lost, duplicated or overtaken place is a
+//! mismatch. The events must match too, so each admission, offer, win and loss happens once and in order.
+
+use std::collections::BTreeSet;
+
+use engine::waiting_lists::{EntryView, WaitingListEvent, WaitingListName};
+use engine::{Command, Event, EventPayload, GroupId, Outcome, Query, Refusal, Shard, ShardResponse};
+
+use super::fixtures::{self, BUYER_COUNT};
+use super::reference::{ModelShard, Request};
+use super::replicas::{CheckResult, check_eq};
+use crate::fixtures::parse_valid;
+
+/// Compares the events of each list in order. The order between lists is not specified.
+pub(crate) fn compare_events(expected: Vec<WaitingListEvent>, events: &[Event]) -> CheckResult {
+    let actual = events.iter().filter_map(|event| match &event.payload {
+        EventPayload::WaitingList(event) => Some((**event).clone()),
+        _ => None,
+    });
+    let normalize = |mut events: Vec<WaitingListEvent>| {
+        events.sort_by_cached_key(|event| format!("{:?}", event.list));
+        // Published events do not include the state of the queue.
+        events.iter_mut().for_each(|event| event.entry.queue = None);
+        events
+    };
+    check_eq("admissions, offers, wins and losses", &normalize(expected), &normalize(actual.collect()))
+}
+
+pub(crate) fn compare_lists(model: &ModelShard, shard: &Shard) -> CheckResult {
+    check_eq("leader's tasks", &model.waiting_list_tasks(), &shard.waiting_list_tasks())?;
+    let groups: BTreeSet<GroupId> = model.products.keys().map(|id| parse_valid(id.group())).collect();
+    let mut views = Vec::new();
+    for group in &groups {
+        let view = model.waiting_lists_view(group);
+        let expected = view.clone().map(|view| ShardResponse::WaitingLists(Box::new(view)));
+        check_eq("access", &expected, &shard.query(&Query::WaitingLists(group.clone())))?;
+        if model.has_waiting_lists(group) {
+            views.extend(view);
+            compare_entries(group, model, shard)?;
+        }
+        let contents = shard.draw_snapshot(group).map(|draw| draw.into_contents());
+        check_eq("draw", &model.draw(group).map(|draw| draw.contents()), &contents)?;
+    }
+    let mut actual = shard.waiting_lists_views();
+    actual.sort_by(|a, b| a.group.cmp(&b.group));
+    check_eq("groups with lists", &views, &actual)
+}
+
+fn compare_entries(group: &GroupId, model: &ModelShard, shard: &Shard) -> CheckResult {
+    let products = model.products.keys().filter(|id| id.group() == &**group);
+    let lists = [WaitingListName::Queue(group.clone()), WaitingListName::Draw(group.clone())];
+    let response = |entry: EntryView| ShardResponse::Entry(Box::new(entry));
+    for list in lists.into_iter().chain(products.cloned().map(WaitingListName::Waitlist)) {
+        for buyer in (0..BUYER_COUNT).map(fixtures::buyer_id) {
+            let (expected, query) =
+                (model.entry(&list, &buyer).map(response), Query::Entry(list.clone(), buyer));
+            check_eq("entry", &expected, &shard.query(&query))
+                .map_err(|error| format!("{query:?}: {error}"))?;
+        }
+    }
+    Ok(())
+}
+
+/// The answer that a leader would give to a queue, waitlist or draw command without appending it to the log,
+/// and the state hash before the command.
+pub(crate) struct UnloggedResponse(Result<ShardResponse, Refusal>, u64);
+
+impl UnloggedResponse {
+    /// Returns `None` if the request's batch would also advance the time.
+    pub(crate) fn for_request(request: &Request, shard: &Shard) -> Option<UnloggedResponse> {
+        let Command::WaitingList(command) = &request.command else { return None };
+        let answer = shard.answer_without_log_entry(command).filter(|_| request.now <= shard.now())?;
+        Some(UnloggedResponse(answer, shard.state_hash()))
+    }
+
+    /// Checks that applying the command gave the same answer and changed nothing.
+    pub(crate) fn compare(self, outcome: &Outcome, shard: &Shard) -> CheckResult {
+        let applied = match outcome {
+            Outcome::Refused(Refusal::NotReady | Refusal::TooLate) => return Ok(()),
+            Outcome::Refused(refusal) => Err(refusal.clone()),
+            Outcome::Done(done) | Outcome::Replayed(done) => Ok(shard.response(done)),
+        };
+        check_eq("answers with and without a log entry", &(applied, shard.state_hash()), &(self.0, self.1))
+    }
+}

@@ -1,0 +1,395 @@
+//! Generates sequences of moves (random test steps) with queues, waitlists and draws (lotteries), and builds
+//! their commands.
+//!
+//! A sequence concentrates on one product group and one mode (open, queue or draw). With moves spread evenly,
+//! few lists would get long enough for their order to matter, and few draws would finish.
+
+use engine::command::StockChange;
+use engine::waiting_lists::{
+    BeaconRound, DrawPhase, DrawSettings, EntryStatus, JoinRequest, QueuePatch, QueueSettings, SaleMode,
+    SaleModeKind, WaitingListCommand, WaitingListId, WaitingListName, WaitingListTask,
+};
+use engine::{BuyerId, Command, GroupId, LogDuration, LogTime};
+use proptest::option;
+use proptest::prelude::*;
+use proptest::sample::select;
+
+use super::archiving::{ArchivingAction, archiving_action};
+use super::edits::edit_spec;
+use super::fixtures::{self, BUYER_COUNT};
+use super::generate::{action, one_step, reserve_spec, target_choice, terms_change, wait};
+use super::reference::ModelShard;
+use super::steps::{
+    Action, Caller, DeadlineKind, IdChoice, PaidAmount, ReserveSpec, TermsChange, TestStep, TimeChange,
+    TimePace, nth_newest,
+};
+use crate::fixtures::parse_valid;
+
+const DAY_MS: u64 = 86_400_000;
+
+/// An action on the product with this number, or on its group. Times are in milliseconds from now.
+#[derive(Clone, Debug)]
+pub(crate) struct WaitingListAction(u8, ActionKind);
+
+#[derive(Clone, Debug)]
+enum ActionKind {
+    /// The flag is `force`.
+    SetMode(ModeSpec, bool),
+    ChangeQueue(QueuePatch),
+    Admit(Vec<Option<u8>>, Option<i64>),
+    ClearWaitlist,
+    /// A buyer of `None` is the placeholder for erased buyers.
+    JoinQueue(Option<u8>),
+    JoinWaitlist(u8, u32),
+    /// The last number determines the ticket.
+    EnterDraw(u8, u32, u8),
+    /// Removes the n-th entry from the end, counting the entries of all lists.
+    LeaveEntry(u8),
+    /// Leaves one of the three kinds of list, whether or not the buyer is in it.
+    Leave(u8, u8),
+    /// Does the leader's next task. The numbers determine the random values, and how many entries to decide.
+    RunLeaderTask(u8, usize),
+    /// Sends one of the leader's four commands at any time, as a deposed leader might. The fields are the
+    /// command's number in [`leader_command`], whether it targets the wrong list, and the `start` and
+    /// `entries` of an `AllocateDraw`.
+    StaleLeaderCommand(u8, bool, u32, Vec<u32>),
+}
+
+#[derive(Clone, Debug)]
+enum ModeSpec {
+    Open,
+    Queue(QueueSettings, Option<i64>),
+    /// Without `closes`, it repeats the closing time and the randomness beacon round of the current draw.
+    Draw {
+        opens_in_ms: Option<i64>,
+        closes_in_ms: Option<i64>,
+        beacon_delay_ms: u64,
+        offer_ms: Option<u64>,
+    },
+}
+
+impl WaitingListAction {
+    pub(crate) fn to_command(&self, model: &ModelShard) -> Command {
+        let product = fixtures::product_id(self.0);
+        let group: GroupId =
+            parse_valid(if model.products.contains_key(&product) { product.group() } else { "unknown" });
+        let buyer_or_erased = |buyer: &Option<u8>| buyer.map_or_else(BuyerId::erased, fixtures::buyer_id);
+        let command = match self.1.clone() {
+            ActionKind::SetMode(spec, force) => {
+                WaitingListCommand::SetMode { mode: spec.to_mode(&group, model), group, force }
+            }
+            ActionKind::ChangeQueue(patch) => WaitingListCommand::ChangeQueue(group, patch),
+            ActionKind::Admit(buyers, expires) => WaitingListCommand::Admit {
+                group,
+                buyers: buyers.iter().map(buyer_or_erased).collect(),
+                expires_at: expires.map(|millis| from_now(millis, model)),
+            },
+            ActionKind::ClearWaitlist => WaitingListCommand::ClearWaitlist(product),
+            ActionKind::JoinQueue(buyer) => {
+                WaitingListCommand::Join(buyer_or_erased(&buyer), JoinRequest::Queue(group))
+            }
+            ActionKind::JoinWaitlist(buyer, quantity) => WaitingListCommand::Join(
+                fixtures::buyer_id(buyer),
+                JoinRequest::Waitlist { product, quantity },
+            ),
+            ActionKind::EnterDraw(buyer, quantity, random) => {
+                let mut ticket = [random; 32];
+                ticket[31] = buyer;
+                WaitingListCommand::Join(
+                    fixtures::buyer_id(buyer),
+                    JoinRequest::Draw { product, quantity, ticket },
+                )
+            }
+            ActionKind::LeaveEntry(nth) => {
+                let mut entries = model.entries();
+                let entry = nth_newest(entries.len(), nth).map(|index| entries.swap_remove(index));
+                let (list, buyer) = entry.unwrap_or((WaitingListName::Queue(group), fixtures::buyer_id(nth)));
+                WaitingListCommand::Leave(buyer, list)
+            }
+            ActionKind::Leave(buyer, list) => {
+                let lists = [
+                    WaitingListName::Queue(group.clone()),
+                    WaitingListName::Waitlist(product),
+                    WaitingListName::Draw(group),
+                ];
+                WaitingListCommand::Leave(fixtures::buyer_id(buyer), lists[usize::from(list)].clone())
+            }
+            ActionKind::RunLeaderTask(random, size) => next_leader_command(random, size, model)
+                .unwrap_or_else(|| fallback_join(self.0, random, model)),
+            ActionKind::StaleLeaderCommand(step, is_wrong_list, start, entries) => {
+                let current =
+                    model.queue(&group).map(|queue| queue.id).or(model.draw(&group).map(|draw| draw.id));
+                leader_command(step, current.unwrap_or(0) ^ u32::from(is_wrong_list), 0, (start, entries))
+            }
+        };
+        Command::WaitingList(Box::new(command))
+    }
+}
+
+impl ModeSpec {
+    fn to_mode(self, group: &GroupId, model: &ModelShard) -> SaleMode {
+        let time = |millis| from_now(millis, model);
+        match self {
+            ModeSpec::Open => SaleMode::Open,
+            ModeSpec::Queue(settings, opens) => {
+                SaleMode::Queue(QueueSettings { opens_at: opens.map(time), ..settings })
+            }
+            ModeSpec::Draw { opens_in_ms, closes_in_ms, beacon_delay_ms, offer_ms } => {
+                let current = model.draw(group).filter(|_| closes_in_ms.is_none()).map(|draw| &draw.settings);
+                let closes_at = current.map_or(time(closes_in_ms.unwrap_or(20_000)), |draw| draw.closes_at);
+                let round = BeaconRound {
+                    chain_hash: [1; 32],
+                    round: 1,
+                    due_at: LogTime(closes_at.0 + beacon_delay_ms),
+                };
+                SaleMode::Draw(DrawSettings {
+                    opens_at: opens_in_ms.map(time),
+                    closes_at,
+                    beacon: current.map_or(round, |draw| draw.beacon),
+                    offer_duration: offer_ms.map(LogDuration),
+                    message: None,
+                })
+            }
+        }
+    }
+}
+
+fn from_now(millis: i64, model: &ModelShard) -> LogTime {
+    LogTime(model.now.0.saturating_add_signed(millis))
+}
+
+fn next_leader_command(random: u8, size: usize, model: &ModelShard) -> Option<WaitingListCommand> {
+    let view = match model.waiting_list_tasks().pop()? {
+        WaitingListTask::Shuffle { queue, .. } => {
+            return Some(leader_command(0, queue, random, Default::default()));
+        }
+        WaitingListTask::Draw(view) => view,
+    };
+    let step = match view.progress.phase {
+        DrawPhase::Closed => 1,
+        DrawPhase::Committed => 2,
+        _ => 3,
+    };
+    let mut ranking = model.draw(&view.group)?.undecided_numbers();
+    ranking.sort_by_key(|number| number ^ u32::from(random));
+    ranking.truncate(size);
+    Some(leader_command(step, view.id, random, (view.progress.decided_count, ranking)))
+}
+
+fn leader_command(
+    step: u8,
+    id: WaitingListId,
+    random: u8,
+    (start, entries): (u32, Vec<u32>),
+) -> WaitingListCommand {
+    match step {
+        0 => WaitingListCommand::Shuffle { queue: id, seed: [random; 16] },
+        1 => WaitingListCommand::CommitDraw { draw: id, commitment: [random; 32] },
+        2 => WaitingListCommand::RevealDraw { draw: id, signature: [random; 48] },
+        _ => WaitingListCommand::AllocateDraw { draw: id, start, entries },
+    }
+}
+
+/// Joins the product's waitlist, so that a move is not wasted when the leader has nothing to do.
+fn fallback_join(product: u8, random: u8, model: &ModelShard) -> WaitingListCommand {
+    let product = fixtures::product_id(product);
+    let available = if model.products.contains_key(&product) { model.available_units(&product) } else { 0 };
+    let quantity = u32::try_from(available + 1).unwrap_or(1);
+    WaitingListCommand::Join(fixtures::buyer_id(random), JoinRequest::Waitlist { product, quantity })
+}
+
+/// Gives a reservation request to a buyer whom the product's queue has admitted, if there is one.
+pub(crate) fn assign_admitted_buyer(spec: &ReserveSpec, model: &ModelShard) -> ReserveSpec {
+    let queue = model.queue(fixtures::product_id(spec.product).group());
+    let is_admitted = |&buyer: &u8| {
+        queue.and_then(|queue| queue.status_of(&fixtures::buyer_id(buyer))) == Some(EntryStatus::Admitted)
+    };
+    let buyer = (spec.buyer..spec.buyer + BUYER_COUNT).find(is_admitted);
+    ReserveSpec { buyer: buyer.unwrap_or(spec.buyer), ..spec.clone() }
+}
+
+/// Generates a sale in one mode. In some sequences, weeks with archiving and erasure follow.
+pub(crate) fn waiting_list_steps() -> impl Strategy<Value = Vec<TestStep>> {
+    // The products to use: all or two of a group of three, the free product, or a provider-paid product.
+    let products = select(vec![&[0_u8, 0, 1, 2][..], &[0, 1], &[3], &[3], &[4]]);
+    let mode = select(vec![
+        SaleModeKind::Open,
+        SaleModeKind::Queue,
+        SaleModeKind::Queue,
+        SaleModeKind::Draw,
+        SaleModeKind::Draw,
+    ]);
+    (products, mode, prop::bool::weighted(0.3)).prop_flat_map(|(products, mode, has_archiving)| {
+        let product = prop_oneof![30 => select(products), 1 => 0..6_u8].boxed();
+        let first = mode_spec(mode)
+            .prop_map(move |spec| WaitingListAction(products[0], ActionKind::SetMode(spec, false)));
+        // Buyers who arrive together give the shuffle and the draw something to decide.
+        let arrival = (select(products), 0..BUYER_COUNT, 1..3_u32, any::<u8>()).prop_map(
+            move |(product, buyer, quantity, random)| {
+                let kind = match mode {
+                    SaleModeKind::Open => ActionKind::JoinWaitlist(buyer, quantity + 2),
+                    SaleModeKind::Queue => ActionKind::JoinQueue(Some(buyer)),
+                    SaleModeKind::Draw => ActionKind::EnterDraw(buyer, quantity, random),
+                };
+                Action::WaitingList(WaitingListAction(product, kind))
+            },
+        );
+        let sale = sale_action(product.clone(), mode);
+        let afterwards = prop_oneof![
+            8 => sale.clone(),
+            3 => archiving_action().prop_map(Action::Archiving),
+            4 => (0..BUYER_COUNT).prop_map(|buyer| Action::Archiving(ArchivingAction::Erase(Some(buyer)))),
+            1 => product.prop_map(Action::Archive),
+        ];
+        let days = select(vec![DAY_MS - 1, DAY_MS, 29 * DAY_MS, 30 * DAY_MS]).prop_map(TimeChange::Millis);
+        let long_wait = prop_oneof![7 => waiting_list_wait(), 1 => days];
+        let phases = (
+            one_step(Just(TimeChange::None), first.prop_map(Action::WaitingList).boxed()),
+            prop::collection::vec(one_step(Just(TimeChange::None), arrival.boxed()), 0..8),
+            prop::collection::vec(one_step(waiting_list_wait(), sale), 1..250),
+            prop::collection::vec(
+                one_step(long_wait.boxed(), afterwards.boxed()),
+                0..=usize::from(has_archiving) * 80,
+            ),
+        );
+        phases.prop_map(|(first, arrivals, sale, afterwards)| {
+            [vec![first], arrivals, sale, afterwards].concat()
+        })
+    })
+}
+
+fn waiting_list_wait() -> BoxedStrategy<TimeChange> {
+    let until = (select(vec![0, 0, 0, 1]), select(vec![0, 0, 0, -1, 1]))
+        .prop_map(|(nth, offset_ms)| TimeChange::Until(DeadlineKind::WaitingList, nth, offset_ms));
+    prop_oneof![10 => Just(TimeChange::None), 8 => wait(TimePace::Fast), 1 => until].boxed()
+}
+
+fn sale_action(product: BoxedStrategy<u8>, mode: SaleModeKind) -> BoxedStrategy<Action> {
+    let request = (product.clone(), 0..BUYER_COUNT, 1..3_u32, reserve_spec(), prop::bool::weighted(0.7));
+    let reserve = request.prop_map(|(product, buyer, quantity, spec, is_admitted)| {
+        let (order_immediately, card) = (false, spec.card.filter(|_| matches!(product, 2 | 4)));
+        let spec = ReserveSpec { product, buyer, quantity, order_immediately, card, ..spec };
+        if is_admitted { Action::ReserveAdmitted(spec) } else { Action::Reserve(spec) }
+    });
+    let hold_action = (target_choice(), 0..8_u8).prop_map(|(pick, choice)| match choice {
+        0..=2 => Action::Confirm(pick, Caller::Service, IdChoice::Fresh, 0, PaidAmount::Exact),
+        3 | 4 => Action::Cancel(pick, Caller::Owner),
+        5 => Action::Checkout(pick, Caller::Owner),
+        _ => Action::ReturnUnits(pick, 1),
+    });
+    let terms = prop_oneof![
+        3 => terms_change(),
+        2 => (1..5_u32).prop_map(TermsChange::Limit),
+        1 => Just(TermsChange::Closes(None)),
+        1 => Just(TermsChange::Opens(3_000)),
+    ];
+    let details = select(vec![0, 3, 3, 3, 3, 4, 4, 4, 5, 6]);
+    let product_action = prop_oneof![
+        8 => (product.clone(), select(vec![-1, 1, 1, 2, 4])).prop_map(|(id, delta)| Action::Adjust(id, delta)),
+        2 => (product.clone(), 0..3_u64).prop_map(|(id, units)| Action::ChangeStock(id, StockChange::OnHand(units), None, None)),
+        4 => (product.clone(), terms, details).prop_map(|(id, terms, details)| Action::SaveProduct(id, terms, None, details, None)),
+        1 => product.clone().prop_map(Action::Pause),
+        4 => product.clone().prop_map(Action::Resume),
+    ];
+    let access = (product, action_kind(mode))
+        .prop_map(|(product, kind)| Action::WaitingList(WaitingListAction(product, kind)));
+    prop_oneof![
+        55 => access.boxed(),
+        12 => reserve.boxed(),
+        9 => hold_action.boxed(),
+        3 => (target_choice(), edit_spec()).prop_map(|(pick, spec)| Action::Edit(pick, Caller::Service, spec)).boxed(),
+        10 => product_action.boxed(),
+        16 => action(TimePace::Fast).boxed(),
+    ]
+    .boxed()
+}
+
+fn action_kind(mode: SaleModeKind) -> impl Strategy<Value = ActionKind> {
+    let weight = |favoured: SaleModeKind, weight: u32| if mode == favoured { weight } else { 1 };
+    let buyer = || 0..BUYER_COUNT;
+    let buyer_or_erased = || option::weighted(0.97, buyer());
+    let quantity = || prop_oneof![30 => select(vec![1, 1, 1, 2, 2, 3]), 1 => select(vec![0, 1_000_001])];
+    let any_mode = prop_oneof![
+        8 => mode_spec(mode),
+        1 => mode_spec(SaleModeKind::Open),
+        1 => mode_spec(SaleModeKind::Queue),
+        1 => mode_spec(SaleModeKind::Draw),
+    ];
+    let presale =
+        (prop::collection::vec(buyer_or_erased(), 0..3), option::of(select(vec![0, 1, 5_000, 90_000])));
+    let stale_command =
+        (0..5_u8, prop::bool::weighted(0.15), 0..3_u32, prop::collection::vec(0..4_u32, 0..3));
+    prop_oneof![
+        5 + weight(SaleModeKind::Draw, 4) => (any_mode, prop::bool::weighted(0.25)).prop_map(|(spec, force)| ActionKind::SetMode(spec, force)).boxed(),
+        weight(SaleModeKind::Queue, 7) => queue_patch().prop_map(ActionKind::ChangeQueue).boxed(),
+        weight(SaleModeKind::Queue, 4) => presale.prop_map(|(buyers, expires)| ActionKind::Admit(buyers, expires)).boxed(),
+        1 => Just(ActionKind::ClearWaitlist).boxed(),
+        weight(SaleModeKind::Queue, 36) => buyer_or_erased().prop_map(ActionKind::JoinQueue).boxed(),
+        14 + weight(SaleModeKind::Open, 20) => (buyer(), quantity()).prop_map(|(buyer, quantity)| ActionKind::JoinWaitlist(buyer, quantity)).boxed(),
+        weight(SaleModeKind::Draw, 36) => (buyer(), quantity(), any::<u8>()).prop_map(|(buyer, quantity, random)| ActionKind::EnterDraw(buyer, quantity, random)).boxed(),
+        5 + weight(SaleModeKind::Queue, 5) => any::<u8>().prop_map(ActionKind::LeaveEntry).boxed(),
+        2 => (buyer(), 0..3_u8).prop_map(|(buyer, list)| ActionKind::Leave(buyer, list)).boxed(),
+        12 + weight(SaleModeKind::Draw, 12) => (any::<u8>(), 1..6_usize)
+            .prop_map(|(random, size)| ActionKind::RunLeaderTask(random, size))
+            .boxed(),
+        2 + weight(SaleModeKind::Draw, 8) => stale_command
+            .prop_map(|(step, is_wrong_list, start, entries)| {
+                ActionKind::StaleLeaderCommand(step, is_wrong_list, start, entries)
+            })
+            .boxed(),
+    ]
+}
+
+fn mode_spec(mode: SaleModeKind) -> BoxedStrategy<ModeSpec> {
+    match mode {
+        SaleModeKind::Open => Just(ModeSpec::Open).boxed(),
+        SaleModeKind::Queue => {
+            let opens = option::weighted(0.7, select(vec![-1_000, 0, 2_000, 5_000, 5_000, 60_000]));
+            let settings = queue_patch().prop_map(|patch| QueueSettings {
+                max_active: patch.max_active.unwrap_or(1),
+                admit_per_minute: patch.admit_per_minute.flatten(),
+                admission_duration: patch.admission_duration.unwrap_or(LogDuration(30_000)),
+                opens_at: None,
+                max_waiting: patch.max_waiting.unwrap_or(100),
+                paused: patch.paused.unwrap_or(false),
+                message: patch.message.flatten(),
+            });
+            (settings, opens).prop_map(|(settings, opens)| ModeSpec::Queue(settings, opens)).boxed()
+        }
+        SaleModeKind::Draw => {
+            let opens = option::weighted(0.25, select(vec![0, 500, 500, 20_000]));
+            let closes = option::weighted(0.75, mostly_valid(&[8_000, 20_000, 100_000], &[0]));
+            let offer = option::of(mostly_valid(&[1_000, 45_000, 14 * DAY_MS], &[999, 14 * DAY_MS + 1]));
+            (opens, closes, mostly_valid(&[1, 3_000, 300_000], &[0]), offer)
+                .prop_map(|(opens_in_ms, closes_in_ms, beacon_delay_ms, offer_ms)| ModeSpec::Draw {
+                    opens_in_ms,
+                    closes_in_ms,
+                    beacon_delay_ms,
+                    offer_ms,
+                })
+                .boxed()
+        }
+    }
+}
+
+fn queue_patch() -> impl Strategy<Value = QueuePatch> {
+    (
+        option::of(mostly_valid(&[1, 1, 2, 3], &[0, 2_000_001])),
+        option::of(option::of(mostly_valid(&[1, 7, 60, 6_000], &[0]))),
+        option::of(mostly_valid(&[1_000, 10_000, 120_000, DAY_MS], &[999, DAY_MS + 1]).prop_map(LogDuration)),
+        option::of(mostly_valid(&[2, 4, 2_000_000, 2_000_000], &[0, 2_000_001])),
+        option::weighted(0.7, prop::bool::weighted(0.15)),
+        option::of(option::of(Just(parse_valid("Back soon")))),
+    )
+        .prop_map(|(max_active, admit_per_minute, admission_duration, max_waiting, paused, message)| {
+            QueuePatch { max_active, admit_per_minute, admission_duration, max_waiting, paused, message }
+        })
+}
+
+/// Picks a valid value, and sometimes an invalid one.
+fn mostly_valid<T: Clone + std::fmt::Debug>(
+    valid: &'static [T],
+    invalid: &'static [T],
+) -> impl Strategy<Value = T> {
+    prop_oneof![20 => select(valid), 1 => select(invalid)]
+}

@@ -1,0 +1,303 @@
+//! Simulates one order whose payment also changes at the provider: in its dashboard, or at the buyer's bank.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use engine::command::{PaymentChanged, ProviderEvent, Purchase, Refund, Reserve, ReturnUnits};
+use engine::saga::{PaymentTask, PaymentTaskReport, PaymentTaskStep, ProviderResult};
+use engine::view::{OrderStatus, OrderView, RefundStatus, RefundView};
+use engine::{Command, Outcome, PaymentMode, Proposal, Query, RefundId, SaleTerms, ShardResponse};
+use proptest::prelude::*;
+use proptest::sample::{Index, select};
+
+use super::ledger::{PAYMENT_TOTAL, ProviderLedger};
+use super::replica::Replica;
+use crate::fixtures::{
+    ACTIVATE_RULES_2, START_TIME, apply, order_id, parse_valid, payment_params, put_product, refund_id,
+    reservation_id, reserve_one_unit, return_id, sale_terms, usd,
+};
+
+const ORDER_QUANTITY: u32 = 4;
+
+#[derive(Clone, Debug)]
+pub(crate) enum Step {
+    /// Captures this amount in the provider's dashboard.
+    CaptureInDashboard(u64),
+    /// Creates a refund in the provider's dashboard.
+    RefundInDashboard(u64, RefundStatus),
+    /// Makes one of the provider's refunds succeed or fail.
+    SettleRefund(Index, RefundStatus),
+    Dispute(&'static str),
+    /// The shop refunds an amount or the rest, and may ask for a restock.
+    Refund(Option<u64>, bool),
+    Return,
+    SyncOrder,
+    DeliverEvent(Index),
+    /// Runs a pending task (a call to the provider). If `is_stale`, runs any past task instead, as an earlier
+    /// leader would. A new refund gets `status`.
+    Execute {
+        task: Index,
+        is_stale: bool,
+        status: RefundStatus,
+        is_reported: bool,
+    },
+    /// Delivers the reports of an earlier execution, late or again.
+    DeliverReports(Index),
+    Reload,
+}
+
+pub(crate) fn steps(max_len: usize) -> impl Strategy<Value = Vec<Step>> {
+    use RefundStatus::{Failed, Pending, Succeeded};
+    let (index, amount) = (any::<Index>, || select(vec![300, 500, 500, 1_000, 1_500, PAYMENT_TOTAL]));
+    let initial_status = || select(vec![Pending, Succeeded]);
+    let step = prop_oneof![
+        6 => amount().prop_map(Step::CaptureInDashboard),
+        12 => (amount(), initial_status()).prop_map(|(amount, status)| Step::RefundInDashboard(amount, status)),
+        16 => (index(), select(vec![Succeeded, Failed, Failed])).prop_map(|(refund, status)| Step::SettleRefund(refund, status)),
+        2 => select(vec!["under_review", "won", "won", "won", "lost"]).prop_map(Step::Dispute),
+        12 => (prop::option::of(amount()), prop::bool::weighted(0.3)).prop_map(|(amount, restock)| Step::Refund(amount, restock)),
+        2 => Just(Step::Return),
+        1 => Just(Step::SyncOrder),
+        14 => index().prop_map(Step::DeliverEvent),
+        50 => (index(), prop::bool::weighted(0.3), initial_status(), prop::bool::weighted(0.6))
+            .prop_map(|(task, is_stale, status, is_reported)| Step::Execute { task, is_stale, status, is_reported }),
+        16 => index().prop_map(Step::DeliverReports),
+        2 => Just(Step::Reload),
+    ];
+    prop::collection::vec(step, 1..max_len)
+}
+
+pub(crate) struct OrderSimulation {
+    replica: Replica,
+    ledger: ProviderLedger,
+    past_tasks: Vec<PaymentTask>,
+    /// The reports of each execution so far.
+    reports: Vec<Vec<PaymentTaskReport>>,
+    /// The indexes of the events that the shard has accepted.
+    recorded_events: BTreeSet<usize>,
+    /// The shop's accepted refund requests.
+    refund_requests: BTreeMap<RefundId, Refund>,
+    returned_units: u32,
+}
+
+impl OrderSimulation {
+    /// Creates a reservation whose intent is about to be confirmed.
+    pub(crate) fn new() -> OrderSimulation {
+        let mut simulation = OrderSimulation {
+            replica: Replica::new(),
+            ledger: ProviderLedger::default(),
+            past_tasks: Vec::new(),
+            reports: Vec::new(),
+            recorded_events: BTreeSet::new(),
+            refund_requests: BTreeMap::new(),
+            returned_units: 0,
+        };
+        let price = usd(PAYMENT_TOTAL / u64::from(ORDER_QUANTITY));
+        let terms =
+            SaleTerms { price, payment_mode: PaymentMode::Provider, ..sale_terms(10, ORDER_QUANTITY) };
+        let reserve = Reserve { quantity: ORDER_QUANTITY, ..reserve_one_unit(1, "coat", "alice") };
+        let purchase = Purchase { reserve, params: payment_params("main", "visa") };
+        for command in [
+            ACTIVATE_RULES_2,
+            put_product("coat", terms),
+            Command::Purchase(Box::new(purchase)),
+            Command::ReportTask(report(0, ProviderResult::Started)),
+            Command::ReportTask(report(0, ProviderResult::Created(parse_valid("pi-1")))),
+        ] {
+            assert!(simulation.send(command));
+        }
+        simulation
+    }
+
+    pub(crate) fn perform(&mut self, step: &Step) {
+        let pick = |index: &Index, len: usize| (len > 0).then(|| index.index(len));
+        match step {
+            Step::CaptureInDashboard(amount) => {
+                self.ledger.captured_amount = self.ledger.captured_amount.or(Some(*amount))
+            }
+            Step::RefundInDashboard(amount, status) => self.ledger.add_refund(None, *amount, *status),
+            Step::SettleRefund(index, status) => {
+                self.ledger.settle_refund(index.index(self.ledger.refunds.len().max(1)), *status)
+            }
+            Step::Dispute(status) => self.ledger.open_or_update_dispute(status),
+            Step::Refund(amount, restock) => _ = self.request_refund(*amount, *restock),
+            Step::Return => {
+                let units = ReturnUnits { id: return_id(1), order: order_id(1), quantity: 1 };
+                self.returned_units += u32::from(self.send(Command::ReturnUnits(units)));
+            }
+            Step::SyncOrder => _ = self.send(Command::SyncOrder(order_id(1))),
+            Step::DeliverEvent(index) => {
+                pick(index, self.ledger.events.len()).into_iter().for_each(|index| self.deliver_event(index))
+            }
+            Step::Execute { task, is_stale, status, is_reported } => {
+                let tasks = if *is_stale { self.past_tasks.clone() } else { self.tasks() };
+                if let Some(index) = pick(task, tasks.len()) {
+                    self.execute(&tasks[index], *status, *is_reported);
+                }
+            }
+            Step::DeliverReports(index) => {
+                pick(index, self.reports.len()).into_iter().for_each(|index| self.deliver_reports(index))
+            }
+            Step::Reload => self.replica.reload(),
+        }
+    }
+
+    /// Checks the invariants that hold after every step.
+    pub(crate) fn check_invariants(&mut self) -> Result<(), TestCaseError> {
+        self.replica.check_invariants()?;
+        prop_assert_eq!(self.replica.shard.state_hash(), self.replica.shard.recompute_state_hash());
+        let Some(order) = self.order() else { return Ok(()) };
+        let ever_refunded = self.ledger.refunds.iter().map(|refund| refund.amount).sum::<u64>();
+        prop_assert!(order.refunded_amount <= ever_refunded, "a refund is counted twice");
+        for request in self.refund_requests.values().filter(|request| request.amount.is_some()) {
+            let provider_refunds =
+                self.ledger.refunds.iter().filter(|refund| refund.own_refund_id == Some(request.id));
+            let amounts = provider_refunds.map(|refund| Some(refund.amount)).collect::<Vec<_>>();
+            prop_assert!(
+                amounts.is_empty() || amounts == [request.amount],
+                "{:?} refunded {:?}",
+                request,
+                amounts
+            );
+        }
+        if !self.refund_requests.values().any(|request| request.restock) {
+            prop_assert_eq!(*order.returned_units, self.returned_units, "an outside refund restocked units");
+        }
+        Ok(())
+    }
+
+    /// Delivers every report once more, completes the pending refunds, and runs the tasks until no task is
+    /// left. The events that were lost are delivered as the poller of the provider's event list would.
+    pub(crate) fn deliver_everything(&mut self) -> Result<(), TestCaseError> {
+        (0..self.reports.len()).rev().for_each(|index| self.deliver_reports(index));
+        for _ in 0..20 {
+            (0..self.ledger.refunds.len())
+                .for_each(|index| self.ledger.settle_refund(index, RefundStatus::Succeeded));
+            let mut lost_events = Vec::from_iter(0..self.ledger.events.len());
+            lost_events.retain(|index| !self.recorded_events.contains(index));
+            lost_events.iter().for_each(|&index| self.deliver_event(index));
+            let mut tasks = self.tasks();
+            tasks.retain(|task| !matches!(task.step, PaymentTaskStep::Recheck { .. }));
+            if tasks.is_empty() && lost_events.is_empty() {
+                return self.check_invariants();
+            }
+            tasks.iter().for_each(|task| self.execute(task, RefundStatus::Succeeded, true));
+        }
+        Err(TestCaseError::fail(format!("tasks did not finish: {:?}", self.tasks())))
+    }
+
+    pub(crate) fn check_against_ledger(&self) -> Result<(), TestCaseError> {
+        let (order, ledger) = (self.order().expect("the payment succeeded"), &self.ledger);
+        let recorded = self.refunds().into_iter().map(|refund| (refund.price.amount, refund.status));
+        let actual = ledger.refunds.iter().map(|refund| (refund.amount, refund.status));
+        prop_assert_eq!(sorted_non_failed(recorded), sorted_non_failed(actual));
+        prop_assert_eq!(Some(PAYMENT_TOTAL - *order.uncaptured_amount), ledger.captured_amount);
+        prop_assert_eq!(Some(order.refunded_amount + ledger.refundable_amount()), ledger.captured_amount);
+        let status = match (order.refunded_amount, ledger.refundable_amount()) {
+            (0, _) => OrderStatus::Confirmed,
+            (_, 0) => OrderStatus::Refunded,
+            _ => OrderStatus::PartiallyRefunded,
+        };
+        prop_assert_eq!(order.status, status);
+        prop_assert_eq!(order.dispute.as_deref(), ledger.disputes.last());
+        let is_disputed = ledger.disputes.iter().any(|dispute| dispute.is_open());
+        prop_assert_eq!(*self.replica.shard.alarms().disputed, u64::from(is_disputed));
+        let wants_restock =
+            self.refunds().iter().any(|refund| refund.restock && refund.status == RefundStatus::Succeeded);
+        prop_assert!(
+            !(wants_restock && status == OrderStatus::Refunded) || *order.returned_units == ORDER_QUANTITY
+        );
+        Ok(())
+    }
+
+    /// Checks that the shop can refund exactly what remains at the provider, and nothing after that.
+    pub(crate) fn check_remainder_is_refundable(&mut self) -> Result<(), TestCaseError> {
+        if self.ledger.blocks_refunds() {
+            return Ok(());
+        }
+        let remaining = self.ledger.refundable_amount();
+        prop_assert!(!self.request_refund(Some(remaining + 1), false));
+        prop_assert_eq!(self.request_refund(None, false), remaining > 0);
+        self.deliver_everything()?;
+        prop_assert_eq!(self.ledger.refundable_amount(), 0);
+        prop_assert!(!self.request_refund(None, false));
+        self.check_against_ledger()
+    }
+
+    fn request_refund(&mut self, amount: Option<u64>, restock: bool) -> bool {
+        let refund =
+            Refund { id: refund_id(self.refund_requests.len() as u64), order: order_id(1), amount, restock };
+        let is_accepted = self.send(Command::Refund(refund.clone()));
+        self.refund_requests.extend(is_accepted.then_some((refund.id, refund)));
+        is_accepted
+    }
+
+    /// Routes an event as a node does: to the refund whose id it carries, or else to the order.
+    fn deliver_event(&mut self, index: usize) {
+        let (event, reservation, intent) =
+            (parse_valid(&format!("evt-{index}")), reservation_id(1), parse_valid("pi-1"));
+        let command = match self.ledger.events[index] {
+            None => Command::PaymentChanged(Box::new(PaymentChanged { event, reservation, intent })),
+            refund => {
+                Command::ProviderEvent(ProviderEvent { event, reservation, intent: Some(intent), refund })
+            }
+        };
+        if self.send(command) {
+            self.recorded_events.insert(index);
+        }
+    }
+
+    fn execute(&mut self, task: &PaymentTask, status: RefundStatus, is_reported: bool) {
+        let results = self.ledger.execute(task, status).into_iter();
+        self.reports.push(results.map(|result| report(task.pending_event.unwrap_or(0), result)).collect());
+        if is_reported {
+            self.deliver_reports(self.reports.len() - 1);
+        }
+    }
+
+    fn deliver_reports(&mut self, index: usize) {
+        for report in self.reports[index].clone() {
+            self.send(Command::ReportTask(report));
+        }
+    }
+
+    /// Sends a command and returns whether it was executed.
+    fn send(&mut self, command: Command) -> bool {
+        let applied = apply(&mut self.replica.shard, START_TIME, [Proposal::new(command)]);
+        let mut tasks = self.tasks();
+        tasks.retain(|task| {
+            !matches!(task.step, PaymentTaskStep::Start | PaymentTaskStep::Create { .. })
+                && !self.past_tasks.contains(task)
+        });
+        self.past_tasks.extend(tasks);
+        matches!(applied.outcomes[0], Outcome::Done(_))
+    }
+
+    fn tasks(&self) -> Vec<PaymentTask> {
+        self.replica.shard.payment_tasks(None).flat_map(|saga| saga.tasks).collect()
+    }
+
+    fn order(&self) -> Option<OrderView> {
+        match self.replica.shard.query(&Query::Order(order_id(1), None)) {
+            Ok(ShardResponse::Order(order)) => Some(*order),
+            _ => None,
+        }
+    }
+
+    fn refunds(&self) -> Vec<RefundView> {
+        match self.replica.shard.query(&Query::Refunds { order: order_id(1), after: None, limit: u8::MAX }) {
+            Ok(ShardResponse::Refunds(refunds)) => refunds,
+            _ => Vec::new(),
+        }
+    }
+}
+
+fn report(last_seen_event: u64, result: ProviderResult) -> PaymentTaskReport {
+    PaymentTaskReport { reservation: reservation_id(1), attempt: 1, last_seen_event, result }
+}
+
+/// Returns the refunds that have not failed, sorted by amount.
+fn sorted_non_failed(refunds: impl Iterator<Item = (u64, RefundStatus)>) -> Vec<(u64, RefundStatus)> {
+    let mut refunds = refunds.filter(|&(_, status)| status != RefundStatus::Failed).collect::<Vec<_>>();
+    refunds.sort_by_key(|&(amount, _)| amount);
+    refunds
+}

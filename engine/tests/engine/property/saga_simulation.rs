@@ -1,0 +1,261 @@
+//! Simulation of the payment saga: a shard, a fake provider, and two task executors, one of which runs stale
+//! tasks.
+
+use std::collections::BTreeSet;
+
+use engine::command::{AbandonPayment, Pay, ProviderEvent, Purchase, Refund, Reserve, ReturnUnits};
+use engine::lists::{self, ListFilter, ShardLists};
+use engine::saga::{PaymentParams, PaymentTask, PaymentTaskReport, PaymentTaskStep};
+use engine::view::{AlarmCounts, CaptureStatus, OrderStatus, OrderView};
+use engine::{ChargeKind, ChargeLine, Command, EditReservation, LogTime, Proposal, Shard};
+use proptest::prelude::*;
+
+use super::provider::{FakeProvider, IntentStatus};
+use super::replica::Replica;
+use crate::fixtures::{
+    ACTIVATE_RULES_2, START_TIME, apply, cancel, order_id, parse_valid, refund_id, reload_from_snapshot,
+    reservation_id, reserve_one_unit, return_id,
+};
+
+/// One step of the simulation. Indexes are taken modulo the number of existing items.
+#[derive(Clone, Debug)]
+pub(crate) enum Action {
+    Purchase(u64, u64),
+    Reserve(u64),
+    Pay(u64, u64),
+    Cancel(u64),
+    Refund(u64, u64, Option<u64>, bool),
+    ProviderEvent(u64, u8),
+    /// Activates version 2 of the state machine's rules.
+    ActivateRules2,
+    /// Sets the quantity and a shipping charge.
+    Edit(u64, u32, i64),
+    AbandonPayment(u64),
+    ReturnUnits(u64),
+    /// Executes a pending task. The `u8` selects the result, and the flag says whether the report is
+    /// delivered.
+    Execute(usize, u8, bool),
+    /// Like `Execute`, but for any task that was ever pending, as a stale executor would.
+    ExecuteStale(usize, u8, bool),
+    /// Delivers an earlier report, as a duplicate or late.
+    Redeliver(usize),
+    Wait(u64),
+    Reload,
+}
+
+pub(crate) fn actions(max_len: usize) -> impl Strategy<Value = Vec<Action>> {
+    let id = || 0..24_u64;
+    let action = prop_oneof![
+        6 => (id(), id()).prop_map(|(reservation, order)| Action::Purchase(reservation, order)),
+        2 => id().prop_map(Action::Reserve),
+        4 => (id(), id()).prop_map(|(reservation, order)| Action::Pay(reservation, order)),
+        1 => id().prop_map(Action::Cancel),
+        3 => (id(), id(), prop::option::of(1..200_u64), any::<bool>())
+            .prop_map(|(refund, order, amount, restock)| Action::Refund(refund, order, amount, restock)),
+        1 => (id(), any::<u8>()).prop_map(|(reservation, event)| Action::ProviderEvent(reservation, event)),
+        2 => Just(Action::ActivateRules2),
+        6 => (id(), 1..4_u32, 0..100_i64).prop_map(|(reservation, quantity, shipping)| Action::Edit(reservation, quantity, shipping)),
+        3 => id().prop_map(Action::AbandonPayment),
+        2 => id().prop_map(Action::ReturnUnits),
+        40 => (any::<usize>(), any::<u8>(), prop::bool::weighted(0.85))
+            .prop_map(|(task, roll, is_delivered)| Action::Execute(task, roll, is_delivered)),
+        8 => (any::<usize>(), any::<u8>(), prop::bool::weighted(0.85))
+            .prop_map(|(task, roll, is_delivered)| Action::ExecuteStale(task, roll, is_delivered)),
+        6 => any::<usize>().prop_map(Action::Redeliver),
+        6 => prop_oneof![0..60_000_u64, Just(120_000), Just(900_000)].prop_map(Action::Wait),
+        1 => Just(Action::Reload),
+    ];
+    prop::collection::vec(action, 1..max_len)
+}
+
+/// The state of the simulation.
+pub(crate) struct SagaSimulation {
+    shard: Shard,
+    now: LogTime,
+    provider: FakeProvider,
+    /// Every task and every report so far.
+    past_tasks: Vec<PaymentTask>,
+    reports: Vec<PaymentTaskReport>,
+}
+
+impl SagaSimulation {
+    pub(crate) fn new() -> SagaSimulation {
+        let (shard, now) = (Replica::new().shard, START_TIME);
+        SagaSimulation {
+            shard,
+            now,
+            provider: FakeProvider::default(),
+            past_tasks: Vec::new(),
+            reports: Vec::new(),
+        }
+    }
+
+    pub(crate) fn perform(&mut self, action: &Action) {
+        match *action {
+            Action::Purchase(number, order_number) => {
+                let purchase = Purchase { reserve: reserve(number, order_number), params: payment_params() };
+                self.send(Command::Purchase(Box::new(purchase)));
+            }
+            Action::Reserve(number) => self.send(Command::Reserve(reserve(number, number))),
+            Action::Pay(number, order_number) => {
+                let (reservation, order) = (reservation_id(number), order_id(order_number));
+                let pay = Pay { reservation, buyer: None, order, params: payment_params() };
+                self.send(Command::Pay(Box::new(pay)));
+            }
+            Action::Cancel(number) => self.send(cancel(number)),
+            Action::Refund(number, order_number, amount, restock) => {
+                let (id, order) = (refund_id(number), order_id(order_number));
+                self.send(Command::Refund(Refund { id, order, amount, restock }));
+            }
+            Action::ProviderEvent(number, event) => {
+                let (event, reservation) = (parse_valid(&format!("evt-{event}")), reservation_id(number));
+                let event = ProviderEvent { event, reservation, intent: None, refund: None };
+                self.send(Command::ProviderEvent(event));
+            }
+            Action::ActivateRules2 => self.send(ACTIVATE_RULES_2),
+            Action::Edit(number, quantity, amount) => {
+                self.send(Command::EditReservation(Box::new(EditReservation {
+                    reservation: reservation_id(number),
+                    quantity: Some(quantity),
+                    charges: Some(Some(vec![ChargeLine { kind: ChargeKind::Shipping, amount }])),
+                    ..EditReservation::default()
+                })))
+            }
+            Action::AbandonPayment(number) => self.send(Command::AbandonPayment(AbandonPayment {
+                reservation: reservation_id(number),
+                buyer: None,
+            })),
+            Action::ReturnUnits(number) => self.send(Command::ReturnUnits(ReturnUnits {
+                id: return_id(1),
+                order: order_id(number),
+                quantity: 1,
+            })),
+            Action::Execute(index, roll, is_delivered) => {
+                let open = self.tasks();
+                if let Some(task) = open.get(index % open.len().max(1)) {
+                    self.execute(task, roll, is_delivered);
+                }
+            }
+            Action::ExecuteStale(index, roll, is_delivered) => {
+                if let Some(task) = self.past_tasks.get(index % self.past_tasks.len().max(1)).cloned() {
+                    self.execute(&task, roll, is_delivered);
+                }
+            }
+            Action::Redeliver(index) => {
+                if let Some(report) = self.reports.get(index % self.reports.len().max(1)).cloned() {
+                    self.send(Command::ReportTask(report));
+                }
+            }
+            Action::Wait(millis) => {
+                self.now = LogTime(self.now.0 + millis);
+                apply(&mut self.shard, self.now, []);
+            }
+            Action::Reload => self.shard = reload_from_snapshot(&self.shard),
+        }
+    }
+
+    /// Runs all tasks successfully while time advances, and fails if any saga does not finish.
+    pub(crate) fn run_to_completion(&mut self) -> Result<(), TestCaseError> {
+        for _ in 0..200 {
+            let (rechecks, open): (Vec<PaymentTask>, Vec<PaymentTask>) = self
+                .tasks()
+                .into_iter()
+                .partition(|task| matches!(task.step, PaymentTaskStep::Recheck { .. }));
+            if open.is_empty() && self.shard.next_deadline().is_none() {
+                let hash = self.shard.state_hash();
+                rechecks.iter().for_each(|task| self.execute(task, 0, true));
+                if self.shard.state_hash() == hash {
+                    return Ok(());
+                }
+            }
+            open.iter().for_each(|task| self.execute(task, 0, true));
+            self.perform(&Action::Wait(30_000));
+        }
+        Err(TestCaseError::fail(format!("tasks did not finish: {:?}", self.tasks())))
+    }
+
+    /// Checks the invariants that hold after every step.
+    pub(crate) fn check_invariants(&mut self) -> Result<(), TestCaseError> {
+        prop_assert_eq!(self.shard.state_hash(), self.shard.recompute_state_hash());
+        prop_assert!(self.shard.next_deadline().is_none_or(|at| at > self.shard.now()));
+        for audit in self.shard.snapshot().audit_stock(None) {
+            prop_assert!(audit.is_consistent(), "{:?}", audit);
+        }
+        let payments = self.shard.snapshot().audit_payments(None);
+        prop_assert!(payments.is_consistent(), "{:?}", payments.mismatches);
+        prop_assert_eq!(payments.alarms.counts(), self.shard.alarms());
+        let mut ordered_reservations = BTreeSet::new();
+        for order in self.list_orders() {
+            prop_assert!(ordered_reservations.insert(order.reservation), "one order for each reservation");
+        }
+        let tasks = self.tasks();
+        self.past_tasks
+            .extend(tasks.into_iter().filter(|task| !self.past_tasks.contains(task)).collect::<Vec<_>>());
+        Ok(())
+    }
+
+    /// Checks the final state: the orders match the provider's ledger, no buyer is charged without an order,
+    /// and no authorization is left open.
+    pub(crate) fn check_balances(&self) -> Result<(), TestCaseError> {
+        let mut intents = self.provider.intents.iter();
+        let open_intent = intents
+            .find(|(_, (status, _))| matches!(status, IntentStatus::Authorized | IntentStatus::Processing));
+        prop_assert_eq!(open_intent, None);
+        prop_assert_eq!(
+            AlarmCounts { capture_failed: 0, refund_returned: 0, ..self.shard.alarms() },
+            AlarmCounts::default()
+        );
+        let mut expected = self.provider.intents.keys().map(|id| (id.to_string(), 0)).collect::<Vec<_>>();
+        for view in self.list_orders() {
+            let intent = view.payment.expect("every order was paid by the provider").to_string();
+            prop_assert_eq!(view.capture == CaptureStatus::Captured, view.status != OrderStatus::Cancelled);
+            let net = if view.capture == CaptureStatus::Captured {
+                view.price.amount - view.refunded_amount
+            } else {
+                0
+            };
+            expected.retain(|(id, _)| *id != intent);
+            expected.push((intent, net));
+        }
+        for (id, net) in expected {
+            let id = id.parse().expect("well formed");
+            prop_assert_eq!(self.provider.net_captured(&id), net, "{}", id);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn order_count(&self) -> usize {
+        self.list_orders().len()
+    }
+
+    fn list_orders(&self) -> Vec<OrderView> {
+        let lists = ShardLists::new(self.shard.snapshot());
+        lists::list_orders([&lists], &ListFilter::default(), None, usize::MAX).items
+    }
+
+    fn tasks(&self) -> Vec<PaymentTask> {
+        self.shard.payment_tasks(None).flat_map(|saga| saga.tasks).collect()
+    }
+
+    fn execute(&mut self, task: &PaymentTask, roll: u8, is_delivered: bool) {
+        let report = self.provider.execute(task, roll);
+        self.reports.push(report.clone());
+        if is_delivered {
+            self.send(Command::ReportTask(report));
+        }
+    }
+
+    fn send(&mut self, command: Command) {
+        apply(&mut self.shard, self.now, [Proposal::new(command)]);
+    }
+}
+
+fn reserve(number: u64, order_number: u64) -> Reserve {
+    let quantity = 1 + u32::from(number % 2 == 1);
+    let reserve = reserve_one_unit(number, "card", &format!("buyer-{}", number % 5));
+    Reserve { order: order_id(order_number), quantity, order_immediately: true, ..reserve }
+}
+
+fn payment_params() -> PaymentParams {
+    crate::fixtures::payment_params("main", "visa")
+}

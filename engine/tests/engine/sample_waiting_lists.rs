@@ -1,0 +1,110 @@
+//! A sample shard with queues, waitlists and draws (lotteries).
+
+use engine::waiting_lists::{
+    JoinRequest, QueuePatch, QueueSettings, SaleMode, WaitingListCommand, WaitingListName,
+};
+use engine::{Command, LogDuration, LogTime, Proposal, Query, SaleTerms, Shard, ShardResponse};
+
+use crate::fixtures::{
+    ACTIVATE_RULES_2, INIT_SHARD, START_TIME, apply, draw_mode, parse_valid, put_product,
+    put_product_with_waitlist, queue_settings, reserve_one_unit, sale_terms, set_mode, waiting_list_command,
+};
+use crate::sample::SHARD;
+
+/// When the queue opens and the draw closes.
+pub(crate) const OPENS_AT: LogTime = LogTime(START_TIME.0 + 60_000);
+
+/// Returns the commands to apply at [`START_TIME`], and those to apply at [`OPENS_AT`]. They use every variant of
+/// [`WaitingListCommand`].
+pub(crate) fn commands() -> [Vec<Command>; 2] {
+    let join = |buyer, request| waiting_list_command(WaitingListCommand::Join(parse_valid(buyer), request));
+    let join_queue = |buyer| join(buyer, JoinRequest::Queue(parse_valid("queue")));
+    let join_waitlist = |buyer, product, quantity| {
+        join(buyer, JoinRequest::Waitlist { product: parse_valid(product), quantity })
+    };
+    let enter_draw = |buyer, ticket| {
+        join(buyer, JoinRequest::Draw { product: parse_valid("draw"), quantity: 1, ticket: [ticket; 32] })
+    };
+    let leave = |buyer, list| waiting_list_command(WaitingListCommand::Leave(parse_valid(buyer), list));
+    let settings =
+        QueueSettings { opens_at: Some(OPENS_AT), message: Some(parse_valid("Soon")), ..queue_settings(1) };
+    let patch = QueuePatch {
+        max_active: Some(2),
+        admit_per_minute: Some(Some(6_000)),
+        admission_duration: Some(LogDuration::from_secs(90)),
+        max_waiting: Some(100),
+        paused: Some(false),
+        message: Some(Some(parse_valid("Now"))),
+    };
+    let expires_at = Some(OPENS_AT);
+    let before = vec![
+        Command::Subscribe(parse_valid("shop")),
+        put_product("queue", sale_terms(5, 1)),
+        put_product("draw", sale_terms(1, 1)),
+        put_product_with_waitlist("waitlist", SaleTerms { opens_at: OPENS_AT, ..sale_terms(1, 2) }),
+        put_product_with_waitlist("cleared", sale_terms(0, 1)),
+        set_mode("queue", SaleMode::Queue(settings)),
+        set_mode("draw", draw_mode(OPENS_AT)),
+        set_mode("waitlist", SaleMode::Open),
+        join_queue("alice"),
+        join_queue("bob"),
+        join_queue("carol"),
+        join_queue("dora"),
+        leave("dora", WaitingListName::Queue(parse_valid("queue"))),
+        waiting_list_command(WaitingListCommand::Admit {
+            group: parse_valid("queue"),
+            buyers: vec![parse_valid("erin")],
+            expires_at,
+        }),
+        enter_draw("alice", 1),
+        enter_draw("bob", 2),
+        enter_draw("carol", 3),
+        enter_draw("dora", 4),
+        leave("dora", WaitingListName::Draw(parse_valid("draw"))),
+        join_waitlist("alice", "waitlist", 2),
+        join_waitlist("bob", "waitlist", 1),
+        join_waitlist("carol", "waitlist", 1),
+        join_waitlist("alice", "cleared", 1),
+    ];
+    let after = vec![
+        waiting_list_command(WaitingListCommand::Shuffle { queue: 0, seed: [6; 16] }),
+        waiting_list_command(WaitingListCommand::ChangeQueue(parse_valid("queue"), patch)),
+        waiting_list_command(WaitingListCommand::Admit {
+            group: parse_valid("queue"),
+            buyers: vec![parse_valid("fred")],
+            expires_at: None,
+        }),
+        Command::Reserve(reserve_one_unit(1, "queue", "fred")),
+        waiting_list_command(WaitingListCommand::CommitDraw { draw: 1, commitment: [7; 32] }),
+        waiting_list_command(WaitingListCommand::RevealDraw { draw: 1, signature: [8; 48] }),
+        waiting_list_command(WaitingListCommand::AllocateDraw { draw: 1, start: 0, entries: vec![2, 0] }),
+        leave("bob", WaitingListName::Waitlist(parse_valid("waitlist"))),
+        waiting_list_command(WaitingListCommand::ClearWaitlist(parse_valid("cleared"))),
+    ];
+    [before, after]
+}
+
+/// Returns a shard in the middle of a sale. `take_event_blocks` has not been called on it.
+pub(crate) fn shard() -> Shard {
+    let [before, after] = commands();
+    let mut shard = Shard::new(SHARD);
+    for (now, commands) in
+        [(START_TIME, vec![INIT_SHARD, ACTIVATE_RULES_2]), (START_TIME, before), (OPENS_AT, after)]
+    {
+        apply(&mut shard, now, commands.into_iter().map(Proposal::new)).assert_all_succeeded();
+    }
+    shard
+}
+
+/// Returns queries about each kind of list in [`shard`], with their responses.
+pub(crate) fn queries_with_responses() -> Vec<(Query, ShardResponse)> {
+    let queries = [
+        Query::WaitingLists(parse_valid("queue")),
+        Query::WaitingLists(parse_valid("draw")),
+        Query::Entry(WaitingListName::Queue(parse_valid("queue")), parse_valid("alice")),
+        Query::Entry(WaitingListName::Waitlist(parse_valid("waitlist")), parse_valid("alice")),
+        Query::Entry(WaitingListName::Draw(parse_valid("draw")), parse_valid("carol")),
+    ];
+    let shard = shard();
+    queries.map(|query| (query.clone(), shard.query(&query).expect("the sample has this list"))).into()
+}

@@ -1,0 +1,324 @@
+//! The shard and clock that a script runs against.
+
+use std::collections::BTreeMap;
+
+use engine::command::ReservationAttempt;
+use engine::{
+    Batch, Command, ConsumerName, Event, INITIAL_RULES_VERSION, IdempotencyFingerprint, LogTime, Outcome,
+    ProductId, Proposal, Query, Refusal, ReservationId, SalesStats, Shard, ShardResponse, Stock,
+};
+
+use super::archive::{Archiver, lines_or_fallback};
+use super::id_names::SHARD;
+use super::parse::{self, ParsedCommand};
+use super::tokenizer::Tokenizer;
+use super::{clock, id_names, print, waiting_lists};
+use crate::fixtures::{
+    ApplyOutput, INIT_SHARD, apply_batch, reload_from_snapshot, snapshot_contains, take_journal_events,
+};
+
+/// A shard, its clock, and the stock and tasks last printed, so that only changes are shown.
+pub(crate) struct ScriptSession {
+    shard: Shard,
+    now: LogTime,
+    printed_stock: BTreeMap<ProductId, Stock>,
+    printed_tasks: BTreeMap<ReservationId, Vec<String>>,
+    /// The shard's events by sequence number. A real node keeps them outside the shard, as it does the order
+    /// archive and the statistics.
+    journal: BTreeMap<u64, Event>,
+    archiver: Archiver,
+    stats: BTreeMap<ProductId, SalesStats>,
+    /// Whether the shard is reloaded from its snapshot before every step.
+    reloads_before_each_step: bool,
+}
+
+impl ScriptSession {
+    /// Creates an initialized shard at 12:00:00.
+    pub(crate) fn new() -> ScriptSession {
+        id_names::reset_generated_ids();
+        let now = clock::parse_time("12:00:00").expect("a time");
+        let mut session = ScriptSession {
+            shard: Shard::new(SHARD),
+            now,
+            printed_stock: BTreeMap::new(),
+            printed_tasks: BTreeMap::new(),
+            journal: BTreeMap::new(),
+            archiver: Archiver::default(),
+            stats: BTreeMap::new(),
+            reloads_before_each_step: false,
+        };
+        session.apply(vec![Proposal::new(INIT_SHARD)], INITIAL_RULES_VERSION);
+        session
+    }
+
+    /// Creates a world that reloads its shard from a snapshot before every step.
+    pub(crate) fn with_reloads() -> ScriptSession {
+        ScriptSession { reloads_before_each_step: true, ..ScriptSession::new() }
+    }
+
+    /// Runs a step and returns its output lines. `scripts/README.md` describes the steps.
+    pub(crate) fn run_step(&mut self, line: &str) -> Vec<String> {
+        if self.reloads_before_each_step {
+            self.reload();
+        }
+        let words = &mut Tokenizer::new(line);
+        match words.next().unwrap_or_default() {
+            "at" => self.now = words.parse_time(),
+            "after" => self.now = self.now.after(words.parse_duration()),
+            "uninitialized" => self.shard = Shard::new(SHARD),
+            "together" => {}
+            "plan" => {
+                let archived_by = words.next().map_or(self.now, |_| words.parse_time());
+                return self.archiver.plan(&self.shard, archived_by);
+            }
+            "tick" => return self.apply(Vec::new(), INITIAL_RULES_VERSION),
+            "snapshot" => {
+                self.reload();
+                return vec!["loaded, with the same hash".into()];
+            }
+            verb => return self.run_read_only_step(verb, words).unwrap_or_else(|| self.send(&[line])),
+        }
+        Vec::new()
+    }
+
+    fn reload(&mut self) {
+        self.shard = reload_from_snapshot(&self.shard);
+        self.stats = self.shard.take_changed_stats().into_iter().collect();
+        for event in take_journal_events(&mut self.shard) {
+            assert_eq!(self.journal.get(&event.sequence), Some(&event), "a snapshot holds only known events");
+        }
+    }
+
+    /// Runs a step that changes nothing. Returns `None` if `verb` is not such a step.
+    fn run_read_only_step(&self, verb: &str, words: &mut Tokenizer<'_>) -> Option<Vec<String>> {
+        let shard = &self.shard;
+        let audits =
+            |words: &mut Tokenizer<'_>| shard.snapshot().audit_stock(Some(&words.parse("a product")));
+        Some(match verb {
+            "show" => vec![self.format_query_result(&parse::parse_query(words))],
+            "refunds" => {
+                let (order, limit) = (words.parse_order_id(), words.parse("a page size"));
+                vec![self.format_query_result(&Query::Refunds {
+                    order,
+                    limit,
+                    after: words.next().and_then(id_names::parse_refund_id),
+                })]
+            }
+            "check" => {
+                let (reserve, params) = parse::parse_reserve(words);
+                let expected_amount = params.as_ref().and_then(|params| params.options.expected_amount);
+                let attempt = ReservationAttempt {
+                    reserve: &reserve,
+                    has_payment_params: params.is_some(),
+                    expected_amount,
+                };
+                match shard.check_attempt(attempt, false) {
+                    Ok(availability) => vec![print::format_availability(&availability)],
+                    Err(refusal) => vec![format_refused(&refusal)],
+                }
+            }
+            "deadline" => vec![shard.next_deadline().map_or("none".into(), clock::format_time)],
+            "cursor" => {
+                vec![
+                    shard
+                        .provider_cursor(&words.parse("an account"))
+                        .map_or("none".into(), clock::format_time),
+                ]
+            }
+            "cap" => vec![clock::format_time(shard.capped_batch_time(self.now, words.parse("a number")))],
+            "audit" => audits(words).iter().map(print::format_audit).collect(),
+            "totals" => audits(words)
+                .iter()
+                .flat_map(|audit| &audit.payments.totals)
+                .map(print::format_totals)
+                .collect(),
+            "payments" => self.format_payments(&words.parse("a product")),
+            "tasks" => self.format_tasks(),
+            "alarms" => vec![print::format_alarms(&shard.alarms())],
+            "outbox" => self.format_unacknowledged_events(&words.parse("a consumer")),
+            "files" => self.archiver.describe(shard),
+            "stats" => print::format_stats(&self.stats[&words.parse::<ProductId>("a product")]),
+            "purge-time" => vec![shard.next_purge_time().map_or("none".into(), clock::format_time)],
+            "register" => vec![self.format_query_result(&Query::NodeRegister)],
+            "can-erase" => vec![self.format_query_result(&Query::CanErase(words.parse("a buyer")))],
+            "find" => {
+                let is_found = snapshot_contains(shard, words.parse::<String>("a text").as_bytes());
+                vec![if is_found { "in the snapshot" } else { "not in the snapshot" }.into()]
+            }
+            "lane" => shard
+                .lane_view(&words.parse("a product"))
+                .as_ref()
+                .map_or(vec!["no lane".into()], print::format_lane),
+            "access" => vec![self.format_query_result(&Query::WaitingLists(words.parse("a group")))],
+            "entry" => vec![self.format_query_result(&waiting_lists::parse_entry_query(words))],
+            "leader-tasks" => lines_or_fallback(waiting_lists::format_leader_tasks(shard), "none"),
+            "draw" => {
+                let snapshot = shard.draw_snapshot(&words.parse("a group"));
+                snapshot.map_or(vec!["no draw".into()], |snapshot| {
+                    waiting_lists::format_draw_contents(snapshot.into_contents())
+                })
+            }
+            "transfers" => shard.unsettled_transfers().iter().map(print::format_transfer).collect(),
+            _ => return None,
+        })
+    }
+
+    fn format_unacknowledged_events(&self, consumer: &ConsumerName) -> Vec<String> {
+        let Some(cursor) = self.shard.consumer_cursor(consumer) else {
+            return vec!["no consumer of that name: subscribe first".into()];
+        };
+        let mut events: Vec<Event> =
+            self.journal.range(cursor + 1..).map(|(_, event)| event.clone()).collect();
+        events.iter_mut().for_each(|event| self.shard.erased_buyers().redact_event(event));
+        lines_or_fallback(events.iter().map(print::format_event).collect(), "no content")
+    }
+
+    /// Sends commands as one batch.
+    pub(crate) fn send(&mut self, commands: &[&str]) -> Vec<String> {
+        let requests: Vec<_> = commands
+            .iter()
+            .map(|line| parse::parse_request(line, &self.shard, self.now, &mut self.archiver))
+            .collect();
+        let rules =
+            requests.iter().map(|request| request.rules_version).max().unwrap_or(INITIAL_RULES_VERSION);
+        let secret = self.shard.secret().copied().unwrap_or_default();
+        let proposals = requests.into_iter().map(|ParsedCommand { mut proposal, scope, .. }| {
+            proposal.key_fingerprint =
+                scope.map(|scope| IdempotencyFingerprint::new(&secret, &scope, &proposal.command));
+            proposal
+        });
+        let proposals = proposals.collect();
+        self.apply(proposals, rules)
+    }
+
+    fn apply(&mut self, proposals: Vec<Proposal>, rules_version: u16) -> Vec<String> {
+        let batch = Batch { now: self.now, rules_version, proposals };
+        let answer = self.unlogged_response(&batch);
+        let ApplyOutput { outcomes, events } = apply_batch(&mut self.shard, &batch);
+        if let Some(answer) = answer {
+            let applied = match &outcomes[0] {
+                Outcome::Done(done) | Outcome::Replayed(done) => Ok(self.shard.response(done)),
+                Outcome::Refused(refusal) => Err(refusal.clone()),
+            };
+            assert_eq!(answer, applied, "the leader's answer should agree with apply");
+        }
+        assert_eq!(
+            self.shard.state_hash(),
+            self.shard.recompute_state_hash(),
+            "the incremental hash should match the recomputed one"
+        );
+        self.check_payments();
+        self.journal
+            .extend(take_journal_events(&mut self.shard).into_iter().map(|event| (event.sequence, event)));
+        self.stats.extend(self.shard.take_changed_stats());
+        let outcomes = outcomes.iter().map(|outcome| self.format_outcome(outcome));
+        let mut lines = outcomes.collect::<Vec<_>>();
+        lines.extend(events.iter().map(print::format_event));
+        lines.extend(self.format_changed_stocks());
+        lines.extend(self.format_changed_tasks());
+        lines
+    }
+
+    /// If the batch is a single queue, waitlist or draw (lottery) command that the leader can answer without
+    /// proposing it, returns that answer.
+    fn unlogged_response(&self, batch: &Batch) -> Option<Result<ShardResponse, Refusal>> {
+        let [Proposal { command: Command::WaitingList(command), key_fingerprint: None, .. }] =
+            &batch.proposals[..]
+        else {
+            return None;
+        };
+        let is_current = batch.now == self.shard.now() && batch.rules_version > INITIAL_RULES_VERSION;
+        self.shard.answer_without_log_entry(command).filter(|_| is_current)
+    }
+
+    fn check_payments(&self) {
+        let payments = self.shard.snapshot().audit_payments(None);
+        assert!(payments.is_consistent(), "orders and charges disagree: {:?}", payments.mismatches);
+        assert_eq!(payments.alarms.counts(), self.shard.alarms(), "every alarm is listed");
+    }
+
+    /// Formats a product's payment counts and open alarms.
+    fn format_payments(&self, product: &ProductId) -> Vec<String> {
+        let snapshot = self.shard.snapshot();
+        let mut lines: Vec<String> = snapshot
+            .audit_stock(Some(product))
+            .iter()
+            .map(|audit| print::format_payments(&audit.payments))
+            .collect();
+        lines.extend(print::format_open_alarms(&snapshot.audit_payments(Some(product)).alarms));
+        lines
+    }
+
+    /// Formats all tasks, reading one reservation's tasks per page.
+    fn format_tasks(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        let mut after = None;
+        while let Some(page) = self.shard.payment_tasks(after).next() {
+            assert_eq!(
+                page,
+                self.shard.payment_tasks_of(page.reservation),
+                "paged tasks should match a direct lookup"
+            );
+            after = Some(page.reservation);
+            lines.extend(page.tasks.iter().map(print::format_task));
+        }
+        if lines.is_empty() {
+            lines.push("nothing to do".into());
+        }
+        lines
+    }
+
+    /// Formats the task changes that the shard reports, and asserts that they account for all pending tasks.
+    fn format_changed_tasks(&mut self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for saga in self.shard.take_changed_tasks() {
+            let tasks = saga.tasks.iter().map(print::format_task).collect::<Vec<_>>();
+            let previous = self.printed_tasks.insert(saga.reservation, tasks.clone()).unwrap_or_default();
+            lines.extend(
+                tasks.iter().filter(|task| !previous.contains(task)).map(|task| format!("to do: {task}")),
+            );
+            if tasks.is_empty() && !previous.is_empty() {
+                lines
+                    .push(format!("nothing more to do for {}", id_names::reservation_name(saga.reservation)));
+            }
+        }
+        self.printed_tasks.retain(|_, tasks| !tasks.is_empty());
+        let pending = self
+            .shard
+            .payment_tasks(None)
+            .map(|saga| (saga.reservation, saga.tasks.iter().map(print::format_task).collect::<Vec<_>>()));
+        let pending = pending.filter(|(_, tasks)| !tasks.is_empty()).collect::<BTreeMap<_, _>>();
+        assert_eq!(pending, self.printed_tasks, "every task change should be reported");
+        lines
+    }
+
+    fn format_outcome(&self, outcome: &Outcome) -> String {
+        match outcome {
+            Outcome::Done(done) => format!("done: {}", print::format_response(&self.shard.response(done))),
+            Outcome::Replayed(done) => {
+                format!("again: {}", print::format_response(&self.shard.response(done)))
+            }
+            Outcome::Refused(refusal) => format_refused(refusal),
+        }
+    }
+
+    fn format_query_result(&self, query: &Query) -> String {
+        let response = self.shard.query(query);
+        response.map_or_else(|refusal| format_refused(&refusal), |response| print::format_response(&response))
+    }
+
+    fn format_changed_stocks(&mut self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for view in self.shard.products() {
+            if self.printed_stock.get(&view.id) != Some(&view.stock) {
+                lines.push(format!("stock of {}: {}", view.id, print::format_stock(&view.stock)));
+                self.printed_stock.insert(view.id, view.stock);
+            }
+        }
+        lines
+    }
+}
+
+fn format_refused(refusal: &Refusal) -> String {
+    format!("refused: {}", print::format_refusal(refusal))
+}

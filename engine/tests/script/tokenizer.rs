@@ -1,0 +1,100 @@
+//! The tokenizer for script lines.
+
+use std::str::FromStr;
+
+use engine::{AdjustmentId, LogDuration, LogTime, Money, OrderId, RefundId, ReservationId};
+
+use super::{clock, id_names};
+
+/// The options that can follow any command.
+#[derive(Default)]
+pub(crate) struct CommandOptions {
+    pub(crate) principal: Option<String>,
+    pub(crate) key: Option<String>,
+    pub(crate) not_after: Option<LogTime>,
+    pub(crate) rules_version: Option<u16>,
+}
+
+/// A cursor over the words of one step. A quoted word may contain spaces.
+pub(crate) struct Tokenizer<'a> {
+    step: &'a str,
+    rest: &'a str,
+    pub(crate) options: CommandOptions,
+}
+
+impl<'a> Tokenizer<'a> {
+    pub(crate) fn new(step: &'a str) -> Tokenizer<'a> {
+        Tokenizer { step, rest: step.trim(), options: CommandOptions::default() }
+    }
+
+    pub(crate) fn next(&mut self) -> Option<&'a str> {
+        let rest = self.rest.trim_start();
+        let (word, rest) = match rest.strip_prefix('"') {
+            Some(quoted) => quoted.split_once('"').unwrap_or_else(|| self.panic_expected("a closing quote")),
+            None => rest.split_once(' ').unwrap_or((rest, "")),
+        };
+        self.rest = rest;
+        (!word.is_empty()).then_some(word)
+    }
+
+    /// Converts the next word with `read`. Panics if the word is missing or invalid.
+    pub(crate) fn parse_with<T>(&mut self, expected: &str, read: impl FnOnce(&str) -> Option<T>) -> T {
+        let word = self.next().unwrap_or_else(|| self.panic_expected(expected));
+        read(word).unwrap_or_else(|| self.panic_expected(expected))
+    }
+
+    pub(crate) fn parse<T: FromStr>(&mut self, expected: &str) -> T {
+        self.parse_with(expected, |word| word.parse().ok())
+    }
+
+    pub(crate) fn parse_time(&mut self) -> LogTime {
+        self.parse_with("a time like 12:00:00", clock::parse_time)
+    }
+
+    pub(crate) fn parse_duration(&mut self) -> LogDuration {
+        self.parse_with("a duration like 10m", clock::parse_duration)
+    }
+
+    /// Parses an amount such as `99.00`, followed by a currency.
+    pub(crate) fn parse_money(&mut self) -> Money {
+        Money { amount: self.parse_amount(), currency: self.parse("a currency") }
+    }
+
+    pub(crate) fn parse_amount(&mut self) -> u64 {
+        self.parse_with("an amount like 99.00", |word| {
+            let (whole, cents) = word.split_once('.').unwrap_or((word, "00"));
+            Some(whole.parse::<u64>().ok()? * 100 + cents.parse::<u64>().ok()?)
+        })
+    }
+
+    pub(crate) fn parse_reservation_id(&mut self) -> ReservationId {
+        self.parse_with("a name like r1", id_names::parse_reservation_id)
+    }
+
+    pub(crate) fn parse_order_id(&mut self) -> OrderId {
+        self.parse_with("a name like o1", id_names::parse_order_id)
+    }
+
+    pub(crate) fn parse_refund_id(&mut self) -> RefundId {
+        self.parse_with("a name like f1", id_names::parse_refund_id)
+    }
+
+    pub(crate) fn parse_adjustment_id(&mut self) -> AdjustmentId {
+        self.parse_with("a name like a1", id_names::parse_adjustment_id)
+    }
+
+    /// Parses the option that starts with `word` into [`Tokenizer::options`].
+    pub(crate) fn parse_option(&mut self, word: &str) {
+        match word {
+            "key" => self.options.key = Some(self.parse("a key")),
+            "until" => self.options.not_after = Some(self.parse_time()),
+            "rules" => self.options.rules_version = Some(self.parse("a version")),
+            _ => self.panic_expected(&format!("a known option instead of '{word}'")),
+        }
+    }
+
+    /// Panics with a syntax error.
+    pub(crate) fn panic_expected(&self, expected: &str) -> ! {
+        panic!("invalid step '{}': expected {expected} at '{}'", self.step, self.rest)
+    }
+}

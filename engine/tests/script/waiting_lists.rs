@@ -1,0 +1,217 @@
+//! Parses and formats the commands and views of "access": the queues, waitlists and draws (lotteries) that
+//! decide which buyers may reserve.
+
+use engine::waiting_lists::{
+    BeaconRound, DrawContents, DrawSettings, DrawView, EntryView, JoinRequest, QueuePatch, QueueSettings,
+    QueueView, SaleMode, WaitingListCommand, WaitingListConflict, WaitingListEvent, WaitingListName,
+    WaitingListTask, WaitingListsView,
+};
+use engine::{BuyerId, LogDuration, LogTime, Query, Shard, limits};
+
+use super::print::{format_optional, variant_to_words};
+use super::tokenizer::Tokenizer;
+use super::{clock, id_names};
+
+/// Parses a queue, waitlist or draw command. Returns `None` if `verb` starts another kind of command.
+pub(crate) fn parse_command(verb: &str, words: &mut Tokenizer<'_>) -> Option<WaitingListCommand> {
+    Some(match verb {
+        "mode" => parse_set_mode(words),
+        "change-queue" => {
+            let (group, mut patch) = (words.parse("a group"), QueuePatch::default());
+            while let Some(word) = words.next() {
+                parse_queue_setting(word, words, &mut patch);
+            }
+            WaitingListCommand::ChangeQueue(group, patch)
+        }
+        "admit" => WaitingListCommand::Admit {
+            group: words.parse("a group"),
+            buyers: words.parse_with("buyers like alice,bob or 50*b", parse_buyers),
+            expires_at: (words.next() == Some("expires")).then(|| words.parse_time()),
+        },
+        "clear-waitlist" => WaitingListCommand::ClearWaitlist(words.parse("a product")),
+        "join" => WaitingListCommand::Join(words.parse("a buyer"), parse_join_request(words)),
+        "leave" => WaitingListCommand::Leave(words.parse("a buyer"), parse_list_name(words)),
+        "shuffle" => WaitingListCommand::Shuffle { queue: words.parse("a list id"), seed: [1; 16] },
+        "commit" => WaitingListCommand::CommitDraw { draw: words.parse("a list id"), commitment: [2; 32] },
+        "reveal" => WaitingListCommand::RevealDraw { draw: words.parse("a list id"), signature: [3; 48] },
+        "allocate" => WaitingListCommand::AllocateDraw {
+            draw: words.parse("a list id"),
+            entries: words.parse_with("entry numbers like 2,0,1", |word| {
+                word.split(',').map(|number| number.parse().ok()).collect()
+            }),
+            start: if words.next() == Some("after") { words.parse("a number") } else { 0 },
+        },
+        _ => return None,
+    })
+}
+
+fn parse_set_mode(words: &mut Tokenizer<'_>) -> WaitingListCommand {
+    let (group, kind) = (words.parse("a group"), words.next());
+    let (mut patch, mut force) = (QueuePatch::default(), false);
+    let (mut opens_at, mut closes_at, mut due_at, mut offer_duration) = (None, LogTime(0), None, None);
+    while let Some(word) = words.next() {
+        match word {
+            "force" => force = true,
+            "opens" => opens_at = Some(words.parse_time()),
+            "closes" => closes_at = words.parse_time(),
+            "due" => due_at = Some(words.parse_time()),
+            "offer" => offer_duration = Some(words.parse_duration()),
+            _ => parse_queue_setting(word, words, &mut patch),
+        }
+    }
+    let (message, five_minutes) = (patch.message.flatten(), LogDuration::from_secs(300));
+    let mode = match kind {
+        Some("open") => SaleMode::Open,
+        Some("queue") => SaleMode::Queue(QueueSettings {
+            max_active: patch.max_active.unwrap_or(1),
+            admit_per_minute: patch.admit_per_minute.flatten(),
+            admission_duration: patch.admission_duration.unwrap_or(five_minutes),
+            opens_at,
+            max_waiting: patch.max_waiting.unwrap_or(limits::WAITING_LIST_ENTRIES_MAX),
+            paused: patch.paused.unwrap_or(false),
+            message,
+        }),
+        Some("draw") => {
+            let due_at = due_at.unwrap_or(closes_at.after(five_minutes));
+            let beacon = BeaconRound { chain_hash: [4; 32], round: due_at.0 / 1_000, due_at };
+            SaleMode::Draw(DrawSettings { opens_at, closes_at, beacon, offer_duration, message })
+        }
+        _ => words.panic_expected("open, queue or draw"),
+    };
+    WaitingListCommand::SetMode { group, mode, force }
+}
+
+fn parse_queue_setting(word: &str, words: &mut Tokenizer<'_>, patch: &mut QueuePatch) {
+    match word {
+        "slots" => patch.max_active = Some(words.parse("a number")),
+        "rate" => patch.admit_per_minute = Some(Some(words.parse("a number"))),
+        "no-rate" => patch.admit_per_minute = Some(None),
+        "admission" => patch.admission_duration = Some(words.parse_duration()),
+        "max-waiting" => patch.max_waiting = Some(words.parse("a number")),
+        "pause" | "resume" => patch.paused = Some(word == "pause"),
+        "message" => patch.message = Some(Some(words.parse("a message"))),
+        "no-message" => patch.message = Some(None),
+        _ => words.parse_option(word),
+    }
+}
+
+/// Parses a list of buyers: `alice,bob`, or `50*b` for `b1` to `b50`.
+fn parse_buyers(word: &str) -> Option<Vec<BuyerId>> {
+    match word.split_once('*') {
+        Some((count, name)) => {
+            (1..=count.parse::<u32>().ok()?).map(|number| format!("{name}{number}").parse().ok()).collect()
+        }
+        None => word.split(',').map(|name| name.parse().ok()).collect(),
+    }
+}
+
+fn parse_join_request(words: &mut Tokenizer<'_>) -> JoinRequest {
+    let (kind, name) = (words.next(), words.parse::<String>("a group or product"));
+    let (mut quantity, mut ticket) = (1, [0; 32]);
+    while let Some(word) = words.next() {
+        match word {
+            "quantity" => quantity = words.parse("units"),
+            "ticket" => ticket = [words.parse("a number"); 32],
+            _ => words.parse_option(word),
+        }
+    }
+    let name = &mut Tokenizer::new(&name);
+    match kind {
+        Some("queue") => JoinRequest::Queue(name.parse("a group")),
+        Some("waitlist") => JoinRequest::Waitlist { product: name.parse("a product"), quantity },
+        Some("draw") => JoinRequest::Draw { product: name.parse("a product"), quantity, ticket },
+        _ => words.panic_expected("queue, waitlist or draw"),
+    }
+}
+
+fn parse_list_name(words: &mut Tokenizer<'_>) -> WaitingListName {
+    match words.next() {
+        Some("queue") => WaitingListName::Queue(words.parse("a group")),
+        Some("waitlist") => WaitingListName::Waitlist(words.parse("a product")),
+        Some("draw") => WaitingListName::Draw(words.parse("a group")),
+        _ => words.panic_expected("queue, waitlist or draw"),
+    }
+}
+
+pub(crate) fn parse_entry_query(words: &mut Tokenizer<'_>) -> Query {
+    let buyer = words.parse("a buyer");
+    Query::Entry(parse_list_name(words), buyer)
+}
+
+pub(crate) fn format_view(view: &WaitingListsView) -> String {
+    format!("{} in {} mode", view.group, variant_to_words(view.mode))
+        + &format_optional("; ", view.queue.as_ref().map(format_queue))
+        + &format_optional("; ", view.draw.as_ref().map(format_draw))
+        + &format_optional("; waitlisted: ", Some(view.waitlisted_count).filter(|&count| count > 0))
+}
+
+fn format_queue(view: &QueueView) -> String {
+    let QueueView { settings, waiting_count, active_count, admitted_total, no_show_total, .. } = view;
+    format!(
+        "{}, {waiting_count} waiting, {active_count} of {} slots, {admitted_total} admitted, {no_show_total} no-shows",
+        variant_to_words(view.state),
+        settings.max_active
+    ) + &format_optional(", rate ", settings.admit_per_minute)
+        + &format_optional(", message: ", settings.message.as_ref())
+        + if view.seed.is_some() { ", shuffled" } else { "" }
+}
+
+fn format_draw(view: &DrawView) -> String {
+    let progress = view.progress;
+    let results = format!("{} decided, {} won", progress.decided_count, progress.winner_count);
+    format!("draw {} {}, {} entries", view.id, variant_to_words(progress.phase), view.entry_count)
+        + &format_optional(", ", progress.signature.map(|_| results))
+        + &format_optional(", message: ", view.settings.message.as_ref())
+        + if view.is_committed_late() { ", late" } else { "" }
+}
+
+pub(crate) fn format_entry(view: &EntryView) -> String {
+    let wait =
+        view.queue.as_ref().zip(view.entries_ahead).and_then(|(queue, ahead)| queue.estimated_wait(ahead));
+    variant_to_words(view.status)
+        + &format_optional(
+            ", ",
+            view.product_and_quantity.as_ref().map(|(product, quantity)| format!("{quantity} x {product}")),
+        )
+        + &format_optional(", ticket ", view.ticket.map(|ticket| ticket[0]))
+        + &format_optional(", ", view.entries_ahead.map(|ahead| format!("{ahead} ahead")))
+        + &format_optional(", about ", wait.map(|wait| format!("{}s", wait.0 / 1_000)))
+        + &format_optional(", ", view.reservation.map(id_names::reservation_name))
+        + &format_optional(", until ", view.expires_at.map(clock::format_time))
+        + &format_optional("; queue ", view.queue.as_ref().map(|queue| variant_to_words(queue.state)))
+}
+
+pub(crate) fn format_event(event: &WaitingListEvent) -> String {
+    let list = match &event.list {
+        WaitingListName::Queue(group) => format!("queue {group}"),
+        WaitingListName::Waitlist(product) => format!("waitlist {product}"),
+        WaitingListName::Draw(group) => format!("draw {group}"),
+    };
+    format!("{} in {list}: {}", event.buyer, format_entry(&EntryView { queue: None, ..event.entry.clone() }))
+}
+
+pub(crate) fn format_conflict(conflict: WaitingListConflict) -> String {
+    match conflict {
+        WaitingListConflict::Mode(mode) => format!("the mode is {}", variant_to_words(mode)),
+        WaitingListConflict::BuyersWaiting(count) => format!("buyers waiting: {count}"),
+        WaitingListConflict::DrawPhase(phase) => format!("the draw is {}", variant_to_words(phase)),
+        other => variant_to_words(other),
+    }
+}
+
+pub(crate) fn format_leader_tasks(shard: &Shard) -> Vec<String> {
+    let task = |task| match task {
+        WaitingListTask::Shuffle { queue, group } => format!("shuffle queue {queue} of {group}"),
+        WaitingListTask::Draw(view) => format!("advance {}", format_draw(&view)),
+    };
+    shard.waiting_list_tasks().into_iter().map(task).collect()
+}
+
+pub(crate) fn format_draw_contents(contents: DrawContents) -> Vec<String> {
+    let stock = contents.stock.iter().map(|(product, units)| format!("{units} x {product} to win"));
+    let entries = contents.entries.iter().map(|entry| {
+        let (ticket, result) = (entry.ticket[0], if entry.has_won { ", won" } else { "" });
+        format!("ticket {ticket}: entry {}, {} x {}{result}", entry.number, entry.quantity, entry.product)
+    });
+    [format_draw(&contents.view)].into_iter().chain(stock).chain(entries).collect()
+}

@@ -1,0 +1,241 @@
+//! Cluster status and administration.
+
+use std::io;
+use std::time::Instant;
+
+use bytes::Bytes;
+use engine::ProductId;
+use futures_util::stream::BoxStream;
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use super::audit::AuditReport;
+use super::cluster_change::{ClusterChange, ClusterChangeError, ClusterChangeStatus};
+use super::replacement::{NodeReplacement, ReplacementError, ReplacementStatus};
+
+/// Backend of the operator routes and the readiness probe.
+pub trait ClusterAdmin: Send + Sync + 'static {
+    fn cluster_status(&self) -> impl Future<Output = ClusterStatus> + Send;
+
+    /// Advances a node replacement as far as possible without waiting. Call it repeatedly until the
+    /// replacement is done. Cancel safe.
+    ///
+    /// # Errors
+    /// Fails if the replacement is not allowed, or if this node cannot coordinate it.
+    fn replace_node(
+        &self,
+        replacement: NodeReplacement,
+    ) -> impl Future<Output = Result<ReplacementStatus, ReplacementError>> + Send;
+
+    /// Starts `change` unless it is in progress or complete, and returns its progress. The cluster finishes a
+    /// started change without further calls. A dry run only returns the planned moves. Cancel safe.
+    ///
+    /// # Errors
+    /// Fails if the change is not allowed, or cannot be recorded at the moment.
+    fn change_cluster(
+        &self,
+        change: ClusterChange,
+        is_dry_run: bool,
+    ) -> impl Future<Output = Result<ClusterChangeStatus, ClusterChangeError>> + Send;
+
+    /// Returns a snapshot of a shard that includes every write acknowledged before the call.
+    ///
+    /// # Errors
+    /// Fails if the shard does not exist, or if this node cannot produce a snapshot at the moment.
+    fn export_snapshot(
+        &self,
+        shard: u16,
+        deadline: Instant,
+    ) -> impl Future<Output = Result<ShardSnapshot, SnapshotExportError>> + Send;
+
+    /// Takes a consistent cut for a backup. A product's stock can be split over several shards (lanes). This
+    /// call snapshots all such shards while no units move between them. Each snapshot, called a capture,
+    /// includes every write acknowledged before the call.
+    ///
+    /// # Errors
+    /// Fails if one of those shards has no leader, or its leader does not respond in time.
+    fn take_consistent_cut(&self) -> impl Future<Output = Result<ConsistentCut, SnapshotExportError>> + Send;
+
+    /// Returns the shard's snapshot that [`ClusterAdmin::take_consistent_cut`] took and named `name`.
+    ///
+    /// # Errors
+    /// Fails if the capture has expired, or if its node does not respond.
+    fn export_cut_snapshot(
+        &self,
+        shard: u16,
+        name: &str,
+        deadline: Instant,
+    ) -> impl Future<Output = Result<ShardSnapshot, SnapshotExportError>> + Send;
+
+    /// Returns the next encoded page of a shard's events, from `after + 1` up to at most `through`.
+    ///
+    /// # Errors
+    /// Fails if the shard does not exist, or if this node cannot read the next event at the moment.
+    fn read_journal_page(
+        &self,
+        shard: u16,
+        after: u64,
+        through: u64,
+    ) -> impl Future<Output = Result<Bytes, SnapshotExportError>> + Send;
+
+    /// Returns the archive file `name`, which holds orders of a finished sale. `log_index` is the index of
+    /// the shard's snapshot that lists the file.
+    ///
+    /// # Errors
+    /// Fails if the shard does not exist, the file is outdated, or this node cannot read it at the moment.
+    fn read_archive_file(
+        &self,
+        shard: u16,
+        name: &str,
+        log_index: u64,
+    ) -> impl Future<Output = Result<Bytes, SnapshotExportError>> + Send;
+
+    /// Audits one product, or all products, on every replica.
+    fn audit(&self, product: Option<ProductId>) -> impl Future<Output = AuditReport> + Send;
+
+    /// Checks that this node can route reservation requests and is not draining. The error is the reason why
+    /// it is not ready.
+    fn check_ready(&self) -> Result<(), String>;
+}
+
+/// The status of the cluster as seen by the responding node.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct ClusterStatus {
+    /// The name of the cluster.
+    pub name: String,
+    /// The ID of the responding node.
+    pub answered_by: u64,
+    /// The nodes of the cluster.
+    pub nodes: Vec<NodeStatus>,
+    /// The shards of the cluster.
+    pub shards: Vec<ShardStatus>,
+    /// The number of replicas per shard.
+    pub replicas: u16,
+    /// The change in progress, if any.
+    pub change: Option<ClusterChangeStatus>,
+}
+
+/// The status of a node.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct NodeStatus {
+    /// The ID of the node.
+    pub id: u64,
+    /// The address of the node's HTTP API.
+    pub http: String,
+    /// The address that other nodes connect to.
+    pub peer: String,
+    /// The peer address that the cluster has recorded, if the responding node's configuration has another.
+    pub recorded_peer: Option<String>,
+    /// Whether the responding node could reach this node.
+    pub reachable: bool,
+    /// The node's process ID, if known.
+    pub pid: Option<u32>,
+    /// Whether the node can hold replicas.
+    pub role: NodeRole,
+    /// The node's zone, if it has one.
+    pub zone: Option<String>,
+}
+
+/// The role of a node in the cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum NodeRole {
+    /// A node that holds replicas and serves requests.
+    Storage,
+    /// A node that only serves requests.
+    Gateway,
+}
+
+/// The status of a shard.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct ShardStatus {
+    /// The shard number.
+    pub id: u16,
+    /// The ID of the leader's node. Null if the leader or a quorum of replicas is unreachable, because the
+    /// leader cannot be confirmed then.
+    pub leader: Option<u64>,
+    /// The leader's Raft term.
+    pub term: u64,
+    /// The members of the shard's Raft group, according to its log.
+    pub members: Vec<MemberStatus>,
+    /// The reachable replicas.
+    pub replicas: Vec<ReplicaStatus>,
+}
+
+/// A member of a shard's Raft group.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct MemberStatus {
+    /// The ID of the member's node.
+    pub node: u64,
+    /// The member's role in the group.
+    pub role: MemberRole,
+}
+
+/// The role of a member in a shard's Raft group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum MemberRole {
+    /// A voting member.
+    Voter,
+    /// A member that replicates the log but does not vote.
+    Learner,
+    /// A voter that the current membership change is adding.
+    Joining,
+    /// A voter that the current membership change is removing.
+    Leaving,
+}
+
+/// The status of a shard replica.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct ReplicaStatus {
+    /// The ID of the replica's node.
+    pub node: u64,
+    /// The index of the replica's last log entry.
+    pub last_log_index: u64,
+    /// The index of the last applied log entry.
+    pub applied_index: u64,
+    /// The number of entries by which this replica trails the most advanced one.
+    pub lag: u64,
+    /// The last log index included in the replica's snapshot.
+    pub snapshot_index: u64,
+}
+
+/// The shards that were captured together for a backup.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+#[schema(as = Cut)]
+pub struct ConsistentCut {
+    /// The shards that have a lane of any product.
+    pub shards: Vec<CutShardSnapshot>,
+}
+
+/// A shard of a cut.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+#[schema(as = CutShard)]
+pub struct CutShardSnapshot {
+    /// The shard number.
+    pub id: u16,
+    /// The name under which the shard's snapshot can be downloaded.
+    pub capture: String,
+}
+
+/// A shard's snapshot file, as a stream.
+pub struct ShardSnapshot {
+    /// Last log index included in the snapshot.
+    pub last_log_index: u64,
+    pub size_bytes: u64,
+    /// Content of the file. The receiver verifies the embedded checksums.
+    pub content: BoxStream<'static, io::Result<Bytes>>,
+}
+
+/// Why a snapshot, or its events or archive files, cannot be downloaded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SnapshotExportError {
+    ShardNotFound,
+    /// No cut has a snapshot with this name, or the snapshot has expired.
+    CutSnapshotNotFound,
+    /// The text is not the name of an archive file.
+    InvalidFileName,
+    /// The archive file was replaced, or must be rewritten first.
+    FileOutdated,
+    Unavailable,
+}

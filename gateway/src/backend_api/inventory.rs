@@ -1,0 +1,196 @@
+//! Commands and queries against the replicated state.
+//!
+//! A product's stock can be split over several shards. Each shard's share is a lane, and lane 0 receives
+//! every edit of the product. A buyer always reserves from the same lane, the home lane.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use engine::view::ProductView;
+use engine::{
+    BuyerId, Command, CommandResult, Event, IdempotencyScope, ProductFilter, ProductId, Query, Refusal,
+    ReservationId, ShardId, ShardResponse, SubmitError,
+};
+
+/// A command addressed to a shard.
+#[derive(Clone, Debug)]
+pub struct CommandSubmission {
+    /// The shard that owns the affected object.
+    pub shard: ShardId,
+    pub command: Command,
+    /// The scoped idempotency key, if the request has one.
+    pub idempotency_scope: Option<IdempotencyScope>,
+    pub arrived_at: Instant,
+    /// Time at which the caller stops waiting.
+    pub deadline: Instant,
+}
+
+/// Commands that are addressed to one shard and arrived in one request.
+#[derive(Clone, Debug)]
+pub struct BatchSubmission {
+    pub shard: ShardId,
+    pub commands: Vec<(Command, IdempotencyScope)>,
+    pub arrived_at: Instant,
+    /// Time at which the caller stops waiting.
+    pub deadline: Instant,
+}
+
+/// Access to the replicated state. Commands and queries are routed to the shard's leader on whichever node it
+/// runs.
+pub trait Inventory: Send + Sync + 'static {
+    fn shard_count(&self) -> u16;
+
+    /// Proposes a command and waits for its result. After an unknown outcome, retries with the same
+    /// idempotency key until the deadline. A reservation request that reaches the wrong lane is resent to the
+    /// buyer's home lane.
+    fn submit(
+        &self,
+        submission: CommandSubmission,
+    ) -> impl Future<Output = Result<CommandResult, SubmitError>> + Send;
+
+    /// Like [`Inventory::submit`], for a command that had to wait for other work. Fails with `Unavailable` if
+    /// the leader refused a request with the same idempotency key after [`CommandSubmission::arrived_at`].
+    fn submit_delayed(
+        &self,
+        submission: CommandSubmission,
+    ) -> impl Future<Output = Result<CommandResult, SubmitError>> + Send;
+
+    /// Like [`Inventory::submit`], for several commands of one shard. Starts them in order, and returns one
+    /// result for each. A command that is unfinished at the deadline does not affect the others' results.
+    fn submit_batch(
+        &self,
+        submission: BatchSubmission,
+    ) -> impl Future<Output = Vec<Result<CommandResult, SubmitError>>> + Send;
+
+    /// Like [`Inventory::submit`], for a command that changes an order, which may be archived. It is separate
+    /// so that it does not enlarge the future of every reservation request.
+    fn submit_for_order(
+        &self,
+        submission: CommandSubmission,
+    ) -> impl Future<Output = Result<CommandResult, SubmitError>> + Send;
+
+    /// Erases a buyer on every shard. After an error, the erasure may be incomplete.
+    fn erase_buyer(
+        &self,
+        buyer: &BuyerId,
+        deadline: Instant,
+    ) -> impl Future<Output = Result<Result<(), Refusal>, SubmitError>> + Send;
+
+    /// Runs a linearizable query, which sees every write acknowledged before it. It also finds archived
+    /// orders.
+    fn query(
+        &self,
+        shard: ShardId,
+        query: Query,
+        deadline: Instant,
+    ) -> impl Future<Output = Result<Result<ShardResponse, Refusal>, SubmitError>> + Send;
+
+    /// Returns the cluster-wide secret that signs anti-bot challenges, so that any node can verify a
+    /// challenge that another issued. Returns `None` if this node does not know it yet.
+    fn challenge_secret(&self) -> impl Future<Output = Option<String>> + Send;
+
+    /// Returns the minimum time that reservation requests recently spent queued at `shard`, as far as this
+    /// node knows, or zero if there were none. Costs a few atomic loads.
+    fn queue_delay(&self, shard: ShardId) -> Duration;
+
+    /// Returns a product from this node's cache, which can be about a second out of date. Its stock is the
+    /// sum over its lanes. Costs one map lookup.
+    fn cached_product(&self, product: &ProductId) -> Option<Arc<ProductView>>;
+
+    /// Returns the product's number of lanes, or 1 if it is not in this node's cache. Called for every
+    /// reservation request.
+    fn lane_count(&self, product: &ProductId) -> u16;
+
+    /// Waits until every lane of the product exists and has the sale terms that lane 0 had before this call.
+    fn sync_lanes(
+        &self,
+        product: &ProductId,
+        deadline: Instant,
+    ) -> impl Future<Output = Result<(), SubmitError>> + Send;
+
+    /// Moves units to lane 0 until it has `units` available, unless the whole product has fewer.
+    fn gather_units(
+        &self,
+        product: &ProductId,
+        units: u64,
+        deadline: Instant,
+    ) -> impl Future<Output = Result<(), SubmitError>> + Send;
+
+    /// Returns up to `limit` matching products from this node's cache, sorted by id, starting after `after`.
+    fn cached_products(
+        &self,
+        filter: &ProductFilter,
+        after: Option<&ProductId>,
+        limit: usize,
+    ) -> Vec<Arc<ProductView>>;
+
+    /// Waits until this node's product cache and lists reflect the shard's events up to `sequence`. Returns
+    /// `None` if the node stops.
+    fn wait_for_event_sequence(
+        &self,
+        shard: ShardId,
+        sequence: u64,
+    ) -> impl Future<Output = Option<()>> + Send;
+
+    /// Waits until something has changed on this node since the previous call. Supports only one consumer,
+    /// because each call consumes the changes. Cancel safe.
+    fn next_changes(&self) -> impl Future<Output = StateChanges> + Send;
+
+    /// Reads up to `limit` events after `position` from this node's journal (the files that hold a shard's
+    /// events). The result includes internal events, which must not be published.
+    ///
+    /// # Errors
+    /// Fails if some of the events are no longer retained, or if the replica is unavailable.
+    fn read_events(
+        &self,
+        shard: ShardId,
+        position: EventPosition,
+        limit: usize,
+    ) -> impl Future<Output = Result<EventPage, ReadEventsError>> + Send;
+
+    /// Returns the key that signs the access tickets in a shard's server-sent event URLs. It is the same on
+    /// every node and never changes. Returns `None` if this node does not know it yet.
+    fn stream_url_key(&self, shard: ShardId) -> impl Future<Output = Option<[u8; 32]>> + Send;
+}
+
+/// The objects that changed on this node since the previous notification.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum StateChanges {
+    /// The changes were not tracked, so anything may have changed.
+    Unknown,
+    /// Only these objects changed.
+    Known {
+        products_changed: bool,
+        /// The changed reservations, possibly with duplicates.
+        reservations: Vec<ReservationId>,
+    },
+}
+
+/// A position to start reading a shard's events from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum EventPosition {
+    /// Before the oldest retained event that is not about to be evicted.
+    Oldest,
+    /// After the newest event. Any reservation or order list that this node serves afterwards reflects all
+    /// events up to that one.
+    Newest,
+    /// After the event with this sequence number.
+    After(u64),
+}
+
+/// Consecutive events of one shard.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct EventPage {
+    /// Sequence number that the page starts after.
+    pub after: u64,
+    /// The events, oldest first.
+    pub events: Vec<Event>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ReadEventsError {
+    #[error("some events are no longer retained")]
+    NoLongerRetained,
+    #[error("events are temporarily unavailable on this node")]
+    Unavailable,
+}

@@ -1,0 +1,67 @@
+//! Payment provider configuration and incoming provider webhooks.
+
+use std::time::Instant;
+
+use bytes::Bytes;
+use engine::{AccountName, AmountLimits, BuyerId, Currency};
+
+/// The payment provider, if one is configured.
+pub trait PaymentProvider: Send + Sync + 'static {
+    fn is_configured(&self) -> bool;
+
+    /// Returns the provider account that tokenizes this buyer's cards, or `None` if no provider is
+    /// configured. A buyer always maps to the same account.
+    fn account_for(&self, buyer: &BuyerId) -> Option<PaymentAccount>;
+
+    /// Returns whether the configuration has a provider account with this name.
+    fn has_account(&self, name: &AccountName) -> bool;
+
+    /// Returns the provider's limits for one charge, or `None` if it does not support the currency.
+    fn amount_limits(&self, currency: Currency) -> Option<AmountLimits>;
+
+    /// Verifies and records a webhook event. After `Ok`, the provider does not need to resend it.
+    ///
+    /// # Errors
+    /// The [`ProviderWebhookError`] variant determines whether the provider should retry.
+    fn receive_webhook(
+        &self,
+        signature: &str,
+        body: Bytes,
+        deadline: Instant,
+    ) -> impl Future<Output = Result<ProviderWebhookOutcome, ProviderWebhookError>> + Send;
+}
+
+/// The public details of a payment provider account.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PaymentAccount {
+    /// Name of the account in the configuration.
+    pub name: AccountName,
+    /// Key that browsers use to tokenize cards.
+    pub publishable_key: String,
+}
+
+/// Outcome of an accepted provider webhook.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ProviderWebhookOutcome {
+    /// The cluster durably recorded that a payment or refund has changed at the provider.
+    Recorded,
+    /// The payment does not belong to this cluster or is no longer retained.
+    UnknownPayment,
+    /// The event type requires no action.
+    Ignored,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ProviderWebhookError {
+    #[error("no payment provider is configured")]
+    NotConfigured,
+    /// The event has an invalid signature, is too old or cannot be parsed.
+    #[error("invalid webhook event: {reason}")]
+    Invalid {
+        /// The cause, returned to the sender.
+        reason: String,
+    },
+    /// The event could not be recorded durably. The provider should retry.
+    #[error("the webhook event cannot be recorded at the moment")]
+    Unavailable,
+}

@@ -1,0 +1,113 @@
+//! Live statistics of a running sale.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use engine::view::AlarmCounts;
+use engine::waiting_lists::{DrawPhase, SaleModeKind, WaitingListsView};
+use engine::{GroupId, LogTime, ProductName, ProductStatus, SalesStats, Stock};
+use futures_util::future::BoxFuture;
+use serde::Serialize;
+use utoipa::ToSchema;
+
+/// The source of live statistics. An implementation must work without a quorum, and serving many callers must
+/// cost little more than serving a single caller.
+pub trait StatsSource: Send + Sync + 'static {
+    /// Returns the statistics, with the sale figures of `group` or of all products. Returns `None` if the group
+    /// has no products.
+    fn read<'a>(&'a self, group: Option<&'a GroupId>) -> BoxFuture<'a, Option<LiveStats>>;
+}
+
+#[derive(Clone, Debug)]
+pub struct LiveStats {
+    pub responding_node: u64,
+    pub attempts: Arc<ClusterAttemptCounts>,
+    pub sale: SaleTotals,
+    /// The most active product groups, regardless of which group `sale` covers.
+    pub groups: Arc<[GroupTotals]>,
+    pub alarms: AlarmCounts,
+}
+
+/// The counts of attempts (reservation and purchase requests) on all nodes.
+#[derive(Clone, Debug)]
+pub struct ClusterAttemptCounts {
+    pub read_at: LogTime,
+    /// Each node's counters by node id, or `None` if the node did not respond.
+    pub nodes: BTreeMap<u64, Option<AttemptCounts>>,
+}
+
+/// The reservation and purchase requests that one node has answered since it started.
+#[derive(Clone, Debug)]
+pub struct AttemptCounts {
+    pub started_at: LogTime,
+    /// Requests per outcome. Outcomes that have not occurred are omitted.
+    pub outcomes: BTreeMap<String, u64>,
+    /// Requests per latency bucket, not cumulative.
+    pub latency_buckets: Vec<u64>,
+}
+
+/// The sum over a set of products and their groups.
+#[derive(Clone, Debug, Default)]
+pub struct SaleTotals {
+    pub read_at: LogTime,
+    pub product_count: u64,
+    pub stock: Stock,
+    pub sales: SalesStats,
+    /// `None` unless a group has a queue.
+    pub queue: Option<QueueTotals>,
+    pub waitlisted: u64,
+    /// `None` unless a group has a draw (lottery).
+    pub draw: Option<DrawTotals>,
+}
+
+/// The state of a queue, or the sum over several.
+#[derive(Clone, Copy, Debug, Default, Serialize, ToSchema)]
+pub struct QueueTotals {
+    /// The number of waiting buyers.
+    pub waiting: u64,
+    /// The number of slots in use.
+    pub active: u64,
+    /// The number of admissions so far, not counting those by an operator.
+    pub admitted_total: u64,
+    /// The number of those that ended without a hold or an order although units were free.
+    pub no_show_total: u64,
+}
+
+/// The state of a group's latest draw, or the sum over several groups.
+#[derive(Clone, Copy, Debug, Default, Serialize, ToSchema)]
+pub struct DrawTotals {
+    /// The number of entries.
+    pub entries: u64,
+    /// The number of entries that have won so far.
+    pub winners: u64,
+}
+
+#[derive(Clone, Debug)]
+pub struct GroupTotals {
+    pub group: GroupId,
+    /// The name of the group's first product.
+    pub name: ProductName,
+    pub mode: SaleModeKind,
+    pub status: ProductStatus,
+    pub product_count: u64,
+    pub stock: Stock,
+}
+
+impl SaleTotals {
+    /// Adds a group's queue, draw and waitlists.
+    pub fn add_waiting_lists(&mut self, access: &WaitingListsView) {
+        self.waitlisted += access.waitlisted_count;
+        if let Some(queue) = &access.queue {
+            let sum = self.queue.get_or_insert_default();
+            sum.waiting += u64::from(queue.waiting_count);
+            sum.active += u64::from(queue.active_count);
+            sum.admitted_total += queue.admitted_total;
+            sum.no_show_total += queue.no_show_total;
+        }
+        if let Some(draw) = access.draw.as_ref().filter(|draw| draw.progress.phase != DrawPhase::Purged) {
+            let sum = self.draw.get_or_insert_default();
+            sum.entries += u64::from(draw.entry_count);
+            sum.winners += u64::from(draw.progress.winner_count);
+        }
+    }
+}

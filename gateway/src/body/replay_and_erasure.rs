@@ -1,0 +1,60 @@
+//! The bodies of requests that replay events or erase a buyer.
+
+use engine::{BuyerId, LogTime};
+use serde::Deserialize;
+use utoipa::ToSchema;
+
+use super::json_body::{FieldSpec, JsonBody};
+use crate::backend_api::ReplayFrom;
+use crate::problem::Problem;
+use crate::{schemas, time};
+
+/// How far a client's clock may be ahead of the node's.
+const CLOCK_SKEW_MS: u64 = 60_000;
+
+/// Parameters for replaying events.
+#[derive(Deserialize, ToSchema)]
+#[schema(as = ReplayRequest)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ReplayBody {
+    #[schema(example = "oldest")]
+    from: String,
+}
+
+impl JsonBody for ReplayBody {
+    const FIELDS: &'static [FieldSpec] =
+        &[("from", "`oldest`, `now`, or an RFC 3339 time in the past, like 2026-11-27T18:00:00Z")];
+}
+
+impl ReplayBody {
+    /// Rejects a future time: it is most likely a wrong time zone, and it would skip all undelivered events.
+    pub(crate) fn validate(self, now: LogTime) -> Result<ReplayFrom, Problem> {
+        match self.from.as_str() {
+            "oldest" => Ok(ReplayFrom::Oldest),
+            "now" => Ok(ReplayFrom::Now),
+            text => {
+                let time = time::parse(text).filter(|time| time.0 <= now.0.saturating_add(CLOCK_SKEW_MS));
+                time.map(ReplayFrom::Time).ok_or_else(|| Self::invalid_field("from"))
+            }
+        }
+    }
+}
+
+/// Parameters for erasing a buyer.
+#[derive(Deserialize, ToSchema)]
+#[schema(as = ErasureRequest)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ErasureBody {
+    #[schema(schema_with = schemas::buyer_id)]
+    buyer_id: String,
+}
+
+impl JsonBody for ErasureBody {
+    const FIELDS: &'static [FieldSpec] = &[("buyer_id", BuyerId::EXPECTED)];
+}
+
+impl ErasureBody {
+    pub(crate) fn validate(self) -> Result<BuyerId, Problem> {
+        Self::parse_field("buyer_id", &self.buyer_id)
+    }
+}

@@ -1,0 +1,282 @@
+//! The bodies of the operator routes that set a product group's mode, change its queue and admit buyers. The
+//! mode is how buyers get units: `open`, `queue` or `draw` (lottery).
+//!
+//! A draw is decided by a beacon: a public service that publishes a random signature in numbered rounds.
+
+use engine::limits::{
+    ADMIT_BUYERS_MAX, EXTERNAL_HOLD_DURATION_MAX, HOLD_DURATION_MAX, WAITING_LIST_ENTRIES_MAX,
+};
+use engine::waiting_lists::{BeaconRound, DrawSettings, QueuePatch, QueueSettings, SaleMode, SaleModeKind};
+use engine::{BuyerId, LogDuration, LogTime, OperatorMessage};
+use serde::Deserialize;
+use utoipa::ToSchema;
+
+use super::fields::{deserialize_some, deserialize_some_integer, integer_or_null};
+use super::json_body::{FieldSpec, JsonBody};
+use crate::api_enum::ApiEnum;
+use crate::backend_api::WaitingListBackend;
+use crate::problem::Problem;
+use crate::{schemas, time};
+
+const ADMISSION_SECONDS_DEFAULT: u64 = 300;
+const DRAW_DELAY_SECONDS_DEFAULT: u64 = 300;
+/// Minimum time from the close of a draw to its beacon round, if the public beacon is used. The commitment
+/// (the hash of the draw's entries and stock) must be published and saved before the round is due.
+const PUBLIC_DRAW_DELAY_SECONDS_MIN: u64 = 60;
+pub(crate) const DRAW_DELAY_SECONDS_MAX: u64 = 7 * 86_400;
+
+const MAX_ACTIVE: FieldSpec = ("max_active", "an integer from 1 to 2000000");
+const ADMIT_PER_MINUTE: FieldSpec =
+    ("admit_per_minute", "an integer from 1 to 4294967295, or null for no limit");
+const ADMISSION_SECONDS: FieldSpec =
+    ("admission_seconds", "an integer from 1 to 86400, or null for the default of 300");
+const MAX_WAITING: FieldSpec =
+    ("max_waiting", "an integer from 1 to 2000000, or null for the default of 2000000");
+const PAUSED: FieldSpec = ("paused", "true to stop admissions, or false");
+const MESSAGE: FieldSpec = (
+    "message",
+    "up to 1000 characters of text without control characters other than line breaks and tabs, or null",
+);
+
+/// A group's mode and its settings. A queue requires `max_active`, and a draw requires `closes_at`. A field of
+/// another mode is an error.
+#[derive(Deserialize, ToSchema)]
+#[schema(as = AccessDescription)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct SaleModeBody {
+    #[schema(schema_with = schemas::enum_of::<SaleModeKind>)]
+    mode: String,
+    force: Option<bool>,
+    #[schema(minimum = 1, maximum = 2_000_000)]
+    #[serde(default, deserialize_with = "integer_or_null")]
+    max_active: Option<u32>,
+    #[schema(minimum = 1, maximum = 4_294_967_295_u64, format = Int64)]
+    #[serde(default, deserialize_with = "integer_or_null")]
+    admit_per_minute: Option<u32>,
+    #[schema(minimum = 1, maximum = 86_400)]
+    #[serde(default, deserialize_with = "integer_or_null")]
+    admission_seconds: Option<u64>,
+    #[schema(minimum = 1, maximum = 2_000_000)]
+    #[serde(default, deserialize_with = "integer_or_null")]
+    max_waiting: Option<u32>,
+    paused: Option<bool>,
+    #[schema(schema_with = schemas::opens_at)]
+    opens_at: Option<String>,
+    #[schema(schema_with = schemas::message_or_null)]
+    message: Option<String>,
+    #[schema(schema_with = schemas::closes_at)]
+    closes_at: Option<String>,
+    #[schema(minimum = 1, maximum = 604_800)]
+    #[serde(default, deserialize_with = "integer_or_null")]
+    draw_delay_seconds: Option<u64>,
+    #[schema(minimum = 1, maximum = 1_209_600)]
+    #[serde(default, deserialize_with = "integer_or_null")]
+    offer_seconds: Option<u64>,
+}
+
+impl JsonBody for SaleModeBody {
+    const FIELDS: &'static [FieldSpec] = &[
+        ("mode", "one of \"open\", \"queue\", \"draw\""),
+        ("force", "true to discard waiting buyers if the change requires it, or false"),
+        MAX_ACTIVE,
+        ADMIT_PER_MINUTE,
+        ADMISSION_SECONDS,
+        MAX_WAITING,
+        PAUSED,
+        ("opens_at", "an RFC 3339 time with `Z` or an offset, or null to open immediately"),
+        MESSAGE,
+        ("closes_at", "an RFC 3339 time with `Z` or an offset, in the future and after `opens_at`"),
+        (
+            "draw_delay_seconds",
+            "an integer from 60 (1 if the beacon is not drand quicknet) to 604800, or null for the default of 300",
+        ),
+        ("offer_seconds", "an integer from 1 to 1209600, or null to use each product's `offer_seconds`"),
+    ];
+}
+
+impl SaleModeBody {
+    /// Returns the mode, and whether waiting buyers may be discarded.
+    pub(crate) fn validate(
+        self,
+        waiting_lists: &dyn WaitingListBackend,
+    ) -> Result<(SaleMode, bool), Problem> {
+        let kind = SaleModeKind::from_api_name(&self.mode).ok_or_else(|| Self::invalid_field("mode"))?;
+        self.check_fields_apply_to(kind)?;
+        let opens_at = parse_time::<Self>("opens_at", self.opens_at.as_deref())?;
+        let message = parse_message(self.message.as_deref())?;
+        let mode = match kind {
+            SaleModeKind::Open => SaleMode::Open,
+            SaleModeKind::Queue => SaleMode::Queue(QueueSettings {
+                max_active: validate_max_active(self.max_active)?,
+                admit_per_minute: validate_admit_per_minute(self.admit_per_minute)?,
+                admission_duration: validate_admission_duration(self.admission_seconds)?,
+                opens_at,
+                max_waiting: validate_max_waiting(self.max_waiting)?,
+                paused: self.paused.unwrap_or_default(),
+                message,
+            }),
+            SaleModeKind::Draw => {
+                let closes_at = parse_time::<Self>("closes_at", self.closes_at.as_deref())?
+                    .filter(|&closes_at| opens_at < Some(closes_at))
+                    .ok_or_else(|| Self::invalid_field("closes_at"))?;
+                let offer = self
+                    .offer_seconds
+                    .map(|secs| validate_duration("offer_seconds", secs, EXTERNAL_HOLD_DURATION_MAX));
+                let beacon = self.beacon_round(waiting_lists, closes_at)?;
+                SaleMode::Draw(DrawSettings {
+                    opens_at,
+                    closes_at,
+                    beacon,
+                    offer_duration: offer.transpose()?,
+                    message,
+                })
+            }
+        };
+        Ok((mode, self.force.unwrap_or_default()))
+    }
+
+    /// Rejects a setting that `mode` would ignore.
+    fn check_fields_apply_to(&self, mode: SaleModeKind) -> Result<(), Problem> {
+        let (queue, draw) = (mode == SaleModeKind::Queue, mode == SaleModeKind::Draw);
+        let fields = [
+            ("max_active", self.max_active.is_some(), queue),
+            ("admit_per_minute", self.admit_per_minute.is_some(), queue),
+            ("admission_seconds", self.admission_seconds.is_some(), queue),
+            ("max_waiting", self.max_waiting.is_some(), queue),
+            ("paused", self.paused.is_some(), queue),
+            ("opens_at", self.opens_at.is_some(), queue || draw),
+            ("message", self.message.is_some(), queue || draw),
+            ("closes_at", self.closes_at.is_some(), draw),
+            ("draw_delay_seconds", self.draw_delay_seconds.is_some(), draw),
+            ("offer_seconds", self.offer_seconds.is_some(), draw),
+        ];
+        match fields.into_iter().find(|&(_, is_present, applies)| is_present && !applies) {
+            None => Ok(()),
+            Some((name, ..)) => Err(Problem::invalid_request(format!(
+                "`{name}` does not apply to the mode \"{}\"; remove it, or change `mode`",
+                mode.api_name()
+            ))),
+        }
+    }
+
+    fn beacon_round(
+        &self,
+        waiting_lists: &dyn WaitingListBackend,
+        closes_at: LogTime,
+    ) -> Result<BeaconRound, Problem> {
+        let seconds = self.draw_delay_seconds.unwrap_or(DRAW_DELAY_SECONDS_DEFAULT);
+        let seconds_min = if waiting_lists.is_default_beacon() { PUBLIC_DRAW_DELAY_SECONDS_MIN } else { 1 };
+        Self::check_field("draw_delay_seconds", (seconds_min..=DRAW_DELAY_SECONDS_MAX).contains(&seconds))?;
+        Ok(waiting_lists.beacon_round(closes_at.after(LogDuration::from_secs(seconds))))
+    }
+}
+
+/// The queue settings to change. An omitted field keeps its value, and null restores the default.
+#[derive(Deserialize, ToSchema)]
+#[schema(as = QueuePatch)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct QueuePatchBody {
+    #[schema(value_type = u32, minimum = 1, maximum = 2_000_000)]
+    #[serde(default, deserialize_with = "deserialize_some_integer")]
+    max_active: Option<Option<u32>>,
+    #[schema(minimum = 1, maximum = 4_294_967_295_u64, format = Int64)]
+    #[serde(default, deserialize_with = "deserialize_some_integer")]
+    admit_per_minute: Option<Option<u32>>,
+    #[schema(minimum = 1, maximum = 86_400)]
+    #[serde(default, deserialize_with = "deserialize_some_integer")]
+    admission_seconds: Option<Option<u64>>,
+    #[schema(minimum = 1, maximum = 2_000_000)]
+    #[serde(default, deserialize_with = "deserialize_some_integer")]
+    max_waiting: Option<Option<u32>>,
+    #[serde(default, deserialize_with = "deserialize_some")]
+    paused: Option<Option<bool>>,
+    #[schema(schema_with = schemas::message_or_null)]
+    #[serde(default, deserialize_with = "deserialize_some")]
+    message: Option<Option<String>>,
+}
+
+impl JsonBody for QueuePatchBody {
+    const FIELDS: &'static [FieldSpec] =
+        &[MAX_ACTIVE, ADMIT_PER_MINUTE, ADMISSION_SECONDS, MAX_WAITING, PAUSED, MESSAGE];
+}
+
+impl QueuePatchBody {
+    pub(crate) fn validate(self) -> Result<QueuePatch, Problem> {
+        Ok(QueuePatch {
+            max_active: self.max_active.map(validate_max_active).transpose()?,
+            admit_per_minute: self.admit_per_minute.map(validate_admit_per_minute).transpose()?,
+            admission_duration: self.admission_seconds.map(validate_admission_duration).transpose()?,
+            max_waiting: self.max_waiting.map(validate_max_waiting).transpose()?,
+            paused: self.paused.map(Option::unwrap_or_default),
+            message: self.message.map(|text| parse_message(text.as_deref())).transpose()?,
+        })
+    }
+}
+
+/// The buyers to admit without waiting.
+#[derive(Deserialize, ToSchema)]
+#[schema(as = AdmissionRequest)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct AdmissionBody {
+    #[schema(schema_with = schemas::buyer_ids)]
+    buyer_ids: Vec<String>,
+    #[schema(schema_with = schemas::closes_at)]
+    expires_at: Option<String>,
+}
+
+impl JsonBody for AdmissionBody {
+    const FIELDS: &'static [FieldSpec] = &[
+        ("buyer_ids", "a list of 1 to 1000 buyer ids, each of 1 to 255 visible ASCII characters"),
+        (
+            "expires_at",
+            "an RFC 3339 time in the future, or null for `admission_seconds` after now or after the queue's \
+             `opens_at`, whichever is later",
+        ),
+    ];
+}
+
+impl AdmissionBody {
+    /// Returns the buyers and the time at which their admissions expire.
+    pub(crate) fn validate(self) -> Result<(Vec<BuyerId>, Option<LogTime>), Problem> {
+        Self::check_field("buyer_ids", (1..=ADMIT_BUYERS_MAX).contains(&self.buyer_ids.len()))?;
+        let parse = |(index, id): (usize, &String)| {
+            id.parse().map_err(|_| Problem::invalid_field(&format!("buyer_ids[{index}]"), BuyerId::EXPECTED))
+        };
+        let buyers = self.buyer_ids.iter().enumerate().map(parse).collect::<Result<_, _>>()?;
+        Ok((buyers, parse_time::<Self>("expires_at", self.expires_at.as_deref())?))
+    }
+}
+
+fn validate_max_active(count: Option<u32>) -> Result<u32, Problem> {
+    validate_entry_count("max_active", count.unwrap_or(0))
+}
+
+fn validate_max_waiting(count: Option<u32>) -> Result<u32, Problem> {
+    validate_entry_count("max_waiting", count.unwrap_or(WAITING_LIST_ENTRIES_MAX))
+}
+
+fn validate_entry_count(name: &str, count: u32) -> Result<u32, Problem> {
+    SaleModeBody::check_field(name, (1..=WAITING_LIST_ENTRIES_MAX).contains(&count)).map(|()| count)
+}
+
+fn validate_admit_per_minute(rate: Option<u32>) -> Result<Option<u32>, Problem> {
+    SaleModeBody::check_field("admit_per_minute", rate != Some(0)).map(|()| rate)
+}
+
+fn validate_admission_duration(seconds: Option<u64>) -> Result<LogDuration, Problem> {
+    validate_duration("admission_seconds", seconds.unwrap_or(ADMISSION_SECONDS_DEFAULT), HOLD_DURATION_MAX)
+}
+
+fn validate_duration(name: &str, seconds: u64, max: LogDuration) -> Result<LogDuration, Problem> {
+    SaleModeBody::check_field(name, (1..=max.0 / 1_000).contains(&seconds))
+        .map(|()| LogDuration::from_secs(seconds))
+}
+
+/// An empty string clears the message, like `null`.
+fn parse_message(text: Option<&str>) -> Result<Option<OperatorMessage>, Problem> {
+    SaleModeBody::parse_optional_field("message", text.filter(|text| !text.is_empty()))
+}
+
+fn parse_time<F: JsonBody>(name: &str, text: Option<&str>) -> Result<Option<LogTime>, Problem> {
+    text.map(|text| time::parse(text).ok_or_else(|| F::invalid_field(name))).transpose()
+}

@@ -1,0 +1,201 @@
+//! Enforces anti-bot challenges (a proof of work or a CAPTCHA) on reservation requests, and on joins:
+//! requests to enter a queue, waitlist or draw (lottery).
+
+use std::sync::Arc;
+
+use axum::http::{HeaderMap, HeaderName, HeaderValue};
+use engine::ProductId;
+use tokio::sync::OnceCell;
+
+use super::proof_of_work::ProofOfWork;
+use super::scope::ChallengeScope;
+use super::verified_tokens::VerifiedTokens;
+use crate::backend_api::{CaptchaVerifier, Inventory, SubmitError};
+use crate::header::single_header_value;
+use crate::limits::Rate;
+use crate::metrics::Metrics;
+use crate::problem::{ClientChallenge, ErrorCode, Problem, ProblemExtension};
+
+const CHALLENGE_SOLUTION: HeaderName = HeaderName::from_static("challenge-solution");
+const SOLUTION_FORMAT: &str = "a solved challenge";
+const PROOF_OF_WORK_HINT: &str =
+    "solve `challenge` and resend the request with the solution in the `Challenge-Solution` header";
+const CAPTCHA_HINT: &str = "get a token for the `site_key` in `challenge` and resend the request with it in the \
+     `Challenge-Solution` header";
+/// Maximum CAPTCHA token length. Turnstile tokens have up to 2,048 characters; hCaptcha tokens can be longer.
+const CAPTCHA_TOKEN_BYTES_MAX: usize = 8_192;
+
+/// The part of a request that can carry a challenge's solution. It is read only if the request requires a
+/// challenge.
+pub(crate) trait SolutionSource: Sync {
+    fn solution(&self) -> Result<Option<&[u8]>, Problem>;
+}
+
+impl SolutionSource for HeaderMap {
+    fn solution(&self) -> Result<Option<&[u8]>, Problem> {
+        Ok(single_header_value(self, &CHALLENGE_SOLUTION, SOLUTION_FORMAT)?.map(HeaderValue::as_bytes))
+    }
+}
+
+/// The `challenge_solution` of an attempt in a batch.
+impl SolutionSource for Option<&str> {
+    fn solution(&self) -> Result<Option<&[u8]>, Problem> {
+        Ok(self.map(str::as_bytes))
+    }
+}
+
+pub(crate) struct ChallengeEnforcer {
+    config: ChallengeConfig,
+    /// Initialized lazily, because the cluster secret is only known once the node has loaded its state.
+    proof_of_work: OnceCell<ProofOfWork>,
+    verified_tokens: VerifiedTokens,
+    metrics: Metrics,
+}
+
+impl ChallengeEnforcer {
+    pub(crate) fn new(config: ChallengeConfig, metrics: Metrics) -> ChallengeEnforcer {
+        ChallengeEnforcer {
+            config,
+            proof_of_work: OnceCell::new(),
+            verified_tokens: VerifiedTokens::default(),
+            metrics,
+        }
+    }
+
+    /// Checks the request's solution, if the request requires one.
+    ///
+    /// `suspicion_level` is 0 while the caller stays within `suspicious_rate`, and rises as the caller
+    /// exceeds it. The proof of work doubles in cost each time the level doubles.
+    pub(crate) fn enforce<S: Inventory>(
+        &self,
+        inventory: &S,
+        source: &impl SolutionSource,
+        scope: ChallengeScope<'_>,
+        suspicion_level: u32,
+    ) -> impl Future<Output = Result<(), Problem>> {
+        // An unknown product needs no challenge: the request fails with `not_found`.
+        self.enforce_if(inventory, source, scope, suspicion_level, |inventory, id| {
+            inventory.cached_product(id).is_some()
+        })
+    }
+
+    /// Like [`ChallengeEnforcer::enforce`], for a request to join a queue, waitlist or draw. It does not check that
+    /// `scope.product` exists, because for a queue that field names a group.
+    pub(crate) fn enforce_on_join<S: Inventory>(
+        &self,
+        inventory: &S,
+        source: &impl SolutionSource,
+        scope: ChallengeScope<'_>,
+        suspicion_level: u32,
+    ) -> impl Future<Output = Result<(), Problem>> {
+        self.enforce_if(inventory, source, scope, suspicion_level, |_, _| true)
+    }
+
+    pub(crate) fn is_required(&self, product: &ProductId, suspicion_level: u32) -> bool {
+        suspicion_level > 0 || self.config.is_always_required(product)
+    }
+
+    pub(crate) fn has_solution(headers: &HeaderMap) -> bool {
+        headers.contains_key(CHALLENGE_SOLUTION)
+    }
+
+    async fn enforce_if<S: Inventory>(
+        &self,
+        inventory: &S,
+        source: &impl SolutionSource,
+        scope: ChallengeScope<'_>,
+        suspicion_level: u32,
+        applies_to: impl FnOnce(&S, &ProductId) -> bool,
+    ) -> Result<(), Problem> {
+        if !self.is_required(scope.product, suspicion_level) || !applies_to(inventory, scope.product) {
+            return Ok(());
+        }
+        let solution = source.solution()?;
+        if let Some(verifier) = &self.config.captcha_verifier {
+            return self.enforce_captcha(verifier, solution, scope).await;
+        }
+        let difficulty = suspicion_level.checked_ilog2().unwrap_or(0);
+        let proof_of_work = self
+            .proof_of_work
+            .get_or_try_init(async || inventory.challenge_secret().await.map(ProofOfWork).ok_or(()));
+        let proof_of_work = proof_of_work.await.map_err(|()| SubmitError::Unavailable)?;
+        let detail = match solution.map(|solution| proof_of_work.verify(solution, scope, difficulty)) {
+            Some(Ok(())) => {
+                self.metrics.record_challenge("solved");
+                return Ok(());
+            }
+            None => PROOF_OF_WORK_HINT.to_owned(),
+            Some(Err(error)) => {
+                self.metrics.record_challenge("wrong");
+                format!("{error}; {PROOF_OF_WORK_HINT}")
+            }
+        };
+        let challenge = Box::new(proof_of_work.new_challenge(scope, difficulty));
+        Err(self.challenge_required(detail, ClientChallenge::ProofOfWork(challenge)))
+    }
+
+    /// Verifies a CAPTCHA token and caches success. Tokens are single-use at the CAPTCHA service, but the
+    /// client may retry the request.
+    async fn enforce_captcha(
+        &self,
+        verifier: &Arc<dyn CaptchaVerifier>,
+        token: Option<&[u8]>,
+        scope: ChallengeScope<'_>,
+    ) -> Result<(), Problem> {
+        let token = token.and_then(|token| str::from_utf8(token).ok());
+        let token = token.filter(|token| (1..=CAPTCHA_TOKEN_BYTES_MAX).contains(&token.len()));
+        let token_required = || {
+            self.challenge_required(CAPTCHA_HINT.to_owned(), ClientChallenge::Captcha(Arc::clone(verifier)))
+        };
+        let token = token.ok_or_else(token_required)?;
+        let id = scope.id_with_token(token.as_bytes());
+        if self.verified_tokens.contains(id) {
+            self.metrics.record_challenge("solved");
+            return Ok(());
+        }
+        match verifier.verify(token, id).await {
+            Some(true) => {
+                self.metrics.record_challenge("solved");
+                self.verified_tokens.insert(id);
+                Ok(())
+            }
+            Some(false) => {
+                self.metrics.record_challenge("wrong");
+                let detail = "the CAPTCHA service rejected the token, or it was issued for another action or host; get a new one";
+                Err(self
+                    .challenge_required(detail.to_owned(), ClientChallenge::Captcha(Arc::clone(verifier))))
+            }
+            None => {
+                self.metrics.record_challenge("unjudged");
+                let detail =
+                    "this node cannot verify CAPTCHA tokens at the moment; the request had no effect";
+                Err(Problem::from(SubmitError::Unavailable).with_detail(detail))
+            }
+        }
+    }
+
+    fn challenge_required(&self, detail: String, challenge: ClientChallenge) -> Problem {
+        self.metrics.record_challenge("given");
+        Problem::new(ErrorCode::ChallengeRequired, detail)
+            .with_extension(ProblemExtension::Challenge(challenge))
+    }
+}
+
+/// Conditions under which a reservation request or a join requires a solved challenge.
+#[derive(Clone, Debug, Default)]
+pub struct ChallengeConfig {
+    /// Rate of reservation requests above which a buyer or client address is challenged.
+    pub suspicious_rate: Option<Rate>,
+    /// Ids of the products that always require a challenge. A group (the part of an id before the first dot)
+    /// matches all of its products, and its queue.
+    pub always_required_products: Vec<String>,
+    /// External CAPTCHA service to use instead of the proof of work.
+    pub captcha_verifier: Option<Arc<dyn CaptchaVerifier>>,
+}
+
+impl ChallengeConfig {
+    /// Returns whether every request to reserve `product` requires a challenge.
+    fn is_always_required(&self, product: &ProductId) -> bool {
+        self.always_required_products.iter().any(|name| **name == **product || name == product.group())
+    }
+}

@@ -1,0 +1,177 @@
+//! A short-lived cache of each product group's public access state: its mode, and the status of its queue or
+//! draw (lottery). However many clients poll a group, its shard serves only a few local reads per second.
+
+use std::collections::HashMap;
+use std::num::NonZeroU32;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use engine::waiting_lists::{DrawView, SaleModeKind, WaitingListsView};
+use engine::{GroupId, ProductFilter, ProductId, Query};
+use governor::{DefaultDirectRateLimiter, Quota, RateLimiter};
+use tokio::time::timeout_at;
+
+use crate::backend::BackendServices;
+use crate::backend_api::{Inventory, SubmitError};
+use crate::context::{HandlerContext, with_deadline};
+use crate::json::to_json_bytes;
+use crate::problem::Problem;
+use crate::responses::expect_access;
+use crate::view::{DrawJson, QueueStatusJson};
+
+/// The age at which a cached result is stale, so that the next request refreshes it.
+const FRESH_AGE_MAX: Duration = Duration::from_millis(250);
+/// Maximum age of a cached result that is served while another request refreshes it. Serving stale results
+/// keeps requests from piling up behind a busy shard.
+const STALE_AGE_MAX: Duration = Duration::from_secs(1);
+/// How long after the start of a refresh other requests stop waiting for it and fail. They wait only if no
+/// cached result is younger than [`STALE_AGE_MAX`].
+const READ_WAIT_MAX: Duration = Duration::from_millis(500);
+const CACHED_GROUPS_MAX: usize = 16_384;
+/// The rate at which this node asks leaders on behalf of anonymous clients.
+const LEADER_READS_PER_SECOND: NonZeroU32 = NonZeroU32::new(20).expect("20 is not zero");
+
+/// A group's public response bodies.
+pub(crate) struct PublicGroupStatus {
+    pub(crate) mode: SaleModeKind,
+    pub(crate) queue_status: Bytes,
+    pub(crate) draw: Option<(DrawView, Bytes)>,
+}
+
+/// The result of result a group's state. Errors are cached too; otherwise each waiting request would repeat
+/// a read that fails.
+type ReadResult = Result<Arc<PublicGroupStatus>, Problem>;
+
+pub(crate) struct GroupStatusCache {
+    /// Contains only groups that exist.
+    groups: RwLock<HashMap<GroupId, Arc<CachedGroup>>>,
+    /// Rate limit of [`HandlerContext::group_status_from_leader`].
+    leader_read_limiter: DefaultDirectRateLimiter,
+}
+
+#[derive(Default)]
+struct CachedGroup {
+    /// The time and result of the latest read.
+    last_read: Mutex<Option<(tokio::time::Instant, ReadResult)>>,
+    /// Held by the one request that reads the group.
+    refresh_lock: tokio::sync::Mutex<()>,
+    /// The time until which other requests wait for `reader`.
+    wait_until: Mutex<Option<tokio::time::Instant>>,
+}
+
+impl Default for GroupStatusCache {
+    fn default() -> GroupStatusCache {
+        let leader_read_limiter = RateLimiter::direct(Quota::per_second(LEADER_READS_PER_SECOND));
+        GroupStatusCache { groups: RwLock::default(), leader_read_limiter }
+    }
+}
+
+impl GroupStatusCache {
+    fn find(&self, group: &GroupId) -> Option<Arc<CachedGroup>> {
+        self.groups.read().unwrap_or_else(PoisonError::into_inner).get(group).cloned()
+    }
+
+    fn insert(&self, group: &GroupId) -> Arc<CachedGroup> {
+        let mut groups = self.groups.write().unwrap_or_else(PoisonError::into_inner);
+        // Entries expire so soon that choosing which ones to keep would gain nothing.
+        if groups.len() >= CACHED_GROUPS_MAX {
+            groups.clear();
+        }
+        Arc::clone(groups.entry(group.clone()).or_default())
+    }
+}
+
+impl CachedGroup {
+    fn lock_last_read(&self) -> MutexGuard<'_, Option<(tokio::time::Instant, ReadResult)>> {
+        self.last_read.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Makes the caller the group's reader. If another request is the reader, returns the time until which to
+    /// wait for it.
+    fn try_start_read(&self) -> Result<tokio::sync::MutexGuard<'_, ()>, tokio::time::Instant> {
+        let now = tokio::time::Instant::now();
+        let mut wait_until = self.wait_until.lock().unwrap_or_else(PoisonError::into_inner);
+        let reader = self.refresh_lock.try_lock().map_err(|_| wait_until.unwrap_or(now))?;
+        *wait_until = Some(now + READ_WAIT_MAX);
+        Ok(reader)
+    }
+
+    fn result_if_younger_than(&self, age: Duration) -> Option<ReadResult> {
+        let last = self.lock_last_read();
+        last.as_ref().filter(|(read_at, _)| read_at.elapsed() < age).map(|(_, result)| result.clone())
+    }
+}
+
+impl PublicGroupStatus {
+    fn render(view: WaitingListsView) -> ReadResult {
+        let queue_status = to_json_bytes(&QueueStatusJson::from(&view)).map_err(|_| Problem::internal())?;
+        let draw = view.draw.map(|draw| to_json_bytes(&DrawJson::from(&draw)).map(|body| (draw, body)));
+        let draw = draw.transpose().map_err(|_| Problem::internal())?;
+        Ok(Arc::new(PublicGroupStatus { mode: view.mode, queue_status, draw }))
+    }
+}
+
+impl<P: BackendServices> HandlerContext<P> {
+    /// Returns a group's public state, which can be about a second out of date.
+    pub(crate) async fn public_group_status(&self, group: &GroupId, deadline: Instant) -> ReadResult {
+        let cached = match self.group_status_cache.find(group) {
+            Some(cached) => cached,
+            None if self.has_group_locally(group) => self.group_status_cache.insert(group),
+            None => return Box::pin(self.group_status_from_leader(group, deadline)).await,
+        };
+        if let Some(result) = cached.result_if_younger_than(FRESH_AGE_MAX) {
+            return result;
+        }
+        let _reader = match (cached.try_start_read(), cached.result_if_younger_than(STALE_AGE_MAX)) {
+            (Ok(reader), _) => reader,
+            (Err(_), Some(result)) => return result,
+            (Err(until), None) => Box::pin(timeout_at(until, cached.refresh_lock.lock()))
+                .await
+                .map_err(|_| SubmitError::Unavailable)?,
+        };
+        if let Some(result) = cached.result_if_younger_than(FRESH_AGE_MAX) {
+            return result;
+        }
+        // Boxed, so that the future of a cache hit stays small.
+        let result =
+            Box::pin(self.read_waiting_lists(group, deadline)).await.and_then(PublicGroupStatus::render);
+        *cached.lock_last_read() = Some((tokio::time::Instant::now(), result.clone()));
+        result
+    }
+
+    /// Reads a group's state from the leader. Use it if this node does not know a group, a draw or a draw's
+    /// result, which may be too new to have reached this node. Anonymous clients can trigger the call, so
+    /// above a fixed rate it returns `not_found`.
+    pub(crate) async fn group_status_from_leader(&self, group: &GroupId, deadline: Instant) -> ReadResult {
+        self.group_status_cache.leader_read_limiter.check().map_err(|_| Problem::not_found())?;
+        PublicGroupStatus::render(self.waiting_lists_from_leader(group, deadline).await?)
+    }
+
+    pub(crate) async fn waiting_lists_from_leader(
+        &self,
+        group: &GroupId,
+        deadline: Instant,
+    ) -> Result<WaitingListsView, Problem> {
+        let shard = self.shard_of(&ProductId::from(group));
+        Ok(*expect_access(self.query(shard, Query::WaitingLists(group.clone()), deadline).await?)?)
+    }
+
+    fn has_group_locally(&self, group: &GroupId) -> bool {
+        let filter = ProductFilter { sku: None, group: Some(group.clone()) };
+        !self.backend.inventory().cached_products(&filter, None, 1).is_empty()
+    }
+
+    async fn read_waiting_lists(
+        &self,
+        group: &GroupId,
+        deadline: Instant,
+    ) -> Result<WaitingListsView, Problem> {
+        let shard = self.shard_of(&ProductId::from(group));
+        let local = self.backend.waiting_lists().local_query(shard, Query::WaitingLists(group.clone()));
+        match with_deadline(deadline, local).await.flatten() {
+            Some(Ok(response)) => Ok(*expect_access(response)?),
+            Some(Err(_)) | None => self.waiting_lists_from_leader(group, deadline).await,
+        }
+    }
+}

@@ -1,0 +1,125 @@
+//! Keys that are fetched from an identity provider: when fetches happen, and which error a missing key
+//! causes.
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use serde_json::json;
+use tokio::time::{Instant, sleep};
+
+use super::identity_provider::{JWKS, alice_claims, issue_token, sign, token_with_header};
+use super::{ClaimsPolicy, JwtError, JwtVerifier, KeySet, NOW, parse_key_set};
+
+const FETCH_INTERVAL: Duration = Duration::from_secs(300);
+
+/// A verifier and the identity provider that it fetches from.
+struct FetchFixture {
+    verifier: JwtVerifier,
+    fetch_count: Cell<u32>,
+    is_provider_up: Cell<bool>,
+    provider_latency: Cell<Duration>,
+}
+
+impl FetchFixture {
+    async fn run(test: impl AsyncFnOnce(&FetchFixture)) {
+        let setup = FetchFixture {
+            verifier: JwtVerifier::with_fetched_keys(ClaimsPolicy::default(), KeySet::default()),
+            fetch_count: Cell::new(0),
+            is_provider_up: Cell::new(true),
+            provider_latency: Cell::new(Duration::from_millis(10)),
+        };
+        let fetch = async || {
+            setup.fetch_count.set(setup.fetch_count.get() + 1);
+            sleep(setup.provider_latency.get()).await;
+            if setup.is_provider_up.get() {
+                setup.verifier.replace_keys(parse_key_set(JWKS));
+            }
+            setup.is_provider_up.get()
+        };
+        tokio::select! {
+            biased;
+            () = test(&setup) => {}
+            () = setup.verifier.run_fetches(FETCH_INTERVAL, fetch) => unreachable!("fetches never end"),
+        }
+    }
+
+    /// Verifies `token` as the server does.
+    async fn verify(&self, token: &str) -> Result<(), JwtError> {
+        if let Some(fetch) = self.verifier.fetch_missing_key(token.as_bytes()) {
+            fetch.await;
+        }
+        self.verifier.verify(token.as_bytes(), NOW).map(drop)
+    }
+}
+
+fn unknown_key_token() -> String {
+    token_with_header(&json!({ "alg": "ES256", "kid": "other" }), &alice_claims(), |message| {
+        sign("ES256", message)
+    })
+}
+
+#[tokio::test(start_paused = true)]
+async fn unknown_keys_cause_one_fetch_in_five_seconds() {
+    FetchFixture::run(async |setup| {
+        assert_eq!(
+            setup.verify(&issue_token("ES256", &alice_claims())).await,
+            Ok(()),
+            "waits for the first fetch"
+        );
+        let started_at = Instant::now();
+        while started_at.elapsed() < Duration::from_secs(60) {
+            assert_eq!(setup.verify(&unknown_key_token()).await, Err(JwtError::UnknownKey));
+            sleep(Duration::from_millis(100)).await;
+        }
+        assert_eq!(setup.fetch_count.get(), 1 + 12);
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn tokens_without_an_unknown_public_key_trigger_no_fetch() {
+    FetchFixture::run(async |setup| {
+        assert_eq!(setup.verify(&issue_token("ES256", &alice_claims())).await, Ok(()));
+        let unsupported =
+            token_with_header(&json!({ "alg": "RS512", "kid": "other" }), &alice_claims(), |_| Vec::new());
+        for token in [
+            issue_token("RS256", &alice_claims()),
+            issue_token("HS256", &alice_claims()),
+            unsupported,
+            "a.b.c".to_owned(),
+        ] {
+            assert!(setup.verifier.fetch_missing_key(token.as_bytes()).is_none(), "{token}");
+        }
+        sleep(FETCH_INTERVAL * 3 + Duration::from_secs(1)).await;
+        assert_eq!(setup.fetch_count.get(), 1 + 3);
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn hanging_provider_delays_only_unknown_keys() {
+    FetchFixture::run(async |setup| {
+        let known_key_token = issue_token("ES256", &alice_claims());
+        assert_eq!(setup.verify(&known_key_token).await, Ok(()));
+        setup.provider_latency.set(Duration::from_secs(3_600));
+        let started_at = Instant::now();
+        assert_eq!(setup.verify(&unknown_key_token()).await, Err(JwtError::KeysUnavailable));
+        assert_eq!(setup.verify(&known_key_token).await, Ok(()));
+        assert_eq!(started_at.elapsed(), Duration::from_secs(3));
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn failed_fetch_is_retried() {
+    FetchFixture::run(async |setup| {
+        let token = issue_token("ES256", &alice_claims());
+        setup.is_provider_up.set(false);
+        assert_eq!(setup.verify(&token).await, Err(JwtError::KeysUnavailable));
+        assert_eq!(setup.verify("not a JWT").await, Err(JwtError::Malformed));
+        setup.is_provider_up.set(true);
+        sleep(Duration::from_secs(6)).await;
+        assert_eq!((setup.fetch_count.get(), setup.verify(&token).await), (2, Ok(())));
+    })
+    .await;
+}

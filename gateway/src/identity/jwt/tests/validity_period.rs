@@ -1,0 +1,77 @@
+//! Validity period checks, including for cached tokens.
+
+use std::time::Duration;
+
+use engine::LogTime;
+use serde_json::json;
+
+use super::identity_provider::{JWKS, alice_claims, issue_token};
+use super::{ClaimsPolicy, JwtError, JwtVerifier, all_keys, parse_key_set};
+
+const NOT_BEFORE_SECS: u64 = 1_790_000_000;
+const EXPIRES_AT_SECS: u64 = NOT_BEFORE_SECS + 600;
+
+fn unix_time(seconds: u64, millis: u64) -> LogTime {
+    LogTime(seconds * 1_000 + millis)
+}
+
+#[test]
+fn validity_period_applies_to_cached_tokens() {
+    let jwt = JwtVerifier::new(ClaimsPolicy::default(), all_keys());
+    let token =
+        issue_token("ES256", &json!({ "sub": "alice", "nbf": NOT_BEFORE_SECS, "exp": EXPIRES_AT_SECS }));
+    let verify = |now: LogTime| jwt.verify(token.as_bytes(), now).map(|buyer| buyer.to_string());
+    // The second iteration hits the cache.
+    for _ in 0..2 {
+        assert_eq!(
+            verify(unix_time(NOT_BEFORE_SECS - 1, 999)),
+            Err(JwtError::NotYetValid(unix_time(NOT_BEFORE_SECS, 0)))
+        );
+        assert_eq!(verify(unix_time(NOT_BEFORE_SECS, 0)).as_deref(), Ok("alice"));
+        assert_eq!(verify(unix_time(EXPIRES_AT_SECS - 1, 999)).as_deref(), Ok("alice"));
+        assert_eq!(
+            verify(unix_time(EXPIRES_AT_SECS, 0)),
+            Err(JwtError::Expired(unix_time(EXPIRES_AT_SECS, 0)))
+        );
+    }
+}
+
+#[test]
+fn leeway_allows_clock_skew() {
+    let policy = ClaimsPolicy { leeway: Duration::from_secs(30), ..ClaimsPolicy::default() };
+    let jwt = JwtVerifier::new(policy, all_keys());
+    let token =
+        issue_token("EdDSA", &json!({ "sub": "alice", "nbf": NOT_BEFORE_SECS, "exp": EXPIRES_AT_SECS }));
+    let is_valid = |now: LogTime| jwt.verify(token.as_bytes(), now).is_ok();
+    assert!(is_valid(unix_time(NOT_BEFORE_SECS - 30, 0)) && is_valid(unix_time(EXPIRES_AT_SECS + 29, 999)));
+    assert!(!is_valid(unix_time(NOT_BEFORE_SECS - 31, 999)) && !is_valid(unix_time(EXPIRES_AT_SECS + 30, 0)));
+}
+
+#[test]
+fn token_without_valid_exp_is_rejected() {
+    let jwt = JwtVerifier::new(ClaimsPolicy::default(), all_keys());
+    let verify_with_exp = |exp: serde_json::Value| {
+        let token = issue_token("HS256", &json!({ "sub": "alice", "exp": exp }));
+        jwt.verify(token.as_bytes(), unix_time(NOT_BEFORE_SECS, 0)).map(drop)
+    };
+    for wrong in [json!(null), json!("9999999999"), json!(-1), json!([])] {
+        assert_eq!(verify_with_exp(wrong.clone()), Err(JwtError::InvalidClaim("exp".to_owned())), "{wrong}");
+    }
+    let no_exp = issue_token("HS256", &json!({ "sub": "alice" }));
+    assert_eq!(
+        jwt.verify(no_exp.as_bytes(), unix_time(NOT_BEFORE_SECS, 0)),
+        Err(JwtError::InvalidClaim("exp".to_owned()))
+    );
+    assert_eq!(verify_with_exp(json!(u64::MAX)), Ok(()));
+    assert_eq!(verify_with_exp(json!(EXPIRES_AT_SECS as f64 + 0.5)), Ok(()));
+}
+
+#[test]
+fn replacing_keys_clears_cache() {
+    let jwt = JwtVerifier::new(ClaimsPolicy::default(), all_keys());
+    let (rs256, hs256) = (issue_token("RS256", &alice_claims()), issue_token("HS256", &alice_claims()));
+    let is_valid = |token: &str| jwt.verify(token.as_bytes(), unix_time(NOT_BEFORE_SECS, 0)).is_ok();
+    assert!(is_valid(&rs256) && is_valid(&hs256));
+    jwt.replace_keys(parse_key_set(JWKS));
+    assert!(is_valid(&rs256) && !is_valid(&hs256));
+}

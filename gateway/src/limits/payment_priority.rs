@@ -1,0 +1,135 @@
+//! Decides which payment requests may exceed the node's limits on total load.
+//!
+//! The gateway cannot tell a forged reservation id from a real one without asking the shard. Instead, each
+//! payment request takes a token from its client's bucket. The token is put back unless the request fails
+//! with a client error. A client with an empty bucket gets no exemption from the limits. The bucket thus
+//! bounds both a client's invalid requests and its concurrent requests, such as those whose body never
+//! arrives.
+//!
+//! Valid requests are bounded too: each [`PaymentRequestKind`] has a bucket for the whole node, at the global rate.
+
+use std::net::IpAddr;
+use std::time::{Duration, Instant};
+
+use axum::http::header::AUTHORIZATION;
+use axum::http::{HeaderMap, Method, Request, StatusCode};
+use engine::ReservationId;
+use governor::nanos::Nanos;
+use prometheus_client::metrics::counter::Counter;
+
+use super::rate::Rate;
+use super::rate_table::{HashedKey, KeyHasher, RateTable};
+use super::token_buckets::TokenBuckets;
+use crate::identity::{ApiTokens, Role};
+
+/// Tokens in a full bucket.
+const BUCKET_CAPACITY: u32 = 8;
+/// Time in which a bucket regains one token. It is longer than the default request timeout, so that a client
+/// cannot keep even one stalled request in flight.
+const REFILL_PERIOD: Duration = Duration::from_secs(6);
+
+/// The kinds of payment request. Each kind has its own rate limit, so that cheap reads cannot use up the
+/// allowance for payments.
+#[derive(Clone, Copy, Hash)]
+pub(crate) enum PaymentRequestKind {
+    /// `GET /v1/payment-config`, which succeeds even if the caller has no reservation.
+    ReadConfig,
+    Read,
+    Write,
+}
+
+/// Returns the kind of `request`, if it is a step that the holder of a reservation takes to pay for it.
+pub(crate) fn classify_payment_request<B>(request: &Request<B>) -> Option<PaymentRequestKind> {
+    let path = request.uri().path();
+    let Some(rest) = path.strip_prefix("/v1/reservations/") else {
+        return (path == "/v1/payment-config").then_some(PaymentRequestKind::ReadConfig);
+    };
+    let (id, is_step) = match rest.split_once('/') {
+        Some((id, step)) => {
+            (id, matches!(step, "contact" | "payment" | "checkout" | "confirm" | "release" | "stream"))
+        }
+        // The shop sets the charges on the reservation, and the buyer reads the payment's outcome from it.
+        None => (rest, matches!(*request.method(), Method::GET | Method::PATCH)),
+    };
+    let kind = if request.method().is_safe() { PaymentRequestKind::Read } else { PaymentRequestKind::Write };
+    (is_step && id.parse::<ReservationId>().is_ok()).then_some(kind)
+}
+
+/// The token buckets that give payment requests priority. There is one bucket per client address or, for
+/// callers that are exempt from address limits, per buyer.
+pub(crate) struct PaymentPriority {
+    /// The time at which each client's bucket is full again, measured from `started_at`.
+    full_at_by_client: RateTable,
+    per_kind: Option<TokenBuckets>,
+    api_tokens: ApiTokens,
+    hasher: KeyHasher,
+    started_at: Instant,
+}
+
+/// A token that a request in progress has taken.
+pub(crate) struct PriorityToken(HashedKey);
+
+impl PaymentPriority {
+    pub(super) fn new(global: Option<Rate>, api_tokens: ApiTokens) -> PaymentPriority {
+        PaymentPriority {
+            full_at_by_client: RateTable::default(),
+            // Refusals by these buckets are neither sent nor counted, because a request above this rate falls
+            // back to the global limit.
+            per_kind: global.map(|rate| TokenBuckets::new("global", rate, "", Counter::default())),
+            api_tokens,
+            hasher: KeyHasher::default(),
+            started_at: Instant::now(),
+        }
+    }
+
+    /// Returns whether a payment request from this client may exceed the limits.
+    pub(crate) fn applies_to(&self, client: Option<IpAddr>, headers: &HeaderMap) -> bool {
+        let full_at = self.bucket_key(client, headers).and_then(|key| self.full_at_by_client.get(key));
+        full_at_after_taking(full_at, self.started_at.elapsed()).is_some()
+    }
+
+    /// Counts a request against the node's rate for `step`, and returns whether it is within that rate.
+    pub(super) fn take_node_token(&self, kind: PaymentRequestKind) -> bool {
+        self.per_kind.as_ref().is_none_or(|buckets| buckets.take_token(&kind).is_ok())
+    }
+
+    /// Takes a token for a payment request, if the client has a bucket that is not empty.
+    pub(crate) fn take_client_token(
+        &self,
+        client: Option<IpAddr>,
+        headers: &HeaderMap,
+    ) -> Option<PriorityToken> {
+        let (key, now) = (self.bucket_key(client, headers)?, self.started_at.elapsed());
+        self.full_at_by_client.update(key, |full_at| match full_at_after_taking(full_at, now) {
+            Some(full_at) => (Some(PriorityToken(key)), full_at.into()),
+            None => (None, full_at.unwrap_or_default()),
+        })
+    }
+
+    /// Returns the token to its bucket, unless `status` is a client error.
+    pub(crate) fn return_client_token(&self, token: &PriorityToken, status: StatusCode) {
+        if !status.is_client_error() {
+            let refund =
+                |full_at: Option<Nanos>| full_at.unwrap_or_default().saturating_sub(REFILL_PERIOD.into());
+            self.full_at_by_client.update(token.0, |full_at| ((), refund(full_at)));
+        }
+    }
+
+    /// Returns the key of the caller's bucket, or `None` for a service token that names no buyer. If all
+    /// requests of a shop's backend shared a bucket, a few failures would take the priority from every buyer.
+    fn bucket_key(&self, client: Option<IpAddr>, headers: &HeaderMap) -> Option<HashedKey> {
+        match (client, headers.get("buyer-id")) {
+            (Some(client), _) => Some(self.hasher.hash_key(&client)),
+            (None, Some(buyer)) => Some(self.hasher.hash_key(buyer)),
+            (None, None) if self.api_tokens.role_from_headers(headers) >= Some(Role::Service) => None,
+            // A JWT stands for its buyer. Callers without credentials share a bucket.
+            (None, None) => Some(self.hasher.hash_key(&headers.get(AUTHORIZATION))),
+        }
+    }
+}
+
+/// Returns the time at which a bucket is full again after one more token is taken, or `None` if it is empty.
+fn full_at_after_taking(full_at: Option<Nanos>, now: Duration) -> Option<Duration> {
+    let full_at = full_at.map_or(now, Duration::from).max(now) + REFILL_PERIOD;
+    (full_at <= now + BUCKET_CAPACITY * REFILL_PERIOD).then_some(full_at)
+}

@@ -1,0 +1,148 @@
+//! The operator routes that manage a product group's queue and set its access mode, which is how buyers get
+//! units: `open`, `queue` or `draw` (lottery).
+
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::Response;
+use engine::waiting_lists::{WaitingListCommand, WaitingListName};
+use engine::{BuyerId, Command, GroupId, ProductId, Query, ShardResponse};
+use utoipa::openapi::Response as OpenApiResponse;
+
+use super::groups::{explain_group_not_found, reject_preconditions};
+use super::route_table::{RouteCategory, RouteTable};
+use super::waiting_list_entries;
+use crate::api_request::ApiRequest;
+use crate::backend::BackendServices;
+use crate::body::{AdmissionBody, QueuePatchBody, SaleModeBody};
+use crate::context::HandlerContext;
+use crate::identity::Role;
+use crate::openapi::{AuthRequirement, delete, get, patch, post, put};
+use crate::path_id::{PathId, PathIds};
+use crate::problem::{ErrorCode, Problem};
+use crate::responses::{self, json_response};
+use crate::view::AccessModeJson;
+
+const PATH: &str = "/v1/groups/{group}/access";
+/// Body size limit for admitting buyers. It fits 1,000 of the longest buyer ids, even if every character is
+/// escaped with a backslash.
+const ADMISSIONS_BODY_BYTES_MAX: usize = 512 * 1024;
+
+pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
+    get(PATH, "get_access", "Retrieve a group's access mode")
+        .requires_auth(AuthRequirement::Role(Role::Viewer))
+        .json_response::<AccessModeJson<'_>>(200, "Returns the mode, and the state of the queue or draw.")
+        .register(table, RouteCategory::Operator, get_access_mode);
+    put(PATH, "put_access", "Set a group's access mode")
+        .requires_auth(AuthRequirement::Role(Role::Admin))
+        .description(
+            "Repeating the request changes nothing. Buyers keep their places and entries if only the settings \
+             change. A change that would discard waiting buyers requires `force`: another mode, a future \
+             `opens_at` for a queue or draw that has opened, or another `closes_at` or round for a draw.",
+        )
+        .request_body::<SaleModeBody>()
+        .json_response::<AccessModeJson<'_>>(200, "Returns the new mode and settings.")
+        .error_codes(&[ErrorCode::Conflict, ErrorCode::BuyersWaiting])
+        .register(table, RouteCategory::Operator, set_access_mode);
+    patch(PATH, "update_queue", "Change a queue's settings")
+        .requires_auth(AuthRequirement::Role(Role::Admin))
+        .request_body::<QueuePatchBody>()
+        .json_response::<AccessModeJson<'_>>(200, "Returns the new settings.")
+        .error_codes(&[ErrorCode::Conflict])
+        .register(table, RouteCategory::Operator, update_queue);
+    post("/v1/groups/{group}/queue/admissions", "admit_buyers", "Admit buyers without waiting")
+        .requires_auth(AuthRequirement::Role(Role::Admin))
+        .description(
+            "Admits the buyers now, also before the queue opens and whether or not they have joined. These \
+             admissions do not count against `max_active` or `admit_per_minute`.",
+        )
+        .request_body::<AdmissionBody>()
+        .json_response::<AccessModeJson<'_>>(200, "The buyers are admitted.")
+        .error_codes(&[ErrorCode::Conflict, ErrorCode::QueueFull])
+        .register(table, RouteCategory::Operator, admit_buyers);
+    delete("/v1/groups/{group}/queue/buyers/{buyer_id}", "remove_from_queue", "Remove a buyer from a queue")
+        .requires_auth(AuthRequirement::Role(Role::Admin))
+        .description("Ends the buyer's place or admission. The buyer can join again, at the back.")
+        .response(204, OpenApiResponse::new("The buyer is removed."))
+        .error_codes(&[ErrorCode::Conflict])
+        .register(table, RouteCategory::Operator, remove_buyer);
+}
+
+/// Returns a group's mode, read linearizably.
+async fn get_access_mode<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
+    PathId(group): PathId<GroupId>,
+    call: ApiRequest,
+) -> Result<Response, Problem> {
+    context.authenticator.authorize_role(&call.headers, Role::Viewer)?;
+    let shard = context.shard_of(&ProductId::from(&group));
+    access_mode_response(context.query(shard, Query::WaitingLists(group), call.deadline).await)
+}
+
+async fn set_access_mode<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
+    PathId(group): PathId<GroupId>,
+    mut call: ApiRequest,
+) -> Result<Response, Problem> {
+    let (mode, force) = call.parse_body::<SaleModeBody>().await?.validate(context.backend.waiting_lists())?;
+    submit_access_command(
+        &context,
+        &group,
+        call,
+        WaitingListCommand::SetMode { group: group.clone(), mode, force },
+    )
+    .await
+}
+
+async fn update_queue<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
+    PathId(group): PathId<GroupId>,
+    mut call: ApiRequest,
+) -> Result<Response, Problem> {
+    let patch = call.parse_body::<QueuePatchBody>().await?.validate()?;
+    submit_access_command(&context, &group, call, WaitingListCommand::ChangeQueue(group.clone(), patch)).await
+}
+
+async fn admit_buyers<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
+    PathId(group): PathId<GroupId>,
+    mut call: ApiRequest,
+) -> Result<Response, Problem> {
+    if context.authenticator.authorize_role(&call.headers, Role::Admin).is_ok() {
+        call.raise_body_limit(ADMISSIONS_BODY_BYTES_MAX);
+    }
+    let (buyers, expires_at) = call.parse_body::<AdmissionBody>().await?.validate()?;
+    submit_access_command(
+        &context,
+        &group,
+        call,
+        WaitingListCommand::Admit { group: group.clone(), buyers, expires_at },
+    )
+    .await
+}
+
+async fn remove_buyer<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
+    PathIds(group, buyer): PathIds<GroupId, BuyerId>,
+    call: ApiRequest,
+) -> Result<Response, Problem> {
+    context.authenticator.authorize_role(&call.headers, Role::Admin)?;
+    waiting_list_entries::remove_entry(&context, WaitingListName::Queue(group), buyer, call.deadline).await
+}
+
+async fn submit_access_command<P: BackendServices>(
+    context: &HandlerContext<P>,
+    group: &GroupId,
+    call: ApiRequest,
+    command: WaitingListCommand,
+) -> Result<Response, Problem> {
+    reject_preconditions(&call.headers)?;
+    context.authenticator.authorize_role(&call.headers, Role::Admin)?;
+    let shard = context.shard_of(&ProductId::from(group));
+    let result = context.submit(shard, Command::WaitingList(Box::new(command)), None, call.deadline).await;
+    access_mode_response(result.map(|output| output.response))
+}
+
+fn access_mode_response(result: Result<ShardResponse, Problem>) -> Result<Response, Problem> {
+    let access = responses::expect_access(result.map_err(explain_group_not_found)?)?;
+    Ok(json_response(StatusCode::OK, &AccessModeJson::from(&*access)))
+}

@@ -1,0 +1,161 @@
+//! The hosted sale page, its public data, and the contact details that buyers enter on it.
+
+use std::time::Instant;
+
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+use engine::view::{ReservationStatus, ReservationView};
+use engine::{BuyerId, Command, EditReservation, GroupId, MetadataPatch, Query, ReservationId};
+use utoipa::openapi::{Content, Object, ResponseBuilder, Type};
+
+use super::attempts::AdmittedAttempt;
+use super::route_table::{RouteCategory, RouteTable};
+use crate::api_request::ApiRequest;
+use crate::backend::BackendServices;
+use crate::body::ContactBody;
+use crate::context::HandlerContext;
+use crate::openapi::{AuthRequirement, ResponseObject, get, put};
+use crate::path_id::PathId;
+use crate::problem::{ErrorCode, Problem};
+use crate::responses::{self, CACHE_FOR_A_SECOND, cacheable_json_response};
+use crate::stream_ticket::ResponseAudience;
+use crate::view::{ReservationJson, SalePageJson, SalePageStockJson};
+
+pub(super) fn declare_routes<P: BackendServices>(table: &mut RouteTable<P>) {
+    let not_found = ResponseBuilder::new()
+        .description("Returns the same page, which tells the buyer that there is no such sale.")
+        .content("text/html", Content::new(Some(Object::with_type(Type::String))));
+    get("/shop/{group}", "get_sale_page_html", "Open a group's sale page")
+        .description("Link buyers to `/shop/GROUP#token=JWT`.")
+        .raw_response("text/html", "Returns an HTML page.")
+        .response(404, not_found.build())
+        .register(table, RouteCategory::Shop, get_sale_page);
+    get("/v1/shop/{group}", "get_sale_page", "Retrieve a sale page's settings and products")
+        .description("The response is the same for every client, and a CDN can cache it for a second.")
+        .json_response::<SalePageJson<'_>>(
+            200,
+            "Returns the settings, and up to 500 products that are not archived.",
+        )
+        .error_codes(&[ErrorCode::Unavailable])
+        .register(table, RouteCategory::Shop, get_catalog);
+    get("/v1/shop/{group}/stock", "get_sale_page_stock", "Retrieve a sale page's stock")
+        .description(
+            "The response is the same for every client, and a CDN can cache it for a second. Retrieve the \
+             products again when an `id` or `revision` changes.",
+        )
+        .json_response::<SalePageStockJson<'_>>(
+            200,
+            "Returns the stock, which can be about a second out of date.",
+        )
+        .error_codes(&[ErrorCode::Unavailable])
+        .register(table, RouteCategory::Shop, get_stock);
+    put("/v1/reservations/{id}/contact", "put_contact", "Set a reservation's contact details")
+        .requires_auth(AuthRequirement::Buyer)
+        .description(
+            "Stores the fields as the `metadata` keys of the same names, and keeps the other keys. The \
+             reservation must be `held`, have no `charges` and belong to a group with a sale page. The \
+             product's `buyer_can_edit` does not apply.",
+        )
+        .request_body::<ContactBody>()
+        .json_response::<ReservationJson<'_>>(200, "Returns the reservation.")
+        .error_codes(&[ErrorCode::Conflict, ErrorCode::ReservationExpired])
+        .register(table, RouteCategory::Shop, put_contact);
+}
+
+impl ResponseObject for SalePageJson<'_> {}
+impl ResponseObject for SalePageStockJson<'_> {}
+
+/// Returns the sale page, even after an error. The page's script explains the error to the buyer, and retries
+/// if that can help.
+async fn get_sale_page<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
+    group: Result<PathId<GroupId>, Problem>,
+    call: ApiRequest,
+) -> Response {
+    let is_missing = match group {
+        Ok(PathId(group)) => context
+            .sale_page_data(&group, call.deadline)
+            .await
+            .is_err_and(|problem| problem.code() == ErrorCode::NotFound),
+        Err(_) => true,
+    };
+    let status = if is_missing { StatusCode::NOT_FOUND } else { StatusCode::OK };
+    (status, context.sale_page.page.clone()).into_response()
+}
+
+async fn get_catalog<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
+    PathId(group): PathId<GroupId>,
+    call: ApiRequest,
+) -> Result<Response, Problem> {
+    Ok(cacheable_json_response(
+        context.sale_page_data(&group, call.deadline).await?.catalog_json.clone(),
+        CACHE_FOR_A_SECOND,
+    ))
+}
+
+async fn get_stock<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
+    PathId(group): PathId<GroupId>,
+    call: ApiRequest,
+) -> Result<Response, Problem> {
+    Ok(cacheable_json_response(
+        context.sale_page_data(&group, call.deadline).await?.stock_json.clone(),
+        CACHE_FOR_A_SECOND,
+    ))
+}
+
+async fn put_contact<P: BackendServices>(
+    State(context): State<HandlerContext<P>>,
+    PathId(reservation): PathId<ReservationId>,
+    mut call: ApiRequest,
+) -> Result<Response, Problem> {
+    let form = call.parse_body::<ContactBody>().await?;
+    let contact =
+        form.validate(context.sale_page.config().map(|config| config.profile.contact).unwrap_or_default())?;
+    let buyer = context.authenticator.authorize_buyer(&call.headers)?;
+    context.sale_page.config()?;
+    let shard = context.check_shard_exists(reservation.shard())?;
+    let admission = AdmittedAttempt::admit_without_shedding(&context, shard, Some(&buyer), call.client_ip)?;
+    let hold = store_contact(&context, reservation, buyer, contact, call.deadline).await;
+    let respond = |hold: Box<_>| {
+        responses::reservation_response(
+            StatusCode::OK,
+            &hold,
+            ResponseAudience::Buyer,
+            &context.stream_url_signer(),
+        )
+    };
+    Ok(admission.respond_with_quota_headers(hold.map(respond)))
+}
+
+/// Stores contact details in a reservation's metadata. It reads the reservation first, to learn its group and
+/// to detect a retry that changes nothing. Such a retry must succeed even after the shop has set `charges`
+/// (such as shipping), which blocks further edits by the buyer.
+async fn store_contact<P: BackendServices>(
+    context: &HandlerContext<P>,
+    reservation: ReservationId,
+    buyer: BuyerId,
+    contact: MetadataPatch,
+    deadline: Instant,
+) -> Result<Box<ReservationView>, Problem> {
+    let (shard, buyer) = (reservation.shard(), Some(buyer));
+    let query = Query::Reservation(reservation, buyer.clone());
+    let hold = responses::expect_reservation(context.query(shard, query, deadline).await?)?;
+    context.sale_page.check_group_has_page(hold.product.group())?;
+    let is_unchanged = contact.apply(&hold.metadata.0).is_ok_and(|metadata| metadata == hold.metadata.0);
+    if is_unchanged && hold.status == ReservationStatus::Held {
+        return Ok(hold);
+    }
+    let edit = EditReservation {
+        reservation,
+        buyer,
+        metadata: Some(contact),
+        is_from_buyer: true,
+        is_contact_details: true,
+        ..EditReservation::default()
+    };
+    let output = context.submit(shard, Command::EditReservation(Box::new(edit)), None, deadline).await?;
+    responses::expect_reservation(output.response)
+}

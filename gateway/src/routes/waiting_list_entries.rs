@@ -1,0 +1,169 @@
+//! Joining and leaving a list: a queue, a waitlist or a draw (lottery). The buyer routes of all three share
+//! these steps. The commands have no idempotency key, because a buyer has at most one entry in each list.
+
+use std::time::Instant;
+
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::Response;
+use engine::waiting_lists::{EntryStatus, EntryView, JoinRequest, WaitingListCommand, WaitingListName};
+use engine::{BuyerId, Command, ProductId, Query, ShardId, ShardResponse};
+use serde::Serialize;
+
+use super::attempts::{self, AdmittedAttempt};
+use super::groups::explain_group_not_found;
+use crate::api_request::ApiRequest;
+use crate::backend::BackendServices;
+use crate::backend_api::Inventory;
+use crate::challenge::{ChallengeEnforcer, ChallengeScope};
+use crate::context::{HandlerContext, with_deadline};
+use crate::idempotency::IdempotencyKey;
+use crate::openapi::{ApiOperation, AuthRequirement, post};
+use crate::problem::{ErrorCode, Problem};
+use crate::responses::{self, json_response};
+
+/// Starts the OpenAPI description of a route that adds the buyer to a list.
+pub(super) fn join_operation(path: &'static str, id: &'static str, summary: &'static str) -> ApiOperation {
+    let errors =
+        [ErrorCode::ChallengeRequired, ErrorCode::SaleEnded, ErrorCode::Conflict, ErrorCode::QueueFull];
+    post(path, id, summary)
+        .requires_auth(AuthRequirement::Buyer)
+        .parameters([attempts::challenge_solution_header()])
+        .error_codes(&errors)
+}
+
+pub(super) fn shard_of_list<P: BackendServices>(
+    context: &HandlerContext<P>,
+    list: &WaitingListName,
+) -> ShardId {
+    match list {
+        WaitingListName::Queue(group) | WaitingListName::Draw(group) => {
+            context.shard_of(&ProductId::from(group))
+        }
+        WaitingListName::Waitlist(product) => context.shard_of(product),
+    }
+}
+
+/// A request to join that has passed the same rate limits and load checks as a reservation request.
+pub(super) struct AdmittedJoin<'c, P> {
+    context: &'c HandlerContext<P>,
+    /// An authentication error is returned only after the body is validated.
+    buyer: Result<BuyerId, Problem>,
+    admission: AdmittedAttempt<'c>,
+}
+
+impl<'c, P: BackendServices> AdmittedJoin<'c, P> {
+    pub(super) fn admit(
+        context: &'c HandlerContext<P>,
+        shard: ShardId,
+        call: &ApiRequest,
+    ) -> Result<AdmittedJoin<'c, P>, Problem> {
+        let buyer = context.authenticator.authorize_buyer(&call.headers);
+        let admission = AdmittedAttempt::admit(context, shard, buyer.as_ref().ok(), call.client_ip)?;
+        Ok(AdmittedJoin { context, buyer, admission })
+    }
+
+    /// Submits the validated `request`, and passes the resulting entry to `render` to build the response.
+    pub(super) async fn submit_and_respond(
+        self,
+        request: Result<JoinRequest, Problem>,
+        call: &mut ApiRequest,
+        render: impl FnOnce(&EntryView) -> Result<Response, Problem>,
+    ) -> Response {
+        let AdmittedJoin { context, buyer, admission } = self;
+        let entry = match (request, buyer) {
+            (Ok(request), Ok(buyer)) => {
+                submit_join(context, &admission, buyer, request, &call.headers, call.deadline).await
+            }
+            (Err(problem), _) | (_, Err(problem)) => Err(problem),
+        };
+        admission.respond_with_quota_headers(entry.and_then(|entry| render(&entry)))
+    }
+}
+
+async fn submit_join<P: BackendServices>(
+    context: &HandlerContext<P>,
+    admission: &AdmittedAttempt<'_>,
+    buyer: BuyerId,
+    request: JoinRequest,
+    headers: &HeaderMap,
+    deadline: Instant,
+) -> Result<Box<EntryView>, Problem> {
+    let (shard, inventory) = (admission.shard, context.backend.inventory());
+    let (route, subject) = match &request {
+        JoinRequest::Queue(group) => ("queue", ProductId::from(group)),
+        JoinRequest::Waitlist { product, .. } => ("waitlist", product.clone()),
+        JoinRequest::Draw { product, .. } => ("draw", product.clone()),
+    };
+    if context.challenge_enforcer.is_required(&subject, admission.suspicion_level) {
+        // A buyer who already has a place in the queue, and reloads the page, need not solve another
+        // challenge.
+        if let JoinRequest::Queue(group) = &request
+            && !ChallengeEnforcer::has_solution(headers)
+        {
+            let query = Query::Entry(WaitingListName::Queue(group.clone()), buyer.clone());
+            let local_lookup =
+                Box::pin(with_deadline(deadline, context.backend.waiting_lists().local_query(shard, query)));
+            if let Some(Ok(ShardResponse::Entry(place))) = local_lookup.await.flatten()
+                && place.status != EntryStatus::Expired
+            {
+                return Ok(place);
+            }
+        }
+        let key = IdempotencyKey::derive_for_request("join", None);
+        let scope = ChallengeScope { route, buyer: &buyer, product: &subject, key: &key };
+        // Boxed, so that this future does not enlarge the future of joins that need no challenge.
+        Box::pin(context.challenge_enforcer.enforce_on_join(
+            inventory,
+            headers,
+            scope,
+            admission.suspicion_level,
+        ))
+        .await?;
+    }
+    let is_queue = matches!(request, JoinRequest::Queue(_));
+    let _permit = context.limiter.acquire_shard_permit(shard, || inventory.queue_delay(shard))?;
+    let command = Command::WaitingList(Box::new(WaitingListCommand::Join(buyer, request)));
+    let result = context.submit(shard, command, None, deadline).await;
+    let output = if is_queue { result.map_err(explain_group_not_found) } else { result }?;
+    responses::expect_entry(output.response)
+}
+
+/// Removes the calling buyer's entry from `list`.
+pub(super) async fn remove_own_entry<P: BackendServices>(
+    context: &HandlerContext<P>,
+    list: WaitingListName,
+    call: ApiRequest,
+) -> Result<Response, Problem> {
+    let buyer = context.authenticator.authorize_buyer(&call.headers)?;
+    remove_entry(context, list, buyer, call.deadline).await
+}
+
+pub(super) async fn remove_entry<P: BackendServices>(
+    context: &HandlerContext<P>,
+    list: WaitingListName,
+    buyer: BuyerId,
+    deadline: Instant,
+) -> Result<Response, Problem> {
+    let shard = shard_of_list(context, &list);
+    let command = Command::WaitingList(Box::new(WaitingListCommand::Leave(buyer, list)));
+    context.submit(shard, command, None, deadline).await.map_err(explain_entry_not_found)?;
+    Ok(responses::no_content())
+}
+
+/// Returns 200 with the JSON of an entry. `None` means that the entry belongs to another kind of list.
+pub(super) fn entry_response(entry: Option<impl Serialize>) -> Result<Response, Problem> {
+    entry.map(|entry| json_response(StatusCode::OK, &entry)).ok_or_else(|| {
+        tracing::error!("engine returned an entry of another kind of list");
+        Problem::internal()
+    })
+}
+
+pub(super) fn explain_entry_not_found(problem: Problem) -> Problem {
+    match problem.code() {
+        ErrorCode::NotFound => problem.with_detail(
+            "the buyer has no place or entry here, or the group or product does not exist; check the path \
+             and the buyer's id, and that the buyer has joined with POST",
+        ),
+        _ => problem,
+    }
+}

@@ -1,0 +1,128 @@
+//! The settings of the hosted sale page, and the content security policy that follows from them.
+
+use std::collections::BTreeSet;
+
+use engine::GroupId;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::html::ContentSecurityPolicy;
+
+/// Settings of the hosted sale page.
+#[derive(Clone, Debug, Default)]
+pub struct SalePageConfig {
+    /// The groups that have a page, or `None` for all.
+    pub groups: Option<BTreeSet<GroupId>>,
+    pub profile: ShopProfile,
+    /// `None` without a payment provider.
+    pub payment_form: Option<PaymentFormKind>,
+    /// `None` if challenges are proofs of work.
+    pub captcha: Option<CaptchaWidget>,
+}
+
+/// The shop's branding and links.
+#[derive(Clone, Debug, Default, Serialize, ToSchema)]
+pub struct ShopProfile {
+    #[schema(required)]
+    pub name: Option<String>,
+    #[schema(required)]
+    pub logo_url: Option<String>,
+    /// The accent color, as `#rrggbb`.
+    #[schema(required)]
+    pub color: Option<String>,
+    /// The page that signs a buyer in. It gets the query parameter `return_to`.
+    #[schema(required)]
+    pub login_url: Option<String>,
+    /// The page that collects an `external` payment. It gets the query parameters `reservation_id` and
+    /// `return_to`.
+    #[schema(required)]
+    pub checkout_url: Option<String>,
+    #[schema(inline)]
+    pub contact: ContactDetails,
+}
+
+/// The contact details that a buyer enters.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum ContactDetails {
+    /// A name, an email address and a postal address.
+    #[default]
+    Shipping,
+    Email,
+    None,
+}
+
+/// The form in which a buyer enters a card.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PaymentFormKind {
+    /// Stripe's Payment Element.
+    Stripe,
+    /// A list of the provider simulator's test cards.
+    TestCards,
+}
+
+/// The CAPTCHA widget that solves challenges.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct CaptchaWidget {
+    #[schema(inline)]
+    pub service: CaptchaService,
+    /// The action that the widget must report.
+    #[schema(required)]
+    pub action: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum CaptchaService {
+    Turnstile,
+    Hcaptcha,
+    Recaptcha,
+}
+
+/// Directives and the sources that a service requires in them.
+type CspSources = &'static [(&'static str, &'static [&'static str])];
+
+/// The sources that Stripe.js, 3-D Secure and Link require. The page does not use the Address Element, which
+/// needs Google Maps.
+const STRIPE_SOURCES: CspSources = &[
+    ("script-src", &["https://js.stripe.com", "https://*.js.stripe.com"]),
+    ("frame-src", &["https://js.stripe.com", "https://*.js.stripe.com", "https://hooks.stripe.com"]),
+    ("connect-src", &["https://api.stripe.com"]),
+    ("frame-src", STRIPE_LINK_HOSTS),
+    ("connect-src", STRIPE_LINK_HOSTS),
+];
+const STRIPE_LINK_HOSTS: &[&str] = &["https://link.com", "https://*.link.com"];
+const TURNSTILE_HOSTS: &[&str] = &["https://challenges.cloudflare.com"];
+const HCAPTCHA_HOSTS: &[&str] = &["https://hcaptcha.com", "https://*.hcaptcha.com"];
+const RECAPTCHA_URL: &str = "https://www.google.com/recaptcha/";
+
+impl CaptchaService {
+    fn csp_sources(self) -> CspSources {
+        match self {
+            CaptchaService::Turnstile => &[("script-src", TURNSTILE_HOSTS), ("frame-src", TURNSTILE_HOSTS)],
+            CaptchaService::Hcaptcha => &[
+                ("script-src", HCAPTCHA_HOSTS),
+                ("frame-src", HCAPTCHA_HOSTS),
+                ("style-src", HCAPTCHA_HOSTS),
+                ("connect-src", HCAPTCHA_HOSTS),
+            ],
+            CaptchaService::Recaptcha => &[
+                ("script-src", &[RECAPTCHA_URL, "https://www.gstatic.com/recaptcha/"]),
+                ("frame-src", &[RECAPTCHA_URL, "https://recaptcha.google.com/recaptcha/"]),
+                ("connect-src", &[RECAPTCHA_URL]),
+            ],
+        }
+    }
+}
+
+impl SalePageConfig {
+    /// Returns the page's policy, which allows only the outside services that are in use.
+    pub(super) fn content_security_policy(&self) -> ContentSecurityPolicy {
+        let payment = (self.payment_form == Some(PaymentFormKind::Stripe)).then_some(STRIPE_SOURCES);
+        let captcha = self.captcha.as_ref().map(|widget| widget.service.csp_sources());
+        let sources = payment.into_iter().chain(captcha).flatten();
+        sources.fold(ContentSecurityPolicy::default().allow_remote_images(), |csp, (directive, hosts)| {
+            csp.allow(directive, hosts)
+        })
+    }
+}

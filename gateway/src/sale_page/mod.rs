@@ -1,0 +1,184 @@
+//! The state behind the hosted sale page: its HTML, and a short-lived cache of each product group's public
+//! data. The page's polls have no rate limit, so the cache must limit each group to a few reads per second,
+//! however many buyers poll it.
+
+mod config;
+
+use std::collections::HashMap;
+use std::sync::{Arc, PoisonError, RwLock};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+pub use config::{
+    CaptchaService, CaptchaWidget, ContactDetails, PaymentFormKind, SalePageConfig, ShopProfile,
+};
+use engine::view::ProductView;
+use engine::waiting_lists::SaleModeKind;
+use engine::{GroupId, ProductFilter, ProductId, ProductStatus};
+
+use crate::assets::Assets;
+use crate::backend::BackendServices;
+use crate::backend_api::{Inventory, SubmitError};
+use crate::context::HandlerContext;
+use crate::html::{self, HtmlPage};
+use crate::json::to_json_bytes;
+use crate::problem::{ErrorCode, Problem};
+use crate::view::{SalePageJson, SalePageStockJson};
+
+/// The age at which a cached group is stale, so that the next request refreshes it. The page sets its clock
+/// from the cached response, so this is also the maximum error of that clock.
+const CACHE_TTL: Duration = Duration::from_millis(100);
+const CACHED_GROUPS_MAX: usize = 1_024;
+/// Maximum number of products on a page.
+const PAGE_PRODUCTS_MAX: usize = 500;
+/// Maximum number of products to read when looking for a page's products, which exclude archived products.
+const PRODUCTS_READ_MAX: usize = 10 * PAGE_PRODUCTS_MAX;
+
+pub(crate) struct SalePageState {
+    /// `None` if the sale page is off.
+    config: Option<SalePageConfig>,
+    /// The HTML page. It is the same for every group, because its script reads the group from the URL.
+    pub(crate) page: HtmlPage,
+    /// Contains only groups that exist.
+    data_by_group: RwLock<HashMap<GroupId, Arc<SalePageData>>>,
+}
+
+/// A group's public response bodies.
+pub(crate) struct SalePageData {
+    pub(crate) catalog_json: Bytes,
+    pub(crate) stock_json: Bytes,
+    /// The id and revision of each product in `catalog`.
+    revisions: Vec<(ProductId, u64)>,
+    read_at: tokio::time::Instant,
+}
+
+impl SalePageState {
+    pub(crate) fn new(config: Option<SalePageConfig>, assets: &Assets) -> SalePageState {
+        let title = config.as_ref().and_then(|config| config.profile.name.as_deref()).unwrap_or("Sale");
+        let csp = config.as_ref().map(SalePageConfig::content_security_policy).unwrap_or_default();
+        SalePageState {
+            page: html::render_app_shell(assets, title, "shop", &csp),
+            config,
+            data_by_group: RwLock::default(),
+        }
+    }
+
+    /// Returns the settings, or `not_found` if the sale page is off.
+    pub(crate) fn config(&self) -> Result<&SalePageConfig, Problem> {
+        let detail = "the sale page is off; set `shop.enabled = true` in the configuration";
+        self.config.as_ref().ok_or_else(|| Problem::not_found().with_detail(detail))
+    }
+
+    /// Returns `not_found` unless the settings give `group` a page.
+    pub(crate) fn check_group_has_page(&self, group: &str) -> Result<(), Problem> {
+        let groups = self.config()?.groups.as_ref();
+        let is_listed =
+            groups.is_none_or(|groups| group.parse().is_ok_and(|id: GroupId| groups.contains(&id)));
+        if is_listed { Ok(()) } else { Err(no_sale_page_problem()) }
+    }
+
+    fn cached(&self, group: &GroupId) -> Option<Arc<SalePageData>> {
+        self.data_by_group.read().unwrap_or_else(PoisonError::into_inner).get(group).cloned()
+    }
+
+    fn store(&self, group: &GroupId, sale: SalePageData) -> Arc<SalePageData> {
+        let (sale, mut sales) =
+            (Arc::new(sale), self.data_by_group.write().unwrap_or_else(PoisonError::into_inner));
+        // Entries expire so soon that choosing which ones to keep would gain nothing.
+        if sales.len() >= CACHED_GROUPS_MAX {
+            sales.clear();
+        }
+        sales.insert(group.clone(), Arc::clone(&sale));
+        sale
+    }
+}
+
+/// Returns the error for a group without a sale page. The error is the same for every cause, so that it does
+/// not reveal whether an unlisted group exists.
+fn no_sale_page_problem() -> Problem {
+    Problem::not_found().with_detail(
+        "this group has no sale page; it needs a product that is not archived, and an entry in `shop.groups` \
+         if that is set",
+    )
+}
+
+impl SalePageData {
+    fn is_fresh(&self) -> bool {
+        self.read_at.elapsed() < CACHE_TTL
+    }
+}
+
+impl<P: BackendServices> HandlerContext<P> {
+    /// Returns the data of a group's page, which can be about a second out of date.
+    pub(crate) async fn sale_page_data(
+        &self,
+        group: &GroupId,
+        deadline: Instant,
+    ) -> Result<Arc<SalePageData>, Problem> {
+        // A group whose products are all archived is cached too, because open pages keep polling it.
+        let sale = self.get_or_refresh_page_data(group, deadline).await?;
+        if sale.revisions.is_empty() { Err(no_sale_page_problem()) } else { Ok(sale) }
+    }
+
+    async fn get_or_refresh_page_data(
+        &self,
+        group: &GroupId,
+        deadline: Instant,
+    ) -> Result<Arc<SalePageData>, Problem> {
+        if let Some(sale) = self.sale_page.cached(group).filter(|sale| sale.is_fresh()) {
+            return Ok(sale);
+        }
+        self.sale_page.check_group_has_page(group)?;
+        // Boxed, so that the future of a cache hit stays small.
+        let access = Box::pin(self.public_group_status(group, deadline)).await;
+        let is_unknown = |problem: &Problem| problem.code() == ErrorCode::NotFound;
+        let mode = access
+            .map_err(|problem| if is_unknown(&problem) { no_sale_page_problem() } else { problem })?
+            .mode;
+        // Another request may have read the group during the wait.
+        match self.sale_page.cached(group) {
+            Some(sale) if sale.is_fresh() => Ok(sale),
+            old => Ok(self.sale_page.store(group, self.build_page_data(group, mode, old.as_deref())?)),
+        }
+    }
+
+    fn build_page_data(
+        &self,
+        group: &GroupId,
+        mode: SaleModeKind,
+        old: Option<&SalePageData>,
+    ) -> Result<SalePageData, Problem> {
+        let products = self.products_on_page(group)?;
+        let revisions: Vec<_> =
+            products.iter().map(|product| (product.id.clone(), product.revision)).collect();
+        // Reuse the serialized catalog if no product has changed. Descriptions can be long, and they rarely
+        // change.
+        let catalog = match old.filter(|old| old.revisions == revisions) {
+            Some(old) => Ok(old.catalog_json.clone()),
+            None => {
+                let buyer_auth = self.authenticator.buyer_auth();
+                to_json_bytes(&SalePageJson::new(group, self.sale_page.config()?, buyer_auth, &products))
+            }
+        };
+        Ok(SalePageData {
+            catalog_json: catalog.map_err(|_| Problem::internal())?,
+            stock_json: to_json_bytes(&SalePageStockJson::new(mode, &products))
+                .map_err(|_| Problem::internal())?,
+            revisions,
+            read_at: tokio::time::Instant::now(),
+        })
+    }
+
+    /// Returns the products of a group that is known to exist.
+    fn products_on_page(&self, group: &GroupId) -> Result<Vec<Arc<ProductView>>, Problem> {
+        let filter = ProductFilter { sku: None, group: Some(group.clone()) };
+        let mut products = self.backend.inventory().cached_products(&filter, None, PRODUCTS_READ_MAX);
+        // The leader knows the group, so this node is behind.
+        if products.is_empty() {
+            return Err(SubmitError::Unavailable.into());
+        }
+        products.retain(|product| product.status != ProductStatus::Archived);
+        products.truncate(PAGE_PRODUCTS_MAX);
+        Ok(products)
+    }
+}

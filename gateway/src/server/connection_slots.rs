@@ -1,0 +1,158 @@
+//! The connection limit of a listener. Each open connection uses one slot of the limit.
+//!
+//! Below the limit, no connection is closed early. At the limit, a new client waits in a short queue and gets the
+//! slot of a connection that is evicted for it. While that queue is full, the listener accepts nothing, and further
+//! clients wait in the kernel's backlog, where they cost no CPU time.
+//!
+//! A client spends [`DISPLACE_AFTER`] in the queue before it displaces a busy connection. The queue's length
+//! therefore bounds the rate of reconnects, to about 1,000 per second, even if every client that is closed or
+//! refused reconnects at once.
+//!
+//! If nothing can be evicted, each client would take a second to leave the queue, and the backlog would take
+//! many seconds to drain. Therefore, while more clients time out than get a slot, the newer half of the queue
+//! is refused at every [`ADVANCE_INTERVAL`]. That refuses up to about 5,000 clients per second.
+
+use std::collections::VecDeque;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::net::TcpStream;
+use tokio::time::Instant;
+
+use super::eviction::{ConnectionActivity, Evictor};
+use crate::limits::ClientPermit;
+
+/// Maximum number of waiting clients. Their sockets count against the file descriptors that the node
+/// reserves.
+const WAITING_CLIENTS_MAX: usize = 256;
+/// Time after which an idle connection is evicted for a new client without delay. Its client is unlikely to
+/// reconnect at once, so these evictions need no rate limit.
+const EVICT_IDLE_AFTER: Duration = Duration::from_secs(2);
+/// Like [`EVICT_IDLE_AFTER`], for the connection of a buyer who has a reservation and may be typing card details.
+const EVICT_RESERVATION_HOLDER_AFTER: Duration = Duration::from_secs(60);
+/// Time that a waiting client spends in [`WaitStage::New`], and again in [`WaitStage::Displacing`].
+const DISPLACE_AFTER: Duration = Duration::from_millis(250);
+/// Time that a waiting client spends in [`WaitStage::Urgent`] before it is refused. It allows for the round trip
+/// that closing an HTTP/2 connection takes.
+const REFUSE_AFTER: Duration = Duration::from_millis(500);
+/// Interval at which to call [`ConnectionSlots::advance_stages`] while clients wait.
+pub(super) const ADVANCE_INTERVAL: Duration = Duration::from_millis(25);
+
+/// An accepted connection that is within its client's limits.
+pub(super) struct AcceptedClient {
+    pub(super) stream: TcpStream,
+    pub(super) peer: IpAddr,
+    pub(super) permit: ClientPermit,
+}
+
+/// The stage of a client's wait, which determines the connections that may be evicted for it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum WaitStage {
+    /// May evict a connection that has been idle for [`EVICT_IDLE_AFTER`].
+    New,
+    /// May evict the next connection that gets an error response.
+    Displacing,
+    /// May evict the next connection that gets any response, or a connection that has been idle for
+    /// [`DISPLACE_AFTER`].
+    Urgent,
+}
+
+struct WaitingClient {
+    client: AcceptedClient,
+    stage: WaitStage,
+    stage_ends_at: Instant,
+}
+
+/// Assigns a listener's connection slots to clients, in order of arrival.
+pub(super) struct ConnectionSlots {
+    connections_max: usize,
+    waiting: VecDeque<WaitingClient>,
+    /// The number of clients that recently timed out in the queue, minus the number that got a slot.
+    excess_timeouts: usize,
+    evictor: Evictor,
+}
+
+impl ConnectionSlots {
+    pub(super) fn new(connections_max: usize) -> ConnectionSlots {
+        ConnectionSlots {
+            connections_max,
+            waiting: VecDeque::new(),
+            excess_timeouts: 0,
+            evictor: Evictor::default(),
+        }
+    }
+
+    pub(super) fn has_waiting_clients(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
+    /// Returns whether another client may wait.
+    pub(super) fn has_queue_capacity(&self) -> bool {
+        self.waiting.len() < self.waiting_max()
+    }
+
+    /// Returns the capacity of the queue. A low connection limit shortens the queue, because that limit may
+    /// be due to a low open file limit.
+    fn waiting_max(&self) -> usize {
+        (self.connections_max / 4).clamp(1, WAITING_CLIENTS_MAX)
+    }
+
+    /// Queues `client` for [`ConnectionSlots::admit_next`]. `open_count` is the number of slots in use.
+    pub(super) fn push(&mut self, client: AcceptedClient, open_count: usize) {
+        if open_count + self.waiting.len() >= self.connections_max {
+            self.evictor.evict_idle(EVICT_IDLE_AFTER, EVICT_RESERVATION_HOLDER_AFTER);
+        }
+        let stage_ends_at = Instant::now() + DISPLACE_AFTER;
+        self.waiting.push_back(WaitingClient { client, stage: WaitStage::New, stage_ends_at });
+    }
+
+    /// Returns the client that has waited longest, if a slot is free.
+    pub(super) fn admit_next(
+        &mut self,
+        open_count: usize,
+    ) -> Option<(AcceptedClient, Arc<ConnectionActivity>)> {
+        let WaitingClient { client, stage, .. } =
+            self.waiting.pop_front_if(|_| open_count < self.connections_max)?;
+        self.excess_timeouts =
+            if self.has_waiting_clients() { self.excess_timeouts.saturating_sub(1) } else { 0 };
+        if stage != WaitStage::New {
+            self.cap_close_requests();
+        }
+        Some((client, self.evictor.track(open_count)))
+    }
+
+    /// Moves waiting clients to their next stage, and returns those to refuse.
+    pub(super) fn advance_stages(&mut self) -> Vec<AcceptedClient> {
+        let now = Instant::now();
+        let is_expired =
+            |waiting: &mut WaitingClient| waiting.stage == WaitStage::Urgent && waiting.stage_ends_at <= now;
+        let expired = std::iter::from_fn(|| self.waiting.pop_front_if(is_expired));
+        let mut refused: Vec<_> = expired.map(|waiting| waiting.client).collect();
+        self.excess_timeouts = (self.excess_timeouts + refused.len()).min(self.waiting_max());
+        if self.excess_timeouts > 0 {
+            // The older half keeps waiting, so that it can still evict a connection.
+            let kept_count = self.waiting_max().div_ceil(2).min(self.waiting.len());
+            refused.extend(self.waiting.drain(kept_count..).map(|waiting| waiting.client));
+        }
+        // Each stage is timed from its own start, so that no stage is skipped if this thread stalls.
+        for waiting in self.waiting.iter_mut().filter(|waiting| waiting.stage_ends_at <= now) {
+            (waiting.stage, waiting.stage_ends_at) = if waiting.stage == WaitStage::New {
+                self.evictor.request_busy_close();
+                (WaitStage::Displacing, now + DISPLACE_AFTER)
+            } else {
+                self.evictor.evict_idle(DISPLACE_AFTER, DISPLACE_AFTER);
+                (WaitStage::Urgent, now + REFUSE_AFTER)
+            };
+        }
+        self.cap_close_requests();
+        refused
+    }
+
+    /// Ensures that no busy connection closes for a client that no longer waits.
+    fn cap_close_requests(&self) {
+        let displacing_count = self.waiting.partition_point(|waiting| waiting.stage != WaitStage::New);
+        let is_urgent = self.waiting.front().is_some_and(|waiting| waiting.stage == WaitStage::Urgent);
+        self.evictor.cap_close_requests(displacing_count, is_urgent);
+    }
+}

@@ -1,0 +1,283 @@
+//! Signed tickets that authorize opening a server-sent event stream. Browsers need them because `EventSource`
+//! cannot send headers.
+
+use std::fmt::Write;
+use std::sync::OnceLock;
+
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use engine::view::{ProductView, ReservationView};
+use engine::{BuyerId, LogDuration, LogTime, ProductId, ReservationId, ShardId};
+use ring::hmac;
+use subtle::ConstantTimeEq;
+use uuid::Uuid;
+use uuid::fmt::Hyphenated;
+
+use crate::event_cursor::HistoryId;
+use crate::time;
+
+/// Maximum lifetime of a ticket in a URL. It is short because URLs end up in logs.
+const URL_TICKET_TTL: LogDuration = LogDuration::from_secs(60);
+/// A URL ticket's expiry advances in steps of this size from the resource's creation time, so that an
+/// idempotent replay within the same step returns the same URL.
+const EXPIRY_STEP: LogDuration = LogDuration::from_secs(10);
+/// Lifetime of a ticket for reconnecting. It can be long because the ticket never appears in a URL and is
+/// only sent on an authorized stream.
+const RESUME_TICKET_TTL: LogDuration = LogDuration::from_secs(24 * 3_600);
+/// Length of a ticket's signature: HMAC-SHA256 truncated to 128 bits.
+const SIGNATURE_BYTES: usize = 16;
+/// Length of a ticket before its signature: one byte for the audience and eight for the expiry.
+const PAYLOAD_BYTES: usize = 9;
+/// Length of a reservation's stream URL.
+const RESERVATION_URL_BYTES: usize = 102;
+
+type TicketBytes = [u8; PAYLOAD_BYTES + SIGNATURE_BYTES];
+
+/// The kind of caller that receives a reservation. Only the buyer sees the data needed to continue its
+/// payment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ResponseAudience {
+    /// The buyer, or a shop acting for the buyer.
+    Buyer,
+    /// An operator or service that is not acting for the buyer.
+    Observer,
+}
+
+impl ResponseAudience {
+    /// Returns the audience of a caller that acts for `buyer`, if any.
+    pub(crate) fn for_buyer(buyer: Option<&BuyerId>) -> ResponseAudience {
+        if buyer.is_some() { ResponseAudience::Buyer } else { ResponseAudience::Observer }
+    }
+}
+
+/// Per-shard ticket signing keys, each cached on first use. All nodes have the same keys.
+pub(crate) struct StreamUrlKeys(Box<[OnceLock<hmac::Key>]>);
+
+/// Resource that a ticket grants access to.
+#[derive(Clone, Copy)]
+pub(crate) enum StreamTicketSubject<'a> {
+    Stock(&'a ProductId),
+    Reservation(ReservationId),
+}
+
+impl StreamUrlKeys {
+    pub(crate) fn new(shard_count: u16) -> StreamUrlKeys {
+        StreamUrlKeys((0..shard_count).map(|_| OnceLock::new()).collect())
+    }
+
+    pub(crate) fn has_key(&self, shard: ShardId) -> bool {
+        self.key(shard).is_some()
+    }
+
+    /// Sets the key of `shard`, unless it is already set.
+    pub(crate) fn set_key(&self, shard: ShardId, key: &[u8; 32]) {
+        if let Some(cell) = self.0.get(usize::from(shard.0)) {
+            cell.get_or_init(|| hmac::Key::new(hmac::HMAC_SHA256, key));
+        }
+    }
+
+    /// Returns an id for this cluster's event history, or `None` until the key of shard 0 is known. The id
+    /// differs for a re-created cluster (new key) and for one restored from a backup (new name).
+    pub(crate) fn history_id(&self, cluster_name: &str) -> Option<HistoryId> {
+        let mac = self.mac(ShardId(0), &[b"history ", cluster_name.as_bytes()])?;
+        mac.as_ref().first_chunk().copied()
+    }
+
+    /// Returns a signer for URL tickets issued at `now`.
+    pub(crate) fn url_signer(&self, now: LogTime) -> StreamUrlSigner<'_> {
+        StreamUrlSigner { keys: Some(self), now }
+    }
+
+    /// Issues a ticket for reconnecting to a stream.
+    pub(crate) fn issue_resume_ticket(
+        &self,
+        subject: StreamTicketSubject<'_>,
+        audience: ResponseAudience,
+    ) -> Option<String> {
+        Some(URL_SAFE_NO_PAD.encode(self.sign(subject, audience, time::now().after(RESUME_TICKET_TTL))?))
+    }
+
+    fn sign(
+        &self,
+        subject: StreamTicketSubject<'_>,
+        audience: ResponseAudience,
+        expires_at: LogTime,
+    ) -> Option<TicketBytes> {
+        let mut ticket = [0; PAYLOAD_BYTES + SIGNATURE_BYTES];
+        let (head, signature) = ticket.split_at_mut(PAYLOAD_BYTES);
+        head[0] = u8::from(audience == ResponseAudience::Buyer);
+        head[1..].copy_from_slice(&expires_at.0.to_be_bytes());
+        signature.copy_from_slice(&self.signature(subject, head)?);
+        Some(ticket)
+    }
+
+    /// Returns the ticket's audience if the ticket is valid for `subject` and has not expired.
+    pub(crate) fn verify(&self, subject: StreamTicketSubject<'_>, ticket: &str) -> Option<ResponseAudience> {
+        let mut bytes = [0; PAYLOAD_BYTES + SIGNATURE_BYTES];
+        let length = URL_SAFE_NO_PAD.decode_slice(ticket, &mut bytes).ok()?;
+        let (head, signature) = bytes.get(..length)?.split_at_checked(PAYLOAD_BYTES)?;
+        let is_signed = bool::from(signature.ct_eq(&self.signature(subject, head)?));
+        let (audience, expires_at) = head.split_first()?;
+        let expires_at = LogTime(u64::from_be_bytes(expires_at.try_into().ok()?));
+        let audience = if *audience == 1 { ResponseAudience::Buyer } else { ResponseAudience::Observer };
+        (is_signed && time::now() < expires_at).then_some(audience)
+    }
+
+    fn signature(&self, subject: StreamTicketSubject<'_>, head: &[u8]) -> Option<[u8; SIGNATURE_BYTES]> {
+        let mac = match subject {
+            StreamTicketSubject::Stock(id) => {
+                let shard = id.shard(u16::try_from(self.0.len()).unwrap_or(u16::MAX));
+                self.mac(shard, &[head, b"stock ", id.as_bytes()])?
+            }
+            StreamTicketSubject::Reservation(id) => {
+                let mut text = [0; Hyphenated::LENGTH];
+                Uuid::from_bytes(id.0).hyphenated().encode_lower(&mut text);
+                self.mac(id.shard(), &[head, b"reservation ", &text])?
+            }
+        };
+        mac.as_ref().first_chunk().copied()
+    }
+
+    fn mac(&self, shard: ShardId, parts: &[&[u8]]) -> Option<hmac::Tag> {
+        let mut context = hmac::Context::with_key(self.key(shard)?);
+        parts.iter().for_each(|part| context.update(part));
+        Some(context.sign())
+    }
+
+    fn key(&self, shard: ShardId) -> Option<&hmac::Key> {
+        self.0.get(usize::from(shard.0))?.get()
+    }
+}
+
+/// Builder of stream URLs with signed tickets.
+pub(crate) struct StreamUrlSigner<'a> {
+    /// `None` disables signing.
+    keys: Option<&'a StreamUrlKeys>,
+    now: LogTime,
+}
+
+impl StreamUrlSigner<'_> {
+    /// Signer that produces no URLs.
+    pub(crate) const NONE: StreamUrlSigner<'static> = StreamUrlSigner { keys: None, now: LogTime(0) };
+
+    pub(crate) fn stock_url(&self, product: &ProductView) -> Option<String> {
+        let expires_at = url_ticket_expiry(product.created_at, self.now);
+        let ticket = self.keys?.sign(
+            StreamTicketSubject::Stock(&product.id),
+            ResponseAudience::Observer,
+            expires_at,
+        )?;
+        Some(format!("/v1/products/{}/stock/stream?ticket={}", product.id, URL_SAFE_NO_PAD.encode(ticket)))
+    }
+
+    /// Returns the URL of a reservation stream that shows the fields that `audience` may see.
+    pub(crate) fn reservation_url(
+        &self,
+        reservation: &ReservationView,
+        audience: ResponseAudience,
+    ) -> Option<String> {
+        let expires_at = url_ticket_expiry(reservation.created_at, self.now);
+        let ticket =
+            self.keys?.sign(StreamTicketSubject::Reservation(reservation.id), audience, expires_at)?;
+        // This is a hot path: every successful reservation response has this URL. Build it in one allocation.
+        let mut url = String::with_capacity(RESERVATION_URL_BYTES);
+        write!(url, "/v1/reservations/{}/stream?ticket=", reservation.id).ok()?;
+        URL_SAFE_NO_PAD.encode_string(ticket, &mut url);
+        Some(url)
+    }
+}
+
+/// Returns the expiry of a URL ticket issued at `now` for a resource created at `created_at`.
+fn url_ticket_expiry(created_at: LogTime, now: LogTime) -> LogTime {
+    let steps = now.since(created_at).0 / EXPIRY_STEP.0;
+    created_at.after(LogDuration(steps * EXPIRY_STEP.0)).after(URL_TICKET_TTL)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn keys_from_byte(key: u8) -> StreamUrlKeys {
+        let keys = StreamUrlKeys::new(1);
+        keys.set_key(ShardId(0), &[key; 32]);
+        keys
+    }
+
+    fn reservation_subject(number: u64) -> StreamTicketSubject<'static> {
+        StreamTicketSubject::Reservation(ReservationId::new(ShardId(0), 1, number))
+    }
+
+    #[test]
+    fn ticket_is_bound_to_subject_and_key() {
+        let phone = "phone".parse().expect("an id");
+        let stock = StreamTicketSubject::Stock(&phone);
+        for audience in [ResponseAudience::Buyer, ResponseAudience::Observer] {
+            let ticket =
+                keys_from_byte(7).issue_resume_ticket(reservation_subject(1), audience).expect("a ticket");
+            assert_eq!(keys_from_byte(7).verify(reservation_subject(1), &ticket), Some(audience));
+            assert_eq!(keys_from_byte(7).verify(reservation_subject(2), &ticket), None);
+            assert_eq!(keys_from_byte(7).verify(stock, &ticket), None);
+            assert_eq!(keys_from_byte(8).verify(reservation_subject(1), &ticket), None);
+            assert_eq!(StreamUrlKeys::new(1).verify(reservation_subject(1), &ticket), None);
+        }
+    }
+
+    /// Nodes verify each other's tickets during a rolling upgrade.
+    #[test]
+    fn ticket_format_is_stable() {
+        let (phone, id) = ("phone".parse().expect("an id"), ReservationId([0; 16]));
+        for (subject, ticket) in [
+            (StreamTicketSubject::Stock(&phone), "AQAAA7ssw9gA6hX_cpJX346hm5gkVaCvDQ"),
+            (StreamTicketSubject::Reservation(id), "AQAAA7ssw9gAlLdO3keef6lWrzul6Gxeiw"),
+        ] {
+            assert_eq!(keys_from_byte(7).verify(subject, ticket), Some(ResponseAudience::Buyer));
+        }
+    }
+
+    #[test]
+    fn history_id_depends_on_key_and_cluster_name() {
+        let history = keys_from_byte(7).history_id("shop").expect("the first shard's key is known");
+        assert_eq!(keys_from_byte(7).history_id("shop"), Some(history), "same id on every node");
+        assert_ne!(
+            keys_from_byte(8).history_id("shop"),
+            Some(history),
+            "a re-created cluster has another id"
+        );
+        assert_ne!(keys_from_byte(7).history_id("restored"), Some(history));
+        assert_eq!(StreamUrlKeys::new(1).history_id("shop"), None);
+    }
+
+    #[test]
+    fn tampered_or_truncated_ticket_is_rejected() {
+        let keys = keys_from_byte(7);
+        let valid =
+            keys.issue_resume_ticket(reservation_subject(1), ResponseAudience::Observer).expect("a ticket");
+        let bytes = URL_SAFE_NO_PAD.decode(&valid).expect("base64");
+        for index in 0..bytes.len() {
+            let mut tampered = bytes.clone();
+            tampered[index] ^= 1;
+            assert_eq!(
+                keys.verify(reservation_subject(1), &URL_SAFE_NO_PAD.encode(tampered)),
+                None,
+                "{index}"
+            );
+            assert_eq!(keys.verify(reservation_subject(1), &URL_SAFE_NO_PAD.encode(&bytes[..index])), None);
+        }
+        for wrong in ["", "?", "a", &valid.repeat(2), &format!("{valid}="), &format!("{valid}AAAA")] {
+            assert_eq!(keys.verify(reservation_subject(1), wrong), None, "{wrong}");
+        }
+    }
+
+    #[test]
+    fn url_ticket_expires_within_a_minute() {
+        let created_at = LogTime(1_000_000);
+        for (age, ttl) in [(0, 60_000), (9_999, 50_001), (10_000, 60_000), (3_605_000, 55_000)] {
+            let now = LogTime(created_at.0 + age);
+            assert_eq!(url_ticket_expiry(created_at, now).since(now), LogDuration(ttl), "{age}");
+        }
+        let expired = keys_from_byte(7)
+            .sign(reservation_subject(1), ResponseAudience::Buyer, time::now())
+            .expect("a ticket");
+        assert_eq!(keys_from_byte(7).verify(reservation_subject(1), &URL_SAFE_NO_PAD.encode(expired)), None);
+    }
+}

@@ -1,0 +1,153 @@
+//! The data of the hosted sale page. Anyone may read it, so it has no SKUs or metadata.
+
+use std::sync::Arc;
+
+use engine::view::ProductView;
+use engine::waiting_lists::SaleModeKind;
+use engine::{PaymentMode, ProductStatus};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use super::product::{PriceJson, optional_opens_at};
+use crate::api_enum::ApiEnum;
+use crate::identity::BuyerAuth;
+use crate::json::{SerializeAsString, Timestamp};
+use crate::sale_page::{CaptchaWidget, PaymentFormKind, SalePageConfig, ShopProfile};
+use crate::{schemas, time};
+
+/// The settings and products of a group's sale page.
+#[derive(Serialize, ToSchema)]
+#[schema(as = SalePage)]
+pub(crate) struct SalePageJson<'a> {
+    #[schema(schema_with = schemas::group)]
+    group: &'a str,
+    shop: &'a ShopProfile,
+    #[schema(inline)]
+    identity: BuyerIdentityMode,
+    /// Null without a payment provider.
+    #[schema(schema_with = schemas::enum_or_null::<PaymentFormKind>, required)]
+    payment_form: Option<&'static str>,
+    /// Null if challenges are proofs of work.
+    #[schema(required)]
+    captcha: Option<&'a CaptchaWidget>,
+    products: Vec<SalePageProductJson<'a>>,
+}
+
+/// The way that a buyer is identified: by a JWT, or by an unverified `Buyer-Id` header.
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+#[schema(as = Identity)]
+enum BuyerIdentityMode {
+    Jwt,
+    Test,
+}
+
+/// The public fields of a product.
+#[derive(Serialize, ToSchema)]
+#[schema(as = SalePageProduct)]
+struct SalePageProductJson<'a> {
+    id: &'a str,
+    name: &'a str,
+    #[schema(required)]
+    description: Option<&'a str>,
+    #[schema(required)]
+    image_url: Option<&'a str>,
+    price: PriceJson<'a>,
+    max_per_buyer: u32,
+    #[schema(required)]
+    max_per_buyer_in_group: Option<u32>,
+    hold_seconds: u64,
+    #[schema(schema_with = schemas::enum_of::<PaymentMode>)]
+    payment: &'static str,
+    waitlist: bool,
+    require_charges: bool,
+    #[schema(schema_with = schemas::time_or_null, required)]
+    opens_at: Option<Timestamp>,
+    #[schema(schema_with = schemas::time_or_null, required)]
+    closes_at: Option<Timestamp>,
+    revision: u64,
+}
+
+impl<'a> SalePageJson<'a> {
+    pub(crate) fn new(
+        group: &'a str,
+        config: &'a SalePageConfig,
+        buyer_auth: &BuyerAuth,
+        products: &'a [Arc<ProductView>],
+    ) -> SalePageJson<'a> {
+        SalePageJson {
+            group,
+            shop: &config.profile,
+            identity: if matches!(buyer_auth, BuyerAuth::Open) {
+                BuyerIdentityMode::Test
+            } else {
+                BuyerIdentityMode::Jwt
+            },
+            payment_form: config.payment_form.map(ApiEnum::api_name),
+            captcha: config.captcha.as_ref(),
+            products: products.iter().map(|product| SalePageProductJson::new(product)).collect(),
+        }
+    }
+}
+
+impl<'a> SalePageProductJson<'a> {
+    fn new(product: &'a ProductView) -> SalePageProductJson<'a> {
+        let (terms, details) = (&product.terms, &product.details);
+        SalePageProductJson {
+            id: &product.id,
+            name: &terms.name,
+            description: details.description.as_deref(),
+            image_url: details.image_url.as_deref(),
+            price: PriceJson {
+                amount: terms.price.amount,
+                currency: SerializeAsString(&terms.price.currency),
+            },
+            max_per_buyer: terms.max_per_buyer,
+            max_per_buyer_in_group: terms.max_per_buyer_in_group,
+            hold_seconds: terms.hold_duration.0 / 1_000,
+            payment: terms.payment_mode.api_name(),
+            waitlist: details.has_waitlist,
+            require_charges: details.require_charges,
+            opens_at: optional_opens_at(terms.opens_at),
+            closes_at: terms.closes_at.map(Timestamp),
+            revision: product.revision,
+        }
+    }
+}
+
+/// The parts of a sale page that change during the sale.
+#[derive(Serialize, ToSchema)]
+#[schema(as = SalePageStock)]
+pub(crate) struct SalePageStockJson<'a> {
+    /// The server's time. Add the `Age` header if a cache served the response.
+    #[schema(schema_with = schemas::time)]
+    now: Timestamp,
+    #[schema(schema_with = schemas::enum_of::<SaleModeKind>)]
+    mode: &'static str,
+    products: Vec<ProductStockJson<'a>>,
+}
+
+/// A product's status and stock.
+#[derive(Serialize, ToSchema)]
+#[schema(as = SalePageProductStock)]
+struct ProductStockJson<'a> {
+    id: &'a str,
+    #[schema(schema_with = schemas::enum_of::<ProductStatus>)]
+    status: &'static str,
+    available: u64,
+    held: u64,
+    revision: u64,
+}
+
+impl<'a> SalePageStockJson<'a> {
+    pub(crate) fn new(mode: SaleModeKind, products: &'a [Arc<ProductView>]) -> SalePageStockJson<'a> {
+        let products = products.iter().map(|product| ProductStockJson {
+            id: &product.id,
+            status: product.status.api_name(),
+            available: product.stock.available,
+            held: product.stock.held,
+            revision: product.revision,
+        });
+        SalePageStockJson { now: Timestamp(time::now()), mode: mode.api_name(), products: products.collect() }
+    }
+}

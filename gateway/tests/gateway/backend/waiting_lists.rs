@@ -1,0 +1,165 @@
+//! The fake backend's support for queues and draws (lotteries): replica reads that can be made to lag or
+//! fail, and a randomness beacon whose signatures are trivial to compute.
+
+use bytes::Bytes;
+use engine::waiting_lists::{BeaconRound, DrawPhase, DrawView, WaitingListCommand, WaitingListTask};
+use engine::{Command, LogTime, Proposal, Query, Refusal, ShardId, ShardResponse};
+use futures_util::FutureExt;
+use futures_util::future::{BoxFuture, ready};
+use gateway::backend_api::{BeaconError, WaitingListBackend};
+
+use super::{FakeBackend, SHARD_COUNT};
+
+pub(crate) const BEACON_CHAIN: [u8; 32] = [0xbe; 32];
+pub(crate) const DRAW_COMMITMENT: [u8; 32] = [0xc0; 32];
+
+/// Returns the only signature of `round` that the backend accepts.
+pub(crate) fn beacon_signature(round: u64) -> [u8; 48] {
+    std::array::from_fn(|index| round.to_be_bytes()[index % 8])
+}
+
+/// The behaviour of this node's replica.
+#[derive(Clone, Copy, Default)]
+pub(crate) enum ReplicaState {
+    #[default]
+    Current,
+    /// The replica has applied nothing yet, so every query returns `NotFound`.
+    Behind,
+    Unavailable,
+}
+
+#[derive(Default)]
+pub(super) struct WaitingListState {
+    replica: ReplicaState,
+    local_queries: usize,
+    pub(super) leader_queries: usize,
+    is_default_beacon: bool,
+    proof: Option<Bytes>,
+}
+
+impl WaitingListBackend for FakeBackend {
+    fn local_query(
+        &self,
+        shard: ShardId,
+        query: Query,
+    ) -> BoxFuture<'_, Option<Result<ShardResponse, Refusal>>> {
+        Box::pin(async move {
+            // Lets concurrent requests overlap, as they do while a real shard answers.
+            tokio::task::yield_now().await;
+            let mut state = self.state();
+            state.waiting_lists.local_queries += 1;
+            match state.waiting_lists.replica {
+                ReplicaState::Current => Some(state.shards[usize::from(shard.0)].query(&query)),
+                ReplicaState::Behind => Some(Err(Refusal::NotFound)),
+                ReplicaState::Unavailable => None,
+            }
+        })
+    }
+
+    /// Round `n` is due `n` seconds after the Unix epoch.
+    fn beacon_round(&self, time: LogTime) -> BeaconRound {
+        let round = time.0.div_ceil(1_000);
+        BeaconRound { chain_hash: BEACON_CHAIN, round, due_at: LogTime(round * 1_000) }
+    }
+
+    fn is_default_beacon(&self) -> bool {
+        self.state().waiting_lists.is_default_beacon
+    }
+
+    fn verify_beacon(
+        &self,
+        round: BeaconRound,
+        signature: [u8; 48],
+    ) -> BoxFuture<'_, Result<(), BeaconError>> {
+        let result = match (round.chain_hash == BEACON_CHAIN, signature == beacon_signature(round.round)) {
+            (false, _) => Err(BeaconError::BeaconMismatch),
+            (true, false) => Err(BeaconError::WrongSignature),
+            (true, true) => Ok(()),
+        };
+        ready(result).boxed()
+    }
+
+    fn draw_proof(&self, _: ShardId, draw: DrawView) -> BoxFuture<'_, Option<Bytes>> {
+        let state = &self.state().waiting_lists;
+        let is_done = draw.progress.phase == DrawPhase::Done;
+        let summary = || format!(r#"{{"entries":{},"done":{is_done}}}"#, draw.entry_count).into();
+        let is_current = matches!(state.replica, ReplicaState::Current);
+        ready(is_current.then(|| state.proof.clone().unwrap_or_else(summary))).boxed()
+    }
+}
+
+impl FakeBackend {
+    pub(crate) fn set_replica_state(&self, replica: ReplicaState) {
+        self.state().waiting_lists.replica = replica;
+    }
+
+    /// Makes the backend report its beacon as drand quicknet.
+    pub(crate) fn use_default_beacon(&self) {
+        self.state().waiting_lists.is_default_beacon = true;
+    }
+
+    /// Sets the document that is returned as the proof of every draw.
+    pub(crate) fn set_proof(&self, proof: Bytes) {
+        self.state().waiting_lists.proof = Some(proof);
+    }
+
+    /// Returns the number of queries that this node's replica and the leader have received.
+    pub(crate) fn local_and_leader_query_counts(&self) -> (usize, usize) {
+        let state = &self.state().waiting_lists;
+        (state.local_queries, state.leader_queries)
+    }
+
+    /// Does one step of the leader's work on each queue and draw: shuffles a queue that has opened, commits a
+    /// closed draw, or allocates a draw whose signature is known. Draw entries win in the order in which they
+    /// were made.
+    pub(crate) fn run_queue_and_draw_tasks(&self) {
+        self.run_tasks(false);
+    }
+
+    /// Like [`FakeBackend::run_queue_and_draw_tasks`], but also supplies the beacon's signature, and repeats until
+    /// all closed draws are done.
+    pub(crate) fn finish_draws(&self) {
+        (0..3).for_each(|_| self.run_tasks(true));
+    }
+
+    fn run_tasks(&self, fetches_beacon: bool) {
+        for shard in 0..SHARD_COUNT {
+            let commands: Vec<WaitingListCommand> = {
+                let engine = &self.state().shards[usize::from(shard)];
+                let tasks = engine.waiting_list_tasks().into_iter();
+                tasks.filter_map(|task| next_command(engine, task, fetches_beacon)).collect()
+            };
+            let proposals =
+                commands.into_iter().map(|command| Proposal::new(Command::WaitingList(Box::new(command))));
+            self.apply(ShardId(shard), proposals.collect());
+        }
+    }
+}
+
+fn next_command(
+    shard: &engine::Shard,
+    task: WaitingListTask,
+    fetches_beacon: bool,
+) -> Option<WaitingListCommand> {
+    let view = match task {
+        WaitingListTask::Shuffle { queue, .. } => {
+            return Some(WaitingListCommand::Shuffle { queue, seed: [5; 16] });
+        }
+        WaitingListTask::Draw(view) => view,
+    };
+    let draw = view.id;
+    match view.progress.phase {
+        DrawPhase::Closed => Some(WaitingListCommand::CommitDraw { draw, commitment: DRAW_COMMITMENT }),
+        DrawPhase::Committed if fetches_beacon => Some(WaitingListCommand::RevealDraw {
+            draw,
+            signature: beacon_signature(view.settings.beacon.round),
+        }),
+        DrawPhase::Allocating => {
+            let contents = shard.draw_snapshot(&view.group)?.into_contents();
+            let mut entries: Vec<u32> = contents.entries.iter().map(|entry| entry.number).collect();
+            entries.sort_unstable();
+            Some(WaitingListCommand::AllocateDraw { draw, start: 0, entries })
+        }
+        _ => None,
+    }
+}

@@ -1,0 +1,239 @@
+//! Merges the reports of all nodes into one view of the cluster.
+//!
+//! The layout is the cluster's stored list of nodes and preferred leaders. A cluster has no layout until its
+//! first change. "Founding" refers to the initial bootstrap of the cluster.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use engine::{INITIAL_RULES_VERSION, ShardId};
+use raft::members::Members;
+use raft::types::NodeId;
+
+use super::feed::RaftGroupReport;
+use crate::membership::layout::ClusterLayout;
+use crate::membership::placement;
+use crate::shard::request::LeaderTerm;
+use crate::{Config, Role};
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct ShardView {
+    /// The leader of the highest term. It may have failed since.
+    pub(super) leader: Option<LeaderTerm>,
+    /// Empty until the first report.
+    pub(super) members: Members,
+    /// The highest state machine version that a replica has reported as active.
+    pub(super) active_rules_version: u16,
+}
+
+pub(super) struct MergedView {
+    shards: Vec<ShardView>,
+    pub(super) layout: Option<Arc<ClusterLayout>>,
+    /// Each shard's preferred leader, used if there is no layout. Computed on demand, and cleared when
+    /// members change.
+    balanced_leaders: Vec<NodeId>,
+    /// Configured nodes to which the founding placement assigns no replica.
+    initial_nodes_without_replicas: BTreeSet<NodeId>,
+    /// Whether a member of the cluster has this node in its configuration.
+    pub(super) is_configured_by_member: bool,
+}
+
+impl MergedView {
+    pub(super) fn new(config: &Config) -> MergedView {
+        let initial_placement = config.initial_placement();
+        let voters: BTreeSet<NodeId> =
+            initial_placement.iter().flat_map(|shard| &shard.voters).copied().collect();
+        let has_no_replica = |node: &NodeId| {
+            config.attributes_of(*node).role == Role::Gateway || !(voters.is_empty() || voters.contains(node))
+        };
+        MergedView {
+            shards: vec![ShardView::default(); usize::from(config.shard_count)],
+            layout: None,
+            balanced_leaders: Vec::new(),
+            initial_nodes_without_replicas: config.members.keys().copied().filter(has_no_replica).collect(),
+            is_configured_by_member: false,
+        }
+    }
+
+    /// # Panics
+    /// Panics if the cluster has no such shard.
+    pub(super) fn shard(&self, shard: ShardId) -> &ShardView {
+        &self.shards[usize::from(shard.0)]
+    }
+
+    /// Returns the nodes of the layout. Without a layout, returns the configured nodes that were given no
+    /// replica, because they appear in no Raft membership.
+    pub(super) fn nodes(&self) -> BTreeSet<NodeId> {
+        match &self.layout {
+            Some(layout) => layout.nodes.keys().copied().collect(),
+            None => self.initial_nodes_without_replicas.clone(),
+        }
+    }
+
+    /// Returns whether this node, `own_id`, belongs to the cluster even if it holds no replica.
+    pub(super) fn is_member_without_replica(&self, own_id: NodeId) -> bool {
+        self.nodes().contains(&own_id) && (self.layout.is_some() || self.is_configured_by_member)
+    }
+
+    /// Returns whether the layout or any membership lists `node`.
+    pub(super) fn lists_node(&self, node: NodeId) -> bool {
+        self.layout.as_ref().is_some_and(|layout| layout.nodes.contains_key(&node))
+            || self.shards.iter().any(|shard| shard.members.contains(node))
+    }
+
+    /// Adopts `layout` if it is newer, and returns whether it was.
+    pub(super) fn set_layout(&mut self, layout: &Arc<ClusterLayout>) -> bool {
+        let is_newer = self.layout.as_ref().is_none_or(|current| current.version < layout.version);
+        if is_newer {
+            self.layout = Some(Arc::clone(layout));
+        }
+        is_newer
+    }
+
+    /// Returns the node that should lead `shard`. All nodes must agree, or they would pass the leadership
+    /// back and forth. The result therefore does not depend on the configuration, which may differ between
+    /// them.
+    pub(super) fn preferred_leader(&mut self, shard: ShardId) -> Option<NodeId> {
+        let index = usize::from(shard.0);
+        if let Some(layout) = &self.layout {
+            return layout.preferred_leaders.get(index).copied();
+        }
+        // Other members may run a release that knows only round-robin order.
+        if self.shard(shard).active_rules_version <= INITIAL_RULES_VERSION {
+            let voters = self.shard(shard).members.target_voters();
+            return voters.iter().nth(index.checked_rem(voters.len())?).copied();
+        }
+        if self.balanced_leaders.is_empty() {
+            let voters = Vec::from_iter(self.shards.iter().map(|shard| shard.members.target_voters()));
+            if voters.iter().all(|voters| !voters.is_empty()) {
+                self.balanced_leaders = placement::choose_leaders(&voters);
+            }
+        }
+        self.balanced_leaders.get(index).copied()
+    }
+
+    /// Merges the reports of the peer `from`, and returns the shards whose members changed.
+    ///
+    /// A configured peer may hold the data of another cluster of the same name, whose terms and indexes mean
+    /// nothing here. Unless [`MergedView::lists_node`] is true for the peer, its reports are therefore accepted only for
+    /// shards whose membership is still unknown.
+    pub(super) fn merge_from_peer(&mut self, from: NodeId, reports: &[RaftGroupReport]) -> Vec<ShardId> {
+        let mut changed = Vec::new();
+        for only_unknown in [true, false] {
+            if !only_unknown && !self.lists_node(from) {
+                break;
+            }
+            for report in reports {
+                let Some(known) = self.shards.get(usize::from(report.shard.0)) else { continue };
+                if !(only_unknown && known.members.log_index.is_some()) && self.merge(report) {
+                    changed.push(report.shard);
+                }
+            }
+        }
+        changed
+    }
+
+    /// Merges one report, and returns whether the shard's members changed.
+    pub(super) fn merge(&mut self, report: &RaftGroupReport) -> bool {
+        let shard_view = &mut self.shards[usize::from(report.shard.0)];
+        // A membership with a higher log index is not necessarily newer: a new leader may have truncated that
+        // entry.
+        let is_newer = report.leader >= shard_view.leader
+            && (report.is_leader || report.members.log_index > shard_view.members.log_index);
+        shard_view.leader = shard_view.leader.max(report.leader);
+        shard_view.active_rules_version = shard_view.active_rules_version.max(report.active_rules_version);
+        if !is_newer || shard_view.members == report.members {
+            return false;
+        }
+        shard_view.members = report.members.clone();
+        self.balanced_leaders.clear();
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SHARD: ShardId = ShardId(0);
+
+    /// Returns a view of two shards.
+    fn two_shard_view() -> MergedView {
+        MergedView {
+            shards: vec![ShardView::default(); 2],
+            layout: None,
+            balanced_leaders: Vec::new(),
+            initial_nodes_without_replicas: BTreeSet::new(),
+            is_configured_by_member: false,
+        }
+    }
+
+    fn report(from: NodeId, (term, leader): (u64, NodeId), index: u64, voters: &[NodeId]) -> RaftGroupReport {
+        let members = Members::from_config(voters.iter().map(|&node| (node, String::new())).collect());
+        RaftGroupReport {
+            shard: SHARD,
+            leader: Some(LeaderTerm { term, node: leader }),
+            is_leader: from == leader,
+            members: Members { log_index: Some(index), ..members },
+            active_rules_version: 1,
+        }
+    }
+
+    fn leader_and_membership_index(view: &MergedView) -> (Option<NodeId>, Option<u64>) {
+        let shard = view.shard(SHARD);
+        (shard.leader.map(|leader| leader.node), shard.members.log_index)
+    }
+
+    #[test]
+    fn stale_and_truncated_memberships_are_overridden() {
+        let mut view = two_shard_view();
+        let steps = [
+            (report(2, (1, 1), 5, &[1, 2, 3]), (1, 5), "the first report"),
+            (report(1, (1, 1), 9, &[1, 2, 4]), (1, 9), "a newer entry"),
+            (report(3, (2, 2), 5, &[1, 2, 3]), (2, 9), "a follower may lag"),
+            (report(2, (2, 2), 5, &[1, 2, 3]), (2, 5), "the new leader lacks the entry"),
+            (report(1, (1, 1), 9, &[1, 2, 4]), (2, 5), "the old leader does not know yet"),
+        ];
+        for (report, (leader, index), reason) in steps {
+            view.merge(&report);
+            assert_eq!(leader_and_membership_index(&view), (Some(leader), Some(index)), "{reason}");
+        }
+    }
+
+    #[test]
+    fn unlisted_peer_cannot_override_a_known_shard() {
+        let mut view = two_shard_view();
+        assert_eq!(view.merge_from_peer(1, &[report(1, (1, 1), 5, &[1, 2, 3])]), [SHARD]);
+        let foreign = report(9, (7, 9), 50, &[9]);
+        let unknown_shard_report = RaftGroupReport { shard: ShardId(2), ..foreign.clone() };
+        assert!(view.merge_from_peer(9, &[foreign, unknown_shard_report]).is_empty() && !view.lists_node(9));
+        assert_eq!(leader_and_membership_index(&view), (Some(1), Some(5)));
+
+        let other_shard = RaftGroupReport { shard: ShardId(1), ..report(4, (1, 4), 1, &[4, 5, 6]) };
+        view.merge_from_peer(4, &[report(4, (2, 4), 8, &[2, 3, 4]), other_shard]);
+        assert_eq!(leader_and_membership_index(&view), (Some(4), Some(8)), "the second shard lists node 4");
+    }
+
+    #[test]
+    fn preferred_leader_follows_from_all_memberships_or_the_layout() {
+        let (mut view, second) = (two_shard_view(), ShardId(1));
+        let upgraded = |shard, index, voters| RaftGroupReport {
+            shard,
+            active_rules_version: 2,
+            ..report(1, (1, 1), index, voters)
+        };
+        view.merge(&RaftGroupReport { shard: second, ..report(1, (1, 1), 1, &[1, 3, 4]) });
+        assert_eq!(view.preferred_leader(second), Some(3), "round-robin order under the initial rules");
+        view.merge(&upgraded(second, 2, &[2, 3, 4]));
+        assert_eq!(view.preferred_leader(second), None, "the first shard is unknown");
+        view.merge(&upgraded(SHARD, 1, &[1, 2, 3]));
+        assert_eq!([SHARD, second].map(|shard| view.preferred_leader(shard)), [Some(1), Some(2)]);
+        view.merge(&upgraded(SHARD, 2, &[2, 3, 4]));
+        assert_eq!([SHARD, second].map(|shard| view.preferred_leader(shard)), [Some(2), Some(3)]);
+        view.set_layout(&Arc::new(ClusterLayout {
+            preferred_leaders: vec![4, 5],
+            ..ClusterLayout::default()
+        }));
+        assert_eq!(view.preferred_leader(SHARD), Some(4));
+    }
+}

@@ -1,0 +1,216 @@
+//! The cluster directory: tracks the leader and the members of every shard, including the shards that this
+//! node has no replica of. It also distributes the layout (the cluster's nodes and any change in progress).
+//!
+//! Each node reports the state of its own Raft groups ([`feed`]) and long-polls the reports of all other
+//! nodes ([`sync`]). A node without a replica therefore learns of a new leader one message later than the
+//! shard's members do. The merged result ([`merged_view`]) is only a routing hint: the node that receives a request
+//! checks that it is the leader.
+
+mod calls;
+pub(crate) mod feed;
+mod merged_view;
+pub(crate) mod store;
+mod sync;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use engine::ShardId;
+use raft::disk::Disk;
+use raft::members::Members;
+use raft::peer::{PeerPool, PeerRegistry};
+use raft::types::NodeId;
+use tokio::sync::watch;
+use tracing::warn;
+
+use self::feed::ReportFeed;
+use self::merged_view::MergedView;
+use self::store::{ClusterViewStore, StoredClusterView};
+use crate::Config;
+use crate::membership::layout::ClusterLayout;
+use crate::replicas::{ReplicaSlot, Replicas};
+
+/// This node's knowledge of the cluster. Clones share it.
+#[derive(Clone)]
+pub(crate) struct ClusterView(Arc<Inner>);
+
+struct Inner {
+    config: Config,
+    replicas: Replicas,
+    peers: PeerPool,
+    registry: PeerRegistry,
+    merged_view: Mutex<MergedView>,
+    /// Notified when the layout or the members of any shard change.
+    changes: watch::Sender<()>,
+    feed: watch::Sender<ReportFeed>,
+    store: ClusterViewStore,
+    /// What `store` contained at startup.
+    stored_at_startup: StoredClusterView,
+    /// For each shard, the voter that [`ClusterView::call_replica`] tries first, or 0 before the first call.
+    preferred_voters: Box<[AtomicU64]>,
+    /// The nodes that [`ClusterView::warn_about_address_overrides`] has already warned about.
+    warned_address_overrides: Mutex<BTreeSet<NodeId>>,
+}
+
+impl ClusterView {
+    /// Loads the state that was stored before the node stopped, and connects to the peers listed there.
+    ///
+    /// # Errors
+    /// Fails if the file with the stored state exists and cannot be read.
+    pub(crate) fn open(
+        disk: Arc<dyn Disk>,
+        config: &Config,
+        replicas: Replicas,
+        peers: PeerPool,
+        registry: PeerRegistry,
+    ) -> io::Result<ClusterView> {
+        let store = ClusterViewStore::new(disk, &config.data_dir);
+        let stored_at_startup = store.read()?;
+        let cluster_view = ClusterView(Arc::new(Inner {
+            config: config.clone(),
+            replicas,
+            peers,
+            registry,
+            merged_view: Mutex::new(MergedView::new(config)),
+            changes: watch::Sender::new(()),
+            feed: watch::Sender::new(ReportFeed::new(uuid::Uuid::new_v4().as_u64_pair().0)),
+            store,
+            stored_at_startup,
+            preferred_voters: (0..config.shard_count).map(|_| AtomicU64::new(0)).collect(),
+            warned_address_overrides: Mutex::default(),
+        }));
+        cluster_view.connect(&cluster_view.0.stored_at_startup.addresses);
+        if let Some(layout) = cluster_view.0.stored_at_startup.layout.clone() {
+            cluster_view.set_layout(layout);
+        }
+        Ok(cluster_view)
+    }
+
+    /// Returns the newest membership of `shard` that this node has seen or heard of.
+    pub(crate) fn members(&self, shard: ShardId) -> Members {
+        let Some(slot) = self.0.replicas.slot(shard) else { return Members::default() };
+        let local = slot.membership.get();
+        if slot.leader_info.borrow().is_some() {
+            return local;
+        }
+        local.newer(self.merged_view().shard(shard).members.clone())
+    }
+
+    /// Returns whether this node may have been removed from `shard`. That is possible even if it considers
+    /// itself the leader: a leader that is transferring leadership sends no heartbeats, so it may never learn
+    /// of the next term.
+    pub(crate) fn may_be_removed(&self, shard: ShardId) -> bool {
+        let own_id = self.0.config.node;
+        // The local membership may have a higher index and still be outdated, if a new leader truncated it.
+        let reported = self.merged_view().shard(shard).members.clone();
+        !self.members(shard).contains(own_id) || (reported.log_index.is_some() && !reported.contains(own_id))
+    }
+
+    /// Returns whether the group of `shard` is known to exist on any node.
+    pub(crate) fn is_group_known(&self, shard: ShardId) -> bool {
+        self.0.stored_at_startup.existing_shards.contains(&shard.0) || self.members(shard).log_index.is_some()
+    }
+
+    /// Returns all nodes of the cluster, including gateways.
+    pub(crate) fn nodes(&self) -> BTreeSet<NodeId> {
+        let mut nodes = self.merged_view().nodes();
+        for slot in self.0.replicas.slots() {
+            nodes.extend(self.members(slot.shard).nodes());
+        }
+        &nodes - &self.0.registry.retired_nodes()
+    }
+
+    /// Returns whether this node belongs to the cluster, as opposed to waiting to be added.
+    pub(crate) fn is_member(&self) -> bool {
+        let own_id = self.0.config.node;
+        let is_voter = |members: Members| members.log_index.is_some() && members.is_voter(own_id);
+        self.0.replicas.slots().iter().any(|slot| slot.is_serving() && is_voter(slot.membership.get()))
+            || self.merged_view().is_member_without_replica(own_id)
+    }
+
+    pub(crate) fn layout(&self) -> Option<Arc<ClusterLayout>> {
+        self.merged_view().layout.clone()
+    }
+
+    /// Adopts `layout` and passes it on to all nodes, unless it is outdated or belongs to another cluster.
+    pub(crate) fn set_layout(&self, layout: ClusterLayout) {
+        let layout = Arc::new(layout);
+        if layout.cluster != self.0.config.cluster || !self.merged_view().set_layout(&layout) {
+            return;
+        }
+        let addresses = layout.nodes.iter().map(|(&id, node)| (id, node.peer_address.clone())).collect();
+        self.warn_about_address_overrides(&addresses);
+        self.connect(&addresses);
+        self.0.feed.send_modify(|feed| feed.set_layout(layout));
+        self.0.changes.send_replace(());
+    }
+
+    /// Returns the voter that should lead `shard`, or `None` while that node has yet to become a voter.
+    pub(crate) fn preferred_leader(&self, shard: ShardId) -> Option<NodeId> {
+        let voters = self.members(shard).target_voters();
+        self.merged_view().preferred_leader(shard).filter(|node| voters.contains(node))
+    }
+
+    /// Returns a receiver that is notified when the layout or the members of any shard change.
+    pub(crate) fn watch(&self) -> watch::Receiver<()> {
+        self.0.changes.subscribe()
+    }
+
+    fn merged_view(&self) -> MutexGuard<'_, MergedView> {
+        self.0.merged_view.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Copies the shard's reported leader, members and rules version to its slot (the node's per-shard
+    /// handles). Does nothing while the local replica serves, because the replica then updates the slot.
+    fn update_slot(&self, slot: &ReplicaSlot) {
+        if slot.is_serving() {
+            return;
+        }
+        let shard_view = self.merged_view().shard(slot.shard).clone();
+        if shard_view.members.log_index.is_none() {
+            return;
+        }
+        slot.stats.set_active_rules_version(shard_view.active_rules_version);
+        if slot.replica().is_none() {
+            slot.membership.set(shard_view.members);
+        }
+        let leader = shard_view.leader.map(|leader| leader.node);
+        slot.leader.send_if_modified(|current| std::mem::replace(current, leader) != leader);
+    }
+
+    /// Warns once about each unconnected node whose configured address differs from the `recorded` one.
+    fn warn_about_address_overrides(&self, recorded: &BTreeMap<NodeId, String>) {
+        let Inner { config, peers, warned_address_overrides, .. } = &*self.0;
+        for (&node, recorded) in recorded.iter().filter(|(node, _)| **node != config.node) {
+            if let Some(configured) = config.members.get(&node)
+                && !recorded.is_empty()
+                && configured != recorded
+                && !peers.connected_nodes().contains(&node)
+                && warned_address_overrides.lock().unwrap_or_else(PoisonError::into_inner).insert(node)
+            {
+                warn!(
+                    node,
+                    %configured,
+                    %recorded,
+                    "the configuration and the cluster have different peer addresses for a node; the configured \
+                     one is used, so correct it and restart unless that node has moved"
+                );
+            }
+        }
+    }
+
+    /// Connects to the nodes in `addresses`. A configured address takes precedence, so that a node can move.
+    fn connect(&self, addresses: &BTreeMap<NodeId, String>) {
+        let Inner { config, peers, registry, .. } = &*self.0;
+        let retired = registry.retired_nodes();
+        for (node, address) in addresses {
+            if !address.is_empty() && !config.members.contains_key(node) && !retired.contains(node) {
+                peers.set_address(*node, address);
+            }
+        }
+        // Connecting fails only during shutdown.
+        drop(peers.connect_all());
+    }
+}

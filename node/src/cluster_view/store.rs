@@ -1,0 +1,135 @@
+//! The part of the cluster directory (this node's knowledge of nodes and shards) that survives a restart.
+//! With it, a node with an outdated configuration still finds the cluster, and never bootstraps a Raft group
+//! a second time.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use raft::blocking;
+use raft::disk::Disk;
+use raft::disk::atomic_file::AtomicFile;
+use raft::types::NodeId;
+use tokio::time::sleep;
+use tracing::warn;
+
+use super::ClusterView;
+use crate::membership::layout::ClusterLayout;
+
+const MAGIC: [u8; 8] = *b"FLASHDIR";
+const FILE_NAME: &str = "directory";
+/// Pause between writes, so that one write covers the changes of many shards.
+const WRITE_PAUSE: Duration = Duration::from_millis(100);
+const RETRY_PAUSE: Duration = Duration::from_secs(10);
+
+#[derive(Clone, Debug, Default, PartialEq, Encode, Decode)]
+pub(crate) struct StoredClusterView {
+    /// Peer address of each other node.
+    pub(super) addresses: BTreeMap<NodeId, String>,
+    /// Shards whose groups exist.
+    pub(super) existing_shards: BTreeSet<u16>,
+    pub(super) layout: Option<ClusterLayout>,
+}
+
+#[derive(Clone)]
+pub(super) struct ClusterViewStore {
+    disk: Arc<dyn Disk>,
+    file: AtomicFile,
+}
+
+impl ClusterViewStore {
+    pub(super) fn new(disk: Arc<dyn Disk>, data_dir: &Path) -> ClusterViewStore {
+        ClusterViewStore { disk, file: AtomicFile { magic: MAGIC, path: data_dir.join(FILE_NAME) } }
+    }
+
+    pub(super) fn read(&self) -> io::Result<StoredClusterView> {
+        self.file.read(&*self.disk).map(Option::unwrap_or_default).map_err(|error| {
+            io::Error::other(format!(
+                "{error}; this file caches the cluster's layout: list the current nodes in the configuration, \
+                 then delete the file"
+            ))
+        })
+    }
+
+    async fn write(&self, stored: StoredClusterView) -> io::Result<()> {
+        let store = self.clone();
+        blocking::run(move || store.file.write(&*store.disk, &stored)).await?.map_err(io::Error::other)
+    }
+}
+
+/// Records in a new data directory that the groups of all `shards` exist. Blocks the thread.
+pub(crate) fn mark_all_shards_existing(disk: Arc<dyn Disk>, data_dir: &Path, shards: u16) -> io::Result<()> {
+    let ClusterViewStore { disk, file } = ClusterViewStore::new(disk, data_dir);
+    file.write(
+        &*disk,
+        &StoredClusterView { existing_shards: (0..shards).collect(), ..StoredClusterView::default() },
+    )
+    .map_err(io::Error::other)
+}
+
+impl ClusterView {
+    /// Rewrites the file whenever its content changes.
+    pub(super) async fn persist_changes(&self) {
+        let mut changes = self.watch();
+        let mut written = self.0.stored_at_startup.clone();
+        loop {
+            if let Some(stored) = self.to_stored().filter(|stored| *stored != written) {
+                if let Err(error) = self.0.store.write(stored.clone()).await {
+                    warn!(%error, "cannot save the cluster's layout; retrying");
+                    sleep(RETRY_PAUSE).await;
+                    continue;
+                }
+                written = stored;
+            }
+            sleep(WRITE_PAUSE).await;
+            changes.changed().await.expect("the directory owns the sender");
+        }
+    }
+
+    /// Returns the content for the file, or `None` if the node's own Raft logs already contain all of it.
+    fn to_stored(&self) -> Option<StoredClusterView> {
+        let (own_id, layout) = (self.0.config.node, self.layout());
+        let shards = || self.0.replicas.slots().iter().map(|slot| slot.shard);
+        let existing = Vec::from_iter(shards().filter(|&shard| self.is_group_known(shard)));
+        if layout.is_none() && existing.iter().all(|&shard| self.members(shard).contains(own_id)) {
+            return None;
+        }
+        // Just after a restart, the peers have not confirmed the stored addresses yet.
+        let mut addresses = self.0.stored_at_startup.addresses.clone();
+        addresses
+            .extend(self.nodes().into_iter().filter_map(|node| Some((node, self.0.peers.address(node)?))));
+        let retired = self.0.registry.retired_nodes();
+        addresses.retain(|node, _| !retired.contains(node));
+        let existing_shards = existing.into_iter().map(|shard| shard.0).collect();
+        Some(StoredClusterView { addresses, existing_shards, layout: layout.as_deref().cloned() })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use raft::disk::SimDisk;
+
+    use super::*;
+
+    /// A file in format 1, which later releases must be able to read. It has no layout, because the samples
+    /// of the peer protocol already test that encoding.
+    const FORMAT_1: &[u8] = b"FLASHDIR\xc4\x7a\x75\x8a\x01\x01\xfb\x2c\x01\x03\x63\x3a\x31\x02\x00\x01\x00";
+
+    #[tokio::test]
+    async fn file_has_format_1() {
+        let (disk, data_dir) = (SimDisk::new(), Path::new("/data"));
+        let store = ClusterViewStore::new(disk.process_handle(), data_dir);
+        store.disk.create_dir(data_dir).expect("created");
+        mark_all_shards_existing(disk.process_handle(), data_dir, 2).expect("written");
+        let stored = StoredClusterView {
+            addresses: [(300, "c:1".to_owned())].into(),
+            ..store.read().expect("readable")
+        };
+        store.write(stored.clone()).await.expect("written");
+        assert_eq!(disk.contents(&data_dir.join("directory")), FORMAT_1);
+        assert_eq!(store.read().expect("readable"), stored);
+    }
+}

@@ -1,0 +1,311 @@
+//! Validates a requested cluster change and computes the layout (the stored list of nodes and planned shard
+//! moves) that records it. Does no I/O.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use raft::members::Members;
+use raft::types::NodeId;
+
+use crate::Config;
+use crate::membership::layout::{ActiveChange, ClusterChange, ClusterLayout, LayoutNode, PlannedMove};
+use crate::membership::node_reports::{ClusterReport, NodeReport};
+use crate::membership::placement;
+
+/// Returns the layout that starts `request`. `survey` includes the nodes to add.
+///
+/// # Errors
+/// Returns the reason for a refusal, and the remedy.
+pub(crate) fn plan_change(
+    current: &ClusterLayout,
+    request: &ClusterChange,
+    cluster_report: &ClusterReport,
+) -> Result<ClusterLayout, String> {
+    let mut layout = current.clone();
+    let superseded = take_superseded_change(&mut layout, request, cluster_report)?;
+    for (id, node) in &mut layout.nodes {
+        if let Some(Ok(report)) = cluster_report.reports.get(id) {
+            // Keep the known address, which has been seen to work. Only the node of a single-node cluster may
+            // have no address.
+            let peer =
+                if node.peer_address.is_empty() { &report.node.peer_address } else { &node.peer_address };
+            *node = LayoutNode { peer_address: peer.clone(), ..report.node.clone() };
+        }
+    }
+    let is_superseding = superseded.is_some();
+    let (mut joining, mut leaving, previous_replica_count) = match superseded {
+        Some(change) => (change.joining, change.leaving, change.previous_replica_count),
+        None => (BTreeSet::new(), BTreeSet::new(), layout.replica_count),
+    };
+    match request {
+        ClusterChange::Add { nodes, replicas } => {
+            add_nodes(&mut layout, nodes, cluster_report)?;
+            joining.extend(nodes.keys());
+            layout.replica_count = replicas.unwrap_or(layout.replica_count);
+        }
+        ClusterChange::Remove { node } if !layout.nodes.contains_key(node) => {
+            return Err(format!("node {node} is not a member; `flashsale cluster status` lists the members"));
+        }
+        ClusterChange::Remove { node } => {
+            leaving.insert(*node);
+            if is_superseding {
+                let replicas_min =
+                    if cluster_report.is_reachable(*node) { previous_replica_count } else { 1 };
+                fit_remaining_nodes(&mut layout, &mut leaving, *node, replicas_min, cluster_report);
+            }
+        }
+        ClusterChange::Rebalance { replicas } => {
+            layout.replica_count = replicas.unwrap_or(layout.replica_count)
+        }
+    }
+    let nodes = layout.storage_nodes(&leaving);
+    check_counts(&layout, nodes.len(), request, cluster_report)?;
+    let voters = Vec::from_iter(cluster_report.members.iter().map(Members::target_voters));
+    let placement = placement::plan(&voters, &nodes, layout.replica_count);
+    layout.preferred_leaders = placement.iter().map(|shard| shard.leader).collect();
+    let moves = voters.into_iter().zip(placement).map(|(from, shard)| PlannedMove { from, to: shard.voters });
+    let mut moves = Vec::from_iter(moves);
+    for (shard, (planned, members)) in moves.iter_mut().zip(&cluster_report.members).enumerate() {
+        // An operator may have to add a node before a lost node can be removed. An addition therefore skips
+        // the moves that would wait for the lost node.
+        if matches!(request, ClusterChange::Add { .. })
+            && planned.from.len() == planned.to.len()
+            && planned.from.intersection(&planned.to).any(|&node| !cluster_report.is_reachable(node))
+            && planned.from.iter().all(|node| nodes.contains_key(node))
+            && let Some(&responding) = planned.from.iter().find(|&&node| cluster_report.is_reachable(node))
+        {
+            planned.to.clone_from(&planned.from);
+            if !planned.to.contains(&layout.preferred_leaders[shard]) {
+                layout.preferred_leaders[shard] = responding;
+            }
+        }
+        // A superseding change is never refused for unavailable nodes, because the unfinished moves of the
+        // old change must be cleaned up in any case. It waits for those nodes instead.
+        if !planned.is_complete(members) && !is_superseding {
+            check_availability(current, shard, planned, request, cluster_report)?;
+        }
+    }
+    layout.change =
+        Some(ActiveChange { request: request.clone(), moves, joining, leaving, previous_replica_count });
+    Ok(layout)
+}
+
+/// Takes the change in progress out of `layout` if `request` may supersede it. Only the removal of a joining
+/// or unreachable node may, so that a lost node never blocks the cluster. Refuses any other request while a
+/// change or a node replacement is in progress.
+fn take_superseded_change(
+    layout: &mut ClusterLayout,
+    request: &ClusterChange,
+    cluster_report: &ClusterReport,
+) -> Result<Option<ActiveChange>, String> {
+    match (layout.change.take(), request, cluster_report.replacements.unfinished_replacement()) {
+        (Some(change), ClusterChange::Remove { node }, _)
+            if change.joining.contains(node) || !cluster_report.is_reachable(*node) =>
+        {
+            Ok(Some(change))
+        }
+        (Some(change), ..) => Err(change.conflict_reason()),
+        (None, _, Some((old, new))) => Err(format!(
+            "node {new} is still replacing node {old}: rerun `flashsale cluster replace --old {old} --new {new} \
+             --peer HOST:PORT` until it completes"
+        )),
+        (None, _, None) => Ok(None),
+    }
+}
+
+/// Scales back the superseded change if too few storage nodes remain without the `removed` node. First
+/// cancels the removal of nodes that still respond, then lowers the replica count, down to `replicas_min`.
+fn fit_remaining_nodes(
+    layout: &mut ClusterLayout,
+    leaving: &mut BTreeSet<NodeId>,
+    removed: NodeId,
+    replicas_min: u16,
+    cluster_report: &ClusterReport,
+) {
+    if layout.storage_nodes(leaving).len() < usize::from(layout.replica_count) {
+        leaving.retain(|&node| node == removed || !cluster_report.is_reachable(node));
+    }
+    let storage_count = layout.storage_nodes(leaving).len();
+    let fits = |count: &u16| {
+        (replicas_min..=layout.replica_count).contains(count) && usize::from(*count) <= storage_count
+    };
+    layout.replica_count = Config::REPLICA_COUNTS.into_iter().rfind(fits).unwrap_or(layout.replica_count);
+}
+
+fn add_nodes(
+    layout: &mut ClusterLayout,
+    nodes: &BTreeMap<NodeId, String>,
+    cluster_report: &ClusterReport,
+) -> Result<(), String> {
+    if nodes.is_empty() {
+        return Err("no node was named; give the id and the peer address of each node to add".to_owned());
+    }
+    for (&id, peer) in nodes {
+        if layout.removed.contains(&id) || cluster_report.replacements.retired_nodes().contains(&id) {
+            return Err(format!(
+                "node {id} was removed or replaced, and its id cannot be reused: give the new node an unused id \
+                 and an empty directory"
+            ));
+        }
+        if layout.nodes.contains_key(&id) {
+            return Err(format!("node {id} is already a member: the new node needs an unused id"));
+        }
+        let report = cluster_report.report(id).map_err(|reason| {
+            format!(
+                "node {id} cannot join: {reason}; check that {peer} is its peer address (`peer.advertise`), and \
+                 that it runs with this cluster's name and node list"
+            )
+        })?;
+        layout.nodes.insert(id, LayoutNode { peer_address: peer.clone(), ..report.node.clone() });
+    }
+    for &id in nodes.keys() {
+        check_same_cluster(layout, id, cluster_report.report(id)?, cluster_report)?;
+    }
+    match layout.nodes.iter().find(|(_, node)| node.peer_address.is_empty()) {
+        Some((id, _)) => Err(format!(
+            "node {id} has no peer address, so other nodes cannot reach it: give it one in its configuration and \
+             restart it"
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Refuses a node that belongs to another cluster with the same name. The handshake checks only the name.
+fn check_same_cluster(
+    layout: &ClusterLayout,
+    id: NodeId,
+    report: &NodeReport,
+    cluster_report: &ClusterReport,
+) -> Result<(), String> {
+    let (theirs, ours) = (report.members.len(), cluster_report.members.len());
+    if theirs != ours {
+        // A member that has connected to the node has also recorded the id of its data directory, so the node
+        // cannot return under the same node id with an empty directory.
+        let is_id_used = cluster_report.reports.values().flatten().any(|other| other.connected.contains(&id));
+        let suffix = if is_id_used { " and an unused id" } else { "" };
+        return Err(format!(
+            "node {id} has {theirs} shards, but this cluster has {ours}: correct `cluster.shards` and start it \
+             with an empty directory{suffix}"
+        ));
+    }
+    let is_known = |node| {
+        layout.nodes.contains_key(&node)
+            || layout.removed.contains(&node)
+            || cluster_report.replacements.retired_nodes().contains(&node)
+    };
+    let is_ours = |members: &Members| !members.contains(id) && members.nodes().all(is_known);
+    let mut logged = report.members.iter().filter(|members| members.log_index.is_some());
+    if report.layout_version > layout.version || !logged.all(is_ours) {
+        return Err(format!(
+            "node {id} already has data from another cluster: start it with an empty directory, an unused id, and \
+             a configuration that lists this cluster's nodes"
+        ));
+    }
+    Ok(())
+}
+
+fn check_counts(
+    layout: &ClusterLayout,
+    storage_count: usize,
+    request: &ClusterChange,
+    cluster_report: &ClusterReport,
+) -> Result<(), String> {
+    let replicas = layout.replica_count;
+    if !Config::REPLICA_COUNTS.contains(&replicas) {
+        return Err(format!(
+            "{replicas} replicas are not supported: use 1, 3, 5 or 7; an even number tolerates no more failures \
+             than the odd number below it"
+        ));
+    }
+    if layout.nodes.len() > Config::NODES_MAX && matches!(request, ClusterChange::Add { .. }) {
+        return Err(format!("a cluster has at most {} nodes: remove one first", Config::NODES_MAX));
+    }
+    match request {
+        _ if storage_count >= usize::from(replicas) => Ok(()),
+        ClusterChange::Remove { node } if storage_count == 0 => {
+            Err(format!("node {node} is the only storage node: add another one first"))
+        }
+        // Lowering the replica count may need the unreachable node, so it is not suggested here.
+        ClusterChange::Remove { node } if !cluster_report.is_reachable(*node) => Err(format!(
+            "removing node {node} would leave {storage_count} storage nodes for {replicas} replicas: {}",
+            replacement_remedy(*node)
+        )),
+        ClusterChange::Remove { node } => Err(format!(
+            "removing node {node} would leave {storage_count} storage nodes for {replicas} replicas: add a node \
+             first, use `flashsale cluster replace`, or lower the count with `flashsale cluster rebalance \
+             --replicas`"
+        )),
+        _ => Err(format!(
+            "{replicas} replicas need {replicas} storage nodes, but the cluster would have {storage_count}: add \
+             more nodes, or choose fewer replicas"
+        )),
+    }
+}
+
+/// Returns advice for dealing with a lost node when the cluster has too few storage nodes to remove it.
+fn replacement_remedy(node: NodeId) -> String {
+    format!(
+        "replace it with `flashsale cluster replace --old {node} --new ID --peer HOST:PORT`, or add a storage \
+         node with `flashsale cluster add-node` and then remove node {node}"
+    )
+}
+
+/// Refuses to move a shard if nodes that do not respond would block the move or leave it without a quorum.
+fn check_availability(
+    current: &ClusterLayout,
+    shard: usize,
+    planned: &PlannedMove,
+    request: &ClusterChange,
+    cluster_report: &ClusterReport,
+) -> Result<(), String> {
+    let members = &cluster_report.members[shard];
+    let removed = if let ClusterChange::Remove { node } = request { Some(*node) } else { None };
+    let find_unresponsive = |nodes: &BTreeSet<NodeId>| {
+        let others = nodes.iter().filter(|&&node| Some(node) != removed);
+        others.copied().find_map(|node| Some((node, cluster_report.report(node).err()?)))
+    };
+    let responding = planned.from.iter().copied().filter(|&node| cluster_report.is_reachable(node));
+    if !members.is_quorum(&responding.clone().filter(|&node| Some(node) != removed).collect()) {
+        if let Some((node, reason)) = find_unresponsive(&planned.from) {
+            let suffix = removed.filter(|node| planned.from.contains(node));
+            let suffix = suffix.map_or_else(String::new, |removed| format!(" and node {removed}"));
+            return Err(format!(
+                "node {node} is not responding ({reason}): shard {shard} has no quorum without it{suffix}; bring \
+                 it back first"
+            ));
+        }
+        if let Some(node) = removed.filter(|_| responding.count() == 0) {
+            return Err(format!(
+                "node {node} has the only replica of shard {shard} and is not responding: bring it back, or use \
+                 `flashsale restore`"
+            ));
+        }
+    }
+    let target_responding = planned.to.iter().filter(|&&node| cluster_report.is_reachable(node)).count();
+    // A majority of the target voters is enough only if the move adds no node, because an incoming node must
+    // connect to every other voter.
+    if planned.to.is_subset(&planned.from) && target_responding * 2 > planned.to.len() {
+        return Ok(());
+    }
+    let lost = current.nodes.keys().copied().filter(|&node| !cluster_report.is_reachable(node));
+    let can_remove_all_lost =
+        current.storage_nodes(&lost.chain(removed).collect()).len() >= usize::from(current.replica_count);
+    // Removing a lost node is allowed even if a target voter is lost too. Otherwise, neither of two lost
+    // nodes could be removed. The move then waits for the other removals, which must also leave enough nodes.
+    let may_wait = can_remove_all_lost && removed.is_some_and(|node| !cluster_report.is_reachable(node));
+    match find_unresponsive(&planned.to).filter(|_| !may_wait) {
+        Some((node, reason)) => {
+            let remedy = if can_remove_all_lost {
+                format!("remove it first with `flashsale cluster remove-node {node}`")
+            } else {
+                replacement_remedy(node)
+            };
+            Err(format!(
+                "node {node} is not responding ({reason}), and shard {shard} needs it: bring it back, or {remedy}"
+            ))
+        }
+        None => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,145 @@
+//! Collects a report from each node. A cluster change is validated and planned from these reports.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bincode::{Decode, Encode};
+use bytes::Bytes;
+use engine::codec;
+use futures_util::future::join_all;
+use raft::members::Members;
+use raft::peer::{CallKind, Error, Refusal};
+use raft::replacement_history::ReplacementHistory;
+use raft::types::NodeId;
+use tokio::time::Instant;
+
+use crate::call;
+use crate::config::NodeAttributes;
+use crate::membership::coordinator::MembershipCoordinator;
+use crate::membership::layout::LayoutNode;
+use crate::membership::status::STATUS_TIMEOUT;
+
+/// What a node knows of itself and of its cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct NodeReport {
+    pub(crate) node: LayoutNode,
+    pub(crate) connected: BTreeSet<NodeId>,
+    pub(crate) replacements: ReplacementHistory,
+    /// The newest membership of each shard that the node knows.
+    pub(crate) members: Vec<Members>,
+    /// The version of the newest layout (the stored list of nodes) that the node knows, or 0 if it knows
+    /// none.
+    pub(crate) layout_version: u64,
+}
+
+#[derive(Debug)]
+pub(crate) struct ClusterReport {
+    /// The newest membership of each shard that a member reported.
+    pub(crate) members: Vec<Members>,
+    /// The union of the members' replacement histories.
+    pub(crate) replacements: ReplacementHistory,
+    /// The report of each queried node, or why there is none.
+    pub(crate) reports: BTreeMap<NodeId, Result<NodeReport, String>>,
+}
+
+impl ClusterReport {
+    pub(crate) fn report(&self, node: NodeId) -> Result<&NodeReport, String> {
+        self.reports.get(&node).ok_or("it was not queried")?.as_ref().map_err(String::clone)
+    }
+
+    pub(crate) fn is_reachable(&self, node: NodeId) -> bool {
+        self.report(node).is_ok()
+    }
+}
+
+impl MembershipCoordinator {
+    /// Returns the newest known membership of each shard.
+    pub(super) fn known_members(&self) -> Vec<Members> {
+        self.replicas.slots().iter().map(|slot| self.cluster_view.members(slot.shard)).collect()
+    }
+
+    pub(super) fn local_report(&self) -> NodeReport {
+        let NodeAttributes { zone, role } = self.config.attributes_of(self.config.node);
+        let peer_address = self.config.members.get(&self.config.node).cloned().unwrap_or_default();
+        NodeReport {
+            node: LayoutNode { peer_address, http_address: self.config.http_address.clone(), zone, role },
+            connected: self.peers.connected_nodes().into_iter().collect(),
+            replacements: self.registry.replacements(),
+            members: self.known_members(),
+            layout_version: self.cluster_view.layout().map_or(0, |layout| layout.version),
+        }
+    }
+
+    pub(super) async fn fetch_report(&self, node: NodeId) -> Result<NodeReport, String> {
+        if node == self.config.node {
+            return Ok(self.local_report());
+        }
+        let deadline = Instant::now() + STATUS_TIMEOUT;
+        decode_report(self.peers.call(node, 0, call::NODE_REPORT, Bytes::new(), deadline).await)
+    }
+
+    /// Queries the `members`, and the `newcomers` at their addresses. The reports of newcomers are not
+    /// merged, because they may describe another cluster.
+    pub(super) async fn collect_cluster_report(
+        &self,
+        members: impl Iterator<Item = NodeId>,
+        joining_nodes: &BTreeMap<NodeId, String>,
+    ) -> ClusterReport {
+        let members = members.map(|node| async move { (node, self.fetch_report(node).await) });
+        let joining_fetches = joining_nodes
+            .iter()
+            .map(|(&node, peer)| async move { (node, self.fetch_joining_node_report(node, peer).await) });
+        let (members, joining_reports) = tokio::join!(join_all(members), join_all(joining_fetches));
+        let (mut newest, mut replacements) = (self.known_members(), self.registry.replacements());
+        for report in members.iter().filter_map(|(_, report)| report.as_ref().ok()) {
+            for (newest, reported) in newest.iter_mut().zip(&report.members) {
+                *newest = std::mem::take(newest).newer(reported.clone());
+            }
+            replacements = replacements.merge(&report.replacements);
+        }
+        ClusterReport {
+            members: newest,
+            replacements,
+            reports: members.into_iter().chain(joining_reports).collect(),
+        }
+    }
+
+    /// Fetches the report of a node that is not a member, without recording anything about it.
+    pub(super) async fn fetch_joining_node_report(
+        &self,
+        node: NodeId,
+        peer: &str,
+    ) -> Result<NodeReport, String> {
+        if node == self.config.node {
+            return Ok(self.local_report());
+        }
+        let deadline = Instant::now() + STATUS_TIMEOUT;
+        decode_report(self.call_joining_node(node, peer, call::NODE_REPORT, Bytes::new(), deadline).await)
+    }
+
+    /// Calls a node that is not a member and may still be refused. The call leaves no stored address, open
+    /// connection or record of the peer's identity on either node.
+    pub(super) async fn call_joining_node(
+        &self,
+        node: NodeId,
+        peer: &str,
+        kind: CallKind,
+        body: Bytes,
+        deadline: Instant,
+    ) -> Result<Bytes, Error> {
+        if self.peers.connected_nodes().contains(&node) && self.peers.address(node).as_deref() == Some(peer) {
+            self.peers.call(node, 0, kind, body, deadline).await
+        } else {
+            self.peers.call_via_temporary_connection(node, peer, kind, body, deadline).await
+        }
+    }
+}
+
+fn decode_report(response: Result<Bytes, Error>) -> Result<NodeReport, String> {
+    match response {
+        Ok(response) => codec::decode(&response).map_err(|error| error.to_string()),
+        Err(Error::Refused { refusal: Refusal::UnknownCallKind, .. }) => {
+            Err("it runs an older release".to_owned())
+        }
+        Err(error) => Err(error.to_string()),
+    }
+}

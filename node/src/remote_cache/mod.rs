@@ -1,0 +1,202 @@
+//! The mirror: cached reads of the shards for which this node has no serving replica. It also answers the
+//! same reads from other nodes, for the shards that this node does serve.
+//!
+//! - `poller`: keeps the product cache current by polling a replica.
+//! - `queries`: sends the queries of waiting buyers to a replica, in batches.
+//!
+//! The views of queues, waitlists and draws (lotteries), and the proofs of draws, are fetched on demand; see
+//! [`crate::waiting_lists`].
+
+pub(crate) mod poller;
+mod queries;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use bytes::Bytes;
+use engine::view::AlarmCounts;
+use engine::{ShardId, codec};
+use futures_util::future::join_all;
+use raft::peer::{CallKind, PeerPool, Refusal};
+use raft::types::NodeId;
+use tokio::sync::watch;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+use tracing::debug;
+
+use self::queries::QueryQueue;
+use crate::cluster_view::ClusterView;
+use crate::product_cache::ProductCache;
+use crate::replica::Replica;
+use crate::replicas::Replicas;
+use crate::waiting_lists::proof_cache::ProofCache;
+use crate::waiting_lists::views::RemoteWaitingListsViews;
+use crate::waiting_lists::{local_reads, views};
+use crate::{Config, Node, call};
+
+/// The cache of the shards that this node does not serve. Clones share the state.
+#[derive(Clone)]
+pub(crate) struct RemoteShardCache {
+    node: NodeId,
+    election_max: Duration,
+    replicas: Replicas,
+    cluster_view: ClusterView,
+    peers: PeerPool,
+    product_cache: Arc<ProductCache>,
+    shards: Arc<[RemoteShardState]>,
+    proofs: Arc<ProofCache>,
+}
+
+#[derive(Default)]
+pub(crate) struct RemoteShardState {
+    /// Whether the cache has had the shard's current state at some time since the node started.
+    is_loaded: AtomicBool,
+    /// Whether no replica answered the last poll.
+    is_unavailable: AtomicBool,
+    /// The highest event sequence number that a request has waited for. Until the cache has that event, polls
+    /// follow each other without a pause.
+    awaited_sequence: watch::Sender<u64>,
+    pub(crate) queries: QueryQueue,
+    pub(crate) access_views: RemoteWaitingListsViews,
+}
+
+impl RemoteShardCache {
+    pub(crate) fn new(
+        config: &Config,
+        replicas: Replicas,
+        cluster_view: ClusterView,
+        peers: PeerPool,
+        product_cache: Arc<ProductCache>,
+    ) -> RemoteShardCache {
+        RemoteShardCache {
+            node: config.node,
+            election_max: config.timing.election_max,
+            replicas,
+            cluster_view,
+            peers,
+            product_cache,
+            shards: (0..config.shard_count).map(|_| RemoteShardState::default()).collect(),
+            proofs: Arc::default(),
+        }
+    }
+
+    /// Follows each shard while this node does not serve it, until `stop` is cancelled.
+    pub(crate) async fn run(self, stop: CancellationToken) {
+        let remote_cache = &self;
+        let shards = self.replicas.slots().iter().zip(self.shards.iter()).map(|(slot, state)| async move {
+            tokio::join!(poller::run(remote_cache, slot, state), state.queries.run(remote_cache, slot.shard));
+        });
+        stop.run_until_cancelled(join_all(shards)).await;
+    }
+
+    pub(crate) fn shard(&self, shard: ShardId) -> Option<&RemoteShardState> {
+        self.shards.get(usize::from(shard.0))
+    }
+
+    /// Calls a replica on another node. Returns `None` if none answers within `timeout`.
+    pub(crate) async fn call_replica<T: Decode<()>>(
+        &self,
+        shard: ShardId,
+        kind: CallKind,
+        request: &(impl Encode + Sync),
+        timeout: Duration,
+    ) -> Option<T> {
+        let body = Bytes::from(codec::encode(request));
+        let response = self.cluster_view.call_replica(shard, kind, body, Instant::now() + timeout).await;
+        let response =
+            response.inspect_err(|error| debug!(%shard, ?error, "no replica answered a read")).ok()?;
+        codec::decode(&response)
+            .inspect_err(|error| debug!(%shard, %error, "invalid response to a read"))
+            .ok()
+    }
+
+    /// Handles [`call::CACHE_CHANGES`], [`call::LOCAL_QUERIES`], [`call::WAITING_LIST_VIEWS`] and
+    /// [`call::DRAW_PROOF`].
+    pub(crate) async fn handle_call(
+        &self,
+        shard: ShardId,
+        kind: CallKind,
+        body: &[u8],
+    ) -> Result<Bytes, Refusal> {
+        // This refusal makes the caller try another replica, which may be in contact with the leader.
+        let replica = self.current_replica(shard).ok_or(Refusal::UnknownShard)?;
+        let respond = async {
+            let response = match kind {
+                call::CACHE_CHANGES => {
+                    codec::encode(&poller::handle_poll(&self.product_cache, shard, decode(body)?).await)
+                }
+                call::LOCAL_QUERIES => {
+                    codec::encode(&queries::handle_queries(&replica, decode(body)?).await?)
+                }
+                call::WAITING_LIST_VIEWS => {
+                    let shard_count = u16::try_from(self.shards.len()).map_err(Refusal::failed)?;
+                    codec::encode(
+                        &views::handle_views_request(
+                            &replica,
+                            &self.product_cache,
+                            shard_count,
+                            decode(body)?,
+                        )
+                        .await?,
+                    )
+                }
+                call::DRAW_PROOF => {
+                    codec::encode(&self.proofs.handle_chunk_request(&replica, decode(body)?).await?)
+                }
+                _ => return Err(Refusal::UnknownCallKind),
+            };
+            Ok(Bytes::from(response))
+        };
+        replica.while_open(respond).await.unwrap_or(Err(Refusal::UnknownShard))
+    }
+
+    /// Returns the local replica if it serves, is in contact with a leader and is not catching up.
+    pub(crate) fn current_replica(&self, shard: ShardId) -> Option<Arc<Replica>> {
+        let replica = self.replicas.get_serving(shard)?;
+        local_reads::is_replica_current(&replica, self.node, &self.peers, self.election_max)
+            .then_some(replica)
+    }
+
+    pub(crate) fn proofs(&self) -> &Arc<ProofCache> {
+        &self.proofs
+    }
+}
+
+fn decode<T: Decode<()>>(body: &[u8]) -> Result<T, Refusal> {
+    codec::decode(body).map_err(Refusal::failed)
+}
+
+impl Node {
+    /// Returns whether the product cache has loaded every shard that this node does not serve. A shard whose
+    /// replicas do not answer is skipped, so that it does not keep the node from serving the others.
+    pub fn is_remote_cache_loaded(&self) -> bool {
+        let mut shards = self.replicas.slots().iter().zip(self.remote_cache.shards.iter());
+        shards.all(|(slot, state)| {
+            slot.is_serving()
+                || state.is_loaded.load(Ordering::Relaxed)
+                || state.is_unavailable.load(Ordering::Relaxed)
+        })
+    }
+
+    /// Waits until the product cache has the shard's events up to `sequence`. If the local replica serves,
+    /// also waits until it has applied them. Returns `None` for an unknown shard.
+    pub async fn wait_for_event_sequence(&self, shard: ShardId, sequence: u64) -> Option<()> {
+        let (slot, state) = (self.replicas.slot(shard)?, self.remote_cache.shard(shard)?);
+        state.awaited_sequence.send_modify(|wanted| *wanted = sequence.max(*wanted));
+        self.product_cache().wait_for(shard, |summary| summary.event_sequence >= sequence).await;
+        // A replica that has just become a voter can be behind the cache.
+        let (mut newest, mut serving) = (slot.stats.watch_event_sequence(), slot.watch_serving());
+        tokio::select! {
+            biased;
+            applied = newest.wait_for(|&newest| newest >= sequence) => applied.ok().map(drop),
+            stopped = serving.wait_for(|&is_serving| !is_serving) => stopped.ok().map(drop),
+        }
+    }
+
+    /// Returns the counts of the shard's payment problems, which may be stale.
+    pub fn alarms(&self, shard: ShardId) -> AlarmCounts {
+        self.product_cache().summary(shard).alarms
+    }
+}

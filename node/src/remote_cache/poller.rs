@@ -1,0 +1,114 @@
+//! Long polls that copy a shard's changes from a replica on another node into the product cache.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use engine::ShardId;
+use tokio::time::{Instant, sleep_until, timeout, timeout_at};
+
+use super::{RemoteShardCache, RemoteShardState};
+use crate::call;
+use crate::product_cache::{ChangesPage, ChangesRequest, ProductCache, ShardSummary};
+use crate::replicas::ReplicaSlot;
+
+/// Minimum time between the starts of two polls. All changes within this time cost the replica a single call.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// How long a replica waits for a change before it responds without one. A replica that loses its leader
+/// meanwhile refuses the next poll, so this also limits how long the cache follows a stale replica.
+const LONG_POLL_WAIT: Duration = Duration::from_secs(1);
+const CALL_TIMEOUT: Duration = Duration::from_secs(3);
+
+#[derive(Encode, Decode)]
+pub(crate) struct ChangesPollRequest {
+    changes: ChangesRequest,
+    /// Whether the replica waits for a change before it responds.
+    should_wait: bool,
+}
+
+/// Polls whenever this node does not serve the shard. Never returns.
+pub(super) async fn run(remote_cache: &RemoteShardCache, slot: &ReplicaSlot, state: &RemoteShardState) {
+    let mut serving = slot.watch_serving();
+    loop {
+        tokio::select! {
+            biased;
+            _ = serving.wait_for(|&is_serving| is_serving) => {}
+            () = poll_repeatedly(remote_cache, slot.shard, state) => {}
+        }
+        state.is_loaded.store(true, Ordering::Relaxed);
+        assert!(serving.wait_for(|&is_serving| !is_serving).await.is_ok(), "the slot owns the sender");
+    }
+}
+
+async fn poll_repeatedly(remote_cache: &RemoteShardCache, shard: ShardId, state: &RemoteShardState) {
+    let mut awaited_sequence = state.awaited_sequence.subscribe();
+    loop {
+        let next_poll_at = Instant::now() + POLL_INTERVAL;
+        let should_wait = state.is_loaded.load(Ordering::Relaxed);
+        let summary = poll_changes(remote_cache, shard, should_wait).await;
+        state.is_unavailable.store(summary.is_none(), Ordering::Relaxed);
+        match summary {
+            Some(summary) if summary.secret.is_some() => {
+                state.is_loaded.store(true, Ordering::Relaxed);
+                let newer_event_awaited =
+                    awaited_sequence.wait_for(|&wanted| wanted > summary.event_sequence);
+                drop(timeout_at(next_poll_at, newer_event_awaited).await);
+            }
+            _ => sleep_until(next_poll_at).await,
+        }
+    }
+}
+
+/// Copies all changes that the cache lacks. Returns the cache's new summary, or `None` if a call failed.
+async fn poll_changes(
+    remote_cache: &RemoteShardCache,
+    shard: ShardId,
+    should_wait: bool,
+) -> Option<ShardSummary> {
+    let (cache, tracker) = (&remote_cache.product_cache, remote_cache.product_cache.changes());
+    let before = cache.summary(shard);
+    let since_index = before.applied_index;
+    let changes =
+        ChangesRequest { since_index, after_product: None, wants_reservations: tracker.is_polled() };
+    let mut page = fetch_page(remote_cache, shard, ChangesPollRequest { changes, should_wait }).await?;
+    let (mut oldest, reservations) = (page.summary, page.reservations.take());
+    while let Some(after) = page.next_cursor.take() {
+        cache.apply_changes(shard, page, None);
+        let changes = ChangesRequest { since_index, after_product: Some(after), wants_reservations: false };
+        page = fetch_page(remote_cache, shard, ChangesPollRequest { changes, should_wait: false }).await?;
+        if page.summary.applied_index < oldest.applied_index {
+            oldest = page.summary;
+        }
+    }
+    cache.apply_changes(shard, page, Some(oldest));
+    if oldest.event_sequence > before.event_sequence {
+        match reservations {
+            Some(reservations) => tracker.record_reservations(reservations),
+            None => tracker.invalidate(),
+        }
+    }
+    Some(cache.summary(shard))
+}
+
+async fn fetch_page(
+    remote_cache: &RemoteShardCache,
+    shard: ShardId,
+    request: ChangesPollRequest,
+) -> Option<ChangesPage> {
+    remote_cache.call_replica(shard, call::CACHE_CHANGES, &request, CALL_TIMEOUT).await
+}
+
+/// Handles [`call::CACHE_CHANGES`].
+pub(super) async fn handle_poll(
+    cache: &ProductCache,
+    shard: ShardId,
+    request: ChangesPollRequest,
+) -> ChangesPage {
+    let ChangesPollRequest { changes, should_wait } = request;
+    cache.start_recording_changes(shard, &changes);
+    if should_wait {
+        let change = cache.wait_for(shard, |summary| summary.applied_index > changes.since_index);
+        let _timed_out = timeout(LONG_POLL_WAIT, change).await;
+    }
+    cache.read_changes(shard, &changes)
+}

@@ -1,0 +1,85 @@
+//! Sends queries to a replica on another node in batches. A peer connection allows a limited number of
+//! concurrent calls. With one call per query, the polls of waiting buyers would reach that limit and block
+//! forwarded reservations.
+
+use std::time::Duration;
+
+use engine::{Query, ShardId};
+use futures_util::{StreamExt, stream};
+use raft::peer::Refusal;
+use tokio::sync::{Mutex, mpsc, oneshot};
+
+use super::RemoteShardCache;
+use crate::call;
+use crate::replica::Replica;
+use crate::waiting_lists::local_reads::{self, QUEUED_QUERIES_MAX, QueryResult};
+
+/// Maximum calls in flight per shard. The queries that arrive meanwhile form the next batch.
+const CONCURRENT_CALLS_MAX: usize = 4;
+const CALL_TIMEOUT: Duration = Duration::from_secs(1);
+
+type QueuedQuery = (Query, oneshot::Sender<QueryResult>);
+
+pub(crate) struct QueryQueue {
+    sender: mpsc::Sender<QueuedQuery>,
+    receiver: Mutex<mpsc::Receiver<QueuedQuery>>,
+}
+
+impl Default for QueryQueue {
+    fn default() -> QueryQueue {
+        let (sender, receiver) = mpsc::channel(QUEUED_QUERIES_MAX);
+        QueryQueue { sender, receiver: Mutex::new(receiver) }
+    }
+}
+
+impl QueryQueue {
+    /// Waits for room in the queue and then for the result. Returns `None` if no current replica answers.
+    pub(crate) async fn query(&self, query: Query) -> Option<QueryResult> {
+        let (reply_to, result) = oneshot::channel();
+        self.sender.send((query, reply_to)).await.ok()?;
+        result.await.ok()
+    }
+
+    /// Sends the queued queries. Never returns.
+    pub(super) async fn run(&self, remote_cache: &RemoteShardCache, shard: ShardId) {
+        let mut receiver = self.receiver.lock().await;
+        let batches = stream::poll_fn(move |context| {
+            let mut batch = Vec::new();
+            let count = receiver.poll_recv_many(context, &mut batch, QUEUED_QUERIES_MAX);
+            count.map(|count| (count > 0).then_some(batch))
+        });
+        batches
+            .for_each_concurrent(CONCURRENT_CALLS_MAX, |batch| send_batch(remote_cache, shard, batch))
+            .await;
+    }
+}
+
+async fn send_batch(remote_cache: &RemoteShardCache, shard: ShardId, mut batch: Vec<QueuedQuery>) {
+    batch.retain(|(_, reply_to)| !reply_to.is_closed());
+    if batch.is_empty() {
+        return;
+    }
+    let (queries, callers): (Vec<Query>, Vec<_>) = batch.into_iter().unzip();
+    let results: Option<Vec<Option<QueryResult>>> =
+        remote_cache.call_replica(shard, call::LOCAL_QUERIES, &queries, CALL_TIMEOUT).await;
+    for (reply_to, result) in callers.into_iter().zip(results.unwrap_or_default()) {
+        if let Some(result) = result {
+            // The caller may have stopped waiting.
+            drop(reply_to.send(result));
+        }
+    }
+}
+
+/// Handles [`call::LOCAL_QUERIES`].
+pub(super) async fn handle_queries(
+    replica: &Replica,
+    queries: Vec<Query>,
+) -> Result<Vec<Option<QueryResult>>, Refusal> {
+    if queries.len() > QUEUED_QUERIES_MAX {
+        return Err(Refusal::failed(format!("a batch has at most {QUEUED_QUERIES_MAX} queries")));
+    }
+    let results = local_reads::run_queries(replica, queries.len(), move |engine| {
+        queries.iter().map(|query| local_reads::answer_query(engine, query)).collect()
+    });
+    results.await.ok_or(Refusal::Stopping)
+}

@@ -1,0 +1,67 @@
+//! One shard's page of a list of reservations or orders, computed by a node that has a replica of the shard.
+
+use bincode::{Decode, Encode};
+use engine::lists::{ListCursor, ListFilter, ListPage};
+use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
+use engine::{ReservationId, ShardId, SubmitError};
+
+use super::{REMOTE_READ_TIMEOUT, RemoteRead};
+use crate::Node;
+
+/// The parameters of one page of a list. `S` is the status type.
+#[derive(Clone, Encode, Decode)]
+pub struct PageQuery<S> {
+    pub filter: ListFilter<S>,
+    pub after: Option<ListCursor>,
+    pub limit: usize,
+}
+
+/// Lists the reservations and orders of the shards that this node holds. A page includes the effects of all
+/// events up to the sequence number `sequence_min`, which the replica has already applied. The methods return
+/// `None` if the lists are unavailable.
+pub trait LocalLists {
+    fn shard_reservations(
+        &self,
+        shard: ShardId,
+        sequence_min: u64,
+        query: PageQuery<ReservationStatus>,
+    ) -> impl Future<Output = Option<ListPage<ReservationView>>>;
+
+    /// Returns a page of the shard's orders, including archived orders.
+    fn shard_orders(
+        &self,
+        shard: ShardId,
+        sequence_min: u64,
+        query: PageQuery<OrderStatus>,
+    ) -> impl Future<Output = Option<ListPage<OrderView>>>;
+}
+
+impl Node {
+    /// Fetches a page of a shard's reservations from another node.
+    pub async fn remote_reservations(
+        &self,
+        shard: ShardId,
+        query: PageQuery<ReservationStatus>,
+    ) -> Result<ListPage<ReservationView>, SubmitError> {
+        self.read_remote(shard, RemoteRead::Reservations(query), REMOTE_READ_TIMEOUT).await
+    }
+
+    /// Fetches a page of a shard's orders from another node.
+    pub async fn remote_orders(
+        &self,
+        shard: ShardId,
+        query: PageQuery<OrderStatus>,
+    ) -> Result<ListPage<OrderView>, SubmitError> {
+        self.read_remote(shard, RemoteRead::Orders(query), REMOTE_READ_TIMEOUT).await
+    }
+
+    /// Returns the list position of a reservation. If the reservation is unknown, the position is estimated
+    /// from `id`, even if `id` refers to a shard that does not exist.
+    pub async fn reservation_cursor(&self, id: ReservationId) -> Result<ListCursor, SubmitError> {
+        let shard = ShardId(id.shard().0 % self.config.shard_count);
+        if !self.serves_shard(shard) {
+            return self.read_remote(shard, RemoteRead::ReservationCursor(id), REMOTE_READ_TIMEOUT).await;
+        }
+        self.inspect(shard, move |state| state.reservation_cursor(id)).await.ok_or(SubmitError::Unavailable)
+    }
+}

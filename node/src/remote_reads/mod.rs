@@ -1,0 +1,207 @@
+//! Reads of a shard that this node does not hold: [`call::REMOTE_READ`].
+//!
+//! A read method of [`Node`] that finds no serving replica sends a [`RemoteRead`] to a node that has one. There,
+//! [`Node::serve_remote_reads`] runs the same method.
+
+mod lists;
+mod serve;
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use bytes::Bytes;
+use engine::archive::ArchiveFileId;
+use engine::view::{OrderStatus, ReservationStatus};
+use engine::{BuyerId, LogTime, OrderId, ReservationId, ShardId, SubmitError, codec};
+pub use lists::{LocalLists, PageQuery};
+use raft::peer::{PeerPool, Refusal};
+use raft::types::NodeId;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{Instant, timeout_at};
+use tracing::debug;
+
+use crate::archive::OrderRef;
+use crate::{Node, call};
+
+/// Timeout for a read that needs a few disk accesses. It is below a client's timeout, because a call must
+/// reach its own deadline for the next call to avoid a replica that hangs.
+pub(crate) const REMOTE_READ_TIMEOUT: Duration = Duration::from_secs(3);
+/// Maximum queued reads, and also maximum reads in progress.
+const READS_MAX: usize = 1_024;
+
+/// A read that another node executes. Variant order is part of the peer protocol: add new variants at the
+/// end. [`serve`] shows the response type of each variant.
+#[derive(Encode, Decode)]
+pub(crate) enum RemoteRead {
+    Events {
+        after: u64,
+        limit: usize,
+    },
+    EventSequence,
+    OldestEventCursor,
+    EventCursorAt(LogTime),
+    Consumers,
+    LocateOrder {
+        target: OrderRef,
+        generation_min: u64,
+    },
+    RestoreErasedOrders(BuyerId),
+    ReservationCursor(ReservationId),
+    OrderCursor(OrderId),
+    Reservations(PageQuery<ReservationStatus>),
+    Orders(PageQuery<OrderStatus>),
+    JournalPage {
+        after: u64,
+        through: u64,
+    },
+    ArchiveFile {
+        id: ArchiveFileId,
+        log_index: u64,
+    },
+    OpenSnapshot,
+    /// Addressed to one node, which need not hold the shard.
+    Export(ExportRequest),
+}
+
+/// A request about the state that one node keeps for a backup. `id` identifies a download or a cut.
+///
+/// A product's stock can be split over several shards (lanes). A cut is a set of snapshots ("captures") of
+/// those shards that agree on the stock moved between them.
+#[derive(Encode, Decode)]
+pub(crate) enum ExportRequest {
+    PauseLanes {
+        id: u64,
+    },
+    TakeCutSnapshot {
+        id: u64,
+    },
+    /// Ends the pause that `PauseLanes` started. If the cut is incomplete, also drops its snapshots.
+    EndCut {
+        id: u64,
+        is_complete: bool,
+    },
+    OpenCutSnapshot {
+        id: u64,
+    },
+    ReadChunk {
+        id: u64,
+        offset: u64,
+    },
+}
+
+#[derive(Encode, Decode)]
+pub(crate) struct RemoteReadRequest {
+    /// The sequence number of the event that the replica must have applied before it reads.
+    sequence_min: u64,
+    timeout_ms: u32,
+    read: RemoteRead,
+}
+
+impl RemoteReadRequest {
+    fn to_bytes(read: RemoteRead, sequence_min: u64, deadline: Instant) -> Bytes {
+        let timeout = deadline.saturating_duration_since(Instant::now());
+        let timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
+        codec::encode(&RemoteReadRequest { sequence_min, timeout_ms, read }).into()
+    }
+}
+
+struct QueuedRead {
+    shard: ShardId,
+    request: RemoteReadRequest,
+    reply: oneshot::Sender<Result<Bytes, Refusal>>,
+}
+
+/// The queue of reads that other nodes sent to this node, and the freshness that this node requires of the
+/// reads that it sends. Clones share both.
+#[derive(Clone)]
+pub(crate) struct RemoteReadState {
+    queue: mpsc::Sender<QueuedRead>,
+    receiver: Arc<Mutex<Option<mpsc::Receiver<QueuedRead>>>>,
+    /// For each shard, the event sequence number that a replica must have applied to answer this node's
+    /// reads.
+    required_sequences: Arc<[AtomicU64]>,
+}
+
+impl RemoteReadState {
+    pub(crate) fn new(shards: u16) -> RemoteReadState {
+        let (queue, receiver) = mpsc::channel(READS_MAX);
+        let required_sequences = (0..shards).map(|_| AtomicU64::new(0)).collect();
+        RemoteReadState { queue, receiver: Arc::new(Mutex::new(Some(receiver))), required_sequences }
+    }
+
+    /// Handles [`call::REMOTE_READ`].
+    pub(crate) async fn handle_call(&self, shard: ShardId, body: &[u8]) -> Result<Bytes, Refusal> {
+        let (request, (reply, response)) =
+            (codec::decode(body).map_err(Refusal::failed)?, oneshot::channel());
+        self.queue.try_send(QueuedRead { shard, request, reply }).map_err(|error| match error {
+            mpsc::error::TrySendError::Full(_) => Refusal::Busy,
+            mpsc::error::TrySendError::Closed(_) => Refusal::Stopping,
+        })?;
+        response.await.map_err(|_| Refusal::Stopping)?
+    }
+}
+
+/// Sends [`ExportRequest`]s to one node, which may be this one.
+#[derive(Clone)]
+pub(crate) struct ExportClient {
+    node: NodeId,
+    is_local: bool,
+    remote_reads: RemoteReadState,
+    peers: PeerPool,
+}
+
+impl ExportClient {
+    /// Sends `request` and decodes the response. The error is a message for logging.
+    pub(crate) async fn call<T: Decode<()>>(
+        &self,
+        shard: ShardId,
+        request: ExportRequest,
+        deadline: Instant,
+    ) -> Result<T, String> {
+        let body = RemoteReadRequest::to_bytes(RemoteRead::Export(request), 0, deadline);
+        let response = if self.is_local {
+            let response = timeout_at(deadline, self.remote_reads.handle_call(shard, &body)).await;
+            response.unwrap_or(Err(Refusal::Expired)).map_err(|refusal| refusal.to_string())?
+        } else {
+            let response = self.peers.call(self.node, shard.0, call::REMOTE_READ, body, deadline).await;
+            response.map_err(|error| error.to_string())?
+        };
+        codec::decode(&response).map_err(|error| error.to_string())
+    }
+}
+
+impl Node {
+    /// Makes this node's later remote reads of `shard` include all events up to `sequence`.
+    pub fn require_event_sequence(&self, shard: ShardId, sequence: u64) {
+        if let Some(sequence_min) = self.remote_reads.required_sequences.get(usize::from(shard.0)) {
+            sequence_min.fetch_max(sequence, Ordering::Relaxed);
+        }
+    }
+
+    /// Runs `read` on a serving replica of another node.
+    pub(crate) async fn read_remote<T: Decode<()>>(
+        &self,
+        shard: ShardId,
+        read: RemoteRead,
+        timeout: Duration,
+    ) -> Result<T, SubmitError> {
+        let sequence_min =
+            self.remote_reads.required_sequences.get(usize::from(shard.0)).ok_or(SubmitError::Unavailable)?;
+        let deadline = Instant::now() + timeout;
+        let body = RemoteReadRequest::to_bytes(read, sequence_min.load(Ordering::Relaxed), deadline);
+        // Boxed so that this path does not enlarge the futures of local reads.
+        let response =
+            Box::pin(self.cluster_view.call_replica(shard, call::REMOTE_READ, body, deadline)).await?;
+        codec::decode(&response).map_err(|error| {
+            debug!(%shard, %error, "cannot decode the response to a remote read");
+            SubmitError::Unavailable
+        })
+    }
+
+    pub(crate) fn export_client(&self, node: NodeId) -> ExportClient {
+        let is_local = node == self.config.node;
+        ExportClient { node, is_local, remote_reads: self.remote_reads.clone(), peers: self.peers.clone() }
+    }
+}

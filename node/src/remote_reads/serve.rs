@@ -1,0 +1,122 @@
+//! Executes the reads of other nodes on this node's replicas.
+
+use std::sync::PoisonError;
+use std::time::Duration;
+
+use bincode::Encode;
+use bytes::Bytes;
+use engine::{ShardId, codec};
+use futures_util::StreamExt;
+use futures_util::stream::poll_fn;
+use raft::peer::Refusal;
+use tokio::time::{Instant, timeout};
+
+use super::{LocalLists, QueuedRead, READS_MAX, RemoteRead, RemoteReadRequest};
+use crate::Node;
+use crate::backup::BackupReadError;
+use crate::backup::exports::SnapshotExports;
+use crate::journal::JournalReadError;
+
+/// How long a read waits for a replica that is behind, before the caller tries another.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
+
+impl Node {
+    /// Serves other nodes' reads of this node's shards, and backup requests for snapshots, until the future
+    /// is dropped.
+    ///
+    /// # Panics
+    /// Panics if it is called twice.
+    pub async fn serve_remote_reads(&self, lists: &impl LocalLists) {
+        let receiver = self.remote_reads.receiver.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let mut receiver = receiver.expect("only one task serves the remote reads");
+        let exports = &SnapshotExports::default();
+        let serve = |QueuedRead { shard, request, mut reply }| async move {
+            let response = tokio::select! {
+                biased;
+                () = reply.closed() => return,
+                response = Box::pin(self.execute_remote_read(lists, exports, shard, request)) => response,
+            };
+            // The caller may have timed out.
+            drop(reply.send(response));
+        };
+        let reads = poll_fn(|context| receiver.poll_recv(context)).for_each_concurrent(READS_MAX, serve);
+        tokio::join!(reads, exports.run_expiry_loop());
+    }
+
+    async fn execute_remote_read(
+        &self,
+        lists: &impl LocalLists,
+        exports: &SnapshotExports,
+        shard: ShardId,
+        RemoteReadRequest { sequence_min, timeout_ms, read }: RemoteReadRequest,
+    ) -> Result<Bytes, Refusal> {
+        let deadline = Instant::now() + Duration::from_millis(timeout_ms.into());
+        if !matches!(read, RemoteRead::Export(_)) {
+            self.wait_for_event(shard, sequence_min).await?;
+        }
+        match read {
+            RemoteRead::Events { after, limit } => {
+                encode_journal_response(self.read_event_page(shard, after, limit).await)
+            }
+            RemoteRead::EventSequence => encode_journal_response(self.applied_event_sequence(shard).await),
+            RemoteRead::OldestEventCursor => {
+                encode_journal_response(self.oldest_shared_event_cursor(shard).await)
+            }
+            RemoteRead::EventCursorAt(time) => {
+                encode_journal_response(self.event_cursor_at(shard, time).await)
+            }
+            RemoteRead::Consumers => encode_response(self.consumer_positions(shard).await),
+            RemoteRead::LocateOrder { target, generation_min } => {
+                encode_response(self.locate_order(shard, &target, generation_min).await)
+            }
+            RemoteRead::RestoreErasedOrders(buyer) => {
+                encode_response(self.restore_erased_orders(shard, &buyer, deadline).await.ok())
+            }
+            RemoteRead::ReservationCursor(id) => encode_response(self.reservation_cursor(id).await.ok()),
+            RemoteRead::OrderCursor(id) => encode_response(self.order_cursor(id).await.ok()),
+            RemoteRead::Reservations(query) => {
+                encode_response(lists.shard_reservations(shard, sequence_min, query).await)
+            }
+            RemoteRead::Orders(query) => {
+                encode_response(lists.shard_orders(shard, sequence_min, query).await)
+            }
+            RemoteRead::JournalPage { after, through } => {
+                encode_file_response(self.journal_page(shard, after, through).await)
+            }
+            RemoteRead::ArchiveFile { id, log_index } => {
+                encode_file_response(self.archive_file_for_backup(shard, id, log_index).await)
+            }
+            RemoteRead::OpenSnapshot => {
+                let file = self.take_backup_snapshot(shard, deadline).await.ok();
+                encode_response(file.map(|file| exports.open_file(self.config.node, shard, file)))
+            }
+            RemoteRead::Export(request) => exports.handle_request(self, shard, request, deadline).await,
+        }
+    }
+
+    async fn wait_for_event(&self, shard: ShardId, sequence: u64) -> Result<(), Refusal> {
+        let replica = self.replicas.get_serving(shard).ok_or(Refusal::UnknownShard)?;
+        let mut applied = replica.stats.watch_event_sequence();
+        drop(replica);
+        let caught_up = timeout(CATCH_UP_TIMEOUT, applied.wait_for(|&applied| applied >= sequence)).await;
+        if matches!(caught_up, Ok(Ok(_))) { Ok(()) } else { Err(Refusal::UnknownShard) }
+    }
+}
+
+/// Encodes `response`. For `None`, returns a refusal that makes the caller try another replica.
+fn encode_response<T: Encode>(response: Option<T>) -> Result<Bytes, Refusal> {
+    Ok(codec::encode(&response.ok_or(Refusal::UnknownShard)?).into())
+}
+
+fn encode_journal_response<T: Encode>(result: Result<T, JournalReadError>) -> Result<Bytes, Refusal> {
+    encode_response(Some(result).filter(|result| !matches!(result, Err(JournalReadError::Unavailable))))
+}
+
+/// Encodes a file's bytes as `Some`, or `None` if the requested file is outdated.
+fn encode_file_response(result: Result<Bytes, BackupReadError>) -> Result<Bytes, Refusal> {
+    match result {
+        Ok(bytes) => encode_response(Some(Some(&bytes[..]))),
+        Err(BackupReadError::FileOutdated) => encode_response(Some(None::<&[u8]>)),
+        Err(BackupReadError::UnknownShard | BackupReadError::Unavailable(_)) => Err(Refusal::UnknownShard),
+    }
+}

@@ -1,0 +1,96 @@
+//! Holds back refusals and reads until a quorum confirms that this node is still the leader.
+//!
+//! Refusals and reads are decided from the applied state, which is stale on a leader that was deposed without
+//! knowing it. Each reply therefore waits for a round (one poll of a quorum, see [`super::leadership_check`])
+//! that starts after the decision. One round covers all replies waiting at its start.
+//!
+//! A forwarded request skips this queue if the forwarding node still voted for this leader after receiving
+//! the request, and the two nodes form a quorum.
+
+use engine::LogTime;
+
+use super::inflight_keys::Waiter;
+use super::request::LeaderReply;
+
+pub(super) const UNCONFIRMED_REPLIES_MAX: usize = 200_000;
+
+/// A decided reply that is waiting for a leadership check.
+#[derive(Debug)]
+pub(super) struct PendingReply<R> {
+    pub(super) waiter: Waiter<R>,
+    pub(super) reply: LeaderReply,
+}
+
+/// Replies waiting for the current or the next round.
+#[derive(Debug)]
+pub(super) struct ConfirmQueue<R> {
+    round: u64,
+    is_round_running: bool,
+    current_round_replies: Vec<PendingReply<R>>,
+    next_round_replies: Vec<PendingReply<R>>,
+}
+
+impl<R> Default for ConfirmQueue<R> {
+    fn default() -> ConfirmQueue<R> {
+        ConfirmQueue {
+            round: 0,
+            is_round_running: false,
+            current_round_replies: Vec::new(),
+            next_round_replies: Vec::new(),
+        }
+    }
+}
+
+impl<R> ConfirmQueue<R> {
+    pub(super) fn is_full(&self) -> bool {
+        self.current_round_replies.len() + self.next_round_replies.len() >= UNCONFIRMED_REPLIES_MAX
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.current_round_replies.is_empty() && self.next_round_replies.is_empty()
+    }
+
+    /// Queues a reply for the next round.
+    pub(super) fn push(&mut self, pending: PendingReply<R>) {
+        self.next_round_replies.push(pending);
+    }
+
+    /// Starts a round for all waiting replies and returns its number. Returns `None` if a round is running or
+    /// nothing is waiting.
+    pub(super) fn start_round(&mut self) -> Option<u64> {
+        if self.is_round_running || self.next_round_replies.is_empty() {
+            return None;
+        }
+        self.round += 1;
+        self.is_round_running = true;
+        self.current_round_replies.append(&mut self.next_round_replies);
+        Some(self.round)
+    }
+
+    /// Finishes `round` and returns its replies. If it failed, they wait for the next round instead.
+    pub(super) fn finish_round(&mut self, round: u64, is_leader: bool) -> Vec<PendingReply<R>> {
+        if round != self.round {
+            return Vec::new();
+        }
+        self.is_round_running = false;
+        let replies = std::mem::take(&mut self.current_round_replies);
+        if is_leader {
+            return replies;
+        }
+        self.next_round_replies.splice(0..0, replies);
+        Vec::new()
+    }
+
+    /// Removes the replies whose deadline has passed.
+    pub(super) fn take_expired(&mut self, now: LogTime) -> Vec<PendingReply<R>> {
+        let is_expired = |pending: &mut PendingReply<R>| pending.waiter.not_after < now;
+        self.current_round_replies
+            .extract_if(.., is_expired)
+            .chain(self.next_round_replies.extract_if(.., is_expired))
+            .collect()
+    }
+
+    pub(super) fn drain(&mut self) -> Vec<PendingReply<R>> {
+        self.current_round_replies.drain(..).chain(self.next_round_replies.drain(..)).collect()
+    }
+}

@@ -1,0 +1,106 @@
+//! Answers queries from a replica without a leadership check, so that waiting buyers cost the leader nothing.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+use engine::{Query, Refusal, Shard, ShardId, ShardResponse};
+use openraft::async_runtime::watch::WatchReceiver;
+use raft::peer::PeerPool;
+use raft::types::NodeId;
+use tokio::sync::Semaphore;
+
+use crate::Node;
+use crate::failover::leadership;
+use crate::replica::Replica;
+use crate::shard::clock::ClockReading;
+
+/// Maximum local queries in a shard's inbox. This many delay a commit by about a millisecond. Further callers
+/// wait outside the inbox.
+pub(crate) const QUEUED_QUERIES_MAX: usize = 1_024;
+/// A replica stops answering queries while more than this many committed log entries are not applied.
+const LAG_ENTRIES_MAX: u64 = 256;
+/// Interval between checks that the replica is current. A check takes several locks.
+const CHECK_INTERVAL_MS: u64 = 100;
+
+pub(crate) type QueryResult = Result<ShardResponse, Refusal>;
+
+pub(crate) struct LocalReads {
+    queue_permits: Arc<Semaphore>,
+    is_current: AtomicBool,
+    /// When `is_current` expires, as [`ClockReading::boot_ms`].
+    next_check_ms: AtomicU64,
+}
+
+impl Default for LocalReads {
+    fn default() -> LocalReads {
+        let (is_current, next_check_ms) = Default::default();
+        LocalReads { queue_permits: Arc::new(Semaphore::new(QUEUED_QUERIES_MAX)), is_current, next_check_ms }
+    }
+}
+
+impl Node {
+    /// Answers `query` from the local replica, or from any replica if this node does not serve the shard. The
+    /// answer may lack the latest writes. Returns `None` if the replica may be far behind, because it is out
+    /// of contact with a leader or still catching up.
+    pub async fn local_query(&self, shard: ShardId, query: Query) -> Option<Result<ShardResponse, Refusal>> {
+        if !self.serves_shard(shard) {
+            return Box::pin(self.remote_cache.shard(shard)?.queries.query(query)).await;
+        }
+        let replica = self.remote_cache.current_replica(shard)?;
+        run_queries(&replica, 1, move |engine| answer_query(engine, &query)).await?
+    }
+}
+
+/// Runs the closure `queries` on the replica's state. `count` is the number of queries that the closure
+/// answers. Returns `None` if the replica stops.
+pub(crate) async fn run_queries<T: Send + 'static>(
+    replica: &Replica,
+    count: usize,
+    queries: impl FnOnce(&Shard) -> T + Send + 'static,
+) -> Option<T> {
+    // The queued closure owns the permits, so the limit also holds for callers that stop waiting.
+    let queued = Arc::clone(&replica.local_reads.queue_permits);
+    let permits = queued.acquire_many_owned(u32::try_from(count).ok()?).await.ok()?;
+    let read = replica.inbox.inspect(move |core| {
+        drop(permits);
+        queries(core.engine())
+    });
+    read.await
+}
+
+/// Answers `query`. Returns `None` if it needs a state machine version (rules) that is not active yet.
+pub(crate) fn answer_query(engine: &Shard, query: &Query) -> Option<QueryResult> {
+    (query.required_rules_version() <= engine.rules_version()).then(|| engine.query(query))
+}
+
+/// Returns whether the replica was recently in contact with a leader and not catching up. `node` is this
+/// node's id.
+pub(crate) fn is_replica_current(
+    replica: &Replica,
+    node: NodeId,
+    peers: &PeerPool,
+    election_max: Duration,
+) -> bool {
+    let (reads, now_ms) = (&replica.local_reads, ClockReading::now().boot_ms);
+    if now_ms >= reads.next_check_ms.load(Ordering::Acquire) {
+        reads.is_current.store(check_replica_current(replica, node, peers, election_max), Ordering::Relaxed);
+        reads.next_check_ms.store(now_ms + CHECK_INTERVAL_MS, Ordering::Release);
+    }
+    reads.is_current.load(Ordering::Relaxed)
+}
+
+fn check_replica_current(replica: &Replica, node: NodeId, peers: &PeerPool, election_max: Duration) -> bool {
+    let (leader, committed) = {
+        let metrics = replica.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        (metrics.current_leader, metrics.cluster_committed)
+    };
+    let (Some(leader), Some(committed)) = (leader, committed) else { return false };
+    let is_in_contact = if leader == node {
+        leadership::group_status(&replica.raft, election_max * 2).is_leader
+    } else {
+        peers.connected_nodes().contains(&leader)
+    };
+    is_in_contact && committed.index <= replica.stats.applied_index() + LAG_ENTRIES_MAX
+}

@@ -1,0 +1,295 @@
+//! Performs the access tasks of the shards that this node leads: shuffling a queue (waiting room) when it
+//! opens, and advancing a draw (lottery).
+//!
+//! A closed draw takes three steps. `commit_draw` records a hash of its entries and stock, the commitment.
+//! `reveal_draw` records the signature that a public randomness beacon publishes in an agreed round. `allocate_draw`
+//! ranks the entries by that randomness and assigns the units.
+//!
+//! Each shuffle, and each phase of a draw, is a job that runs concurrently with the others. A job starts from
+//! the replicated state and keeps no progress of its own, so a new leader can resume it. The engine refuses a
+//! command that does not match the current progress, so two nodes can safely run the same job.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use draw::Signature;
+use engine::waiting_lists::{
+    DrawContents, DrawPhase, DrawView, WaitingListCommand, WaitingListId, WaitingListTask,
+};
+use engine::{Command, CommandResult, GroupId, LogTime, ShardResponse};
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use raft::blocking;
+use tokio::sync::{Mutex, Semaphore};
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+use tracing::{debug, info, warn};
+
+use super::{Beacon, BeaconFetchStats, proof};
+use crate::Node;
+use crate::replica::Replica;
+use crate::replicas::Replicas;
+use crate::route::Router;
+use crate::shard::clock::ClockReading;
+use crate::shard::request::ShardOp;
+
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
+/// Pause before a command is sent again, and before a job restarts.
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+const FETCH_BACKOFF_MAX: Duration = Duration::from_secs(10);
+/// Maximum sleep while waiting for a beacon round, so that corrections of the leader's clock take effect.
+const SLEEP_MAX: Duration = Duration::from_secs(60);
+/// How long a beacon round may be overdue before the first warning is logged.
+const OVERDUE_WARN_AFTER_MS: u64 = 10_000;
+/// Interval between later warnings about the same overdue round.
+const WARN_INTERVAL_MS: u64 = 300_000;
+/// Maximum threads that compute commitments. Rankings have a separate limit of the same size. Each thread
+/// holds a copy of a draw's entries.
+const COMPUTE_THREADS_MAX: usize = 2;
+
+pub(crate) struct WaitingListTaskRunner {
+    replicas: Replicas,
+    router: Router,
+    beacon: Beacon,
+    fetch_stats: Arc<BeaconFetchStats>,
+    /// Number of draw entries whose result one Raft command records.
+    draw_entries_per_command: usize,
+    /// Separate from `ranking_threads`, because a commitment has a deadline and must not wait for rankings.
+    commitment_threads: Semaphore,
+    ranking_threads: Semaphore,
+}
+
+impl Node {
+    pub fn beacon(&self) -> &Beacon {
+        &self.beacon
+    }
+
+    pub fn beacon_fetch_stats(&self) -> &BeaconFetchStats {
+        &self.beacon_fetch_stats
+    }
+}
+
+impl WaitingListTaskRunner {
+    pub(crate) fn new(node: &Node, draw_entries_per_command: usize) -> WaitingListTaskRunner {
+        WaitingListTaskRunner {
+            replicas: node.replicas.clone(),
+            router: node.router().clone(),
+            beacon: node.beacon.clone(),
+            fetch_stats: Arc::clone(&node.beacon_fetch_stats),
+            draw_entries_per_command,
+            commitment_threads: Semaphore::new(COMPUTE_THREADS_MAX),
+            ranking_threads: Semaphore::new(COMPUTE_THREADS_MAX),
+        }
+    }
+
+    /// Runs until `stop` is cancelled.
+    pub(crate) async fn run(self, stop: CancellationToken) {
+        stop.run_until_cancelled(self.replicas.run_for_each(|replica| self.run_replica_jobs(replica))).await;
+    }
+
+    /// Keeps one job running for each published task of `replica`.
+    async fn run_replica_jobs(&self, replica: Arc<Replica>) {
+        let replica = &*replica;
+        let (mut published_tasks, allocation_lock) =
+            (replica.waiting_list_tasks.tasks.clone(), Mutex::new(()));
+        let mut running = BTreeMap::<JobKey, CancellationToken>::new();
+        let mut jobs = FuturesUnordered::new();
+        loop {
+            let mut tasks: BTreeMap<JobKey, WaitingListTask> = published_tasks
+                .borrow_and_update()
+                .iter()
+                .map(|task| (job_key(task), task.clone()))
+                .collect();
+            for (key, cancel_token) in &running {
+                if tasks.remove(key).is_none() {
+                    cancel_token.cancel();
+                }
+            }
+            for (key, task) in tasks {
+                let cancel_token = running.entry(key).or_default().clone();
+                let job =
+                    WaitingListJob { runner: self, replica, allocation_lock: &allocation_lock, cancel_token };
+                jobs.push(async move {
+                    job.run(task).await;
+                    key
+                });
+            }
+            tokio::select! {
+                biased;
+                changed = published_tasks.changed() => if changed.is_err() { return },
+                Some(key) = jobs.next() => drop(running.remove(&key)),
+            }
+        }
+    }
+}
+
+type JobKey = (WaitingListId, Option<DrawPhase>);
+
+fn job_key(task: &WaitingListTask) -> JobKey {
+    match task {
+        WaitingListTask::Shuffle { queue, .. } => (*queue, None),
+        WaitingListTask::Draw(draw) => (draw.id, Some(draw.progress.phase)),
+    }
+}
+
+/// One attempt at a task. Its steps return `None` to end the attempt.
+struct WaitingListJob<'a> {
+    runner: &'a WaitingListTaskRunner,
+    replica: &'a Replica,
+    /// Held during each allocation command, so that a batch of the shard's commands contains at most one
+    /// allocation, even if many draws end together.
+    allocation_lock: &'a Mutex<()>,
+    /// Cancelled once the task is gone or this node no longer leads. Cancellation does not interrupt a
+    /// command in flight: a successful command removes the task before its reply arrives, and the job must
+    /// still log the reply.
+    cancel_token: CancellationToken,
+}
+
+impl WaitingListJob<'_> {
+    async fn run(&self, task: WaitingListTask) {
+        match task {
+            WaitingListTask::Shuffle { queue, group } => self.shuffle_queue(queue, &group).await,
+            WaitingListTask::Draw(draw) => match draw.progress.phase {
+                DrawPhase::Closed => self.commit_draw(&draw).await,
+                DrawPhase::Committed => self.reveal_draw(&draw).await,
+                _ => self.allocate_draw(&draw).await,
+            },
+        };
+        self.sleep_unless_cancelled(RETRY_INTERVAL).await;
+    }
+
+    async fn shuffle_queue(&self, queue: WaitingListId, group: &GroupId) -> Option<()> {
+        // The random bits of a version 4 UUID come from the operating system's generator.
+        let seed = uuid::Uuid::new_v4().into_bytes();
+        self.submit(WaitingListCommand::Shuffle { queue, seed }).await?;
+        info!(%group, seed = hex::encode(seed), "shuffling the buyers who joined before the opening");
+        Some(())
+    }
+
+    async fn commit_draw(&self, draw: &DrawView) -> Option<()> {
+        let commitment = self
+            .compute_on_draw_contents(draw, &self.runner.commitment_threads, proof::compute_commitment)
+            .await?;
+        let response = self.submit(WaitingListCommand::CommitDraw { draw: draw.id, commitment }).await?;
+        let (group, round) = (&draw.group, draw.settings.beacon.round);
+        info!(%group, round, entries = draw.entry_count, commitment = hex::encode(commitment), "committed to a draw");
+        if matches!(response, ShardResponse::WaitingLists(view) if view.draw.as_ref().is_some_and(DrawView::is_committed_late))
+        {
+            warn!(
+                %group,
+                round,
+                "the draw was committed after its beacon round was due: it continues, but its proof is marked \
+                 late and does not show that the result was unpredictable"
+            );
+        }
+        Some(())
+    }
+
+    async fn reveal_draw(&self, draw: &DrawView) -> Option<()> {
+        let signature = self.cancel_token.run_until_cancelled(self.wait_for_signature(draw)).await?;
+        self.submit(WaitingListCommand::RevealDraw { draw: draw.id, signature }).await.map(drop)
+    }
+
+    /// Waits until the draw's beacon round is due, and fetches its signature. Retries without a limit: the
+    /// round never changes, so the draw has no other way to continue.
+    async fn wait_for_signature(&self, draw: &DrawView) -> Signature {
+        let (WaitingListTaskRunner { beacon, fetch_stats, .. }, round) = (self.runner, draw.settings.beacon);
+        while let wait_ms @ 1.. = round.due_at.since(self.now()).0 {
+            sleep(Duration::from_millis(wait_ms).min(SLEEP_MAX)).await;
+        }
+        let (mut backoff, mut warn_after_ms) = (RETRY_INTERVAL, OVERDUE_WARN_AFTER_MS);
+        loop {
+            let cause = if round.chain_hash == beacon.chain.hash {
+                match beacon.fetch_signature(round.round, fetch_stats).await {
+                    Ok(signature) => return signature,
+                    Err(cause) => cause,
+                }
+            } else {
+                format!(
+                    "the draw uses the chain {}; set `draw.chain_file` to it",
+                    hex::encode(round.chain_hash)
+                )
+            };
+            let overdue_ms = self.now().since(round.due_at).0;
+            if overdue_ms >= warn_after_ms {
+                warn_after_ms = overdue_ms + WARN_INTERVAL_MS;
+                warn!(
+                    group = %draw.group,
+                    round = round.round,
+                    overdue_seconds = overdue_ms / 1_000,
+                    cause,
+                    "a draw is waiting for its beacon round: restore access to a relay, or submit the signature \
+                     to POST /v1/groups/{{group}}/draw/beacon"
+                );
+            }
+            sleep(backoff).await;
+            backoff = (backoff * 2).min(FETCH_BACKOFF_MAX);
+        }
+    }
+
+    async fn allocate_draw(&self, draw: &DrawView) -> Option<()> {
+        let (commitment, signature) = draw.progress.commitment.zip(draw.progress.signature)?;
+        let rank = move |contents: DrawContents| {
+            (
+                contents.view.progress.decided_count,
+                proof::rank_entries(&contents.entries, &commitment, &signature),
+            )
+        };
+        let (decided, ranking) =
+            self.compute_on_draw_contents(draw, &self.runner.ranking_threads, rank).await?;
+        let chunks = ranking.get(decided as usize..)?.chunks(self.runner.draw_entries_per_command);
+        for (start, entries) in (decided..).step_by(self.runner.draw_entries_per_command).zip(chunks) {
+            let _allocating = self.allocation_lock.lock().await;
+            self.submit(WaitingListCommand::AllocateDraw { draw: draw.id, start, entries: entries.to_vec() })
+                .await?;
+        }
+        info!(group = %draw.group, entries = draw.entry_count, "finished a draw");
+        Some(())
+    }
+
+    /// Runs `work` on one of `threads` with the draw's contents, if the draw is still in the same phase.
+    async fn compute_on_draw_contents<T: Send + 'static>(
+        &self,
+        draw: &DrawView,
+        threads: &Semaphore,
+        work: impl FnOnce(DrawContents) -> T + Send + 'static,
+    ) -> Option<T> {
+        let permit = self.cancel_token.run_until_cancelled(threads.acquire()).await?.ok()?;
+        let group = draw.group.clone();
+        let snapshot = self.replica.inbox.inspect(move |core| core.engine().draw_snapshot(&group)).await??;
+        if (snapshot.view.id, snapshot.view.progress.phase) != (draw.id, draw.progress.phase) {
+            return None;
+        }
+        let result = blocking::run(move || work(snapshot.into_contents())).await;
+        drop(permit);
+        result.ok()
+    }
+
+    /// Sends `command` until it is applied or refused, or the job is obsolete.
+    async fn submit(&self, command: WaitingListCommand) -> Option<ShardResponse> {
+        let (shard, op) =
+            (self.replica.shard, ShardOp::Command(Command::WaitingList(Box::new(command)), None));
+        while !self.cancel_token.is_cancelled() {
+            match self.runner.router.request(shard, op.clone(), Instant::now() + COMMAND_TIMEOUT).await {
+                Ok(CommandResult::Done { response, .. }) => return Some(response),
+                Ok(CommandResult::Refused(refusal)) => {
+                    debug!(%shard, ?refusal, "an access task has already advanced");
+                    break;
+                }
+                Err(_) => self.sleep_unless_cancelled(RETRY_INTERVAL).await,
+            }
+        }
+        None
+    }
+
+    async fn sleep_unless_cancelled(&self, duration: Duration) {
+        self.cancel_token.run_until_cancelled(sleep(duration)).await;
+    }
+
+    fn now(&self) -> LogTime {
+        let reading = ClockReading::now();
+        let leader_info = self.replica.leader_info.borrow();
+        leader_info.as_ref().map_or(LogTime(reading.wall_ms), |leader| leader.clock.now(reading))
+    }
+}

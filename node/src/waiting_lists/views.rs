@@ -1,0 +1,214 @@
+//! The state of a shard's queues, draws (lotteries) and waitlists, for metrics and statistics. There is one
+//! view per product group. The views are read from a replica in short steps, so that a large number of groups
+//! does not block the shard.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use engine::waiting_lists::{SaleModeKind, WaitingListsView};
+use engine::{GroupId, ShardId};
+use futures_util::future::join_all;
+use raft::peer::Refusal;
+use raft::types::LogId;
+use tokio::sync::{Mutex, watch};
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+
+use crate::product_cache::ProductCache;
+use crate::remote_cache::RemoteShardCache;
+use crate::replica::Replica;
+use crate::replicas::Replicas;
+use crate::{Node, call};
+
+/// Maximum groups that the inventory actor reads in one step. This many take under a millisecond.
+const GROUPS_PER_STEP: usize = 1_024;
+/// Bounds on the interval between updates. Each group that an update reads lengthens the interval by a
+/// millisecond.
+const UPDATE_INTERVAL_MIN: Duration = Duration::from_millis(500);
+const UPDATE_INTERVAL_MAX: Duration = Duration::from_secs(15);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Maximum groups in one response to another node. This many take about a megabyte.
+const GROUPS_PER_PAGE: usize = 4_096;
+const FETCH_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A replica's groups that have a queue, a draw or a waitlist, in group order.
+#[derive(Default)]
+pub(crate) struct WaitingListsViews {
+    views: watch::Sender<Arc<[WaitingListsView]>>,
+    /// Locked during an update.
+    last_update: Mutex<Option<LastUpdate>>,
+}
+
+#[derive(Clone, Copy)]
+struct LastUpdate {
+    applied: Option<LogId>,
+    fresh_until: Instant,
+}
+
+/// A copy of the views of a shard that this node does not serve.
+#[derive(Default)]
+pub(crate) struct RemoteWaitingListsViews {
+    views: watch::Sender<Arc<[WaitingListsView]>>,
+    /// The log index at which the views were read. Locked during a fetch.
+    read_at_index: Mutex<u64>,
+}
+
+#[derive(Encode, Decode)]
+pub(crate) struct WaitingListsViewsRequest {
+    /// The log index of the caller's copy.
+    since_index: u64,
+    after_group: Option<GroupId>,
+}
+
+#[derive(Encode, Decode)]
+pub(crate) struct WaitingListsViewsPage {
+    read_at_index: u64,
+    /// In group order. Empty unless `read_at_index` is later than the caller's copy.
+    views: Vec<WaitingListsView>,
+}
+
+impl Node {
+    /// Returns the shard's groups that have a queue, a draw or a waitlist. The views can be seconds out of
+    /// date, and much older for a shard that this node does not lead.
+    pub fn waiting_lists_views(&self, shard: ShardId) -> Arc<[WaitingListsView]> {
+        let views = match self.replicas.get_serving(shard) {
+            Some(replica) => Some(Arc::clone(&replica.access_views.views.borrow())),
+            None => {
+                self.remote_cache.shard(shard).map(|state| Arc::clone(&state.access_views.views.borrow()))
+            }
+        };
+        views.unwrap_or_default()
+    }
+
+    /// Brings [`Node::access_views`] up to date for all shards. A shard without a reachable replica keeps its
+    /// previous views.
+    pub async fn update_waiting_lists_views(&self) {
+        let shard_count = self.config.shard_count;
+        let updates = (0..shard_count).map(ShardId).map(|shard| async move {
+            match self.replicas.get_serving(shard) {
+                Some(replica) => refresh_views(&replica, self.product_cache(), shard_count).await,
+                None => fetch_remote_views(&self.remote_cache, shard).await,
+            }
+        });
+        join_all(updates).await;
+    }
+}
+
+/// Updates the views of the shards that this node leads, until `stop` is cancelled.
+pub(crate) async fn run(
+    replicas: Replicas,
+    cache: Arc<ProductCache>,
+    shard_count: u16,
+    stop: CancellationToken,
+) {
+    let updates = async {
+        loop {
+            sleep(POLL_INTERVAL).await;
+            for replica in replicas.all() {
+                if replica.leader_info.borrow().is_some() {
+                    refresh_views(&replica, &cache, shard_count).await;
+                }
+            }
+        }
+    };
+    stop.run_until_cancelled(updates).await;
+}
+
+/// Copies the views from a replica on another node, if they are newer there.
+async fn fetch_remote_views(remote_cache: &RemoteShardCache, shard: ShardId) -> Option<()> {
+    let copy = &remote_cache.shard(shard)?.access_views;
+    let mut read_at_index = copy.read_at_index.lock().await;
+    let (mut views, mut oldest_index) = (Vec::<WaitingListsView>::new(), u64::MAX);
+    loop {
+        let request = WaitingListsViewsRequest {
+            since_index: *read_at_index,
+            after_group: views.last().map(|view| view.group.clone()),
+        };
+        let page: WaitingListsViewsPage =
+            remote_cache.call_replica(shard, call::WAITING_LIST_VIEWS, &request, FETCH_TIMEOUT).await?;
+        oldest_index = oldest_index.min(page.read_at_index);
+        if oldest_index <= *read_at_index {
+            return Some(());
+        }
+        let is_last = page.views.len() < GROUPS_PER_PAGE;
+        views.extend(page.views);
+        if is_last {
+            *read_at_index = oldest_index;
+            copy.views.send_replace(views.into());
+            return Some(());
+        }
+    }
+}
+
+/// Handles [`call::WAITING_LIST_VIEWS`].
+pub(crate) async fn handle_views_request(
+    replica: &Replica,
+    cache: &ProductCache,
+    shard_count: u16,
+    request: WaitingListsViewsRequest,
+) -> Result<WaitingListsViewsPage, Refusal> {
+    if request.after_group.is_none() {
+        refresh_views(replica, cache, shard_count).await.ok_or(Refusal::Stopping)?;
+    }
+    let last_update = replica.access_views.last_update.lock().await;
+    let read_at_index = last_update.and_then(|last| last.applied).map_or(0, |applied| applied.index);
+    let views = Arc::clone(&replica.access_views.views.borrow());
+    let start = views.partition_point(|view| Some(&view.group) <= request.after_group.as_ref());
+    let limit = if read_at_index > request.since_index { GROUPS_PER_PAGE } else { 0 };
+    Ok(WaitingListsViewsPage { read_at_index, views: views[start..].iter().take(limit).cloned().collect() })
+}
+
+/// Reads the views again, unless they are recent or the shard has not changed. Returns `None` during
+/// shutdown.
+async fn refresh_views(replica: &Replica, cache: &ProductCache, shard_count: u16) -> Option<()> {
+    let WaitingListsViews { views: published, last_update } = &replica.access_views;
+    let mut last_update = last_update.lock().await;
+    let applied = replica.inbox.inspect(|core| core.applied()).await?;
+    if last_update.is_some_and(|last| last.applied == applied || Instant::now() < last.fresh_until) {
+        return Some(());
+    }
+    // The engine can list the groups in use without visiting the other groups, but only in a single step. So
+    // that shortcut is taken only if the previous update found few groups in use.
+    let (views, groups_read) = if last_update.is_some() && published.borrow().len() <= GROUPS_PER_STEP {
+        let mut views = replica.inbox.inspect(|core| core.engine().waiting_lists_views()).await?;
+        views.sort_unstable_by(|one, other| one.group.cmp(&other.group));
+        let groups_read = views.len();
+        (views, groups_read)
+    } else {
+        read_in_steps(replica, cache, shard_count).await?
+    };
+    let interval = (UPDATE_INTERVAL_MIN + Duration::from_millis(groups_read as u64)).min(UPDATE_INTERVAL_MAX);
+    *last_update = Some(LastUpdate { applied, fresh_until: Instant::now() + interval });
+    published.send_replace(views.into());
+    Some(())
+}
+
+/// Visits every group of the shard. Returns the views, and the number of groups visited.
+async fn read_in_steps(
+    replica: &Replica,
+    cache: &ProductCache,
+    shard_count: u16,
+) -> Option<(Vec<WaitingListsView>, usize)> {
+    let (mut views, mut groups_read, mut after) = (BTreeMap::new(), 0, None);
+    loop {
+        let page = cache.products(after.as_ref(), GROUPS_PER_STEP);
+        let Some(last) = page.last() else { return Some((views.into_values().collect(), groups_read)) };
+        after = Some(last.id.clone());
+        let shard_products = page.iter().filter(|product| product.id.shard(shard_count) == replica.shard);
+        let mut groups: Vec<GroupId> =
+            shard_products.filter_map(|product| product.id.group().parse().ok()).collect();
+        groups.dedup();
+        groups_read += groups.len();
+        let step = replica.inbox.inspect(move |core| {
+            let views = groups.iter().filter_map(|group| core.engine().group_waiting_lists(group).ok());
+            let is_in_use = |view: &WaitingListsView| {
+                view.mode != SaleModeKind::Open || view.draw.is_some() || view.waitlisted_count > 0
+            };
+            views.filter(is_in_use).collect::<Vec<_>>()
+        });
+        // Keyed by group, because a group's products can be on several pages.
+        views.extend(step.await?.into_iter().map(|view| (view.group.clone(), view)));
+    }
+}

@@ -1,0 +1,36 @@
+//! Requests that are sent some time after they arrived.
+
+use engine::command::AdjustStock;
+use engine::{AdjustmentId, Command, CommandResult, IdempotencyScope, Refusal, SubmitError};
+use node::shard::request::ShardOp;
+use tokio::time::Instant;
+
+use crate::cluster::{Cluster, SHARD, TEST_TIMEOUT, put_product_command, put_products, wait_until};
+
+fn adjust_stock_op(delta: i64) -> ShardOp {
+    let (id, reason) = (AdjustmentId::new(SHARD, 1, 1), "recount".parse().unwrap());
+    let command =
+        Command::AdjustStock(AdjustStock { id, product: put_product_command(0).product, delta, reason });
+    let scope = IdempotencyScope { principal: "admin".into(), route: "POST /".into(), key: "key".into() };
+    ShardOp::Command(command, Some(scope))
+}
+
+#[tokio::test(flavor = "local")]
+async fn delayed_request_is_fenced_by_a_refusal_after_its_arrival() {
+    let cluster = Cluster::start().await;
+    put_products(&cluster.leader, 0..1).await;
+    let (arrived_at, router) = (Instant::now(), cluster.leader.router());
+    let deadline = arrived_at + TEST_TIMEOUT;
+    wait_until("the key is refused", async || {
+        let result = router.request(SHARD, adjust_stock_op(-8), deadline).await;
+        matches!(result, Ok(CommandResult::Refused(Refusal::StockCommitted { .. })))
+    })
+    .await;
+    // Advance the shard's clock past the refusal, so that a request that arrived now would be accepted.
+    put_products(&cluster.leader, 1..500).await;
+    // The leader fences (rejects) every request with this idempotency key that arrived before the refusal,
+    // even if its command differs.
+    let result = router.request_delayed(SHARD, adjust_stock_op(-1), arrived_at.elapsed(), deadline).await;
+    assert!(matches!(result, Err(SubmitError::Unavailable)), "{result:?}");
+    cluster.stop().await;
+}

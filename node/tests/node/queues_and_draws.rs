@@ -1,0 +1,283 @@
+//! Waiting queues and draws (lotteries) on a cluster: shuffling a queue, deciding a draw, and polling a local
+//! replica.
+//!
+//! A draw is decided by a signature from a randomness beacon, which the leader fetches from a relay.
+
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex};
+
+use draw::{LocalBeacon, Signature, VerifyOptions};
+use engine::waiting_lists::{
+    BeaconRound, DrawPhase, DrawProgress, DrawSettings, JoinRequest, QueueSettings, QueueState, SaleMode,
+    WaitingListCommand, WaitingListName, WaitingListsView,
+};
+use engine::{BuyerId, Command, CommandResult, GroupId, LogDuration, LogTime, Query, ShardResponse};
+use futures_util::future::{BoxFuture, join_all};
+use node::shard::request::ShardOp;
+use node::waiting_lists::{Beacon, BeaconRelay};
+use node::{Env, Node};
+use tokio::time::Instant;
+
+use crate::cluster::{
+    Cluster, SHARD, TEST_TIMEOUT, TIMING, put_product_command, put_products, shard_stats, wait_until,
+};
+
+/// The time that buyers have to join before a queue opens or a draw closes.
+const JOIN_PERIOD: LogDuration = LogDuration(3_000);
+
+fn test_beacon() -> LocalBeacon {
+    LocalBeacon::new([1; 32], 1_700_000_000, 1)
+}
+
+/// A relay that signs with its beacon, and is unavailable while the beacon is `None`.
+#[derive(Default)]
+struct TestRelay(Mutex<Option<LocalBeacon>>);
+
+impl TestRelay {
+    fn new(beacon: LocalBeacon) -> Arc<TestRelay> {
+        Arc::new(TestRelay(Mutex::new(Some(beacon))))
+    }
+}
+
+impl BeaconRelay for TestRelay {
+    fn fetch(&self, round: u64) -> BoxFuture<'_, Result<Signature, String>> {
+        let signature = self.0.lock().unwrap().as_ref().map(|beacon| beacon.sign(round));
+        Box::pin(std::future::ready(signature.ok_or_else(|| "unavailable".to_owned())))
+    }
+}
+
+/// Starts a cluster with three products. Node 1 records the result of only one draw entry per Raft command,
+/// so that a test can interrupt its draw.
+async fn start_cluster(relays: Vec<Arc<dyn BeaconRelay>>) -> Cluster {
+    let cluster = Cluster::start_with_env(TIMING, |node, _| Env {
+        beacon: Beacon { chain: test_beacon().chain(), relays: relays.clone() },
+        draw_entries_per_command: if node == 1 { 1 } else { 64 },
+        ..Env::real()
+    })
+    .await;
+    put_products(&cluster.leader, 0..3).await;
+    let is_upgraded = |node| shard_stats(node).active_rules_version() == engine::MAX_RULES_VERSION;
+    wait_until("the newest rules are active", async || cluster.nodes().all(is_upgraded)).await;
+    cluster
+}
+
+fn group_id(number: usize) -> GroupId {
+    put_product_command(number).product.group().parse().unwrap()
+}
+
+fn buyer_id(number: u16) -> BuyerId {
+    format!("buyer-{number}").parse().unwrap()
+}
+
+async fn submit(node: &Node, command: WaitingListCommand) -> ShardResponse {
+    let op = ShardOp::Command(Command::WaitingList(Box::new(command)), None);
+    match node.request(SHARD, op, Instant::now() + TEST_TIMEOUT).await {
+        Ok(CommandResult::Done { response, .. }) => response,
+        other => panic!("{other:?}"),
+    }
+}
+
+async fn access_view(node: &Node, group_number: usize) -> WaitingListsView {
+    node.inspect(SHARD, move |engine| engine.group_waiting_lists(&group_id(group_number)))
+        .await
+        .unwrap()
+        .unwrap()
+}
+
+async fn draw_progress(node: &Node, group_number: usize) -> DrawProgress {
+    access_view(node, group_number)
+        .await
+        .draw
+        .unwrap_or_else(|| panic!("group {group_number} has no draw"))
+        .progress
+}
+
+/// Opens a paused queue for the group `number`.
+async fn open_queue(node: &Node, group_number: usize, opens_at: Option<LogTime>) {
+    let mode = SaleMode::Queue(QueueSettings {
+        max_active: 1,
+        admit_per_minute: None,
+        admission_duration: LogDuration::from_secs(60),
+        opens_at,
+        max_waiting: 1_000,
+        paused: true,
+        message: None,
+    });
+    submit(node, WaitingListCommand::SetMode { group: group_id(group_number), mode, force: false }).await;
+}
+
+async fn join_queue(node: &Node, group_number: usize, buyer_count: u16) -> Vec<ShardResponse> {
+    let join = |index| {
+        submit(node, WaitingListCommand::Join(buyer_id(index), JoinRequest::Queue(group_id(group_number))))
+    };
+    join_all((0..buyer_count).map(join)).await
+}
+
+/// Opens a draw for the group `number` that closes soon, and enters `buyer_count` with one or two units each.
+async fn open_and_enter_draw(node: &Node, group_number: usize, buyer_count: u16) {
+    let (chain, closes_at) = (test_beacon().chain(), node.log_time(SHARD).after(JOIN_PERIOD));
+    let round = chain.round_at_or_after(closes_at.0 + 1_000);
+    let beacon = BeaconRound { chain_hash: chain.hash, round, due_at: LogTime(chain.due_at_ms(round)) };
+    let mode = SaleMode::Draw(DrawSettings {
+        opens_at: None,
+        closes_at,
+        beacon,
+        offer_duration: None,
+        message: None,
+    });
+    submit(node, WaitingListCommand::SetMode { group: group_id(group_number), mode, force: false }).await;
+    let enter = |index: u16| {
+        // Little-endian, so that the order of tickets differs from the order of entry.
+        let mut ticket = [0; 32];
+        ticket[..2].copy_from_slice(&index.to_le_bytes());
+        let (product, quantity) = (put_product_command(group_number).product, u32::from(1 + index % 2));
+        submit(
+            node,
+            WaitingListCommand::Join(buyer_id(index), JoinRequest::Draw { product, quantity, ticket }),
+        )
+    };
+    join_all((0..buyer_count).map(enter)).await;
+}
+
+/// Waits until the draw of the group `number` is done, and verifies its proof.
+async fn wait_and_verify_draw(node: &Node, group_number: usize) {
+    wait_until("the draw is done", async || draw_progress(node, group_number).await.phase == DrawPhase::Done)
+        .await;
+    let snapshot = node.inspect(SHARD, move |engine| engine.draw_snapshot(&group_id(group_number))).await;
+    let proof = node::waiting_lists::build_proof(snapshot.flatten().unwrap().into_contents()).unwrap();
+    // These draws allow one second to publish the commitment (the hash of the entries). A busy machine can
+    // take longer, so ignore whether the commitment was late.
+    let proof = draw::Proof { committed_late: false, ..proof };
+    proof.verify(&test_beacon().chain(), &VerifyOptions { ticket: None, commitment: None }).unwrap();
+    assert_eq!(proof.winners.unwrap().len(), draw_progress(node, group_number).await.winner_count as usize);
+}
+
+#[tokio::test(flavor = "local")]
+async fn leader_shuffles_each_queue_with_its_own_seed() {
+    const BUYER_COUNT: u16 = 30;
+    let cluster = start_cluster(Vec::new()).await;
+    let (node, opens_at) = (&cluster.followers[0], cluster.leader.log_time(SHARD).after(JOIN_PERIOD));
+    for group_number in 0..2 {
+        open_queue(node, group_number, Some(opens_at)).await;
+        join_queue(node, group_number, BUYER_COUNT).await;
+    }
+    let mut positions_by_queue = Vec::new();
+    for group_number in 0..2 {
+        let is_shuffled = async || {
+            access_view(node, group_number).await.queue.is_some_and(|queue| queue.state == QueueState::Paused)
+        };
+        wait_until("the queue is shuffled", is_shuffled).await;
+        let buyers_ahead = |response| match response {
+            ShardResponse::Entry(place) => place.entries_ahead.unwrap(),
+            other => panic!("{other:?}"),
+        };
+        positions_by_queue.push(Vec::from_iter(
+            join_queue(node, group_number, BUYER_COUNT).await.into_iter().map(buyers_ahead),
+        ));
+    }
+    assert_ne!(positions_by_queue[0], positions_by_queue[1]);
+    positions_by_queue[0].sort_unstable();
+    assert_eq!(positions_by_queue[0], Vec::from_iter(0..BUYER_COUNT.into()));
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "local")]
+async fn new_leader_finishes_a_partly_decided_draw() {
+    const BUYER_COUNT: u16 = 600;
+    let Cluster { leader, followers, data_dir: _data_dir } =
+        start_cluster(vec![TestRelay::new(test_beacon())]).await;
+    open_and_enter_draw(&leader, 0, BUYER_COUNT).await;
+    wait_until("the allocation has begun", async || draw_progress(&leader, 0).await.decided_count > 1).await;
+    assert_eq!(draw_progress(&leader, 0).await.phase, DrawPhase::Allocating);
+    leader.stop().await;
+    for node in &followers {
+        wait_and_verify_draw(node, 0).await;
+        let DrawProgress { decided_count, winner_count, .. } = draw_progress(node, 0).await;
+        assert_eq!(
+            (decided_count, access_view(node, 0).await.waitlisted_count),
+            (BUYER_COUNT.into(), (decided_count - winner_count).into())
+        );
+        let held = node.product_cache().product(&put_product_command(0).product).unwrap().stock.held;
+        assert_eq!(held, put_product_command(0).terms.stock);
+    }
+    join_all(followers.into_iter().map(Node::stop)).await;
+}
+
+#[tokio::test(flavor = "local")]
+async fn draw_waits_for_a_valid_signature_without_delaying_other_groups() {
+    let invalid_relay = TestRelay::new(LocalBeacon::new([2; 32], 1_700_000_000, 1));
+    let valid_relay = Arc::new(TestRelay::default());
+    let cluster = start_cluster(vec![invalid_relay, valid_relay.clone()]).await;
+    let (node, fetch_stats) = (&cluster.leader, cluster.leader.beacon_fetch_stats());
+    open_and_enter_draw(node, 0, 10).await;
+    wait_until("both relays have failed twice", async || {
+        fetch_stats.invalid.load(Ordering::Relaxed) >= 2 && fetch_stats.failed.load(Ordering::Relaxed) >= 2
+    })
+    .await;
+
+    open_queue(node, 1, Some(node.log_time(SHARD).after(JOIN_PERIOD))).await;
+    join_queue(node, 1, 2).await;
+    open_and_enter_draw(node, 2, 0).await;
+    wait_until("the other groups advance", async || {
+        access_view(node, 1).await.queue.unwrap().seed.is_some()
+            && draw_progress(node, 2).await.commitment.is_some()
+    })
+    .await;
+    assert_eq!(draw_progress(node, 0).await.phase, DrawPhase::Committed);
+
+    *valid_relay.0.lock().unwrap() = Some(test_beacon());
+    wait_and_verify_draw(node, 0).await;
+    wait_and_verify_draw(node, 2).await;
+    let follower_stats = cluster.followers[0].beacon_fetch_stats();
+    assert_eq!(follower_stats.invalid.load(Ordering::Relaxed), 0, "only the leader fetches");
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "local")]
+async fn submitted_signature_decides_a_draw_without_relays() {
+    let cluster = start_cluster(Vec::new()).await;
+    let node = &cluster.leader;
+    open_and_enter_draw(node, 0, 10).await;
+    wait_until("the draw is committed", async || draw_progress(node, 0).await.commitment.is_some()).await;
+    let draw = access_view(node, 0).await.draw.unwrap();
+    let signature = test_beacon().sign(draw.settings.beacon.round);
+    submit(&cluster.followers[0], WaitingListCommand::RevealDraw { draw: draw.id, signature }).await;
+    wait_and_verify_draw(node, 0).await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "local")]
+async fn repeated_joins_add_no_log_entries() {
+    let cluster = start_cluster(Vec::new()).await;
+    open_queue(&cluster.leader, 0, None).await;
+    join_queue(&cluster.leader, 0, 20).await;
+    // The leader also appends empty batches to advance the shard's clock, so count commands, not log entries.
+    let proposed_count = || shard_stats(&cluster.leader).batch_commands.sum();
+    let proposed_before = proposed_count();
+    let places = join_queue(&cluster.leader, 0, 20).await;
+    for node in cluster.nodes() {
+        assert_eq!(join_queue(node, 0, 20).await, places);
+    }
+    assert_eq!(proposed_count(), proposed_before);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "local")]
+async fn replica_answers_polls_only_while_in_contact_with_a_quorum() {
+    let poll = async |node: &Node| {
+        node.local_query(SHARD, Query::Entry(WaitingListName::Queue(group_id(0)), buyer_id(0))).await
+    };
+    for survivor in 0..2 {
+        let cluster = start_cluster(Vec::new()).await;
+        open_queue(&cluster.leader, 0, None).await;
+        let place = join_queue(&cluster.leader, 0, 1).await.pop().map(Ok);
+        for node in cluster.nodes() {
+            wait_until("the replica answers", async || poll(node).await == place).await;
+        }
+        let mut nodes = Vec::from_iter([cluster.leader].into_iter().chain(cluster.followers));
+        let survivor = nodes.remove(survivor);
+        join_all(nodes.into_iter().map(Node::stop)).await;
+        wait_until("the isolated replica stops answering", async || poll(&survivor).await.is_none()).await;
+        survivor.stop().await;
+    }
+}

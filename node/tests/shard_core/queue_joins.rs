@@ -1,0 +1,76 @@
+//! How the leader handles requests to join a queue of waiting buyers.
+
+use engine::command::ActivateRules;
+use engine::waiting_lists::{JoinRequest, QueueSettings, SaleMode, WaitingListCommand, WaitingListName};
+use engine::{Command, LogDuration, Refusal};
+use node::shard::message::ShardMessage;
+use node::shard::request::{LeaderReply, NotExecutedReason, ShardOp};
+
+use crate::harness::ShardHarness;
+use crate::{is_done, is_not_executed};
+
+fn access_op(command: WaitingListCommand) -> ShardOp {
+    ShardOp::Command(Command::WaitingList(Box::new(command)), None)
+}
+
+fn join_queue_op(buyer: &str, group: &str) -> ShardOp {
+    let request = JoinRequest::Queue(group.parse().expect("valid id"));
+    access_op(WaitingListCommand::Join(buyer.parse().expect("valid id"), request))
+}
+
+/// Returns a leader with a queue for `shoe`, which `ann` has joined.
+fn leader_with_queue() -> ShardHarness {
+    let mut shard = ShardHarness::leader_with_stock(10);
+    let mode = SaleMode::Queue(QueueSettings {
+        max_active: 1,
+        admit_per_minute: None,
+        admission_duration: LogDuration::from_secs(60),
+        opens_at: None,
+        max_waiting: 10,
+        paused: false,
+        message: None,
+    });
+    for op in [
+        ShardOp::Command(Command::ActivateRules(ActivateRules { version: 2 }), None),
+        access_op(WaitingListCommand::SetMode {
+            group: "shoe".parse().expect("valid id"),
+            mode,
+            force: false,
+        }),
+        join_queue_op("ann", "shoe"),
+    ] {
+        shard.submit("setup", op);
+        shard.flush();
+        shard.commit_all();
+        assert!(is_done(shard.replies.remove("setup").as_ref(), false));
+    }
+    shard
+}
+
+#[test]
+fn repeated_and_refused_joins_need_a_leadership_check_but_no_log_entry() {
+    let mut shard = leader_with_queue();
+    let queue = WaitingListName::Queue("shoe".parse().expect("valid id"));
+    shard.submit("again", join_queue_op("ann", "shoe"));
+    shard.submit("unknown group", join_queue_op("ann", "hat"));
+    shard.submit("no place", access_op(WaitingListCommand::Leave("bob".parse().expect("valid id"), queue)));
+    shard.flush();
+    assert!(shard.proposed_batches.is_empty() && shard.replies.is_empty());
+    shard.finish_leadership_check(true);
+    assert!(is_done(shard.replies.get("again"), false));
+    for name in ["unknown group", "no place"] {
+        assert_eq!(shard.replies[name], LeaderReply::Refused(Refusal::NotFound));
+    }
+}
+
+#[test]
+fn memory_shortage_refuses_only_new_joins() {
+    let mut shard = leader_with_queue();
+    shard.handle_message(ShardMessage::MemoryShortage(true));
+    shard.submit("new", join_queue_op("bob", "shoe"));
+    shard.submit("again", join_queue_op("ann", "shoe"));
+    shard.flush();
+    shard.finish_leadership_check(true);
+    assert!(is_not_executed(shard.replies.get("new"), NotExecutedReason::Overloaded));
+    assert!(is_done(shard.replies.get("again"), false));
+}

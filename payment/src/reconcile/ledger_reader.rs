@@ -1,0 +1,113 @@
+//! Paginated reads of the provider's ledger: the intents and refunds of an account.
+
+use std::time::Duration;
+
+use engine::types::text::{AccountName, IntentId};
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use crate::client::{CallOutcome, Intent, Page, ProviderCall, ProviderObject, Refund};
+use crate::provider::Provider;
+
+/// Maximum number of attempts per request.
+const ATTEMPTS_MAX: u32 = 8;
+/// Delay before the first retry. It doubles after each attempt.
+const INITIAL_BACKOFF: Duration = Duration::from_millis(500);
+/// Sanity limit on the number of refunds of one intent.
+const REFUNDS_MAX: usize = 1_000;
+
+/// Range of intent creation times to compare, in Unix seconds. It must cover the intents of all orders being
+/// compared, and an intent can be created minutes before its order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ReconcilePeriod {
+    /// Start of the range, inclusive.
+    pub since: u64,
+    /// End of the range, inclusive.
+    pub until: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the ledger of the payment account {account} cannot be read: {reason}")]
+pub struct LedgerReadError {
+    pub account: AccountName,
+    /// Description of the last failure, and the remedy if one is known.
+    pub reason: String,
+}
+
+/// The ledger of one account.
+#[derive(Clone, Copy)]
+pub(super) struct LedgerReader<'a> {
+    pub(super) provider: &'a Provider,
+    pub(super) account: &'a AccountName,
+}
+
+impl LedgerReader<'_> {
+    /// Fetches one page of intents, newest first, starting after the id `after`.
+    pub(super) async fn fetch_intents_page(
+        self,
+        period: ReconcilePeriod,
+        after: Option<&str>,
+    ) -> Result<Page<Intent>, LedgerReadError> {
+        let call = ProviderCall::list_intents(self.account, period.since, period.until, after);
+        match self.call_with_retry(&call).await? {
+            ProviderObject::Intents(page) => Ok(page),
+            other => Err(self.error(format!("{other:?}"))),
+        }
+    }
+
+    pub(super) async fn fetch_intent(self, id: &IntentId) -> Result<Intent, LedgerReadError> {
+        match self.call_with_retry(&ProviderCall::get_intent(self.account, id)).await? {
+            ProviderObject::Intent(intent) => Ok(*intent),
+            other => Err(self.error(format!("{other:?}"))),
+        }
+    }
+
+    /// Fetches all refunds of an intent, newest first.
+    pub(super) async fn fetch_refunds(self, intent: &IntentId) -> Result<Vec<Refund>, LedgerReadError> {
+        let mut refunds: Vec<Refund> = Vec::new();
+        loop {
+            let after = refunds.last().map(|refund| refund.id.as_str());
+            let page =
+                match self.call_with_retry(&ProviderCall::list_refunds(self.account, intent, after)).await? {
+                    ProviderObject::Refunds(page) => page,
+                    other => return Err(self.error(format!("{other:?}"))),
+                };
+            let is_last = !page.has_more || page.data.is_empty();
+            refunds.extend(page.data);
+            if is_last {
+                return Ok(refunds);
+            }
+            if refunds.len() >= REFUNDS_MAX {
+                return Err(self.error(format!("{intent} has more than a thousand refunds")));
+            }
+        }
+    }
+
+    async fn call_with_retry(self, call: &ProviderCall) -> Result<ProviderObject, LedgerReadError> {
+        let (mut attempts, mut backoff) = (0, INITIAL_BACKOFF);
+        let reason = loop {
+            attempts += 1;
+            match self.provider.call(call, None, &CancellationToken::new()).await {
+                CallOutcome::Success(object) => return Ok(object),
+                CallOutcome::Retry(retry) if retry.reason.needs_operator() => {
+                    break format!("{}; check the account's key and the base URL", retry.reason.name());
+                }
+                CallOutcome::Retry(retry) if attempts == ATTEMPTS_MAX => {
+                    break format!("{}; try again later", retry.reason.name());
+                }
+                CallOutcome::Retry(retry) => sleep(retry.after.unwrap_or(backoff)).await,
+                // The provider returned a 5xx with `Stripe-Should-Retry: false`.
+                CallOutcome::KeyExhausted { status } if status >= 500 => {
+                    break format!("status {status}; try again later");
+                }
+                other => break format!("{other:?}"),
+            }
+            backoff *= 2;
+        };
+        Err(self.error(reason))
+    }
+
+    fn error(self, reason: String) -> LedgerReadError {
+        LedgerReadError { account: self.account.clone(), reason }
+    }
+}

@@ -1,0 +1,166 @@
+//! A payment task (a provider operation to run) and its execution state. A report submits a result of the
+//! task to the shard's Raft log.
+//!
+//! A fetch reads the current state of the task's intent or refund from the provider. Webhook events are
+//! numbered in order of arrival. A fetch covers an event if it started after the event arrived.
+
+use std::collections::VecDeque;
+
+use engine::LogTime;
+use engine::types::saga::{PaymentTask, PaymentTaskReport, PaymentTaskStep, ProviderResult};
+
+use super::outcome_handler::AlarmCause;
+use super::progress::TaskProgress;
+use super::report_writer::ReportStatus;
+use crate::client::{Endpoint, ProviderCall};
+
+/// What a task is currently waiting for. `sequence` identifies the operation, to detect stale results.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum TaskState {
+    /// A timer that expires at this time.
+    Waiting(LogTime),
+    /// A permit to start the payment.
+    AwaitingStart { sequence: u64 },
+    /// A provider call.
+    Calling { sequence: u64, endpoint: Endpoint },
+    /// The result of reporting the first entry of `pending_results`.
+    Reporting { sequence: u64 },
+}
+
+#[derive(Debug)]
+pub(super) struct TaskEntry {
+    pub(super) task: PaymentTask,
+    /// When this node received the task.
+    pub(super) received_at: LogTime,
+    pub(super) progress: TaskProgress,
+    pub(super) state: TaskState,
+    /// Results that have yet to be reported, in order.
+    pub(super) pending_results: VecDeque<ProviderResult>,
+    /// Last result reported for this payment attempt or refund, ignoring "unchanged" results.
+    pub(super) last_reported: Option<ProviderResult>,
+    /// Cause of the last alarm raised.
+    pub(super) last_alarm: Option<AlarmCause>,
+    /// Webhook event numbers, 0 for none:
+    /// - `last_received_event`: the latest event received.
+    /// - `last_fetched_event`: the latest event covered by the current fetch.
+    /// - `last_handled_event`: the latest event covered by an accepted report.
+    last_received_event: u64,
+    last_fetched_event: u64,
+    last_handled_event: u64,
+}
+
+impl TaskEntry {
+    pub(super) fn new(task: PaymentTask, last_reported: Option<ProviderResult>, now: LogTime) -> TaskEntry {
+        TaskEntry {
+            last_received_event: task.pending_event.unwrap_or(0),
+            last_fetched_event: 0,
+            last_handled_event: 0,
+            task,
+            received_at: now,
+            progress: TaskProgress::default(),
+            state: TaskState::Waiting(now),
+            pending_results: VecDeque::new(),
+            last_reported,
+            last_alarm: None,
+        }
+    }
+
+    /// Replaces the task with a newer version of the same work. Returns whether it carries a new webhook
+    /// event.
+    pub(super) fn update(&mut self, task: PaymentTask) -> bool {
+        let latest_event = task.pending_event.unwrap_or(0);
+        let is_new = latest_event > self.last_received_event;
+        self.last_received_event = self.last_received_event.max(latest_event);
+        self.task = task;
+        is_new
+    }
+
+    /// Notes that `call` is being sent. The first read of a fetch determines which webhook events the fetch
+    /// covers. A write covers no events, because the provider may replay an old response for its idempotency
+    /// key.
+    pub(super) fn on_call(&mut self, call: &ProviderCall, now: LogTime) {
+        if call.idempotency_key().is_none() {
+            self.progress.last_read_at = now;
+        }
+        if call.idempotency_key().is_none() && !self.progress.is_mid_fetch() {
+            self.last_fetched_event = self.last_received_event;
+        }
+    }
+
+    /// Returns whether a webhook event arrived after the current fetch started, so that the fetch must be
+    /// repeated.
+    pub(super) fn has_new_event(&self) -> bool {
+        self.last_received_event > self.last_fetched_event
+    }
+
+    /// Restarts the fetch after a new webhook event. There must be no pending results.
+    pub(super) fn restart_fetch(&mut self) {
+        self.last_fetched_event = self.last_received_event;
+        self.progress.require_fetch();
+    }
+
+    /// Builds the report for the first pending result.
+    pub(super) fn next_report(&self) -> Option<PaymentTaskReport> {
+        let result = self.pending_results.front()?.clone();
+        let PaymentTask { reservation, attempt, .. } = self.task;
+        Some(PaymentTaskReport { reservation, attempt, last_seen_event: self.last_fetched_event, result })
+    }
+
+    /// Removes the first pending result once the shard has accepted its report or found it stale.
+    pub(super) fn on_reported(&mut self, status: ReportStatus) {
+        if status == ReportStatus::Accepted {
+            self.last_handled_event = self.last_handled_event.max(self.last_fetched_event);
+        }
+        match self.pending_results.pop_front() {
+            Some(ProviderResult::Unchanged | ProviderResult::RefundUnchanged(_)) => {}
+            result => self.last_reported = result,
+        }
+    }
+
+    /// Returns whether `task` describes the same work, in which case the current operation continues.
+    pub(super) fn is_same_work(&self, task: &PaymentTask) -> bool {
+        let identity = |task: &PaymentTask| (task.attempt, task.account.clone(), task.price);
+        identity(&self.task) == identity(task) && self.task.step == task.step
+    }
+
+    /// Returns the authorization deadline if the intent still needs a final read after that deadline. The
+    /// buyer may finish 3-D Secure between the last regular poll and the deadline.
+    pub(super) fn final_check_at(&self) -> Option<LogTime> {
+        let is_authorizing =
+            matches!(self.task.step, PaymentTaskStep::Confirm { .. } | PaymentTaskStep::Poll { .. });
+        let is_unchecked = self.progress.last_read_at < self.task.deadline;
+        (is_authorizing && is_unchecked && self.pending_results.is_empty()).then_some(self.task.deadline)
+    }
+
+    /// Returns whether the task only polls a succeeded refund, in case the bank returns it.
+    pub(super) fn is_recheck(&self) -> bool {
+        matches!(self.task.step, PaymentTaskStep::Recheck { .. })
+    }
+
+    /// Queues `results` for reporting. A polling task omits an in-progress status if its last report had the
+    /// same status.
+    ///
+    /// Only a report marks a webhook event as handled. So if the fetch covers an unhandled event and there is
+    /// nothing else to report, queues an "unchanged" result.
+    pub(super) fn queue_results(&mut self, results: Vec<ProviderResult>) {
+        let is_poll = matches!(self.task.step, PaymentTaskStep::Poll { .. });
+        let is_repeat = |result: &ProviderResult| {
+            is_poll && is_intermediate(result) && self.last_reported.as_ref() == Some(result)
+        };
+        self.pending_results = results.into_iter().filter(|result| !is_repeat(result)).collect();
+        if self.pending_results.is_empty()
+            && self.last_fetched_event > self.last_handled_event
+            && !self.has_new_event()
+        {
+            self.pending_results.push_back(match &self.task.step {
+                PaymentTaskStep::Refund { refund, .. } => ProviderResult::RefundUnchanged(*refund),
+                _ => ProviderResult::Unchanged,
+            });
+        }
+    }
+}
+
+/// Returns whether `result` describes a payment that is still in progress.
+fn is_intermediate(result: &ProviderResult) -> bool {
+    matches!(result, ProviderResult::ActionRequired(_) | ProviderResult::Processing)
+}

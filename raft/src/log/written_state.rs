@@ -1,0 +1,204 @@
+//! A shard's log state according to the write-ahead log records written so far. Recovery rebuilds it and the
+//! writer keeps it up to date.
+
+use std::collections::VecDeque;
+
+use super::checkpoint::Checkpoint;
+use super::entry_range::EntryRange;
+use super::record::WalRecord;
+use crate::types::{LogId, Vote};
+
+/// The result of applying a shard's written records, including which segments hold its entries.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct WrittenShardState {
+    pub(super) vote: Option<Vote>,
+    pub(super) committed: Option<LogId>,
+    pub(super) entry_range: EntryRange,
+    /// Which segment files hold the entries, in index order. During replay, an entry from a freed segment has
+    /// no span until its copy (`WalRecord::Relocated`) is reached.
+    pub(super) spans: VecDeque<SegmentSpan>,
+}
+
+/// A range of consecutive entries of one shard that are stored in the same segment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct SegmentSpan {
+    pub(super) segment: u64,
+    pub(super) first_index: u64,
+    pub(super) next_index: u64,
+    /// Total size of the entries' records. It is an estimate once the span has been shrunk.
+    pub(super) bytes: u64,
+}
+
+impl SegmentSpan {
+    fn shrink_to(&mut self, first: u64, next: u64) {
+        let (old_len, new_len) = (self.next_index - self.first_index, next - first);
+        self.bytes = (u128::from(self.bytes) * u128::from(new_len) / u128::from(old_len.max(1)))
+            .try_into()
+            .expect("span only shrinks");
+        (self.first_index, self.next_index) = (first, next);
+    }
+}
+
+impl WrittenShardState {
+    pub(super) fn from_checkpoint(checkpoint: &Checkpoint) -> WrittenShardState {
+        WrittenShardState {
+            vote: checkpoint.vote().map(Into::into),
+            committed: checkpoint.committed(),
+            entry_range: checkpoint.entry_range(),
+            spans: VecDeque::new(),
+        }
+    }
+
+    pub(super) fn checkpoint(&self) -> Checkpoint {
+        Checkpoint::new(self.vote.map(Into::into), self.committed, &self.entry_range)
+    }
+
+    /// Applies `record`, which occupies `bytes` bytes in segment number `segment`.
+    ///
+    /// # Errors
+    /// Fails if the record is inconsistent with the preceding ones.
+    pub(super) fn apply(&mut self, record: &WalRecord, segment: u64, bytes: u64) -> Result<(), String> {
+        match record {
+            WalRecord::Vote(vote) => self.vote = Some(*vote),
+            WalRecord::Committed(committed) => self.committed = *committed,
+            WalRecord::Append(entry) => {
+                self.entry_range.append(entry.log_id)?;
+                self.extend_spans(entry.log_id.index, segment, bytes);
+            }
+            WalRecord::Relocated(entry) => {
+                if self.entry_range.log_id(entry.log_id.index) != Some(entry.log_id) {
+                    return Err(format!("relocated entry {} is not in the log", entry.log_id));
+                }
+                self.relocate(entry.log_id.index, segment, bytes);
+            }
+            WalRecord::TruncateAfter(last) => {
+                self.entry_range.truncate_after(*last);
+                self.trim_to_entry_range();
+            }
+            WalRecord::Purge(last) => {
+                self.entry_range.purge(*last);
+                self.trim_to_entry_range();
+            }
+            WalRecord::Reset => *self = WrittenShardState { vote: self.vote, ..WrittenShardState::default() },
+            WalRecord::Checkpoint(_) => return Err("unexpected checkpoint record".to_owned()),
+        }
+        Ok(())
+    }
+
+    /// Returns the oldest segment that holds an entry of this shard.
+    pub(super) fn oldest_segment(&self) -> Option<u64> {
+        self.spans.iter().map(|span| span.segment).min()
+    }
+
+    /// Returns the total size of the entries that have not been purged or truncated.
+    pub(super) fn live_bytes(&self) -> u64 {
+        self.spans.iter().map(|span| span.bytes).sum()
+    }
+
+    /// Records that the newly appended entry at `index` is in `segment`.
+    fn extend_spans(&mut self, index: u64, segment: u64, bytes: u64) {
+        match self.spans.back_mut() {
+            Some(last) if last.segment == segment && last.next_index == index => {
+                last.next_index += 1;
+                last.bytes += bytes;
+            }
+            _ => self.spans.push_back(SegmentSpan {
+                segment,
+                first_index: index,
+                next_index: index + 1,
+                bytes,
+            }),
+        }
+    }
+
+    /// Records that the entry at `index` moved to `segment`. Entries are relocated in index order, so
+    /// typically the preceding span grows and the entry's old span shrinks from the front.
+    fn relocate(&mut self, index: u64, segment: u64, bytes: u64) {
+        let mut pos = self.spans.partition_point(|span| span.next_index <= index);
+        if let Some(span) = self.spans.get_mut(pos).filter(|span| span.first_index <= index) {
+            let old = *span;
+            if old.first_index < index {
+                span.shrink_to(old.first_index, index);
+                pos += 1;
+                self.spans.insert(pos, old);
+            }
+            self.spans[pos].shrink_to(index + 1, old.next_index);
+            if index + 1 == old.next_index {
+                self.spans.remove(pos);
+            }
+        }
+        match pos.checked_sub(1).and_then(|previous_pos| self.spans.get_mut(previous_pos)) {
+            Some(previous) if previous.segment == segment && previous.next_index == index => {
+                previous.next_index += 1;
+                previous.bytes += bytes;
+            }
+            _ => self
+                .spans
+                .insert(pos, SegmentSpan { segment, first_index: index, next_index: index + 1, bytes }),
+        }
+    }
+
+    fn trim_to_entry_range(&mut self) {
+        let (first, next) = (self.entry_range.first_index, self.entry_range.next_index);
+        self.spans.retain(|span| span.first_index < next && span.next_index > first);
+        for pos in [0, self.spans.len().saturating_sub(1)] {
+            if let Some(span) = self.spans.get_mut(pos) {
+                span.shrink_to(span.first_index.max(first), span.next_index.min(next));
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use openraft::EntryPayload;
+
+    use super::*;
+    use crate::types::{Entry, LeaderId};
+
+    fn entry(index: u64) -> Entry {
+        let log_id = LogId { leader_id: LeaderId { term: 1, node_id: 1 }, index };
+        Entry { log_id, payload: EntryPayload::Blank }
+    }
+
+    fn spans(view: &WrittenShardState) -> Vec<(u64, u64, u64, u64)> {
+        view.spans.iter().map(|span| (span.segment, span.first_index, span.next_index, span.bytes)).collect()
+    }
+
+    #[test]
+    fn relocation_moves_entries_between_spans() {
+        let mut view = WrittenShardState::default();
+        for index in 0..6 {
+            view.apply(&WalRecord::Append(entry(index)), 1 + index / 3, 10).expect("entries are contiguous");
+        }
+        assert_eq!(spans(&view), [(1, 0, 3, 30), (2, 3, 6, 30)]);
+        view.apply(&WalRecord::Relocated(entry(0)), 5, 10).expect("entry is in the log");
+        view.apply(&WalRecord::Relocated(entry(1)), 5, 10).expect("entry is in the log");
+        assert_eq!(spans(&view), [(5, 0, 2, 20), (1, 2, 3, 10), (2, 3, 6, 30)]);
+        view.apply(&WalRecord::Relocated(entry(2)), 6, 10).expect("entry is in the log");
+        view.apply(&WalRecord::Relocated(entry(4)), 6, 10).expect("entry is in the log");
+        assert_eq!(spans(&view), [(5, 0, 2, 20), (6, 2, 3, 10), (2, 3, 4, 10), (6, 4, 5, 10), (2, 5, 6, 10)]);
+        assert_eq!(view.oldest_segment(), Some(2));
+    }
+
+    #[test]
+    fn purge_and_truncation_release_segments() {
+        let mut view = WrittenShardState::default();
+        for index in 0..9 {
+            view.apply(&WalRecord::Append(entry(index)), 1 + index / 3, 10).expect("entries are contiguous");
+        }
+        view.apply(&WalRecord::Purge(entry(3).log_id), 4, 10).expect("a purge always applies");
+        view.apply(&WalRecord::TruncateAfter(Some(entry(6).log_id)), 4, 10)
+            .expect("a truncation always applies");
+        assert_eq!(spans(&view), [(2, 4, 6, 20), (3, 6, 7, 10)]);
+        view.apply(&WalRecord::TruncateAfter(None), 4, 10).expect("a truncation always applies");
+        assert_eq!((spans(&view), view.oldest_segment()), (vec![], None));
+    }
+
+    #[test]
+    fn relocating_unknown_entry_fails() {
+        let mut view = WrittenShardState::default();
+        view.apply(&WalRecord::Append(entry(0)), 1, 10).expect("entries are contiguous");
+        assert!(view.apply(&WalRecord::Relocated(entry(1)), 2, 10).is_err());
+    }
+}

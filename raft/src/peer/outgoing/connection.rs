@@ -1,0 +1,268 @@
+//! An established outgoing connection to a peer: sends requests and matches responses to them.
+
+use std::slice;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, LazyLock};
+use std::time::Duration;
+
+use bincode::Decode;
+use bytes::Bytes;
+use primitives::codec;
+use smallvec::smallvec;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::sync::oneshot;
+use tokio::time::{Instant, MissedTickBehavior, interval, timeout_at};
+
+use super::pending::{PendingRequests, ResponseResult};
+use crate::peer::counters::increment;
+use crate::peer::stream::{
+    BudgetPermit, EstablishedConnection, Frame, FrameBody, FrameHeader, FrameKind, FrameReader,
+    InflightBudget, OutgoingFrame, Priority, SendQueue, body_bytes, body_bytes_max, send_queue, write_frames,
+};
+use crate::peer::{CallKind, Counters, Error, Options, Refusal, wire};
+use crate::types::NodeId;
+
+/// An outgoing connection. Responses may arrive in any order.
+#[derive(Debug)]
+pub(super) struct PeerConnection {
+    node: NodeId,
+    frame_bytes_max: usize,
+    send_queue: SendQueue,
+    pending: PendingRequests,
+    raft_budget: InflightBudget,
+    call_budget: InflightBudget,
+    urgent_budget: InflightBudget,
+    /// Number of ping intervals since the last frame from the peer.
+    silent_intervals: AtomicU32,
+    counters: Arc<Counters>,
+}
+
+#[derive(Debug)]
+pub(super) struct OutgoingRequest {
+    pub(super) kind: FrameKind,
+    pub(super) shard: u16,
+    pub(super) body: FrameBody,
+    pub(super) deadline: Instant,
+}
+
+/// Handle to a sent request. Dropping it discards the response, but the peer may still execute the request.
+#[derive(Debug)]
+pub(super) struct SentRequest {
+    connection: Arc<PeerConnection>,
+    request_id: u64,
+    response: oneshot::Receiver<ResponseResult>,
+    sent_at: Instant,
+}
+
+impl PeerConnection {
+    /// Runs the connection until it closes and returns the reason. Calls `on_ready` once it is usable.
+    pub(super) async fn run<R, W>(
+        established: EstablishedConnection<R, W>,
+        options: &Options,
+        counters: Arc<Counters>,
+        on_ready: impl FnOnce(Arc<PeerConnection>),
+    ) -> Arc<str>
+    where
+        R: AsyncRead + Unpin,
+        W: AsyncWrite + Unpin,
+    {
+        let (send_queue, queued) =
+            send_queue(options.urgent_requests_max, options.raft_requests_max + options.calls_max);
+        let link = Arc::new(Self {
+            node: established.node,
+            frame_bytes_max: options.frame_bytes_max,
+            send_queue,
+            pending: PendingRequests::new(),
+            raft_budget: InflightBudget::new(options.raft_requests_max, options.raft_bytes_max),
+            call_budget: InflightBudget::new(options.calls_max, options.call_bytes_max),
+            urgent_budget: InflightBudget::new(options.urgent_requests_max, usize::MAX),
+            silent_intervals: AtomicU32::new(0),
+            counters: counters.clone(),
+        });
+        on_ready(link.clone());
+        let reason: Arc<str> = tokio::select! {
+            reason = link.read_loop(established.reader) => reason,
+            reason = link.ping_loop(options.ping_interval, options.silent_intervals_max) => reason,
+            written = write_frames(established.writer, queued, options.write_timeout, counters) => match written {
+                Ok(()) => "the send queue closed".into(),
+                Err(error) => format!("write failed: {error}").into(),
+            },
+        };
+        link.pending.close(reason.clone());
+        reason
+    }
+
+    /// Fails all pending requests. Call this after cancelling [`PeerConnection::run`].
+    pub(super) fn close(&self, reason: &str) {
+        self.pending.close(reason.into());
+    }
+
+    pub(super) fn is_open(&self) -> bool {
+        self.pending.close_reason().is_none()
+    }
+
+    async fn read_loop<R: AsyncRead + Unpin>(&self, mut reader: FrameReader<R>) -> Arc<str> {
+        loop {
+            match reader.next().await {
+                Ok(Some(frame)) => {
+                    self.silent_intervals.store(0, Ordering::Relaxed);
+                    if let Err(reason) = self.receive(frame) {
+                        increment(&self.counters.protocol_violations);
+                        return reason;
+                    }
+                }
+                Ok(None) => return "the peer closed the connection".into(),
+                Err(error) => {
+                    if error.is_protocol_violation() {
+                        increment(&self.counters.protocol_violations);
+                    }
+                    return error.to_string().into();
+                }
+            }
+        }
+    }
+
+    fn receive(&self, frame: Frame) -> Result<(), Arc<str>> {
+        let response = match frame.header.kind {
+            FrameKind::Pong => return Ok(()),
+            FrameKind::Response => Ok(frame.body),
+            FrameKind::Refusal => {
+                increment(&self.counters.refusals);
+                Err(codec::decode::<Refusal>(&frame.body).map_err(|error| error.to_string())?)
+            }
+            kind => return Err(format!("expected a response, got a {kind:?} frame").into()),
+        };
+        self.pending.complete(frame.header.request_id, response);
+        Ok(())
+    }
+
+    /// Sends pings until the peer times out. Counts intervals instead of elapsed time, so that a pause of
+    /// this process is not blamed on the peer.
+    async fn ping_loop(&self, period: Duration, silent_intervals_max: u32) -> Arc<str> {
+        let mut ticks = interval(period);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            ticks.tick().await;
+            let silent_intervals = self.silent_intervals.fetch_add(1, Ordering::Relaxed);
+            if silent_intervals >= silent_intervals_max {
+                return format!("no data received for {:?}", period * silent_intervals).into();
+            }
+            self.send_queue.send_or_drop(
+                Priority::Urgent,
+                OutgoingFrame::new(
+                    FrameHeader::without_shard_or_deadline(FrameKind::Ping, 0),
+                    FrameBody::new(),
+                ),
+            );
+        }
+    }
+
+    /// Sends a request. Requests of the same priority arrive in the order in which they are sent.
+    ///
+    /// # Errors
+    /// Every error means that nothing was sent.
+    pub(super) async fn send(self: &Arc<Self>, request: OutgoingRequest) -> Result<SentRequest, Error> {
+        let OutgoingRequest { kind, shard, body, deadline } = request;
+        let sent_at = Instant::now();
+        let permit = self.acquire_permit(kind, &body, deadline).await?;
+        let (request_id, response) =
+            self.pending.add(permit).map_err(|reason| self.unreachable_error(reason))?;
+        let sent = SentRequest { connection: self.clone(), request_id, response, sent_at };
+        let header = FrameHeader::new(kind, shard, request_id, deadline.saturating_duration_since(sent_at));
+        let Err(frame) = self.send_queue.try_send(priority_of(kind), OutgoingFrame::new(header, body)) else {
+            return Ok(sent);
+        };
+        // Box the rare slow path to keep the future of every request small.
+        match Box::pin(timeout_at(deadline, self.send_queue.send(priority_of(kind), frame))).await {
+            Ok(Ok(())) => Ok(sent),
+            Ok(Err(closed)) => Err(self.unreachable_error(closed.to_string().into())),
+            Err(_) => Err(Error::Overloaded { node: self.node }),
+        }
+    }
+
+    async fn acquire_permit(
+        &self,
+        kind: FrameKind,
+        body: &[Bytes],
+        deadline: Instant,
+    ) -> Result<BudgetPermit, Error> {
+        let bytes = body_bytes(body);
+        let bytes_max = body_bytes_max(self.frame_bytes_max);
+        if bytes > bytes_max {
+            return Err(Error::TooLarge { node: self.node, bytes, bytes_max });
+        }
+        let budget = match kind {
+            FrameKind::Call => &self.call_budget,
+            _ if priority_of(kind) == Priority::Urgent => &self.urgent_budget,
+            _ => &self.raft_budget,
+        };
+        budget.acquire(bytes, deadline).await.ok_or(Error::Overloaded { node: self.node })
+    }
+
+    /// Sends a one-way frame, or drops it if the send queue is full.
+    pub(super) fn send_oneway(&self, kind: FrameKind, shard: u16, request_id: u64) {
+        let header = FrameHeader { shard, ..FrameHeader::without_shard_or_deadline(kind, request_id) };
+        self.send_queue.send_or_drop(Priority::Bulk, OutgoingFrame::new(header, FrameBody::new()));
+    }
+
+    fn unreachable_error(&self, reason: Arc<str>) -> Error {
+        Error::Unreachable { node: self.node, reason }
+    }
+}
+
+fn priority_of(kind: FrameKind) -> Priority {
+    match kind {
+        FrameKind::Vote
+        | FrameKind::PreVote
+        | FrameKind::Heartbeat
+        | FrameKind::TransferLeader
+        | FrameKind::GetVote => Priority::Urgent,
+        _ => Priority::Bulk,
+    }
+}
+
+impl SentRequest {
+    pub(super) fn request_id(&self) -> u64 {
+        self.request_id
+    }
+
+    /// Waits for the response until `deadline`. Cancel safe.
+    ///
+    /// # Errors
+    /// Returns [`Error::Refused`], [`Error::Timeout`] or [`Error::ConnectionLost`].
+    pub(super) async fn wait_for_response(&mut self, deadline: Instant) -> Result<Bytes, Error> {
+        let node = self.connection.node;
+        match timeout_at(deadline, &mut self.response).await {
+            Ok(Ok(Ok(body))) => Ok(body),
+            Ok(Ok(Err(refusal))) => Err(Error::Refused { node, refusal }),
+            Ok(Err(_)) => {
+                let reason = self
+                    .connection
+                    .pending
+                    .close_reason()
+                    .unwrap_or_else(|| "the connection is closing".into());
+                Err(Error::ConnectionLost { node, reason })
+            }
+            Err(_) => Err(Error::Timeout { node, after: self.sent_at.elapsed() }),
+        }
+    }
+}
+
+impl Drop for SentRequest {
+    fn drop(&mut self) {
+        // A completed request has already been removed from the table.
+        if !self.response.is_terminated() {
+            self.connection.pending.cancel(self.request_id);
+        }
+    }
+}
+
+/// Prefixes the body of an application-level RPC (a call) with its kind, without allocating.
+pub(super) fn encode_call_body(kind: CallKind, body: Bytes) -> FrameBody {
+    static KIND_BYTES: LazyLock<Vec<u8>> = LazyLock::new(|| (0..=u8::MAX).collect());
+    smallvec![Bytes::from_static(slice::from_ref(&KIND_BYTES[usize::from(kind.0)])), body]
+}
+
+pub(super) fn decode_response<T: Decode<()>>(node: NodeId, body: &[u8]) -> Result<T, Error> {
+    wire::decode(body).map_err(|error| Error::InvalidResponse { node, reason: error.to_string().into() })
+}

@@ -1,0 +1,105 @@
+//! One real follower with the test acting as its leader, and builders for the leader's requests.
+
+use bytes::Bytes;
+use futures_util::stream::BoxStream;
+use futures_util::{StreamExt, stream};
+use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
+use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use openraft::{BasicNode, EntryPayload};
+use raft::members::SharedMembership;
+use raft::peer::{Direction, FrameKind, NetworkFactory, PeerPool, RaftClient, SnapshotSource};
+use raft::types::{Entry, LeaderId, LogId, NodeId, Payload, RaftTypes, Vote};
+
+use super::handler::HOSTED_SHARD;
+use super::node::{ANY_PORT, PersistentState, TestNode};
+use super::state_machine::MemorySnapshot;
+use super::{TEST_TIMEOUT, peer_options, wait_until};
+
+pub(crate) const LEADER: NodeId = 1;
+pub(crate) const FOLLOWER: NodeId = 2;
+pub(crate) const TERM: u64 = 5;
+
+/// Input of an append stream. Boxed, because the whole replication path is compiled once per input type.
+pub(crate) type AppendInputStream = BoxStream<'static, AppendEntriesRequest<RaftTypes>>;
+
+/// A follower, and the client through which the test acts as the leader.
+pub(crate) struct FollowerFixture {
+    pub(crate) node: TestNode,
+    pub(crate) peers: PeerPool,
+}
+
+impl FollowerFixture {
+    pub(crate) async fn start() -> Self {
+        let node = TestNode::start(FOLLOWER, ANY_PORT, PersistentState::default(), &[].into()).await;
+        let peers = PeerPool::new(peer_options(LEADER), [(FOLLOWER, node.server.address().to_string())]);
+        Self { node, peers }
+    }
+
+    /// Returns the leader's openraft client for `shard`. Connects first, because an append stream waits only
+    /// `backoff_max` for a connection.
+    pub(crate) async fn raft_client_for_shard<S: SnapshotSource>(&self, shard: u16) -> RaftClient<S> {
+        self.peers.connect_all().unwrap();
+        wait_until("the follower is connected", async || self.peers.connected_nodes() == [FOLLOWER]).await;
+        NetworkFactory::new(self.peers.clone(), shard, SharedMembership::default())
+            .new_client(FOLLOWER, &BasicNode::default())
+            .await
+    }
+
+    pub(crate) async fn raft_client(&self) -> RaftClient<MemorySnapshot> {
+        self.raft_client_for_shard(HOSTED_SHARD).await
+    }
+
+    pub(crate) fn received_frame_count(&self, kind: FrameKind) -> u64 {
+        self.node.server.counters().frames(Direction::In, kind)
+    }
+
+    pub(crate) async fn stop(self) {
+        self.peers.shutdown().await;
+        self.node.stop().await;
+    }
+}
+
+pub(crate) fn rpc_option() -> RPCOption {
+    RPCOption::new(TEST_TIMEOUT)
+}
+
+pub(crate) fn log_id(index: u64) -> LogId {
+    LogId { leader_id: LeaderId { term: TERM, node_id: LEADER }, index }
+}
+
+pub(crate) fn leader_vote(term: u64) -> Vote {
+    Vote::new_committed(term, LEADER)
+}
+
+pub(crate) fn entry(index: u64, bytes: usize) -> Entry {
+    let payload = EntryPayload::Normal(Payload::from(Bytes::from(vec![index.to_le_bytes()[0]; bytes])));
+    Entry { log_id: log_id(index), payload }
+}
+
+/// Returns an append of the entries at `indexes`. Entry 0 has no previous log id.
+pub(crate) fn append_request(indexes: std::ops::Range<u64>, bytes: usize) -> AppendEntriesRequest<RaftTypes> {
+    AppendEntriesRequest {
+        vote: leader_vote(TERM),
+        prev_log_id: indexes.start.checked_sub(1).map(log_id),
+        entries: indexes.map(|index| entry(index, bytes)).collect(),
+        leader_commit: None,
+    }
+}
+
+/// Yields `appends` and then stays pending, because a real replication stream does not end by itself.
+pub(crate) fn open_ended_stream(appends: Vec<AppendEntriesRequest<RaftTypes>>) -> AppendInputStream {
+    stream::iter(appends).chain(stream::pending()).boxed()
+}
+
+/// Opens an append stream and returns its responses once it has ended.
+pub(crate) async fn send_appends_and_collect(
+    network: &mut RaftClient<MemorySnapshot>,
+    appends: AppendInputStream,
+) -> Vec<StreamAppendResult<RaftTypes>> {
+    network.stream_append(appends, rpc_option()).await.unwrap().map(Result::unwrap).collect().await
+}
+
+/// Yields `append` and then ends.
+pub(crate) fn single_append_stream(append: AppendEntriesRequest<RaftTypes>) -> AppendInputStream {
+    stream::iter([append]).boxed()
+}

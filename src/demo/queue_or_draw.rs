@@ -1,0 +1,117 @@
+//! The demo's sale through a queue or a draw (lottery), the two access modes.
+//!
+//! A draw is decided by one round of a randomness beacon. Before that round is due, the cluster must publish
+//! a commitment: a hash of the entries and the stock.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use serde_json::json;
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use super::Error;
+use super::plan::{AccessMode, DemoPlan};
+use super::watch_pace::WatchPace;
+use crate::client::{ApiClient, ApiRequest};
+use crate::loadgen::{self, BuyerAttempt, LoadGenerator, QueueOrDrawBuyer};
+
+/// Interval between the reservation requests of buyers who ignore the queue or draw.
+const BYPASS_ATTEMPT_INTERVAL: Duration = Duration::from_millis(20);
+/// The time from the draw's closing to the beacon's round. The demo fails if the commitment takes longer.
+const DRAW_DELAY_SECONDS: u64 = 4;
+
+/// Returns the path of the product's group, followed by `suffix`.
+pub(super) fn group_path(suffix: &str) -> String {
+    format!("/v1/groups/{}{suffix}", DemoPlan::PRODUCT_ID)
+}
+
+/// Sets the group's mode. The queue opens, or entries close, once the buyers have had time to join.
+pub(super) async fn set_access_mode(plan: &DemoPlan, mode: AccessMode, api: &ApiClient) -> Result<(), Error> {
+    let buyers = u64::from(plan.buyers);
+    let join_time = Duration::from_millis(3_000 + buyers) + plan.watch_delay(WatchPace::join_period);
+    let join_deadline = format!("{:.3}", Timestamp::now() + join_time);
+    let max_active = plan.stock / if plan.watch_pace.is_some() { 4 } else { 2 };
+    let access = match mode {
+        // Buyers poll three times per admission period, so the period grows with the number of buyers to
+        // bound the total poll rate.
+        AccessMode::Queue => json!({
+            "mode": mode, "opens_at": join_deadline, "max_active": max_active,
+            "admission_seconds": 3 + buyers / 500,
+        }),
+        AccessMode::Draw => {
+            json!({ "mode": mode, "closes_at": join_deadline, "draw_delay_seconds": DRAW_DELAY_SECONDS })
+        }
+    };
+    api.call(ApiRequest::put(group_path("/access"), access)).await?;
+    Ok(())
+}
+
+/// Runs the buyers until the stock is sold, no buyers are left or the sale times out.
+pub(super) async fn run_buyers(
+    plan: DemoPlan,
+    mode: AccessMode,
+    api: &ApiClient,
+    generator: &Rc<LoadGenerator>,
+) {
+    let draw_done = CancellationToken::new();
+    let mut buyers = JoinSet::new();
+    for number in 0..plan.buyers {
+        let buyer = QueueOrDrawBuyer::new(generator, BuyerAttempt::first(number.into()));
+        let (delay, draw_done) =
+            (plan.watch_delay(WatchPace::join_period) * number / plan.buyers, draw_done.clone());
+        buyers.spawn_local(async move {
+            sleep(delay).await;
+            match mode {
+                AccessMode::Queue => buyer.buy_via_queue().await,
+                AccessMode::Draw => buyer.buy_via_draw(draw_done.cancelled_owned()).await,
+            }
+        });
+    }
+    let started_at = generator.stats.borrow().started_at;
+    let has_time = || started_at.elapsed() < plan.sale_timeout();
+    // These extra buyers bypass the queue or draw, and must all be refused. Their requests also measure the
+    // failover time.
+    for bypassing_buyer in u64::from(plan.buyers).. {
+        loadgen::reserve(generator, BuyerAttempt::first(bypassing_buyer)).await;
+        if mode == AccessMode::Draw && !draw_done.is_cancelled() && is_draw_done(api, generator).await {
+            draw_done.cancel();
+        }
+        while buyers.try_join_next().is_some() {}
+        let is_sold_out = generator.progress.sold_units.get() >= plan.stock.into();
+        if is_sold_out || (buyers.is_empty() && generator.is_idle()) || !has_time() {
+            break;
+        }
+        sleep(BYPASS_ATTEMPT_INTERVAL).await;
+    }
+    generator.sale_ended.cancel();
+    draw_done.cancel();
+    buyers.join_all().await;
+    while !generator.is_idle() && has_time() {
+        sleep(BYPASS_ATTEMPT_INTERVAL).await;
+    }
+}
+
+/// Returns whether the draw is done. Also saves the draw's commitment if the beacon's round is not due yet.
+async fn is_draw_done(api: &ApiClient, generator: &LoadGenerator) -> bool {
+    let Ok(draw) =
+        api.call(ApiRequest::get(group_path("/draw"))).await.and_then(|reply| reply.json::<DrawResponse>())
+    else {
+        return false;
+    };
+    if draw.commitment.is_some()
+        && draw.round_due_at.parse().is_ok_and(|due_at: Timestamp| Timestamp::now() < due_at)
+    {
+        generator.stats.borrow_mut().queue_or_draw.commitment = draw.commitment;
+    }
+    draw.status == "done"
+}
+
+#[derive(serde::Deserialize)]
+struct DrawResponse {
+    status: String,
+    commitment: Option<String>,
+    round_due_at: String,
+}

@@ -1,0 +1,66 @@
+//! The timing of a sale that is slow enough to follow in the console.
+
+use std::time::Duration;
+
+const DURATION_MIN: Duration = Duration::from_secs(2);
+const DURATION_MAX: Duration = Duration::from_secs(30 * 60);
+/// The fraction of the duration after which the units are gone and the remaining buyers rush in.
+const SOLD_OUT_TIME_FRACTION: f64 = 0.65;
+/// The average number of buyers needed to sell one unit, given that a quarter abandon or cancel their
+/// reservation.
+const BUYERS_PER_UNIT_SOLD: f64 = 1.3;
+
+/// The time over which buyers arrive. All other delays are proportional to it.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct WatchPace(Duration);
+
+impl WatchPace {
+    /// Parses a duration with a unit, or a number of seconds.
+    pub(super) fn parse(text: &str) -> Result<WatchPace, &'static str> {
+        let duration = text.parse().map(Duration::from_secs).or_else(|_| humantime::parse_duration(text));
+        let duration = duration.ok().filter(|duration| (DURATION_MIN..=DURATION_MAX).contains(duration));
+        duration.map(WatchPace).ok_or("expected a duration from 2s to 30m, like 90s or 2m")
+    }
+
+    pub(super) fn duration(self) -> Duration {
+        self.0
+    }
+
+    /// Returns the delay before the sale starts, for when there is no terminal on which to wait for Enter.
+    pub(super) fn countdown(self) -> Duration {
+        Duration::from_secs((self.0.as_secs() / 10).min(5))
+    }
+
+    /// Returns the time over which buyers join a queue or enter a draw (lottery).
+    pub(super) fn join_period(self) -> Duration {
+        self.0 / 3
+    }
+
+    /// Returns the longest time that a buyer keeps a hold before paying.
+    pub(super) fn think_time_max(self) -> Duration {
+        self.0 / 6
+    }
+
+    /// Returns the time for which the killed leader stays down.
+    pub(super) fn leader_downtime(self) -> Duration {
+        self.0 / 8
+    }
+
+    /// Returns the payment provider's rate limit, in requests per second, that is needed to pay for `stock`
+    /// units without queueing.
+    pub(super) fn provider_requests_per_sec(self, stock: u32) -> u32 {
+        u32::try_from(u64::from(stock) * 10 / self.0.as_secs()).unwrap_or(u32::MAX)
+    }
+
+    /// Returns the number of buyers who have arrived after `elapsed`. The rate rises steadily until the units
+    /// are gone. The other buyers then come in one wave.
+    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "from 0 to `buyers`")]
+    pub(super) fn arrivals_by(self, elapsed: Duration, stock: u32, buyers: u32) -> usize {
+        let time = elapsed.div_duration_f64(self.0);
+        let early_buyers = f64::from(stock) * BUYERS_PER_UNIT_SOLD;
+        let ramp = (time / SOLD_OUT_TIME_FRACTION).min(1.0).powi(2);
+        let wave = ((time - SOLD_OUT_TIME_FRACTION) / (1.0 - SOLD_OUT_TIME_FRACTION)).clamp(0.0, 1.0);
+        let wave = wave * wave * (3.0 - 2.0 * wave);
+        (early_buyers * ramp + (f64::from(buyers) - early_buyers) * wave).ceil() as usize
+    }
+}

@@ -1,0 +1,64 @@
+//! The temporary product that `rehearse --copy` sells instead of the real one.
+
+use std::time::{Duration, SystemTime};
+
+use serde_json::{Value, json};
+
+use super::Error;
+use crate::client::{self, ApiClient, ApiRequest};
+use crate::output;
+
+/// Time from the test's planned end until the copy's sale closes. Closing protects against a copy that is
+/// never archived.
+const CLOSE_MARGIN: Duration = Duration::from_secs(600);
+
+/// A product that is on sale immediately, with the price, stock and limits of the original product.
+pub(super) struct ProductCopy {
+    /// The copy's id. A product's group is the part of its id before the first dot, so the copy is in its own
+    /// group and shares no per-buyer limit with the original.
+    pub(super) id: String,
+    body: Value,
+}
+
+impl ProductCopy {
+    /// Reads the original product and prepares the copy without creating it.
+    pub(super) async fn prepare(
+        api: &ApiClient,
+        product: &str,
+        duration: Duration,
+        will_pay: bool,
+    ) -> Result<ProductCopy, Error> {
+        let original: Value = api.call(ApiRequest::get(client::product_path(product, ""))).await?.json()?;
+        let payment = original["payment"].as_str().unwrap_or_default();
+        if will_pay && payment != "provider" {
+            return Err(Error::NotPayable { product: product.to_owned(), payment: payment.to_owned() });
+        }
+        let closes_at = SystemTime::now() + duration + CLOSE_MARGIN;
+        // No SKU or metadata, so that a warehouse cannot mistake the copy for the real product.
+        let body = json!({
+            "name": "Rehearsal (not for sale)",
+            "price": original["price"],
+            "stock": original["current_stock"]["available"],
+            "max_per_buyer": original["max_per_buyer"],
+            "max_per_buyer_in_group": original["max_per_buyer_in_group"],
+            "lanes": original["lanes"],
+            "hold_seconds": original["hold_seconds"],
+            "closes_at": humantime::format_rfc3339_seconds(closes_at).to_string(),
+            // The copy is public. With external payment, a real buyer who finds it cannot pay for it.
+            "payment": if will_pay { "provider" } else { "external" },
+        });
+        Ok(ProductCopy { id: format!("rehearsal-{}", uuid::Uuid::new_v4().simple()), body })
+    }
+
+    pub(super) async fn create(&self, api: &ApiClient) -> Result<(), client::Error> {
+        api.call(ApiRequest::put(client::product_path(&self.id, ""), self.body.clone())).await.map(drop)
+    }
+
+    /// Archives the copy, if it was created.
+    pub(super) async fn archive(&self, api: &ApiClient) -> Result<(), client::Error> {
+        match api.call(ApiRequest::post(client::product_path(&self.id, "/archive"), None)).await {
+            Err(client::Error::Refused { status: 404, .. }) => Ok(()),
+            archived => archived.map(|_| output::print_note(format_args!("archived the copy {}", self.id))),
+        }
+    }
+}

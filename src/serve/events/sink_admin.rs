@@ -1,0 +1,79 @@
+//! Serves the gateway's requests for the status of event delivery to webhooks and sinks, and for replays of
+//! events.
+
+use std::sync::Weak;
+use std::time::Instant;
+
+use engine::{ShardId, SubmitError};
+use futures_util::future::{BoxFuture, join_all};
+use gateway::backend_api::{ReplayError, ReplayFrom, SinkAdmin, SinkShardStatus, SinkStatus, SinkType};
+use node::Node;
+use node::delivery::{self, Consumer, ConsumerKind, ConsumerStatus, ReplayStart};
+
+pub(super) struct NodeSinks {
+    pub(super) node: Weak<Node>,
+    pub(super) consumers: Vec<Consumer>,
+}
+
+impl SinkAdmin for NodeSinks {
+    fn status(&self) -> BoxFuture<'_, Vec<SinkStatus>> {
+        Box::pin(async move {
+            let Some(node) = self.node.upgrade().filter(|_| !self.consumers.is_empty()) else {
+                return Vec::new();
+            };
+            let shards = (0..node.config().shard_count).map(ShardId);
+            let by_shard = join_all(shards.map(|shard| node.consumer_statuses(shard, &self.consumers))).await;
+            let status =
+                |(index, consumer)| summarize(consumer, by_shard.iter().map(|shard| &shard[index]).collect());
+            self.consumers.iter().enumerate().map(status).collect()
+        })
+    }
+
+    fn replay<'a>(
+        &'a self,
+        name: &'a str,
+        from: ReplayFrom,
+        deadline: Instant,
+    ) -> BoxFuture<'a, Result<u64, ReplayError>> {
+        Box::pin(async move {
+            let consumer = self.consumers.iter().find(|consumer| consumer.name == name);
+            let consumer = consumer.ok_or(ReplayError::NotFound)?;
+            let node = self.node.upgrade().ok_or(ReplayError::Submit(SubmitError::Unavailable))?;
+            let start = match from {
+                ReplayFrom::Oldest if consumer.kind == ConsumerKind::Postgres => ReplayStart::Beginning,
+                ReplayFrom::Oldest => ReplayStart::OldestRetained,
+                ReplayFrom::Time(time) => ReplayStart::Time(time),
+                ReplayFrom::Now => ReplayStart::Now,
+            };
+            node.replay(&consumer.cursor_name(), start, deadline.into()).await.map_err(|error| match error {
+                delivery::ReplayError::Refused(refusal) => ReplayError::Refused(refusal),
+                delivery::ReplayError::Submit(error) => ReplayError::Submit(error),
+            })
+        })
+    }
+}
+
+/// Combines a consumer's statuses, which are indexed by shard.
+fn summarize(consumer: &Consumer, statuses: Vec<&ConsumerStatus>) -> SinkStatus {
+    let shards = (0..).zip(&statuses).map(|(shard, status)| SinkShardStatus {
+        shard,
+        leader: status.leader,
+        cursor: status.cursor,
+        lag_events: status.lag_events,
+        lag_seconds: status.lag.as_secs_f64(),
+        failures: status.failures.into(),
+        error: status.error.clone(),
+    });
+    SinkStatus {
+        name: consumer.name.clone(),
+        kind: match consumer.kind {
+            ConsumerKind::Webhook => SinkType::Webhook,
+            ConsumerKind::Postgres => SinkType::Postgres,
+            ConsumerKind::Kafka => SinkType::Kafka,
+        },
+        lag_events: statuses.iter().map(|status| status.lag_events).sum(),
+        lag_seconds: statuses.iter().map(|status| status.lag).max().unwrap_or_default().as_secs_f64(),
+        missed_events: statuses.iter().map(|status| status.missed_events).sum(),
+        shards: shards.collect(),
+    }
+}

@@ -1,0 +1,65 @@
+//! The gateway's backend for queues (waiting rooms) and draws (lotteries). It reads their state locally,
+//! serves the proofs of draws, and checks signatures of the beacon (the public source of a draw's
+//! randomness).
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use draw::BeaconChain;
+use engine::waiting_lists::{BeaconRound, DrawView};
+use engine::{LogTime, Query, Refusal, ShardId, ShardResponse};
+use futures_util::future::BoxFuture;
+use gateway::backend_api::{BeaconError, WaitingListBackend};
+use node::Node;
+
+pub(super) struct NodeFairAccess {
+    node: Arc<Node>,
+}
+
+impl NodeFairAccess {
+    pub(super) fn new(node: &Arc<Node>) -> NodeFairAccess {
+        NodeFairAccess { node: Arc::clone(node) }
+    }
+}
+
+impl WaitingListBackend for NodeFairAccess {
+    fn local_query(
+        &self,
+        shard: ShardId,
+        query: Query,
+    ) -> BoxFuture<'_, Option<Result<ShardResponse, Refusal>>> {
+        Box::pin(self.node.local_query(shard, query))
+    }
+
+    fn beacon_round(&self, time: LogTime) -> BeaconRound {
+        let chain = &self.node.beacon().chain;
+        let round = chain.round_at_or_after(time.0);
+        BeaconRound { chain_hash: chain.hash, round, due_at: LogTime(chain.due_at_ms(round)) }
+    }
+
+    fn is_default_beacon(&self) -> bool {
+        self.node.beacon().chain == BeaconChain::quicknet()
+    }
+
+    fn verify_beacon(
+        &self,
+        round: BeaconRound,
+        signature: [u8; 48],
+    ) -> BoxFuture<'_, Result<(), BeaconError>> {
+        Box::pin(async move {
+            let beacon = self.node.beacon();
+            if round.chain_hash != beacon.chain.hash {
+                return Err(BeaconError::BeaconMismatch);
+            }
+            beacon
+                .is_valid_signature(round.round, signature)
+                .await
+                .then_some(())
+                .ok_or(BeaconError::WrongSignature)
+        })
+    }
+
+    fn draw_proof(&self, shard: ShardId, draw: DrawView) -> BoxFuture<'_, Option<Bytes>> {
+        Box::pin(self.node.draw_proof(shard, draw))
+    }
+}

@@ -1,0 +1,158 @@
+//! Buyers who enter a draw (lottery), save its commitment and check its proof.
+//!
+//! The commitment is a hash of the entries and the stock. A later round of the randomness beacon decides the
+//! winners.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, SystemTime};
+
+use cluster::{
+    ApiRequest, Product, ReserveAttempt, TestBeacon, let_time_pass, timestamp_field, wait_until_some,
+};
+use draw::{Proof, Ticket, VerifyOptions, parse_hex};
+use futures_util::future::join_all;
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use super::{ARRIVAL_WINDOW_MS, SaleClient, TIMEOUT, event_types_and_buyers, expect_str, rfc3339};
+
+const BUYERS: u64 = 40;
+const UNITS: usize = 8;
+
+pub(super) struct DrawSale<'a> {
+    client: &'a SaleClient,
+    beacon: &'a TestBeacon,
+    pub(super) product: String,
+    pub(super) round_due_at: SystemTime,
+}
+
+/// What the buyers know before the result.
+pub(super) struct DrawObservations {
+    /// The buyer id for each ticket (the public id of an entry).
+    buyers_by_ticket: BTreeMap<Ticket, String>,
+    /// The draw's JSON after its commitment, read before the nodes could fetch the beacon's round.
+    committed_draw: Value,
+}
+
+impl<'a> DrawSale<'a> {
+    pub(super) async fn create(
+        client: &'a SaleClient,
+        product: Product,
+        closes_at: SystemTime,
+        beacon: &'a TestBeacon,
+    ) -> DrawSale<'a> {
+        beacon.set_available(false);
+        client.api.put_product(&Product { stock: UNITS as u64, ..product.clone() }).await;
+        let settings = json!({ "mode": "draw", "closes_at": rfc3339(closes_at), "draw_delay_seconds": 3 });
+        let access = client.call_access_settings(Method::PUT, &product.id, Some(settings)).await;
+        let round_due_at = timestamp_field(&access["draw"], "round_due_at").expect("a time");
+        DrawSale { client, beacon, product: product.id, round_due_at }
+    }
+
+    fn path(&self, rest: &str) -> String {
+        format!("/v1/groups/{}/draw{rest}", self.product)
+    }
+
+    /// Enters all buyers, makes the beacon available after the commitment, and waits until the draw is done.
+    pub(super) async fn run(&self) -> DrawObservations {
+        let entries = join_all((0..BUYERS).map(|number| self.enter(number))).await;
+        let committed_draw = self.wait_for_status("committed").await;
+        self.beacon.set_available(true);
+        self.wait_for_status("done").await;
+        DrawObservations { buyers_by_ticket: entries.into_iter().flatten().collect(), committed_draw }
+    }
+
+    /// Enters a buyer, and returns the ticket and the buyer's id. Returns `None` if an election delayed the
+    /// entry until the draw had closed.
+    async fn enter(&self, number: u64) -> Option<(Ticket, String)> {
+        let (client, rng) = (self.client, &mut self.client.rng(2_000 + number));
+        let buyer = format!("entrant-{number}");
+        // Enough buyers enter before the first kill for the draw to have losers.
+        let delay_ms = if number < 2 * UNITS as u64 { 0 } else { rng.below(ARRIVAL_WINDOW_MS) };
+        let_time_pass(Duration::from_millis(delay_ms)).await;
+        let enter = ApiRequest::post(self.path("/entries")).buyer(&buyer);
+        let enter = enter.body(json!({ "product_id": self.product }));
+        let entry = client.call(rng, &enter).await;
+        if entry.status == 409 {
+            return None;
+        }
+        assert_eq!(entry.status, 200, "{entry:?}");
+        let reserve = ReserveAttempt::new(&self.product, &buyer, &self.product).request();
+        assert_eq!(client.call(rng, &reserve).await.str_field("code"), "not_admitted");
+        assert_eq!(client.call_expecting_success(rng, &enter).await["ticket"], entry.body["ticket"]);
+        Some((parse_hex(entry.str_field("ticket")).expect("a ticket"), buyer))
+    }
+
+    async fn wait_for_status(&self, status: &str) -> Value {
+        wait_until_some(&format!("the draw is {status}"), TIMEOUT, || async {
+            let draw = self.client.api.call(1, &ApiRequest::get(self.path(""))).await.body;
+            (draw["status"] == status).then_some(draw)
+        })
+        .await
+    }
+
+    /// Checks the proof and every buyer's result, and returns the buyers in ranking order.
+    pub(super) async fn check_proof_and_results(&self, observations: &DrawObservations) -> Vec<String> {
+        let DrawObservations { buyers_by_ticket, committed_draw } = observations;
+        let (client, rng) = (self.client, &mut self.client.rng(3_000));
+        let request = ApiRequest::get(self.path("/proof"));
+        let mut proofs = BTreeSet::new();
+        for node in cluster::NODES {
+            let fetch = || client.api.client.send_for_text(node, &request);
+            proofs.insert(wait_until_some("a node serves the proof", TIMEOUT, fetch).await);
+        }
+        assert_eq!(proofs.len(), 1, "the nodes serve different proofs: {proofs:?}");
+        let mut proof = Proof::from_json(proofs.first().expect("a proof").as_bytes()).expect("a proof");
+        // A slow election can delay the commitment until after the beacon's round is due. The proof must then
+        // be marked late, and be otherwise valid.
+        assert_eq!(
+            proof.committed_late,
+            timestamp_field(committed_draw, "committed_at") >= Some(self.round_due_at)
+        );
+        proof.committed_late = false;
+        let commitment = Some(parse_hex(expect_str(&committed_draw["commitment"])).expect("a commitment"));
+        let report = proof.verify(&self.beacon.chain(), &VerifyOptions { ticket: None, commitment });
+        assert_eq!(report.expect("the proof is valid").winner_count, UNITS);
+        assert!(
+            proof.entries.iter().map(|entry| &entry.ticket).eq(buyers_by_ticket.keys()),
+            "{proof:?}: {buyers_by_ticket:?}"
+        );
+
+        let signature = self.beacon.sign(committed_draw["round"].as_u64().expect("a round"));
+        let ranking = proof.draw_winners(signature).expect("a valid manifest").into_iter();
+        let ranking: Vec<String> =
+            ranking.map(|index| buyers_by_ticket[&proof.entries[index as usize].ticket].clone()).collect();
+        assert!(ranking.len() > UNITS, "the draw has no losers");
+        for (rank, buyer) in ranking.iter().enumerate() {
+            let get = |path: String| ApiRequest::get(path).buyer(buyer);
+            let entry = client.call_expecting_success(rng, &get(self.path("/entries"))).await;
+            if rank < UNITS {
+                assert_eq!(entry["status"], "won", "{buyer}: {entry}");
+                let path = format!("/v1/reservations/{}", expect_str(&entry["reservation_id"]));
+                assert_eq!(client.call_expecting_success(rng, &get(path)).await["status"], "held", "{buyer}");
+            } else {
+                assert_eq!(entry["status"], "lost", "{buyer}: {entry}");
+                let path = format!("/v1/products/{}/waitlist", self.product);
+                assert_eq!(
+                    client.call_expecting_success(rng, &get(path)).await["ahead"],
+                    rank - UNITS,
+                    "{buyer}"
+                );
+            }
+        }
+        ranking
+    }
+
+    /// Each entry must be decided once, in ranking order, and only winners may get a hold.
+    pub(super) fn violations(&self, ranking: &[String], events: &[Value]) -> Vec<String> {
+        let (winners, losers) = ranking.split_at(UNITS);
+        let events = event_types_and_buyers(events, &self.product);
+        let compare = |(kind, expected): (&str, &[String])| {
+            let actual: Vec<&str> =
+                events.iter().filter(|event| event.0 == kind).map(|event| event.1).collect();
+            (actual != expected).then(|| format!("expected {kind} events for {expected:?}, found {actual:?}"))
+        };
+        let expected = [("draw_win", winners), ("reservation", winners), ("draw_loss", losers)];
+        expected.into_iter().filter_map(compare).collect()
+    }
+}

@@ -1,0 +1,148 @@
+//! Buyers who join a queue before and after its opening, and then buy, leave or never return.
+//!
+//! The queue is paused until every early buyer has seen a position, and nobody leaves while waiting. Those
+//! positions must therefore be the exact order of admission.
+
+use std::cell::Cell;
+use std::collections::BTreeSet;
+use std::future::ready;
+use std::time::{Duration, Instant, SystemTime};
+
+use cluster::{ApiRequest, Product, ReserveAttempt, TestRng, confirm_request, let_time_pass, wait_until};
+use futures_util::future::join_all;
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use super::service_order::{self, AcknowledgedEntry};
+use super::{
+    ARRIVAL_WINDOW_MS, POLL_INTERVAL, SaleClient, TIMEOUT, event_types_and_buyers, expect_str, rfc3339,
+};
+
+const EARLY_BUYERS: u64 = 36;
+const BUYERS: u64 = 56;
+
+pub(super) struct QueueSale<'a> {
+    client: &'a SaleClient,
+    product: String,
+    /// The number of early buyers who have seen a position.
+    buyers_with_position: Cell<u64>,
+    orders: Cell<u64>,
+}
+
+impl<'a> QueueSale<'a> {
+    pub(super) async fn create(
+        client: &'a SaleClient,
+        product: Product,
+        opens_at: SystemTime,
+    ) -> QueueSale<'a> {
+        // The stock never runs out, so no buyer is admitted twice.
+        client.api.put_product(&Product { stock: 2 * BUYERS, ..product.clone() }).await;
+        let settings = json!({
+            "mode": "queue", "max_active": 12, "admission_seconds": 3, "opens_at": rfc3339(opens_at), "paused": true,
+        });
+        client.call_access_settings(Method::PUT, &product.id, Some(settings)).await;
+        QueueSale { client, product: product.id, buyers_with_position: Cell::new(0), orders: Cell::new(0) }
+    }
+
+    /// Runs all buyers, and waits until the queue is empty and no admission is active.
+    pub(super) async fn run(&self) -> Vec<AcknowledgedEntry> {
+        let resume = async {
+            wait_until("the queue is shuffled", TIMEOUT, || {
+                ready(self.buyers_with_position.get() == EARLY_BUYERS)
+            })
+            .await;
+            self.client
+                .call_access_settings(Method::PATCH, &self.product, Some(json!({ "paused": false })))
+                .await;
+        };
+        let (entries, ()) = tokio::join!(join_all((0..BUYERS).map(|number| self.run_buyer(number))), resume);
+        let queue =
+            async || self.client.call_access_settings(Method::GET, &self.product, None).await["queue"].take();
+        wait_until("every slot is free", TIMEOUT, || async { queue().await["active"] == 0 }).await;
+        let queue = queue().await;
+        assert!(queue["waiting"] == 0 && queue["admitted_total"] == BUYERS, "{queue}");
+        assert!(queue["seed"].is_string() && self.orders.get() > 0, "{queue}");
+        entries
+    }
+
+    async fn run_buyer(&self, number: u64) -> AcknowledgedEntry {
+        let (client, rng, buyer) = (self.client, &mut self.client.rng(number), format!("buyer-{number}"));
+        let request = |method| {
+            ApiRequest::new(method, format!("/v1/groups/{}/queue", self.product)).buyer(buyer.clone())
+        };
+        let is_early = number < EARLY_BUYERS;
+        wait_until("the queue opens", TIMEOUT, || ready(is_early || self.buyers_with_position.get() > 0))
+            .await;
+        let_time_pass(Duration::from_millis(rng.below(ARRIVAL_WINDOW_MS))).await;
+        let sent_at = (!is_early).then(Instant::now);
+        let mut place = client.call_expecting_success(rng, &request(Method::POST)).await;
+        let (acknowledged_at, mut initial_positions) = (Instant::now(), BTreeSet::new());
+        let reserve = ReserveAttempt::new(&self.product, &buyer, &self.product).request();
+        while place["status"] == "waiting" {
+            assert!(acknowledged_at.elapsed() < TIMEOUT, "{buyer} is still waiting: {place}");
+            if let Some(ahead) = place["ahead"].as_u64().filter(|_| place["state"] == "paused") {
+                self.buyers_with_position.set(
+                    self.buyers_with_position.get() + u64::from(is_early && initial_positions.is_empty()),
+                );
+                initial_positions.insert(ahead);
+            }
+            let_time_pass(POLL_INTERVAL).await;
+            if rng.below(10) == 0 {
+                // An attempt to skip the queue. If it succeeds, the events must show an earlier admission.
+                let response = client.call(rng, &reserve).await;
+                assert!(
+                    response.status == 201 || response.str_field("code") == "not_admitted",
+                    "{response:?}"
+                );
+            }
+            // Joining again must return the same place. Test this only before admissions start, because a
+            // later join could replace an expired admission with a new place.
+            let joins_again = self.buyers_with_position.get() == 0 && rng.below(4) == 0;
+            place = client
+                .call_expecting_success(rng, &request(if joins_again { Method::POST } else { Method::GET }))
+                .await;
+        }
+        match number % 8 {
+            0 => {}
+            1 => {
+                // 404 is possible: the retry of an interrupted request finds that the buyer has already left.
+                let response = client.call(rng, &request(Method::DELETE)).await;
+                assert!(matches!(response.status, 204 | 404), "{response:?}");
+            }
+            _ => self.buy(rng, &buyer, &reserve).await,
+        }
+        AcknowledgedEntry { buyer, sent_at, acknowledged_at, initial_positions }
+    }
+
+    async fn buy(&self, rng: &mut TestRng, buyer: &str, reserve: &ApiRequest) {
+        let response = self.client.call(rng, reserve).await;
+        if response.status == 201 {
+            self.client
+                .call_expecting_success(rng, &confirm_request(expect_str(&response.body["id"]), buyer))
+                .await;
+            self.orders.set(self.orders.get() + 1);
+        } else {
+            // The admission can end during an election.
+            assert_eq!(response.str_field("code"), "not_admitted", "{response:?}");
+            let place = ApiRequest::get(format!("/v1/groups/{}/queue", self.product)).buyer(buyer);
+            wait_until("the refused buyer's admission has expired", TIMEOUT, || async {
+                let_time_pass(POLL_INTERVAL).await;
+                self.client.api.call(response.node, &place).await.str_field("status") == "expired"
+            })
+            .await;
+        }
+    }
+
+    pub(super) fn violations(&self, entries: &[AcknowledgedEntry], events: &[Value]) -> Vec<String> {
+        let (mut admitted, mut violations) = (Vec::new(), Vec::new());
+        for (kind, buyer) in event_types_and_buyers(events, &self.product) {
+            if kind == "admission" {
+                admitted.push(buyer);
+            } else if !admitted.contains(&buyer) {
+                violations.push(format!("{buyer} got units without an admission"));
+            }
+        }
+        violations.extend(service_order::violations(entries, &admitted));
+        violations
+    }
+}

@@ -1,0 +1,150 @@
+//! Damaged files. With a corrupt or missing file, the node refuses to start and reports the file and offset,
+//! while the other two keep serving. A torn final write is discarded.
+
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use cluster::invariants::check_cluster_state;
+use cluster::{
+    AvailabilityProbe, BuyerLoad, CliOutput, Cluster, ClusterSettings, LoadProfile, Product, shard_of,
+    wait_until,
+};
+use engine::ShardId;
+use openraft::storage::{RaftLogReader, RaftLogStorage};
+use raft::disk::RealDisk;
+use raft::log::{Log, Options};
+
+/// Offset of the log byte to corrupt. It is in the third or fourth frame (unit of writing), or earlier if the
+/// first frames are long. It is never in the last frame, where damage would count as a torn write.
+const CORRUPT_BYTE_OFFSET: u64 = 3 * 4_096 + 1_000;
+/// The shard to which the torn frame belongs.
+const SHARD: u16 = 0;
+
+#[tokio::test]
+async fn node_with_corrupt_file_refuses_to_start() {
+    let mut cluster = Cluster::start(ClusterSettings::with_small_log()).await;
+    let mut probe = AvailabilityProbe::start(&cluster).await;
+    let profile =
+        LoadProfile { buyers: 64, pause: Duration::ZERO, cancel_percent: 90, ..LoadProfile::default() };
+    let load = BuyerLoad::start(&cluster, Product::new("shoe", 1_000_000), profile).await;
+    wait_until("every node has a snapshot", Duration::from_secs(90), || async {
+        let shard = cluster.api.shard(1, shard_of("shoe")).await;
+        shard.is_some_and(|shard| {
+            shard.replicas.iter().filter(|replica| replica.snapshot_index > 0).count() == 3
+        })
+    })
+    .await;
+
+    let victim = cluster.leader_of("shoe").await;
+    cluster.kill(&[victim]);
+    let killed_at = Instant::now();
+    let oldest_segment = files_with_suffix(&cluster.data_dir(victim).join("log"), ".log").remove(0);
+    let offset = start_with_corruption(&mut cluster, victim, &oldest_segment, CORRUPT_BYTE_OFFSET).await;
+    assert!(
+        offset <= CORRUPT_BYTE_OFFSET,
+        "the frame containing byte {CORRUPT_BYTE_OFFSET} is reported to start at {offset}"
+    );
+
+    let name = format!("shard-{:05}.snapshot", shard_of("shoe"));
+    let snapshot = cluster.data_dir(victim).join("snapshots").join(name);
+    let middle = std::fs::metadata(&snapshot).expect("file exists").len() / 2;
+    let offset = start_with_corruption(&mut cluster, victim, &snapshot, middle).await;
+    assert!(offset <= middle, "the chunk containing byte {middle} is reported to start at {offset}");
+
+    let moved = snapshot.with_extension("elsewhere");
+    cluster.timeline.record(format!("move {} away", snapshot.display()));
+    std::fs::rename(&snapshot, &moved).expect("rename succeeds");
+    let exit = cluster.start_expecting_exit(victim).await;
+    let directory = snapshot.parent().expect("path has a parent").display().to_string();
+    exit.assert_last_line(1, &["a snapshot file is missing", &directory]);
+    std::fs::rename(&moved, &snapshot).expect("rename succeeds");
+
+    probe.measure_recovery(killed_at).await;
+    load.wait_for_grants(1).await;
+    cluster.start_and_wait(&[victim]).await;
+    load.stop().await;
+}
+
+/// Corrupts one byte, expects the node to refuse to start, and restores the byte. Returns the offset that the
+/// error message reports.
+async fn start_with_corruption(cluster: &mut Cluster, node: u64, file: &Path, offset: u64) -> u64 {
+    cluster.timeline.record(format!("flip byte {offset} of {}", file.display()));
+    flip_bit(file, offset);
+    let exit = cluster.start_expecting_exit(node).await;
+    flip_bit(file, offset);
+    reported_offset(&exit, file)
+}
+
+fn flip_bit(file: &Path, offset: u64) {
+    let file = std::fs::File::options().read(true).write(true).open(file).expect("file exists");
+    let mut byte = [0];
+    file.read_exact_at(&mut byte, offset).expect("offset is within the file");
+    file.write_all_at(&[byte[0] ^ 0x10], offset).expect("write succeeds");
+    file.sync_all().expect("sync succeeds");
+}
+
+/// Returns the files in `directory` whose names end with `suffix`, sorted by name.
+fn files_with_suffix(directory: &Path, suffix: &str) -> Vec<PathBuf> {
+    let entries =
+        std::fs::read_dir(directory).expect("a directory").map(|entry| entry.expect("an entry").path());
+    let mut files: Vec<PathBuf> = entries.filter(|path| path.to_string_lossy().ends_with(suffix)).collect();
+    files.sort();
+    files
+}
+
+/// Parses the offset of the corruption in `file` from the last line of stderr.
+#[track_caller]
+fn reported_offset(exit: &CliOutput, file: &Path) -> u64 {
+    let prefix = format!("{} is corrupt at byte ", file.display());
+    exit.assert_last_line(1, &[&prefix]);
+    let (_, rest) = exit.stderr.rsplit_once(&prefix).expect("the last line has the prefix");
+    let digits: String = rest.chars().take_while(char::is_ascii_digit).collect();
+    digits.parse().expect("a number")
+}
+
+#[tokio::test]
+async fn torn_frame_is_discarded_on_restart() {
+    let mut cluster = Cluster::start(ClusterSettings::default()).await;
+    let load =
+        BuyerLoad::start(&cluster, Product::on_shard(SHARD, "shoe", 400), LoadProfile::default()).await;
+    load.wait_for_grants(20).await;
+    let leader = cluster.leader_of(&load.current_product()).await;
+    for victim in [leader, cluster.other_nodes(leader)[0]] {
+        cluster.kill(&[victim]);
+        append_torn_frame(&cluster.data_dir(victim).join("log")).await;
+        cluster.start_and_wait(&[victim]).await;
+        assert_eq!(cluster.node(victim).count_in_log("discarding torn final frame"), 1);
+        load.wait_for_grants(20).await;
+    }
+    check_cluster_state(&cluster, &load.stop().await).await;
+}
+
+/// Appends a partial frame (the header and a few more bytes) to the log of a killed node.
+async fn append_torn_frame(directory: &Path) {
+    const TORN_BYTES: usize = 40;
+    // Write a complete frame to a copy of the log, then transfer only its first bytes.
+    let copy = directory.with_extension("whole");
+    std::fs::create_dir(&copy).expect("directory is created");
+    for file in files_with_suffix(directory, "") {
+        std::fs::copy(&file, copy.join(file.file_name().expect("a file"))).expect("file is copied");
+    }
+    let options = Options { segment_bytes: ClusterSettings::default().segment_bytes, ..Options::default() };
+    let log = Log::open(Arc::new(RealDisk), &copy, options).expect("log of a killed node opens");
+    let mut shard = log.shard(ShardId(SHARD));
+    let vote = shard.read_vote().await.expect("vote is readable").expect("log has a vote");
+    shard.save_vote(&vote).await.expect("vote is saved");
+    drop(shard);
+    log.close().await;
+    let torn = files_with_suffix(directory, ".log").into_iter().find_map(|file| {
+        let written = std::fs::read(copy.join(file.file_name()?)).ok()?;
+        let before = std::fs::read(&file).expect("file exists");
+        let offset = before.iter().zip(&written).position(|(before, written)| before != written)?;
+        Some((file, offset, written[offset..offset + TORN_BYTES].to_vec()))
+    });
+    let (file, offset, bytes) = torn.expect("saving the vote changed a segment");
+    let file = std::fs::File::options().write(true).open(file).expect("file exists");
+    file.write_all_at(&bytes, offset as u64).expect("file is written");
+    std::fs::remove_dir_all(copy).expect("directory is removed");
+}

@@ -1,0 +1,88 @@
+//! Graceful shutdown: readiness fails first, the leader transfers leadership and drains its requests, and the
+//! stop message is logged last.
+
+use std::net::TcpStream;
+use std::time::{Duration, Instant};
+
+use cluster::{
+    ApiRequest, AvailabilityProbe, BuyerLoad, Cluster, ClusterSettings, LoadProfile, Product, short_or_full,
+    wait_until,
+};
+use rustix::process::Signal;
+
+const WAIT_TIMEOUT: Duration = Duration::from_secs(2);
+/// Message logged when leadership is returned to a shard's preferred leader.
+const TRANSFER_MESSAGE: &str = "transferring leadership to the preferred leader";
+/// Time allowed for a node without a quorum to stop. It is shorter than the leadership transfer timeout, so
+/// the test fails if the node waits for a transfer.
+const SHUTDOWN_TIME_MAX: Duration = Duration::from_millis(1_500);
+/// Time allowed for a leader to stop and for the cluster to recover. It is shorter than the five-second
+/// request deadline, so the test fails if a request keeps waiting for the former leader.
+const HANDOVER_TIME_MAX: Duration = Duration::from_secs(4);
+
+#[tokio::test]
+async fn node_fails_readiness_before_closing_and_logs_stop_last() {
+    // The drain notice is longer than the delay before leadership is returned to a healthy preferred leader.
+    let limits_toml = "drain_notice = \"4s\"\n";
+    let mut cluster =
+        Cluster::start(ClusterSettings { limits_toml, ..ClusterSettings::whole_machine() }).await;
+    let client = cluster.api.client.clone();
+    let address = cluster.ports.http(1);
+    for (shard, node) in [(0, 1), (1, 2), (2, 3)] {
+        cluster.leader_among(shard, &[node]).await;
+    }
+    let transfer_count = |cluster: &mut Cluster| {
+        cluster.node(2).count_in_log(TRANSFER_MESSAGE) + cluster.node(3).count_in_log(TRANSFER_MESSAGE)
+    };
+    let before = transfer_count(&mut cluster);
+    cluster.node(1).signal(Signal::TERM);
+    let ready_request = ApiRequest::get("/readyz");
+    let is_unready =
+        async || client.send(1, &ready_request).await.is_ok_and(|response| response.status == 503);
+    wait_until("node 1 reports not ready", WAIT_TIMEOUT, is_unready).await;
+    assert!(TcpStream::connect(address).is_ok(), "connections are accepted during the drain notice");
+    assert_eq!(cluster.node(1).count_in_log("node has stopped"), 0);
+    let status = cluster.node(1).wait_for_exit().await;
+    assert_eq!(status.code(), Some(0), "graceful shutdown failed: {status}");
+    let last_line = cluster.node(1).log_tail(1);
+    assert!(last_line.contains("node has stopped"), "{last_line}");
+    assert_eq!(transfer_count(&mut cluster), before, "no leadership is transferred to a draining node");
+}
+
+#[tokio::test]
+async fn last_node_stops_without_waiting_for_transfer() {
+    let mut cluster = Cluster::start(ClusterSettings::whole_machine()).await;
+    let api = cluster.api.clone();
+    cluster.kill(&[1, 2]);
+    wait_until("node 3 detects the loss of quorum", WAIT_TIMEOUT, async || !api.is_ready(3).await).await;
+    let signalled_at = Instant::now();
+    let status = cluster.stop(3).await;
+    assert_eq!(status.code(), Some(0), "graceful shutdown failed: {status}");
+    assert!(signalled_at.elapsed() < SHUTDOWN_TIME_MAX, "shutdown took {:?}", signalled_at.elapsed());
+}
+
+#[tokio::test]
+async fn graceful_leader_shutdown_loses_no_response() {
+    let mut cluster = Cluster::start(ClusterSettings::default()).await;
+    let mut probe = AvailabilityProbe::start(&cluster).await;
+    let load = BuyerLoad::start_sampled(&cluster, Product::new("shoe", 400), LoadProfile::default()).await;
+    for _ in 0..short_or_full(1, 3) {
+        load.wait_for_grants(60).await;
+        let leader = cluster.leader_of(&load.current_product()).await;
+        let signalled_at = Instant::now();
+        let (status, _) = tokio::join!(cluster.stop(leader), probe.assert_recovers(signalled_at));
+        let elapsed = signalled_at.elapsed();
+        assert_eq!(status.code(), Some(0), "graceful shutdown failed: {status}");
+        assert!(
+            elapsed < HANDOVER_TIME_MAX,
+            "shutdown took {elapsed:?}; requests waited for the former leader"
+        );
+        assert_eq!(
+            cluster.node(leader).count_in_log("leadership transfer timed out"),
+            0,
+            "every leadership transfer completes"
+        );
+        cluster.start_and_wait(&[leader]).await;
+    }
+    load.stop_and_check(&cluster).await;
+}

@@ -1,0 +1,140 @@
+//! Reuse of an idempotency key: on several nodes at once, across a failover, and with a different body.
+
+use std::collections::BTreeSet;
+use std::future::ready;
+use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use cluster::invariants::{clean_audit, wait_until_caught_up};
+use cluster::{
+    ApiResponse, Cluster, ClusterSettings, NODES, Product, ReserveAttempt, assert_no_violations, wait_until,
+};
+
+const STOCK: u64 = 200;
+const BUYERS: usize = 60;
+
+#[tokio::test]
+async fn same_key_returns_same_result_across_nodes_and_failover() {
+    let (mut cluster, attempts) = start_sale().await;
+
+    cluster.timeline.record("send each key to all nodes at once");
+    let mut reservations = Vec::new();
+    for attempt in &attempts {
+        reservations.push(assert_single_grant(send_to_all_nodes(&cluster, attempt).await));
+    }
+
+    let leader = cluster.leader_of("shoe").await;
+    let completed = Arc::new(AtomicUsize::new(0));
+    let sends = attempts.iter().map(|attempt| resend_across_kill(&cluster, attempt, Arc::clone(&completed)));
+    cluster.timeline.record("resend each key while the leader is killed");
+    let resends = tokio::spawn(futures_util::future::join_all(sends));
+    wait_until("a third of the resends have completed", Duration::from_secs(10), || {
+        ready(completed.load(Relaxed) >= 3 * BUYERS)
+    })
+    .await;
+    cluster.kill(&[leader]);
+    assert!(completed.load(Relaxed) < 9 * BUYERS, "the kill came too late");
+    for (reservation, replay) in reservations.iter().zip(resends.await.expect("sending does not panic")) {
+        assert_eq!(
+            (replay.status, replay.str_field("id"), replay.is_replay),
+            (201, reservation.as_str(), true)
+        );
+    }
+    cluster.start_and_wait(&[leader]).await;
+
+    for (attempt, node) in attempts.iter().zip(NODES.into_iter().cycle()) {
+        let response = cluster.api.call(node, &attempt.request_with_quantity(2)).await;
+        assert_eq!(
+            (response.status, response.str_field("code")),
+            (422, "idempotency_key_reused"),
+            "{response:?}"
+        );
+    }
+    assert_one_hold_per_key(&cluster).await;
+    let audit = cluster.api.audit(1).await.expect("node responds");
+    assert_no_violations(&clean_audit::violations(1, &audit));
+}
+
+#[tokio::test]
+async fn key_first_sent_during_failover_takes_effect_once() {
+    let (mut cluster, attempts) = start_sale().await;
+    let leader = cluster.leader_of("shoe").await;
+    let sends = attempts.into_iter().map(|attempt| {
+        let api = cluster.api.clone();
+        async move {
+            let request = attempt.request();
+            let per_node = NODES.map(|node| api.send_with_retry(node, &request));
+            futures_util::future::join_all(per_node).await
+        }
+    });
+    let sends = tokio::spawn(futures_util::future::join_all(sends));
+    wait_until("something is held", Duration::from_secs(10), || async {
+        let stock = cluster.api.stock(leader, "shoe").await;
+        stock.is_some_and(|stock| stock["held"].as_u64() > Some(0))
+    })
+    .await;
+    cluster.kill(&[leader]);
+    let mut ambiguous = 0;
+    for results in sends.await.expect("sending does not panic") {
+        ambiguous += results.iter().filter(|result| result.is_ambiguous).count();
+        let responses: Vec<ApiResponse> =
+            results.into_iter().map(|result| result.response.expect("definite response")).collect();
+        let ids: BTreeSet<&str> = responses.iter().map(|response| response.str_field("id")).collect();
+        assert!(responses.iter().all(ApiResponse::is_success) && ids.len() == 1, "{responses:#?}");
+    }
+    cluster.timeline.record(format!("{ambiguous} requests had an ambiguous send"));
+    cluster.start_and_wait(&[leader]).await;
+    assert_one_hold_per_key(&cluster).await;
+}
+
+/// Starts a cluster with one product, and returns it with a reservation request for each buyer.
+async fn start_sale() -> (Cluster, Vec<ReserveAttempt>) {
+    let cluster = Cluster::start(ClusterSettings::default()).await;
+    cluster.api.put_product(&Product { max_per_buyer: 5, ..Product::new("shoe", STOCK) }).await;
+    let attempt = |number| ReserveAttempt::new("shoe", format!("buyer-{number}"), format!("key-{number}"));
+    (cluster, (0..BUYERS).map(attempt).collect())
+}
+
+async fn assert_one_hold_per_key(cluster: &Cluster) {
+    wait_until_caught_up(cluster).await;
+    for node in NODES {
+        let stock = cluster.api.stock(node, "shoe").await.expect("node responds");
+        assert_eq!(stock["held"], BUYERS as u64, "each key took effect once: {stock}");
+    }
+}
+
+async fn send_to_all_nodes(cluster: &Cluster, attempt: &ReserveAttempt) -> Vec<ApiResponse> {
+    let request = attempt.request();
+    futures_util::future::join_all(NODES.map(|node| cluster.api.call(node, &request))).await
+}
+
+/// Asserts that all responses grant the same reservation and all but one are replays. Returns its id.
+fn assert_single_grant(responses: Vec<ApiResponse>) -> String {
+    let id = responses[0].str_field("id").to_owned();
+    assert!(
+        responses.iter().all(|response| response.status == 201 && response.str_field("id") == id),
+        "{responses:#?}"
+    );
+    let non_replays = responses.iter().filter(|response| !response.is_replay).count();
+    assert_eq!(non_replays, 1, "all but one response must be replays: {responses:#?}");
+    id
+}
+
+fn resend_across_kill(
+    cluster: &Cluster,
+    attempt: &ReserveAttempt,
+    completed: Arc<AtomicUsize>,
+) -> impl Future<Output = ApiResponse> + use<> {
+    let (api, request) = (cluster.api.clone(), attempt.request());
+    async move {
+        // Send enough times to cover the periods before, during and after the kill.
+        let mut last = None;
+        for node in NODES.into_iter().cycle().take(9) {
+            last = api.send_with_retry(node, &request).await.response;
+            completed.fetch_add(1, Relaxed);
+        }
+        last.expect("definite response")
+    }
+}

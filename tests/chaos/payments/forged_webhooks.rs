@@ -1,0 +1,117 @@
+//! Sends the nodes forged webhook events about recent payments.
+//!
+//! Events with an invalid or stale signature must be rejected. Correctly signed but false events must change
+//! nothing, because an event only prompts the node to query the provider.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cluster::{
+    BackgroundTask, Cluster, LedgerIntent, NODES, PROVIDER_WEBHOOK_PATH, ProviderSimulator, StopSignal,
+    TestRng, http_client_builder,
+};
+use serde_json::json;
+
+/// Delay between events. Shorter than a payment takes.
+const SEND_INTERVAL: Duration = Duration::from_millis(100);
+const EVENT_TYPES: [&str; 5] = [
+    "payment_intent.succeeded",
+    "payment_intent.canceled",
+    "payment_intent.amount_capturable_updated",
+    "charge.captured",
+    "charge.refunded",
+];
+/// Age of a stale signature. It exceeds the nodes' tolerance.
+const STALE_SIGNATURE_AGE: Duration = Duration::from_secs(600);
+
+/// Results of the forged events.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ForgeryResults {
+    /// Number of invalid events that were correctly rejected.
+    pub(crate) rejected: usize,
+    /// Number of correctly signed events with made-up content that were accepted.
+    pub(crate) accepted: usize,
+    pub(crate) violations: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Forgery {
+    WrongSecret,
+    /// Signed correctly, but too long ago.
+    Stale,
+    /// Signed correctly, but not necessarily true of the intent's current state.
+    FalseContent,
+}
+
+pub(crate) fn start_forging_webhooks(
+    cluster: &Cluster,
+    provider: Arc<ProviderSimulator>,
+) -> BackgroundTask<ForgeryResults> {
+    let addresses = NODES.map(|node| cluster.ports.http(node));
+    let rng = TestRng::new(cluster.seed, u64::MAX - 2);
+    BackgroundTask::spawn(|stop| send_forged_events(addresses, provider, rng, stop))
+}
+
+async fn send_forged_events(
+    addresses: [SocketAddr; 3],
+    provider: Arc<ProviderSimulator>,
+    mut rng: TestRng,
+    stop: StopSignal,
+) -> ForgeryResults {
+    let http = http_client_builder().build().expect("HTTP client builds");
+    let mut results = ForgeryResults::default();
+    for number in 0_u64.. {
+        if stop.is_set() {
+            break;
+        }
+        tokio::time::sleep(SEND_INTERVAL).await;
+        let ledger = provider.ledger();
+        if ledger.is_empty() {
+            continue;
+        }
+        let index = ledger.len()
+            - 1
+            - usize::try_from(rng.below(ledger.len().min(20) as u64)).expect("index fits in usize");
+        let intent = &ledger[index];
+        let forgery = rng.pick(&[Forgery::WrongSecret, Forgery::Stale, Forgery::FalseContent]);
+        let event = forged_event_body(number, rng.pick(&EVENT_TYPES), intent);
+        let signature = sign(&provider, intent, &event, forgery);
+        let url = format!("http://{}{PROVIDER_WEBHOOK_PATH}", rng.pick(&addresses));
+        let response = http.post(url).header("Stripe-Signature", signature).body(event.clone()).send().await;
+        // The node may have been killed.
+        let Ok(response) = response else { continue };
+        match (forgery, response.status().as_u16()) {
+            // There is no leader or the outcome is unknown. The real provider would retry.
+            (_, 503 | 504) => {}
+            (Forgery::FalseContent, 200) => results.accepted += 1,
+            (Forgery::WrongSecret | Forgery::Stale, 400) => results.rejected += 1,
+            (_, status) => {
+                results.violations.push(format!("unexpected status {status} for {forgery:?} event: {event}"))
+            }
+        }
+    }
+    results
+}
+
+fn forged_event_body(number: u64, kind: &str, intent: &LedgerIntent) -> String {
+    let metadata = json!({ "reservation": intent.reservation });
+    let object = match kind.split_once('.') {
+        Some(("charge", _)) => {
+            json!({ "object": "charge", "id": "ch_forged", "payment_intent": intent.id, "metadata": metadata })
+        }
+        _ => {
+            json!({ "object": "payment_intent", "id": intent.id, "status": "succeeded", "metadata": metadata })
+        }
+    };
+    cluster::provider_event_body(&format!("evt_forged_{number}"), kind, &object)
+}
+
+fn sign(provider: &ProviderSimulator, intent: &LedgerIntent, event: &str, forgery: Forgery) -> String {
+    let (secret, age) = match forgery {
+        Forgery::WrongSecret => ("whsec_guessed", Duration::ZERO),
+        Forgery::Stale => (provider.webhook_secret(&intent.account), STALE_SIGNATURE_AGE),
+        Forgery::FalseContent => (provider.webhook_secret(&intent.account), Duration::ZERO),
+    };
+    cluster::stripe_signature(secret, event, age)
+}

@@ -1,0 +1,228 @@
+//! At each payment step, kills or pauses the leader after the provider has executed the call but before the
+//! result is committed. The next leader repeats the call and continues, and nothing takes effect twice.
+
+use std::future::ready;
+use std::time::{Duration, Instant};
+
+use cluster::invariants::check_payments;
+use cluster::{
+    AttemptRecord, CardPaymentFixture, Cluster, Customer, HoldState, LedgerIntent, NODES, PRODUCT,
+    ProviderApi, TestCard, wait_until, wait_until_some,
+};
+use serde_json::json;
+use simulator::IntentStatus;
+
+const STOCK: u64 = 10;
+/// Delay of the provider's response, which leaves time to inject the fault.
+const RESPONSE_DELAY: Duration = Duration::from_secs(5);
+/// Delay before the provider executes a cancel call, which leaves time to capture the payment manually.
+const CANCEL_DELAY: Duration = Duration::from_secs(2);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A payment step to interrupt. `card` triggers the step, `is_done` detects it in the provider's ledger, and
+/// `provider_call` is the provider call that the next leader must make.
+struct StepScenario {
+    step: &'static str,
+    provider_call: &'static str,
+    card: TestCard,
+    is_done: fn(&LedgerIntent) -> bool,
+}
+
+/// Scenario n applies to the nth intent.
+const SCENARIOS: [StepScenario; 6] = [
+    StepScenario { step: "create", provider_call: "create_intent", card: TestCard::GOOD, is_done: |_| true },
+    StepScenario {
+        step: "confirm",
+        provider_call: "confirm_intent",
+        card: TestCard::GOOD,
+        is_done: LedgerIntent::is_uncaptured,
+    },
+    StepScenario {
+        step: "capture",
+        provider_call: "capture_intent",
+        card: TestCard::GOOD,
+        is_done: |intent| intent.captured > 0,
+    },
+    StepScenario {
+        step: "cancel",
+        provider_call: "cancel_intent",
+        card: TestCard::INSUFFICIENT_FUNDS,
+        is_done: |intent| intent.status == IntentStatus::Canceled,
+    },
+    StepScenario {
+        step: "refund",
+        provider_call: "create_refund",
+        card: TestCard::GOOD,
+        is_done: |intent| intent.refunded > 0,
+    },
+    StepScenario {
+        step: COMPENSATE_STEP,
+        // A full refund first lists the existing refunds.
+        provider_call: "list_refunds",
+        card: TestCard::INSUFFICIENT_FUNDS,
+        is_done: |intent| intent.refunded > 0,
+    },
+];
+/// Name of the step that refunds a payment that was captured manually while the node's cancel call was in
+/// flight.
+const COMPENSATE_STEP: &str = "compensate";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum LeaderFault {
+    Killed,
+    /// Paused until another leader has finished. It then resumes as a stale leader and reads the responses to
+    /// its own calls.
+    Paused,
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn next_leader_recovers_uncommitted_provider_result() {
+    run_all_scenarios(LeaderFault::Killed).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stale_and_new_leader_execute_payment_once() {
+    run_all_scenarios(LeaderFault::Paused).await;
+}
+
+async fn run_all_scenarios(fault: LeaderFault) {
+    let mut sale = CardPaymentFixture::start(STOCK, &fault_script()).await;
+    let mut records = Vec::new();
+    for (number, scenario) in (1..).zip(&SCENARIOS) {
+        records.push(run_scenario(&mut sale, number, scenario, fault).await);
+    }
+    let CardPaymentFixture { cluster, provider, sampler, .. } = sale;
+    sampler.stop_and_check().await;
+    check_payments(&cluster, &provider, PRODUCT, &records).await;
+    let mut ledger = provider.ledger();
+    ledger.sort_by_key(|intent| intent.number);
+    let actual: Vec<_> =
+        ledger.iter().map(|intent| (intent.status, intent.charge_count, intent.refund_count)).collect();
+    let captured = (IntentStatus::Succeeded, 1, 0);
+    let expected = [
+        captured,
+        captured,
+        captured,
+        (IntentStatus::Canceled, 1, 0),
+        (IntentStatus::Succeeded, 1, 1),
+        (IntentStatus::Succeeded, 2, 1),
+    ];
+    assert_eq!(actual, expected, "each step must take effect once: {ledger:#?}");
+}
+
+/// Returns a fault script that delays the response to each scenario's step. It also drops all webhooks, which
+/// would otherwise reveal the result.
+fn fault_script() -> String {
+    let delayed_responses = (1..).zip(&SCENARIOS).map(|(order, StepScenario { step, .. })| {
+        let ms = RESPONSE_DELAY.as_millis();
+        let step = if *step == COMPENSATE_STEP { "refund" } else { step };
+        format!("[[fault]]\nkind = \"delay_after\"\nstep = \"{step}\"\norder = {order}\ntimes = 1\nmilliseconds = {ms}\n")
+    });
+    let (manual_capture_order, ms) = (SCENARIOS.len(), CANCEL_DELAY.as_millis());
+    let delayed_cancel = format!(
+        "[[fault]]\nkind = \"delay_before\"\nstep = \"cancel\"\norder = {manual_capture_order}\ntimes = 1\nmilliseconds = {ms}\n"
+    );
+    delayed_responses.chain([delayed_cancel, "[[fault]]\nkind = \"webhook_drop\"\n".to_owned()]).collect()
+}
+
+/// Runs one payment and injects `fault` into the leader once the ledger shows the step as executed. The other
+/// nodes finish the payment before the old leader returns.
+async fn run_scenario(
+    sale: &mut CardPaymentFixture,
+    number: u64,
+    scenario: &StepScenario,
+    fault: LeaderFault,
+) -> AttemptRecord {
+    let CardPaymentFixture { cluster, provider, checkout, .. } = sale;
+    let customer = Customer::new(
+        PRODUCT,
+        usize::try_from(number).expect("scenario number fits in usize"),
+        &[scenario.card],
+    );
+    let customer_task = {
+        let (checkout, api) = (checkout.clone(), cluster.api.clone());
+        let wants_refund = scenario.step == "refund";
+        tokio::spawn(async move {
+            let record = checkout.run(&customer.with_single_request(), number).await;
+            if let (true, HoldState::Paid { order }) = (wants_refund, &record.hold_state) {
+                api.send_with_retry(
+                    1,
+                    &cluster::refund_request(order, "refund", json!({ "restock": false })),
+                )
+                .await;
+            }
+            record
+        })
+    };
+    if scenario.step == COMPENSATE_STEP {
+        let declined = wait_until_some("the card is declined", WAIT_TIMEOUT, || {
+            let is_declined = |intent: &LedgerIntent| {
+                intent.number == number
+                    && intent.status == IntentStatus::RequiresPaymentMethod
+                    && intent.charge_count > 0
+            };
+            ready(provider.ledger().into_iter().find(is_declined))
+        });
+        let declined = declined.await;
+        ProviderApi::new(cluster).confirm_and_capture(&declined, "pm_card_visa").await;
+    }
+    let is_done =
+        || provider.ledger().iter().any(|intent| intent.number == number && (scenario.is_done)(intent));
+    let mut last_pending_at = Instant::now();
+    wait_until(&format!("the provider has executed the {}", scenario.step), WAIT_TIMEOUT, || {
+        let (polled_at, is_done) = (Instant::now(), is_done());
+        if !is_done {
+            last_pending_at = polled_at;
+        }
+        ready(is_done)
+    })
+    .await;
+    // Look up the leader only now, because leadership is rebalanced during the first seconds.
+    let leader = cluster.leader_of(PRODUCT).await;
+    let calls_before = call_count(cluster, leader, scenario).await.expect("the other nodes are running");
+    match fault {
+        LeaderFault::Killed => cluster.kill(&[leader]),
+        LeaderFault::Paused => cluster.pause(leader),
+    }
+    assert!(
+        last_pending_at.elapsed() < RESPONSE_DELAY,
+        "the {} response arrived before the fault",
+        scenario.step
+    );
+    wait_for_takeover(cluster, leader, scenario, calls_before).await;
+    match fault {
+        LeaderFault::Killed => cluster.start_node(leader),
+        LeaderFault::Paused => cluster.resume(leader),
+    }
+    let record = customer_task.await.expect("buyer task does not panic");
+    cluster.timeline.record(format!("{}: {record:?}", scenario.step));
+    cluster.wait_until_ready().await;
+    cluster.api.wait_for_payment_tasks(&NODES, 0, SETTLE_TIMEOUT).await;
+    assert_eq!(
+        provider.ledger().len() as u64,
+        number,
+        "expected one intent per payment: {:#?}",
+        provider.ledger()
+    );
+    record
+}
+
+/// Waits until another leader has repeated the call and no payment tasks remain.
+async fn wait_for_takeover(cluster: &Cluster, old_leader: u64, scenario: &StepScenario, calls_before: u64) {
+    wait_until(&format!("another leader repeats the {}", scenario.step), WAIT_TIMEOUT, || async move {
+        call_count(cluster, old_leader, scenario).await.is_some_and(|calls| calls > calls_before)
+    })
+    .await;
+    cluster.api.wait_for_payment_tasks(&cluster.other_nodes(old_leader), 0, SETTLE_TIMEOUT).await;
+}
+
+/// Returns how many of the scenario's provider calls have completed on nodes other than `old_leader`.
+async fn call_count(cluster: &Cluster, old_leader: u64, scenario: &StepScenario) -> Option<u64> {
+    let mut calls = 0;
+    for node in cluster.other_nodes(old_leader) {
+        calls +=
+            cluster.api.metric_sum(node, "flashsale_payment_calls_total", scenario.provider_call).await?;
+    }
+    Some(calls)
+}

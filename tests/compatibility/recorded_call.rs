@@ -1,0 +1,96 @@
+//! Recorded API calls, and a comparison of their responses that allows only added fields.
+
+use cluster::{Api, ApiRequest, ApiResponse};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub(crate) struct RecordedCall {
+    method: String,
+    pub(crate) path: String,
+    buyer: Option<String>,
+    key: Option<String>,
+    body: Option<Value>,
+    status: u16,
+    pub(crate) response: Value,
+}
+
+impl RecordedCall {
+    /// Sends a request with the admin token.
+    pub(crate) async fn record(api: &Api, node: u64, request: ApiRequest) -> RecordedCall {
+        let ApiResponse { status, body: response, .. } = send_as_admin(api, node, request.clone()).await;
+        let ApiRequest { method, path, buyer, idempotency_key, body, .. } = request;
+        assert!(status < 300, "{method} {path}: {response}");
+        RecordedCall { method: method.to_string(), path, buyer, key: idempotency_key, body, status, response }
+    }
+
+    /// Repeats the request and returns the differences. A request with an idempotency key must return the
+    /// stored response.
+    pub(crate) async fn replay_and_compare(&self, api: &Api, node: u64) -> Vec<String> {
+        let RecordedCall { method, path, buyer, key: idempotency_key, body, status, response } = self.clone();
+        let location = format!("node {node}: {method} {path} ");
+        let request = ApiRequest {
+            buyer,
+            idempotency_key,
+            body,
+            ..ApiRequest::new(method.parse().expect("a method"), path)
+        };
+        let actual = send_as_admin(api, node, request).await;
+        if (actual.status, actual.is_replay) != (status, self.key.is_some()) {
+            return vec![format!("{location}returned {actual:?}")];
+        }
+        breaking_differences(&location, &response, &actual.body)
+    }
+}
+
+/// Sends a request with the admin token until the response is neither 503 nor 504.
+pub(crate) async fn send_as_admin(api: &Api, node: u64, request: ApiRequest) -> ApiResponse {
+    api.call(node, &request.with_admin_token()).await
+}
+
+pub(crate) async fn record_get(api: &Api, node: u64, path: &str) -> RecordedCall {
+    RecordedCall::record(api, node, ApiRequest::get(path)).await
+}
+
+pub(crate) fn json_str(value: &Value) -> &str {
+    value.as_str().unwrap_or_else(|| panic!("not a string: {value}"))
+}
+
+pub(crate) fn json_array(value: &Value) -> &[Value] {
+    value.as_array().map_or(&[], Vec::as_slice)
+}
+
+/// Lists what `actual` removed or changed. Added object members are allowed.
+pub(crate) fn breaking_differences(location: &str, expected: &Value, actual: &Value) -> Vec<String> {
+    match (expected, actual) {
+        (Value::Object(expected), Value::Object(actual)) => expected
+            .iter()
+            .flat_map(|(name, expected)| match actual.get(name) {
+                Some(actual) => breaking_differences(&format!("{location}.{name}"), expected, actual),
+                None => vec![format!("{location}.{name} is missing")],
+            })
+            .collect(),
+        (Value::Array(expected), Value::Array(actual)) if expected.len() == actual.len() => (0..actual.len())
+            .flat_map(|index| {
+                breaking_differences(&format!("{location}[{index}]"), &expected[index], &actual[index])
+            })
+            .collect(),
+        // The ticket in the query string depends on the time of the request.
+        (Value::String(expected), Value::String(actual))
+            if location.ends_with(".stream_url")
+                && expected.split('=').next() == actual.split('=').next() =>
+        {
+            Vec::new()
+        }
+        _ if expected == actual => Vec::new(),
+        _ => vec![format!("{location} was {expected} and is {actual}")],
+    }
+}
+
+#[test]
+fn only_added_members_are_compatible() {
+    use serde_json::json;
+    let count = |actual| breaking_differences("", &json!([{"a": 1, "b": null}]), &actual).len();
+    assert_eq!(count(json!([{"a": 1, "b": null, "c": 2}])), 0);
+    assert_eq!([json!([{"a": 1}]), json!([{"a": 2, "b": null}]), json!([])].map(count), [1; 3]);
+}

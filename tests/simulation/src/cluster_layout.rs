@@ -1,0 +1,63 @@
+//! The operator's record of the cluster's nodes. Clients choose nodes from it, and the simulation starts and
+//! stops machines according to its `machine_requests`.
+
+use std::collections::BTreeSet;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ClusterLayout {
+    /// The nodes that clients send requests to, in id order.
+    pub(crate) nodes: Vec<u64>,
+    /// Every gateway (a node without replicas), including gateways that are not yet or no longer in `nodes`.
+    pub(crate) gateways: BTreeSet<u64>,
+    pub(crate) replicas: u16,
+    /// The nodes that the operator has begun to remove or replace. No other node may be evicted.
+    pub(crate) leaving_nodes: BTreeSet<u64>,
+    /// Whether the operator is still making changes.
+    pub(crate) is_changing: bool,
+    /// Requests that the simulation has not carried out yet.
+    pub(crate) machine_requests: Vec<MachineRequest>,
+    last_id: u64,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum MachineRequest {
+    /// Starts an empty node whose configuration lists the nodes of this roster.
+    Start(u64, Box<ClusterLayout>),
+    /// Stops a node that has left the cluster.
+    Stop(u64),
+    /// Cuts the power of a member permanently.
+    FailPermanently(u64),
+}
+
+impl ClusterLayout {
+    /// Returns the nodes of a new cluster. The gateways have the highest ids.
+    pub(crate) fn initial(replicas: u16, storage_count: u64, gateway_count: u64) -> ClusterLayout {
+        let last_id = storage_count + gateway_count;
+        let (nodes, gateways) = ((1..=last_id).collect(), (storage_count + 1..=last_id).collect());
+        ClusterLayout { nodes, gateways, replicas, last_id, ..ClusterLayout::default() }
+    }
+
+    pub(crate) fn storage_nodes(&self) -> Vec<u64> {
+        self.nodes.iter().copied().filter(|node| !self.gateways.contains(node)).collect()
+    }
+
+    /// Requests `count` empty nodes and returns their ids. Clients do not use them yet.
+    pub(crate) fn request_new_nodes(&mut self, count: u64, are_gateways: bool) -> Vec<u64> {
+        let started = Vec::from_iter(self.last_id + 1..=self.last_id + count);
+        self.last_id += count;
+        if are_gateways {
+            self.gateways.extend(&started);
+        }
+        let nodes = [self.nodes.as_slice(), started.as_slice()].concat();
+        let configured_layout =
+            Box::new(ClusterLayout { nodes, machine_requests: Vec::new(), ..self.clone() });
+        self.machine_requests
+            .extend(started.iter().map(|&node| MachineRequest::Start(node, configured_layout.clone())));
+        started
+    }
+
+    /// Stops the clients from using `node`.
+    pub(crate) fn remove(&mut self, node: u64) {
+        self.nodes.retain(|&other| other != node);
+    }
+}

@@ -1,0 +1,245 @@
+//! The end of a fault phase. With all faults healed, service must recover, clients must finish and replicas
+//! must converge.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use engine::saga::{PaymentTask, PaymentTaskStep};
+use engine::{Outcome, ShardId};
+
+use super::simulation::Simulation;
+use super::{placement_checks, storage_checks};
+use crate::check;
+
+/// Time after healing within which every node must serve every shard.
+const RECOVERY_TIMEOUT_MS: u64 = 5_000;
+/// Time for all clients to finish, given that each request may take five seconds.
+const CLIENTS_TIMEOUT_MS: u64 = 60_000;
+/// Time for the cluster change in progress to finish.
+const CLUSTER_CHANGE_TIMEOUT_MS: u64 = 40_000;
+/// Time for lanes (the shards' shares of a product's stock) to finish transferring units and copying product
+/// edits. Exceeds the longest backoff of the coordinators that do this work.
+const LANES_TIMEOUT_MS: u64 = 10_000;
+/// Time for all holds to end. Exceeds the longest hold plus its allowed lateness.
+const HOLDS_TIMEOUT_MS: u64 = 15_000;
+/// Time for a draw (lottery) to finish, and for every waiting buyer to get a turn and miss it.
+const ACCESS_LISTS_TIMEOUT_MS: u64 = 60_000;
+/// Time for all payments to settle. An abandoned payment expires after two minutes, and the retry backoff of
+/// its cancellation may have grown to a minute.
+const PAYMENTS_TIMEOUT_MS: u64 = 300_000;
+/// Time for the event poller to find the changes whose webhooks were lost. The provider's fault script can
+/// still delay or fail some polls.
+const POLL_TIMEOUT_MS: u64 = 120_000;
+/// Interval between comparisons of the orders with the provider's ledger.
+const COMPARE_INTERVAL_MS: u64 = 100;
+/// Time for the receiver to get all events, which may be a replay of the whole run in small batches.
+const DELIVERY_TIMEOUT_MS: u64 = 30_000;
+/// Time for all replicas to reach the same index.
+const CONVERGENCE_TIMEOUT_MS: u64 = 10_000;
+
+/// Waits for all activity to finish, then runs the final checks.
+pub(super) fn run(sim: &mut Simulation) {
+    let pending_probes = sim.clients.start_probes(sim.plan.shards);
+    run_until(sim, RECOVERY_TIMEOUT_MS, "recovery (I10): not every node served every shard", |_| {
+        pending_probes.get() == 0
+    });
+    // No more faults are injected, so holds must expire on time from now on.
+    let now = sim.clock.now_ms();
+    sim.checker.borrow_mut().expiry.healthy_since.get_or_insert(now);
+    sim.clients.stop_new_work();
+    run_until(sim, CLUSTER_CHANGE_TIMEOUT_MS, "membership (I19): a change did not finish", |sim| {
+        !sim.layout.borrow().is_changing
+    });
+    run_until(sim, CLIENTS_TIMEOUT_MS, "recovery (I10): clients did not finish", |sim| {
+        sim.clients.active_count() == 0
+    });
+    if sim.provider.is_some() {
+        run_until(
+            sim,
+            PAYMENTS_TIMEOUT_MS,
+            "settlement (I5, I6): payments did not settle",
+            are_payments_settled,
+        );
+        check_payments(sim);
+    }
+    run_until(
+        sim,
+        ACCESS_LISTS_TIMEOUT_MS,
+        "fair access (I16 to I18): a queue or draw did not finish",
+        |sim| sim.checker.borrow().are_access_lists_idle(),
+    );
+    run_until(sim, HOLDS_TIMEOUT_MS, "final status (I6): holds did not end", |sim| {
+        sim.checker.borrow().live_reservations().next().is_none()
+    });
+    check_lanes(sim);
+    placement_checks::run(sim);
+    run_until(sim, DELIVERY_TIMEOUT_MS, "delivery (I13): events were not delivered", |sim| {
+        sim.checker.borrow().are_events_delivered()
+    });
+    storage_checks::run(sim);
+    run_until(
+        sim,
+        CONVERGENCE_TIMEOUT_MS,
+        "replica agreement (I8): replicas did not reach the same index",
+        have_replicas_converged,
+    );
+    audit_replicas(sim);
+    sim.history.check();
+    let violation = check_not_vacuous(sim);
+    sim.checker.borrow_mut().report_violations(violation);
+}
+
+/// Checks that the lanes settle without further requests, and that their remaining units can be sold.
+fn check_lanes(sim: &mut Simulation) {
+    run_until(sim, LANES_TIMEOUT_MS, "lanes (I20): a transfer or an edit did not finish", |sim| {
+        sim.checker.borrow().lanes.is_settled()
+    });
+    // Skip this check after the archive phase, because archived products cannot be sold.
+    if sim.checker.borrow().reference_shards().all(|(_, reference)| reference.order_history().is_none()) {
+        sim.clients.sell_remainders();
+        run_until(sim, CLIENTS_TIMEOUT_MS, "lanes (I20): the last units were not sold", |sim| {
+            sim.clients.active_count() == 0
+        });
+    }
+}
+
+/// Returns a violation if no reservation was granted or no fault was injected, because such a run proves
+/// nothing.
+fn check_not_vacuous(sim: &Simulation) -> Option<String> {
+    let checker = sim.checker.borrow();
+    let mut requests =
+        checker.reference_shards().flat_map(|(_, reference)| reference.reserve_requests.values().flatten());
+    let has_grants = requests.any(|request| matches!(request.outcome, Outcome::Done(_)));
+    let has_faults = sim.fault_stats.has_injected();
+    (!has_grants || !has_faults)
+        .then(|| format!("vacuous run: attempts granted: {has_grants}, faults injected: {has_faults}"))
+}
+
+pub(super) fn run_until(
+    sim: &mut Simulation,
+    timeout_ms: u64,
+    failure: &str,
+    is_done: impl Fn(&Simulation) -> bool,
+) {
+    if !sim.is_passing() {
+        return;
+    }
+    let deadline = sim.clock.now_ms() + timeout_ms;
+    while !is_done(sim) {
+        if sim.clock.now_ms() == deadline {
+            sim.report_violation(format!("{failure} within {timeout_ms} ms"));
+            return;
+        }
+        sim.tick();
+        if !sim.is_passing() {
+            return;
+        }
+    }
+}
+
+/// Returns whether all payment tasks, webhooks and reservations have finished.
+fn are_payments_settled(sim: &Simulation) -> bool {
+    let checker = sim.checker.borrow();
+    // The cluster rechecks a refund for thirty days in case it fails later. Do not wait for those tasks.
+    let is_open = |task: &PaymentTask| !matches!(task.step, PaymentTaskStep::Recheck { .. });
+    let tasks = checker.reference_shards().flat_map(|(_, reference)| reference.state().payment_tasks(None));
+    let has_open_tasks =
+        tasks.flat_map(|saga| saga.tasks).any(|task| is_open(&task) || task.pending_event.is_some());
+    let ledger = sim.provider.as_ref().map(|provider| provider.ledger());
+    !has_open_tasks
+        && ledger.is_none_or(|ledger| check::is_ledger_settled(&ledger))
+        && sim.clients.are_webhooks_delivered()
+        && checker.live_reservations().next().is_none()
+}
+
+/// Waits until the orders match the provider's ledger, and reports the differences if they do not in time.
+fn check_payments(sim: &mut Simulation) {
+    let Some(provider) = sim.provider.clone() else { return };
+    let deadline = sim.clock.now_ms() + POLL_TIMEOUT_MS;
+    while sim.is_passing() {
+        let (ledger, is_last) = (provider.ledger(), sim.clock.now_ms() >= deadline);
+        let violations = sim.checker.borrow().payments.violations(&ledger);
+        if is_last || (violations.is_empty() && are_payments_settled(sim)) {
+            let captured = ledger.accounts.iter().map(|account| account.totals.captured_charges).sum();
+            sim.timeline.increment_by("payments captured", captured);
+            sim.checker.borrow_mut().report_violations(violations);
+            return;
+        }
+        (0..COMPARE_INTERVAL_MS).for_each(|_| sim.tick());
+    }
+}
+
+fn have_replicas_converged(sim: &Simulation) -> bool {
+    let checker = sim.checker.borrow();
+    checker.reference_shards().all(|(shard, reference)| {
+        checker.membership.voters(shard).into_iter().all(|node| {
+            let last_applied = checker.last_applied(node, shard);
+            last_applied.is_some_and(|last_applied| last_applied.index == reference.last_index())
+        })
+    })
+}
+
+/// Audits every replica's state and compares its hash with the reference.
+fn audit_replicas(sim: &mut Simulation) {
+    if !sim.is_passing() {
+        return;
+    }
+    let first_indexes: BTreeMap<ShardId, u64> = sim
+        .checker
+        .borrow()
+        .reference_shards()
+        .map(|(shard, reference)| (shard, reference.last_index()))
+        .collect();
+    let (snapshots, pending) = (Rc::new(RefCell::new(Vec::new())), Rc::new(Cell::new(0_usize)));
+    for slot in &sim.slots {
+        let node_id = slot.machine.node;
+        let is_voter = |shard: &ShardId| sim.checker.borrow().membership.is_voter(node_id, *shard);
+        for shard in (0..sim.plan.shards).map(ShardId).filter(is_voter) {
+            let Some(process) = slot.machine.process() else {
+                sim.report_violation(format!("recovery (I10): node {node_id} is not running at the end"));
+                continue;
+            };
+            let (snapshots, pending) = (Rc::clone(&snapshots), Rc::clone(&pending));
+            pending.set(pending.get() + 1);
+            let is_spawned = process.spawn_job(|node| async move {
+                let snapshot = node.state_snapshot(shard).await;
+                snapshots.borrow_mut().push((node_id, shard, snapshot));
+                pending.set(pending.get() - 1);
+            });
+            assert!(is_spawned, "a serving node accepts jobs");
+        }
+    }
+    run_until(sim, 1_000, "a replica did not return a state snapshot", |_| pending.get() == 0);
+    for (node, shard, snapshot) in snapshots.take() {
+        let Some(snapshot) = snapshot else {
+            let violation = format!("recovery (I10): node {node}, shard {shard}: no state to audit");
+            sim.report_violation(violation);
+            continue;
+        };
+        // The event poller, delivery and the archiver may have added entries since the replicas converged.
+        let expected = sim.checker.borrow().reference_shard(shard).hashes_from(first_indexes[&shard]);
+        let mut violations = Vec::new();
+        if !expected.contains(&snapshot.state_hash())
+            || snapshot.recompute_state_hash() != snapshot.state_hash()
+        {
+            violations.push(format!(
+                "replica agreement (I8): node {node}, shard {shard}: state hash is {:x} (recomputed: {:x}), \
+                 expected one of {expected:x?}",
+                snapshot.state_hash(),
+                snapshot.recompute_state_hash()
+            ));
+        }
+        let audits = snapshot.audit_stock(None);
+        violations.extend(audits.iter().filter(|audit| !audit.is_consistent()).map(|audit| {
+            format!("unit conservation (I2): node {node}, shard {shard}: audit found a mismatch: {audit:?}")
+        }));
+        let payments = snapshot.audit_payments(None);
+        if !payments.is_consistent() {
+            violations.push(format!(
+                "settlement (I5): node {node}, shard {shard}: audit found a mismatch: {payments:?}"
+            ));
+        }
+        sim.checker.borrow_mut().report_violations(violations);
+    }
+}

@@ -1,0 +1,369 @@
+//! Injects faults on a random schedule and repairs them later.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use raft::disk::SimDisk;
+
+use super::plan::{FaultKind, LAST_UPGRADED_NODE};
+use super::simulation::Simulation;
+use crate::fault_stats::FaultHandle;
+use crate::machine::{CrashKind, NodeState, SimProcess};
+use crate::network::{self, RETRANSMIT_DELAY_MS};
+use crate::provider::ProviderLinkConditions;
+use crate::rng::SimRng;
+
+const HOUR_MS: i64 = 3_600_000;
+
+/// The fault injector.
+pub(crate) struct Nemesis {
+    rng: SimRng,
+    next_fault_at: u64,
+    /// Scheduled repairs with their due times.
+    repairs: Vec<(u64, Repair)>,
+    /// The only node whose wall clock is skewed in this run.
+    skewed_node: Option<u64>,
+    /// The only node whose files are damaged in this run, so that a quorum always has a good copy.
+    damaged_node: Option<u64>,
+}
+
+/// A fault to undo.
+#[derive(Clone, Copy, Debug)]
+enum Repair {
+    Links,
+    DiskStall(u64),
+    DiskFull(u64),
+    Provider,
+}
+
+impl Nemesis {
+    pub(crate) fn new(rng: SimRng) -> Nemesis {
+        let next_fault_at = 1_500 + rng.below(1_000);
+        Nemesis { rng, next_fault_at, repairs: Vec::new(), skewed_node: None, damaged_node: None }
+    }
+
+    /// Applies the repairs that are due and injects a fault if one is due.
+    pub(crate) fn step(&mut self, sim: &mut Simulation) {
+        let now = sim.clock.now_ms();
+        let due = self.repairs.extract_if(.., |(due_at, _)| *due_at <= now).collect::<Vec<_>>();
+        due.into_iter().for_each(|(_, repair)| self.repair(sim, repair));
+        if sim.plan.upgrade_at == Some(now) {
+            sim.timeline.log(format_args!("upgrading node {LAST_UPGRADED_NODE}"));
+            sim.timeline.increment("rolling upgrades");
+            sim.slot(LAST_UPGRADED_NODE).machine.upgrade();
+            self.crash(sim, LAST_UPGRADED_NODE, CrashKind::Kill);
+        }
+        if now >= self.next_fault_at {
+            let fault = *self.rng.choose(&sim.plan.faults);
+            let handle = sim.fault_stats.register(fault.name());
+            sim.checker.borrow_mut().expiry.healthy_since = None;
+            self.inject(sim, fault, handle);
+            self.next_fault_at = now + self.rng.in_range(sim.plan.fault_interval_ms.clone());
+        }
+        self.update_health(sim);
+    }
+
+    /// Heals all faults except wall-clock skew, and schedules stopped nodes to restart.
+    pub(crate) fn heal_all(&mut self, sim: &mut Simulation) {
+        sim.timeline.log(format_args!("healing faults"));
+        sim.network.heal_links();
+        sim.network.reset_faulted_connections();
+        self.repair(sim, Repair::Provider);
+        sim.receiver.set_faulty(false);
+        sim.machine_env.joint_consensus_crash.set(None);
+        let now = sim.clock.now_ms();
+        for slot in &mut sim.slots {
+            slot.is_disk_full = false;
+            slot.machine.disk.set_capacity(None);
+            slot.machine.disk.fail_sync_after(u64::MAX);
+            if matches!(slot.machine.state(), Some(NodeState::Stopping)) {
+                // A graceful shutdown can last as long as a request, which must not count against the
+                // recovery deadline.
+                slot.machine.crash(CrashKind::Kill);
+            }
+            if slot.machine.is_up() {
+                slot.machine.disk.cut_power_after(u64::MAX);
+                slot.machine.liveness().crash_after_sends(u64::MAX);
+            } else {
+                slot.start_at = Some(now);
+            }
+            slot.machine.resume();
+            slot.machine.timing.unstall_disk();
+        }
+        self.repairs.clear();
+    }
+
+    /// Cuts the power of all nodes, lets `millis` pass for every wall clock, and schedules the restarts.
+    pub(crate) fn skip_time(&mut self, sim: &mut Simulation, millis: u64) {
+        sim.timeline.log(format_args!("all nodes are down for {millis} ms"));
+        let now = sim.clock.now_ms();
+        for slot in &mut sim.slots {
+            slot.machine.crash(CrashKind::PowerLoss(self.rng.next_u64()));
+            slot.start_at = Some(now + self.rng.in_range(20..=500));
+            // After a full outage, log time (the clock in a shard's log) resumes from the wall clocks, and a
+            // skewed wall clock could hold it back.
+            slot.machine.timing.reset_wall_clock();
+        }
+        sim.clock.skip_wall_time(millis);
+        sim.provider.iter().for_each(|provider| provider.skip_time(millis));
+        self.next_fault_at = now + self.rng.in_range(1_000..=2_500);
+    }
+
+    fn update_health(&self, sim: &Simulation) {
+        let are_all_serving = sim.slots.iter().all(|slot| slot.machine.is_serving());
+        let expiry = &mut sim.checker.borrow_mut().expiry;
+        let is_healthy = self.repairs.is_empty() && are_all_serving;
+        expiry.healthy_since =
+            if is_healthy { expiry.healthy_since.or(Some(sim.clock.now_ms())) } else { None };
+    }
+
+    fn repair(&mut self, sim: &mut Simulation, repair: Repair) {
+        sim.timeline.log(format_args!("repaired: {repair:?}"));
+        match repair {
+            Repair::Links => sim.network.heal_links(),
+            Repair::Provider => self.set_provider_conditions(sim, ProviderLinkConditions::HEALTHY),
+            Repair::DiskStall(node) => sim.slot(node).machine.timing.unstall_disk(),
+            Repair::DiskFull(node) => {
+                let slot = sim.slot(node);
+                (slot.is_disk_full, slot.disk_full_fault) = (false, None);
+                slot.machine.disk.set_capacity(None);
+            }
+        }
+    }
+
+    fn set_provider_conditions(&self, sim: &Simulation, conditions: ProviderLinkConditions) {
+        if let Some(provider) = &sim.provider {
+            provider.link().set_conditions(conditions);
+        }
+    }
+
+    /// Applies `degrade` to a healthy provider link and schedules the repair.
+    fn degrade_provider_link(
+        &mut self,
+        sim: &Simulation,
+        handle: FaultHandle,
+        degrade: impl FnOnce(&mut ProviderLinkConditions),
+    ) {
+        let mut conditions =
+            ProviderLinkConditions { fault: Some(handle), ..ProviderLinkConditions::HEALTHY };
+        degrade(&mut conditions);
+        self.set_provider_conditions(sim, conditions);
+        self.schedule_repair(sim, 500, 6_000, Repair::Provider);
+    }
+
+    fn schedule_repair(&mut self, sim: &Simulation, min_ms: u64, max_ms: u64, repair: Repair) {
+        let due_at = sim.clock.now_ms() + self.rng.in_range(min_ms..=max_ms * sim.plan.fault_duration_factor);
+        self.repairs.push((due_at, repair));
+    }
+
+    fn inject(&mut self, sim: &mut Simulation, fault: FaultKind, handle: FaultHandle) {
+        let node = *self.rng.choose(&sim.nodes());
+        sim.timeline.log(format_args!("injecting {fault:?}, node {node}"));
+        match fault {
+            FaultKind::Kill => {
+                if self.crash(sim, node, CrashKind::Kill) {
+                    handle.mark_effective();
+                }
+            }
+            FaultKind::PowerLoss if self.rng.percent_chance(50) => {
+                let seed = self.rng.next_u64();
+                if self.crash(sim, node, CrashKind::PowerLoss(seed)) {
+                    handle.mark_effective();
+                }
+            }
+            FaultKind::PowerLoss => {
+                let (seed, disk_ops) = (self.rng.next_u64(), self.rng.below(40));
+                sim.slot(node).schedule_crash(CrashKind::PowerLoss(seed), handle, disk_ops);
+            }
+            FaultKind::KillBeforeDiskOp => {
+                let disk_ops = self.rng.below(40);
+                sim.slot(node).schedule_crash(CrashKind::Kill, handle, disk_ops);
+            }
+            FaultKind::KillBeforeSend => {
+                let sends = self.rng.below(60);
+                let slot = sim.slot(node);
+                slot.machine.liveness().crash_after_sends(sends);
+                slot.send_crash_fault = Some(handle);
+            }
+            FaultKind::KillInJointConsensus => sim.machine_env.joint_consensus_crash.set(Some(handle)),
+            FaultKind::CrashSeveral => self.crash_several(sim, node, &handle),
+            FaultKind::Restart => {
+                if sim.slot(node).machine.process().is_some_and(SimProcess::shut_down) {
+                    handle.mark_effective();
+                }
+            }
+            FaultKind::Pause => {
+                let until =
+                    sim.clock.now_ms() + self.rng.in_range(100..=4_000 * sim.plan.fault_duration_factor);
+                sim.slot(node).machine.pause(until, handle);
+            }
+            FaultKind::Partition => {
+                let minority = self.random_minority(sim, node);
+                self.cut_links(sim, &handle, |from, to| minority.contains(&from) != minority.contains(&to));
+            }
+            FaultKind::OneWayPartition => {
+                let blocks_outbound = self.rng.percent_chance(50);
+                let minority = self.random_minority(sim, node);
+                self.cut_links(sim, &handle, |from, to| {
+                    minority.contains(&from) == blocks_outbound && minority.contains(&to) != blocks_outbound
+                });
+            }
+            FaultKind::BridgePartition => self.cut_links(sim, &handle, |from, to| from != node && to != node),
+            FaultKind::NetworkDelay => {
+                let max_ms = self.rng.in_range(5..=200);
+                self.record_max_delay(sim, max_ms);
+                self.degrade_links(sim, node, |conditions| {
+                    (conditions.latency_range_ms, conditions.delay_fault) =
+                        ((1, max_ms), Some(handle.clone()));
+                });
+            }
+            FaultKind::PacketLoss => {
+                let percent = self.rng.in_range(2..=30);
+                self.record_max_delay(sim, RETRANSMIT_DELAY_MS.1);
+                self.degrade_links(sim, node, |conditions| {
+                    (conditions.loss_percent, conditions.loss_fault) = (percent, Some(handle.clone()));
+                });
+            }
+            FaultKind::ConnectionReset => {
+                if sim.network.break_connections(node) {
+                    handle.mark_effective();
+                }
+            }
+            FaultKind::DiskStall => {
+                let max_ms = self.rng.in_range(500..=5_000);
+                sim.slot(node).machine.timing.stall_disk((max_ms / 2, max_ms), handle);
+                self.schedule_repair(sim, 500, 5_000, Repair::DiskStall(node));
+            }
+            FaultKind::SyncFailure => {
+                let syncs = self.rng.below(20);
+                let slot = sim.slot(node);
+                slot.may_exit = true;
+                slot.sync_fault = Some((slot.machine.disk.failed_syncs(), handle));
+                slot.machine.disk.fail_sync_after(syncs);
+            }
+            FaultKind::DiskFull => {
+                let slot = sim.slot(node);
+                (slot.may_exit, slot.is_disk_full) = (true, true);
+                let disk = slot.machine.disk.clone();
+                slot.disk_full_fault = Some((disk.refused_writes(), handle));
+                disk.set_capacity(Some(self.nearly_full_capacity(&disk)));
+                self.schedule_repair(sim, 500, 4_000, Repair::DiskFull(node));
+            }
+            FaultKind::FileDamage => {
+                let node = *self.damaged_node.get_or_insert(node);
+                self.damage_file(sim, node, &handle);
+            }
+            FaultKind::WallClockSkew => {
+                let offset =
+                    *self.rng.choose(&[-24 * HOUR_MS, -HOUR_MS, HOUR_MS, 24 * HOUR_MS, -30_000, 30_000, 0]);
+                // Skew only one node per run. Two wrong clocks that agree cannot be detected, and a reading
+                // from one node's skewed clock may still be in flight when another node's clock is skewed.
+                let node = *self.skewed_node.get_or_insert(node);
+                let timing = &sim.slot(node).machine.timing;
+                match offset {
+                    0 => timing.reset_wall_clock(),
+                    offset => timing.skew_wall_clock(offset, handle),
+                }
+            }
+            FaultKind::ProviderUnreachable => {
+                self.degrade_provider_link(sim, handle, |link| link.is_unreachable = true)
+            }
+            FaultKind::ProviderDelay => {
+                let max_ms = self.rng.in_range(500..=8_000);
+                self.degrade_provider_link(sim, handle, |link| link.latency_range_ms = (5, max_ms));
+            }
+            FaultKind::ProviderLoss => {
+                let percent = self.rng.in_range(5..=50);
+                self.degrade_provider_link(sim, handle, |link| link.loss_percent = percent);
+            }
+        }
+    }
+
+    /// Widens the expiry check's tolerance for message delays of up to `millis`.
+    fn record_max_delay(&self, sim: &Simulation, millis: u64) {
+        let max_delay = &mut sim.checker.borrow_mut().expiry.max_delay_ms;
+        *max_delay = (*max_delay).max(millis);
+    }
+
+    /// Damages one of the node's archive files or journal segments, if it has any.
+    fn damage_file(&self, sim: &mut Simulation, node: u64, handle: &FaultHandle) {
+        let disk = sim.slot(node).machine.disk.clone();
+        let files_in = |directory: &str| -> Vec<PathBuf> {
+            let is_selected = |path: &PathBuf| path.starts_with(directory) && !disk.contents(path).is_empty();
+            disk.files().into_iter().filter(is_selected).collect()
+        };
+        let archive_files = Some(files_in("/data/archive")).filter(|files| !files.is_empty());
+        let files = archive_files.unwrap_or_else(|| files_in("/data/journal"));
+        if files.is_empty() {
+            return;
+        }
+        let path = self.rng.choose(&files);
+        let offset = self.rng.below(disk.contents(path).len() as u64);
+        sim.timeline.log(format_args!("damaging {} on node {node} at offset {offset}", path.display()));
+        let offset = usize::try_from(offset).expect("the offset fits in usize");
+        if self.rng.percent_chance(70) {
+            disk.flip_bit(path, offset, 0);
+        } else {
+            disk.truncate(path, offset);
+        }
+        handle.mark_effective();
+    }
+
+    fn nearly_full_capacity(&self, disk: &SimDisk) -> usize {
+        let bytes: usize = disk.files().iter().map(|path| disk.contents(path).len()).sum();
+        bytes + usize::try_from(self.rng.below(100_000)).expect("the margin fits in usize")
+    }
+
+    /// Crashes a node now and schedules its restart. Returns whether it was up.
+    fn crash(&mut self, sim: &mut Simulation, node: u64, kind: CrashKind) -> bool {
+        let start_at = sim.clock.now_ms() + self.rng.in_range(20..=3_000 * sim.plan.fault_duration_factor);
+        let slot = sim.slot(node);
+        slot.start_at.get_or_insert(start_at);
+        slot.machine.crash(kind)
+    }
+
+    /// Returns a random minority that includes `node`. With five or more nodes, a deposed leader can keep
+    /// followers on its side.
+    fn random_minority(&self, sim: &Simulation, node: u64) -> BTreeSet<u64> {
+        let nodes = &sim.nodes();
+        let minority = (1..nodes.len() / 2).map(|_| *self.rng.choose(nodes)).chain([node]).collect();
+        sim.timeline.log(format_args!("minority: {minority:?}"));
+        minority
+    }
+
+    fn crash_several(&mut self, sim: &mut Simulation, spared_node: u64, handle: &FaultHandle) {
+        let crashes_all = self.rng.percent_chance(50);
+        let is_power_loss = self.rng.percent_chance(50);
+        let mut crashed = 0;
+        let spared = self.random_minority(sim, spared_node);
+        for node in sim.nodes().into_iter().filter(|node| crashes_all || !spared.contains(node)) {
+            let seed = self.rng.next_u64();
+            let kind = if is_power_loss { CrashKind::PowerLoss(seed) } else { CrashKind::Kill };
+            crashed += u32::from(self.crash(sim, node, kind));
+        }
+        if crashed >= 2 {
+            handle.mark_effective();
+        }
+    }
+
+    fn cut_links(&mut self, sim: &Simulation, handle: &FaultHandle, should_cut: impl Fn(u64, u64) -> bool) {
+        for (from, to) in ordered_node_pairs(&sim.nodes()).filter(|&(from, to)| should_cut(from, to)) {
+            sim.network.update_link(from, to, |conditions| conditions.partition_fault = Some(handle.clone()));
+        }
+        self.schedule_repair(sim, 200, 6_000, Repair::Links);
+    }
+
+    fn degrade_links(&mut self, sim: &Simulation, node: u64, update: impl Fn(&mut network::LinkConditions)) {
+        let affects_all_links = self.rng.percent_chance(40);
+        for (from, to) in ordered_node_pairs(&sim.nodes())
+            .filter(|&(from, to)| affects_all_links || from == node || to == node)
+        {
+            sim.network.update_link(from, to, &update);
+        }
+        self.schedule_repair(sim, 500, 6_000, Repair::Links);
+    }
+}
+
+fn ordered_node_pairs(nodes: &[u64]) -> impl Iterator<Item = (u64, u64)> {
+    nodes.iter().flat_map(|&from| nodes.iter().map(move |&to| (from, to))).filter(|(from, to)| from != to)
+}

@@ -1,0 +1,52 @@
+//! The final check that each shard is on exactly the nodes that vote in it (I19).
+
+use std::path::PathBuf;
+
+use engine::ShardId;
+
+use super::final_checks::run_until;
+use super::simulation::Simulation;
+use crate::machine::{NodeState, SimMachine};
+
+/// Time for a node to delete the replicas that have moved away, including a retry after a disk fault.
+const DELETION_TIMEOUT_MS: u64 = 15_000;
+/// Interval between checks of the files on the nodes' disks.
+const DISK_CHECK_INTERVAL_MS: u64 = 50;
+
+pub(super) fn run(sim: &mut Simulation) {
+    if !sim.is_passing() {
+        return;
+    }
+    let violations = sim.checker.borrow().membership.placement_violations(&sim.layout.borrow());
+    sim.checker.borrow_mut().report_violations(violations);
+    if !are_replicas_in_place(sim) {
+        let failure =
+            "membership (I19): a voter did not serve its shard, or another node did not delete its replica";
+        run_until(sim, DELETION_TIMEOUT_MS, failure, |sim| {
+            sim.clock.now_ms().is_multiple_of(DISK_CHECK_INTERVAL_MS) && are_replicas_in_place(sim)
+        });
+    }
+}
+
+fn are_replicas_in_place(sim: &Simulation) -> bool {
+    let checker = sim.checker.borrow();
+    sim.slots.iter().map(|slot| &slot.machine).all(|machine| {
+        let Some(NodeState::Up(node)) = machine.state() else { return false };
+        (0..sim.plan.shards).map(ShardId).all(|shard| {
+            if checker.membership.is_voter(machine.node, shard) {
+                return node.serves_shard(shard);
+            }
+            !node.serves_shard(shard)
+                && checker.last_applied(machine.node, shard).is_none()
+                && !has_files(machine, shard)
+        })
+    })
+}
+
+/// Returns whether the machine has a snapshot, a journal or an archive of `shard`.
+fn has_files(machine: &SimMachine, ShardId(shard): ShardId) -> bool {
+    let prefixes =
+        [format!("snapshots/shard-{shard:05}."), format!("journal/{shard}/"), format!("archive/{shard}/")];
+    let is_of_shard = |path: &PathBuf| prefixes.iter().any(|prefix| path.to_string_lossy().contains(prefix));
+    machine.disk.files().into_iter().filter(is_of_shard).any(|path| !machine.disk.contents(&path).is_empty())
+}

@@ -1,0 +1,310 @@
+//! The parameters that are chosen from the seed before a run: sizes and the enabled kinds of fault.
+//!
+//! Each run enables only a few kinds of fault (swarm testing). That reaches states which a run with every
+//! kind enabled never reaches.
+
+use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use node::journal::JournalRetention;
+use node::{Config, NodeAttributes, RaftTiming, Role};
+
+use super::scale_plan::ScalePlan;
+use crate::cluster_layout::ClusterLayout;
+use crate::network::peer_address;
+use crate::provider::ProviderPlan;
+use crate::receiver::ReceiverPlan;
+use crate::rng::SimRng;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum FaultKind {
+    /// `kill -9` of a node between two steps.
+    Kill,
+    /// `kill -9` just before an upcoming write, sync or rename.
+    KillBeforeDiskOp,
+    /// `kill -9` just before an upcoming message or response.
+    KillBeforeSend,
+    /// `kill -9` of the next leader that commits a joint membership, before it sends the final membership.
+    KillInJointConsensus,
+    /// A machine loses power, immediately or before an upcoming disk operation.
+    PowerLoss,
+    /// A majority of the nodes, or all of them, crash at the same time.
+    CrashSeveral,
+    /// A node shuts down gracefully and restarts.
+    Restart,
+    Pause,
+    /// A minority is partitioned from the other nodes.
+    Partition,
+    /// A minority is partitioned in one direction only.
+    OneWayPartition,
+    /// One node reaches all others, which cannot reach each other.
+    BridgePartition,
+    /// Links have high latency.
+    NetworkDelay,
+    /// Links lose segments, which arrive after retransmission.
+    PacketLoss,
+    /// All connections of a node break.
+    ConnectionReset,
+    /// Syncs on one disk take seconds.
+    DiskStall,
+    SyncFailure,
+    DiskFull,
+    /// A journal segment or archive file is corrupted or truncated.
+    FileDamage,
+    /// A wall clock is skewed by 30 seconds, an hour or a day, or is corrected.
+    WallClockSkew,
+    ProviderUnreachable,
+    /// The provider link has a latency of seconds.
+    ProviderDelay,
+    /// The provider link loses requests and responses.
+    ProviderLoss,
+}
+
+const CLUSTER_FAULTS: [FaultKind; 17] = [
+    FaultKind::Kill,
+    FaultKind::KillBeforeDiskOp,
+    FaultKind::KillBeforeSend,
+    FaultKind::PowerLoss,
+    FaultKind::CrashSeveral,
+    FaultKind::Restart,
+    FaultKind::Pause,
+    FaultKind::Partition,
+    FaultKind::OneWayPartition,
+    FaultKind::BridgePartition,
+    FaultKind::NetworkDelay,
+    FaultKind::PacketLoss,
+    FaultKind::ConnectionReset,
+    FaultKind::DiskStall,
+    FaultKind::SyncFailure,
+    FaultKind::DiskFull,
+    FaultKind::WallClockSkew,
+];
+
+/// The faults for a cluster of one node. It has no network links. It also gets no clock skew, because after a
+/// restart its own wall clock is its only source of time.
+const SINGLE_NODE_FAULTS: [FaultKind; 9] = [
+    FaultKind::Kill,
+    FaultKind::KillBeforeDiskOp,
+    FaultKind::KillBeforeSend,
+    FaultKind::PowerLoss,
+    FaultKind::Restart,
+    FaultKind::Pause,
+    FaultKind::DiskStall,
+    FaultKind::SyncFailure,
+    FaultKind::DiskFull,
+];
+
+/// Faults that apply only to runs with a payment provider.
+const PROVIDER_FAULTS: [FaultKind; 3] =
+    [FaultKind::ProviderUnreachable, FaultKind::ProviderDelay, FaultKind::ProviderLoss];
+
+impl FaultKind {
+    /// Returns the name used in the report's counters.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            FaultKind::Kill => "kill",
+            FaultKind::KillBeforeDiskOp => "kill before a disk operation",
+            FaultKind::KillBeforeSend => "kill before a send",
+            FaultKind::KillInJointConsensus => "kill in joint consensus",
+            FaultKind::PowerLoss => "power loss",
+            FaultKind::CrashSeveral => "crash of several nodes",
+            FaultKind::Restart => "restart",
+            FaultKind::Pause => "pause",
+            FaultKind::Partition => "partition",
+            FaultKind::OneWayPartition => "one-way partition",
+            FaultKind::BridgePartition => "bridge partition",
+            FaultKind::NetworkDelay => "network delay",
+            FaultKind::PacketLoss => "packet loss",
+            FaultKind::ConnectionReset => "connection reset",
+            FaultKind::DiskStall => "stalled disk",
+            FaultKind::SyncFailure => "failed sync",
+            FaultKind::DiskFull => "disk full",
+            FaultKind::FileDamage => "damaged file",
+            FaultKind::WallClockSkew => "wall clock skew",
+            FaultKind::ProviderUnreachable => "provider unreachable",
+            FaultKind::ProviderDelay => "provider delay",
+            FaultKind::ProviderLoss => "provider message loss",
+        }
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct RunPlan {
+    /// The replica count of the new cluster.
+    replicas: u64,
+    pub(crate) scale: ScalePlan,
+    pub(crate) shards: u16,
+    pub(crate) buyers: u64,
+    /// Whether the run also has a queue, a waitlist and a draw (lottery), with buyers of their own.
+    pub(crate) has_access_sales: bool,
+    /// Duration of the fault injection phase.
+    pub(crate) fault_phase_ms: u64,
+    pub(crate) faults: Vec<FaultKind>,
+    /// Time between faults, in milliseconds.
+    pub(crate) fault_interval_ms: RangeInclusive<u64>,
+    /// Multiplier for the maximum duration of a fault. In a few runs, faults last tens of seconds.
+    pub(crate) fault_duration_factor: u64,
+    pub(crate) provider: Option<ProviderPlan>,
+    /// If set, [`LAST_UPGRADED_NODE`] supports only state machine version 1 until this time, which is within the fault
+    /// phase.
+    pub(crate) upgrade_at: Option<u64>,
+    pub(crate) receiver: ReceiverPlan,
+    /// Age at which the journal drops acknowledged events.
+    pub(crate) event_retention: Duration,
+    pub(crate) archive_phase: Option<ArchivePhase>,
+    segment_bytes: u32,
+    cache_bytes: usize,
+    snapshot_log_bytes: u64,
+    retained_entries: u64,
+}
+
+/// A second fault phase, in which the orders of the finished sale move to the archive.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ArchivePhase {
+    /// How long all nodes are down before this phase. Reservations are purged after a day, and refunds
+    /// through the provider settle after thirty days.
+    pub(crate) outage: Duration,
+    pub(crate) fault_phase_ms: u64,
+}
+
+const HOUR: Duration = Duration::from_secs(3_600);
+/// Percentage of runs with an archive phase.
+const ARCHIVE_PERCENT: u64 = 25;
+/// Percentage of runs in which acknowledged events expire within seconds.
+const SHORT_RETENTION_PERCENT: u64 = 20;
+/// Percentage of runs with a queue, a waitlist and a draw.
+const ACCESS_SALES_PERCENT: u64 = 30;
+/// Percentage of runs that start as a rolling upgrade.
+const UPGRADE_PERCENT: u64 = 15;
+/// The node that is upgraded last in a rolling upgrade.
+pub(super) const LAST_UPGRADED_NODE: u64 = 1;
+
+/// Percentage of runs with long faults, and the duration multiplier in those runs.
+const LONG_FAULTS_PERCENT: u64 = 10;
+const LONG_FAULTS_FACTOR: u64 = 8;
+
+/// Minimum duration of the fault phase in a run with cluster changes, so that it has time for several.
+const CHANGES_PHASE_MS_MIN: u64 = 16_000;
+/// Percentage of the runs with cluster changes that kill leaders in joint consensus.
+const JOINT_CONSENSUS_KILL_PERCENT: u64 = 70;
+
+impl RunPlan {
+    pub(crate) fn random(rng: &SimRng, nodes: u64) -> RunPlan {
+        let possible: &[FaultKind] = if nodes == 1 { &SINGLE_NODE_FAULTS } else { &CLUSTER_FAULTS };
+        let mut faults: BTreeSet<FaultKind> = BTreeSet::new();
+        let kind_count = rng.in_range(2..=7);
+        while (faults.len() as u64) < kind_count {
+            faults.insert(*rng.choose(possible));
+        }
+        let upgrade_at = rng.percent_chance(UPGRADE_PERCENT).then(|| rng.in_range(3_000..=7_000));
+        let provider = rng.percent_chance(50).then(|| ProviderPlan::random(rng, upgrade_at.is_some()));
+        if provider.is_some() {
+            faults.extend(PROVIDER_FAULTS.iter().filter(|_| rng.percent_chance(40)));
+        }
+        let min_interval = *rng.choose(&[150, 400, 1_000]);
+        let fault_duration_factor =
+            if rng.percent_chance(LONG_FAULTS_PERCENT) { LONG_FAULTS_FACTOR } else { 1 };
+        let archive_phase = rng.percent_chance(ARCHIVE_PERCENT).then(|| ArchivePhase {
+            outage: if rng.percent_chance(30) { 32 * 24 * HOUR } else { 25 * HOUR },
+            fault_phase_ms: rng.in_range(8_000..=12_000),
+        });
+        // A single node has no other copy of a file.
+        if nodes > 1 && rng.percent_chance(if archive_phase.is_some() { 50 } else { 15 }) {
+            faults.insert(FaultKind::FileDamage);
+        }
+        let mut plan = RunPlan {
+            replicas: nodes,
+            scale: ScalePlan::default(),
+            shards: u16::try_from(rng.in_range(1..=3)).expect("the shard count fits in u16"),
+            buyers: rng.in_range(10..=40),
+            fault_phase_ms: rng.in_range(8_000..=20_000) * fault_duration_factor.min(3),
+            fault_duration_factor,
+            faults: faults.into_iter().collect(),
+            fault_interval_ms: min_interval..=min_interval * 4,
+            provider,
+            upgrade_at,
+            segment_bytes: *rng.choose(&[64 << 10, 128 << 10, 1 << 20]),
+            cache_bytes: *rng.choose(&[4 << 10, 64 << 10, 4 << 20]),
+            snapshot_log_bytes: *rng.choose(&[1 << 10, 4 << 10, 16 << 10, 64 << 10, 1 << 20]),
+            retained_entries: *rng.choose(&[0, 0, 4, 32, Config::RETAINED_ENTRIES]),
+            receiver: ReceiverPlan::random(rng),
+            event_retention: if rng.percent_chance(SHORT_RETENTION_PERCENT) {
+                Duration::from_secs(rng.below(3))
+            } else {
+                JournalRetention::default().max_age
+            },
+            archive_phase,
+            has_access_sales: rng.percent_chance(ACCESS_SALES_PERCENT),
+        };
+        if plan.has_access_sales {
+            // Keeps the total number of buyers, and so the cost of the run, about the same.
+            plan.buyers /= 2;
+        }
+        plan
+    }
+
+    /// Adds the extra nodes, cluster changes and lanes (stock split over shards) of `scale`. If `scale` has
+    /// none of them, the plan is unchanged.
+    pub(super) fn with_scale(mut self, scale: ScalePlan, rng: &SimRng) -> RunPlan {
+        if !scale.is_basic() {
+            // Lanes need at least two shards. Two shards also give every initial storage node a replica.
+            (self.scale, self.shards) = (scale, self.shards.max(2));
+            // Offsets some of the cost of the extra nodes and buyers.
+            self.buyers /= 2;
+        }
+        if scale.has_cluster_changes {
+            self.fault_phase_ms = self.fault_phase_ms.max(CHANGES_PHASE_MS_MIN);
+            self.faults.extend(
+                rng.percent_chance(JOINT_CONSENSUS_KILL_PERCENT).then_some(FaultKind::KillInJointConsensus),
+            );
+        }
+        self
+    }
+
+    pub(super) fn initial_layout(&self) -> ClusterLayout {
+        let replicas = u16::try_from(self.replicas).expect("the replica count fits in u16");
+        ClusterLayout::initial(replicas, self.replicas + self.scale.extra_nodes, self.scale.gateways)
+    }
+
+    /// Returns whether shards may lose a replica or shrink to a single replica. They may not if the run skews
+    /// wall clocks or damages files, because recovery from those faults needs the other replicas.
+    pub(super) fn may_reduce_redundancy(&self) -> bool {
+        !self.faults.iter().any(|fault| matches!(fault, FaultKind::WallClockSkew | FaultKind::FileDamage))
+    }
+
+    /// Returns the configuration of `node`, which lists the nodes of `roster`. Later changes leave it
+    /// outdated.
+    pub(crate) fn node_config(&self, node: u64, layout: &ClusterLayout) -> Config {
+        let gateways = layout.nodes.iter().filter(|node| layout.gateways.contains(node));
+        let millis = Duration::from_millis;
+        let is_old = node == LAST_UPGRADED_NODE && self.upgrade_at.is_some();
+        Config {
+            cluster: "simulated".to_owned(),
+            node,
+            http_address: String::new(),
+            members: layout.nodes.iter().map(|&node| (node, peer_address(node).to_string())).collect(),
+            attributes: gateways
+                .map(|&node| (node, NodeAttributes { zone: None, role: Role::Gateway }))
+                .collect(),
+            replica_count: layout.replicas,
+            shard_count: self.shards,
+            data_dir: "/data".into(),
+            timing: RaftTiming {
+                heartbeat: millis(50),
+                election_min: millis(150),
+                election_max: millis(300),
+            },
+            segment_bytes: self.segment_bytes,
+            cache_bytes: self.cache_bytes,
+            snapshot_log_bytes: self.snapshot_log_bytes,
+            retained_entries: self.retained_entries,
+            journal_retention: JournalRetention {
+                max_age: self.event_retention,
+                ..JournalRetention::default()
+            },
+            archive_after: self.archive_phase.map(|_| Duration::ZERO),
+            max_rules_version: if is_old { engine::INITIAL_RULES_VERSION } else { engine::MAX_RULES_VERSION },
+        }
+    }
+}

@@ -1,0 +1,66 @@
+//! The parameters of the runs with more nodes than replicas, with cluster changes, or with lanes (a product's
+//! stock split over shards).
+
+use clap::ValueEnum;
+
+use crate::rng::SimRng;
+
+/// The kind of run that every seed gets, instead of the kind that the seed selects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum RunFocus {
+    /// Every node holds every shard, the nodes stay the same, and no product has lanes
+    Basic,
+    /// An operator adds, removes and replaces nodes
+    Membership,
+    /// Some products have lanes
+    Lanes,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct ScalePlan {
+    /// The number of initial storage nodes beyond the replica count.
+    pub(crate) extra_nodes: u64,
+    pub(crate) gateways: u64,
+    /// Whether an operator adds, removes and replaces nodes during the run.
+    pub(crate) has_cluster_changes: bool,
+    pub(crate) has_lanes: bool,
+}
+
+/// Percentage of runs with more nodes than replicas and no cluster changes.
+const EXTRA_NODES_PERCENT: u64 = 10;
+/// Percentage of runs with cluster changes.
+const CLUSTER_CHANGES_PERCENT: u64 = 20;
+/// Percentage of runs with lanes, in clusters of any kind.
+const LANES_PERCENT: u64 = 25;
+/// The largest replica count at which a run may get extra nodes, because each node slows a run down.
+/// [`RunFocus::Membership`] overrides this limit.
+const EXTRA_NODES_REPLICAS_MAX: u64 = 3;
+
+impl ScalePlan {
+    pub(super) fn random(rng: &SimRng, replicas: u64, focus: Option<RunFocus>) -> ScalePlan {
+        let (kind, has_lanes) = (rng.below(100), rng.percent_chance(LANES_PERCENT));
+        let is_small = replicas <= EXTRA_NODES_REPLICAS_MAX;
+        let has_cluster_changes =
+            focus.map_or(is_small && kind < CLUSTER_CHANGES_PERCENT, |focus| focus == RunFocus::Membership);
+        let (extra_nodes, gateways) = if has_cluster_changes {
+            (rng.below(2), rng.below(2))
+        } else if is_small && kind >= 100 - EXTRA_NODES_PERCENT {
+            (rng.in_range(1..=replicas.min(2)), 1)
+        } else {
+            (0, 0)
+        };
+        match focus {
+            Some(RunFocus::Basic) => ScalePlan::default(),
+            _ => ScalePlan {
+                extra_nodes,
+                gateways,
+                has_cluster_changes,
+                has_lanes: has_lanes || focus == Some(RunFocus::Lanes),
+            },
+        }
+    }
+
+    pub(super) fn is_basic(self) -> bool {
+        self.extra_nodes + self.gateways == 0 && !self.has_cluster_changes && !self.has_lanes
+    }
+}

@@ -1,0 +1,349 @@
+//! Builds a simulation from a seed and advances it.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use std::sync::Arc;
+
+use node::Config;
+use node::journal::JournalRetention;
+
+use super::plan::RunPlan;
+use super::scale_plan::{RunFocus, ScalePlan};
+use crate::beacon::SimBeacon;
+use crate::check::{InvariantChecker, OpHistory, duplicate_charges};
+use crate::clients::{AccessSale, ClientDriver, ClientEnv, LaneSale, SimCatalog};
+use crate::clock::SimClock;
+use crate::cluster_layout::{ClusterLayout, MachineRequest};
+use crate::fault_stats::{FaultHandle, FaultStats};
+use crate::machine::{
+    ClientLink, ClientNetwork, CrashKind, CrashPoint, LiveProcesses, MachineEnv, MachineTiming, NodeState,
+    SimMachine, SimProcess,
+};
+use crate::network::{SegmentDelivery, SimNetwork};
+use crate::provider::SimProvider;
+use crate::receiver::SimReceiver;
+use crate::rng::SimRng;
+use crate::timeline::RunTimeline;
+use crate::watchdog::{self, Watchdog};
+
+const LEDGER_CHECK_INTERVAL_MS: u64 = 100;
+
+/// A machine with its pending faults and restart time.
+pub(crate) struct NodeSlot {
+    pub(crate) machine: SimMachine,
+    /// The kind of crash to apply when a scheduled crash occurs.
+    pub(crate) crash_kind: CrashKind,
+    /// Whether an injected disk fault makes it acceptable for this process to exit or fail to start.
+    pub(crate) may_exit: bool,
+    pub(crate) is_disk_full: bool,
+    /// Crashes scheduled before a disk operation and before a send.
+    pub(crate) disk_crash_fault: Option<FaultHandle>,
+    pub(crate) send_crash_fault: Option<FaultHandle>,
+    /// The pending sync-failure and disk-full faults, each with the disk's failure count at injection.
+    pub(crate) sync_fault: Option<(u64, FaultHandle)>,
+    pub(crate) disk_full_fault: Option<(u64, FaultHandle)>,
+    /// Time of the next start.
+    pub(crate) start_at: Option<u64>,
+}
+
+impl NodeSlot {
+    /// Creates a machine with an empty disk, which starts in the next step.
+    fn new(config: Config, rng: &SimRng, env: MachineEnv) -> NodeSlot {
+        let timing = MachineTiming::new(rng.fork(&format!("pace {}", config.node)));
+        NodeSlot {
+            machine: SimMachine::new(config, timing, env),
+            crash_kind: CrashKind::Kill,
+            may_exit: false,
+            is_disk_full: false,
+            disk_crash_fault: None,
+            send_crash_fault: None,
+            sync_fault: None,
+            disk_full_fault: None,
+            start_at: Some(0),
+        }
+    }
+
+    /// Schedules a crash after `disk_ops` more disk operations.
+    pub(super) fn schedule_crash(&mut self, kind: CrashKind, handle: FaultHandle, disk_ops: u64) {
+        if self.machine.is_up() {
+            (self.crash_kind, self.disk_crash_fault) = (kind, Some(handle));
+            self.machine.disk.cut_power_after(disk_ops);
+        }
+    }
+
+    /// Marks disk faults as effective if the disk's failure counts have increased.
+    fn record_disk_faults(&self) {
+        let disk = &self.machine.disk;
+        let sync_fault = self.sync_fault.iter().filter(|(before, _)| disk.failed_syncs() > *before);
+        let disk_full_fault =
+            self.disk_full_fault.iter().filter(|(before, _)| disk.refused_writes() > *before);
+        sync_fault.chain(disk_full_fault).for_each(|(_, fault)| fault.mark_effective());
+    }
+
+    /// Marks the fault that scheduled this crash as effective.
+    fn record_crash(&self, crash: CrashPoint) {
+        let fault = match crash {
+            CrashPoint::Disk => &self.disk_crash_fault,
+            CrashPoint::Network => &self.send_crash_fault,
+        };
+        fault.iter().for_each(FaultHandle::mark_effective);
+    }
+}
+
+/// All simulated components of one run.
+pub(crate) struct Simulation {
+    pub(crate) plan: RunPlan,
+    pub(crate) clock: SimClock,
+    pub(crate) timeline: Rc<RunTimeline>,
+    pub(crate) fault_stats: FaultStats,
+    pub(crate) network: SimNetwork,
+    pub(crate) checker: Rc<RefCell<InvariantChecker>>,
+    pub(crate) history: Rc<OpHistory>,
+    pub(crate) slots: Vec<NodeSlot>,
+    /// The machines that never start again. They are kept because pending faults and repairs may still refer
+    /// to them.
+    retired_slots: Vec<NodeSlot>,
+    pub(crate) layout: Rc<RefCell<ClusterLayout>>,
+    pub(crate) machine_env: MachineEnv,
+    pub(crate) clients: ClientDriver,
+    pub(crate) provider: Option<Rc<SimProvider>>,
+    pub(crate) receiver: SimReceiver,
+    beacon: Arc<SimBeacon>,
+    client_network: Rc<ClientNetwork>,
+    watchdog: Watchdog,
+    step_order_rng: SimRng,
+    restart_rng: SimRng,
+    scale_rng: SimRng,
+}
+
+impl Simulation {
+    /// Builds the simulation for `seed`. If `is_verbose`, the timeline is printed during the run.
+    pub(crate) fn new(seed: u64, nodes: u64, focus: Option<RunFocus>, is_verbose: bool) -> Simulation {
+        let (rng, clock) = (SimRng::new(seed), SimClock::default());
+        // Separate generators, so that these choices do not change the rest of the run.
+        let (access_rng, scale_rng) = (SimRng::new(seed).fork("access"), SimRng::new(seed).fork("scale"));
+        let scale = ScalePlan::random(&scale_rng, nodes, focus);
+        let plan = RunPlan::random(&rng.fork("plan"), nodes).with_scale(scale, &scale_rng);
+        let timeline = Rc::new(RunTimeline::new(clock.clone(), is_verbose));
+        let mut checker =
+            InvariantChecker::new(clock.clone(), Rc::clone(&timeline), plan.shards, plan.receiver);
+        if plan.event_retention < JournalRetention::default().max_age {
+            checker.allow_event_expiry();
+        }
+        let (beacon, mut access_sales) = (SimBeacon::random(access_rng.fork("beacon")), Vec::new());
+        if plan.has_access_sales {
+            checker.enable_access_checks(&beacon.signer);
+            let sales = AccessSale::random(&access_rng, plan.shards, plan.provider.is_some(), &beacon);
+            access_sales.extend(sales.map(Rc::new));
+        }
+        let checker = Rc::new(RefCell::new(checker));
+        let history = OpHistory::new(clock.clone(), Rc::clone(&timeline), Rc::clone(&checker));
+        let network = SimNetwork::new(rng.fork("network"));
+        let provider =
+            plan.provider.as_ref().map(|plan| SimProvider::new(clock.clone(), &rng.fork("bank"), plan));
+        let client_network = ClientNetwork::new(clock.clone(), rng.fork("mail"));
+        let receiver = SimReceiver::new(plan.receiver, rng.fork("receiver"));
+        let machine_env = MachineEnv {
+            clock: clock.clone(),
+            network: network.clone(),
+            processes: LiveProcesses::default(),
+            checker: Rc::clone(&checker),
+            provider: provider.clone(),
+            receiver: receiver.clone(),
+            beacon: beacon.for_node(),
+            joint_consensus_crash: Rc::default(),
+        };
+        let layout = plan.initial_layout();
+        let new_slot = |node| NodeSlot::new(plan.node_config(node, &layout), &rng, machine_env.clone());
+        let slots = layout.nodes.iter().copied().map(new_slot).collect();
+        let layout = Rc::new(RefCell::new(layout));
+        let lane_sales =
+            scale.has_lanes.then(|| LaneSale::random(&scale_rng, plan.shards, provider.is_some()));
+        let client_env = ClientEnv {
+            clock: clock.clone(),
+            link: ClientLink(Rc::clone(&client_network)),
+            history: Rc::clone(&history),
+            checker: Rc::clone(&checker),
+            timeline: Rc::clone(&timeline),
+            catalog: SimCatalog::random(&rng.fork("shelf"), plan.shards, provider.is_some()),
+            access_sales,
+            lane_sales: lane_sales.unwrap_or_default(),
+            layout: Rc::clone(&layout),
+            shards: plan.shards,
+            consumer: plan.receiver.cursor_name(),
+            provider: provider.clone(),
+            known_orders: RefCell::default(),
+            may_start_work: Cell::new(true),
+        };
+        let clients = ClientDriver::new(client_env, plan.buyers, rng.fork("crowd"));
+        timeline.log(format_args!("seed {seed}: {plan:?}"));
+        let watchdog = Watchdog::start();
+        let (step_order_rng, restart_rng) = (rng.fork("order"), rng.fork("restarts"));
+        Simulation {
+            plan,
+            clock,
+            timeline,
+            fault_stats: FaultStats::default(),
+            network,
+            checker,
+            history,
+            slots,
+            retired_slots: Vec::new(),
+            layout,
+            machine_env,
+            clients,
+            provider,
+            receiver,
+            beacon,
+            client_network,
+            watchdog,
+            step_order_rng,
+            restart_rng,
+            scale_rng,
+        }
+    }
+
+    /// Returns whether there is no violation so far. A run stops at its first violation, because later events
+    /// only obscure the cause.
+    pub(crate) fn is_passing(&self) -> bool {
+        self.checker.borrow().violations().is_empty()
+    }
+
+    pub(crate) fn slot(&mut self, node: u64) -> &mut NodeSlot {
+        let mut slots = self.slots.iter_mut().chain(&mut self.retired_slots);
+        slots.find(|slot| slot.machine.node == node).expect("every node has a slot")
+    }
+
+    /// Returns the nodes that have a machine, including those that are joining or leaving.
+    pub(crate) fn nodes(&self) -> Vec<u64> {
+        self.slots.iter().map(|slot| slot.machine.node).collect()
+    }
+
+    pub(crate) fn report_violation(&self, violation: String) {
+        self.checker.borrow_mut().report_violation(violation);
+    }
+
+    /// Advances time by one millisecond.
+    pub(crate) fn tick(&mut self) {
+        self.clock.advance_one_ms();
+        self.watchdog.heartbeat();
+        let now = self.clock.now_ms();
+        for SegmentDelivery { from, to, bytes, is_stale } in self.network.advance(now) {
+            self.timeline.hash_numbers(&[3, from, to, bytes as u64]);
+            self.timeline
+                .increment_by("bytes from replaced connections", if is_stale { bytes as u64 } else { 0 });
+        }
+        let machines: Vec<&SimMachine> = self.slots.iter().map(|slot| &slot.machine).collect();
+        self.client_network.deliver(&machines);
+        let mut order: Vec<usize> = (0..self.slots.len()).collect();
+        self.step_order_rng.shuffle(&mut order);
+        for index in order {
+            self.slots[index].machine.step();
+            self.supervise(index);
+        }
+        self.receiver.step().iter().for_each(|delivery| self.checker.borrow_mut().on_delivery(delivery));
+        self.beacon.step(self.clock.wall_ms(), &self.timeline);
+        self.clients.step();
+        self.update_machines();
+        if let Some(provider) = &self.provider {
+            provider.step();
+            if now.is_multiple_of(LEDGER_CHECK_INTERVAL_MS) {
+                self.checker.borrow_mut().report_violations(duplicate_charges(&provider.ledger()));
+            }
+        }
+        for panic in watchdog::take_panics() {
+            self.report_violation(format!("panic: {panic}"));
+        }
+    }
+
+    /// Cleans up the machine's process if it has ended, and starts a new one when that is due.
+    fn supervise(&mut self, index: usize) {
+        let (now, restart_delay) = (self.clock.now_ms(), self.restart_rng.in_range(20..=2_500));
+        let slot = &mut self.slots[index];
+        let node = slot.machine.node;
+        let report = |violation| self.checker.borrow_mut().report_violation(violation);
+        slot.record_disk_faults();
+        if slot.machine.has_crashed() {
+            let (cause, crash) =
+                (slot.machine.liveness().exit_cause(), slot.machine.liveness().crash_point());
+            crash.into_iter().for_each(|crash| slot.record_crash(crash));
+            self.timeline.log(format_args!("node {node} is down: {cause} ({:?})", slot.crash_kind));
+            if crash.is_none() && !slot.may_exit {
+                report(format!("node {node} exited unexpectedly: {cause}"));
+            }
+            slot.machine.crash(slot.crash_kind);
+            slot.start_at.get_or_insert(now + restart_delay);
+        }
+        let eviction = slot.machine.process().and_then(SimProcess::eviction_reason).cloned();
+        if let Some(reason) = &eviction
+            && slot.machine.process().is_some_and(SimProcess::shut_down)
+        {
+            self.timeline.log(format_args!("node {node} was evicted: {reason}"));
+            if !self.layout.borrow().leaving_nodes.contains(&node) {
+                report(format!("membership (I19): node {node} was evicted without a request: {reason}"));
+            }
+        }
+        match slot.machine.state() {
+            Some(NodeState::Stopped) if eviction.is_some() => {
+                self.layout.borrow_mut().machine_requests.push(MachineRequest::Stop(node));
+            }
+            Some(NodeState::Failed(reason)) => {
+                self.timeline.log(format_args!("node {node} failed to start: {reason}"));
+                if !slot.may_exit {
+                    report(format!("node {node} failed to start: {reason}"));
+                }
+                slot.machine.crash(CrashKind::Kill);
+                slot.start_at = Some(now + restart_delay);
+            }
+            Some(NodeState::Stopped) => {
+                self.timeline.log(format_args!("node {node} shut down gracefully"));
+                slot.machine.crash(CrashKind::Kill);
+                slot.start_at.get_or_insert(now + restart_delay);
+            }
+            _ => {}
+        }
+        if slot.start_at.is_some_and(|start_at| start_at <= now) && !slot.machine.is_up() {
+            self.start_node(index);
+        }
+    }
+
+    /// Adds and retires machines as the cluster operator has requested in the roster.
+    fn update_machines(&mut self) {
+        let requests = std::mem::take(&mut self.layout.borrow_mut().machine_requests);
+        for request in requests {
+            match request {
+                MachineRequest::Start(node, configured_layout) => {
+                    let config = self.plan.node_config(node, &configured_layout);
+                    self.slots.push(NodeSlot::new(config, &self.scale_rng, self.machine_env.clone()));
+                }
+                MachineRequest::Stop(node) => self.retire(node, CrashKind::Kill),
+                MachineRequest::FailPermanently(node) => self.retire(node, CrashKind::PowerLoss(0)),
+            }
+        }
+    }
+
+    fn retire(&mut self, node: u64, kind: CrashKind) {
+        let Some(index) = self.slots.iter().position(|slot| slot.machine.node == node) else { return };
+        self.timeline.log(format_args!("node {node} is permanently down ({kind:?})"));
+        let mut slot = self.slots.remove(index);
+        slot.machine.crash(kind);
+        self.retired_slots.push(slot);
+        self.layout.borrow_mut().remove(node);
+        // The node may have been a leader, so restart the fault-free period that the hold expiry check relies
+        // on.
+        if let Some(healthy_since) = &mut self.checker.borrow_mut().expiry.healthy_since {
+            *healthy_since = self.clock.now_ms();
+        }
+    }
+
+    fn start_node(&mut self, index: usize) {
+        let slot = &mut self.slots[index];
+        self.timeline.log(format_args!("node {} is starting", slot.machine.node));
+        self.timeline.increment("node starts");
+        // Faults scheduled for the previous process do not carry over, but a full disk stays full.
+        (slot.crash_kind, slot.start_at, slot.may_exit) = (CrashKind::Kill, None, slot.is_disk_full);
+        (slot.disk_crash_fault, slot.send_crash_fault, slot.sync_fault) = (None, None, None);
+        slot.machine.disk.fail_sync_after(u64::MAX);
+        slot.machine.start();
+    }
+}

@@ -1,0 +1,138 @@
+//! Buyers of free products. They write raw HTTP to save CPU time, because they share the machine with the
+//! nodes.
+
+use std::io;
+use std::net::SocketAddr;
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
+
+use cluster::{Cluster, let_time_pass};
+use engine::OrderId;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::sync::Notify;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+const CONNECTIONS: usize = 256;
+/// Timeout of one request. It exceeds the five seconds for which a node waits for a shard.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+const PURCHASE_TIMEOUT: Duration = Duration::from_secs(120);
+const RETRY_DELAY: Duration = Duration::from_millis(50);
+
+pub(super) struct PurchaseLoad {
+    addresses: Vec<SocketAddr>,
+    products: Vec<String>,
+    next_buyer: AtomicUsize,
+    fault_is_due: Notify,
+}
+
+/// A connection that moves to the next node after each failure.
+struct BuyerConnection {
+    load: Arc<PurchaseLoad>,
+    node: usize,
+    stream: Option<TcpStream>,
+    response: Vec<u8>,
+}
+
+impl PurchaseLoad {
+    pub(super) fn new(cluster: &Cluster, products: &[String]) -> Arc<PurchaseLoad> {
+        Arc::new(PurchaseLoad {
+            addresses: cluster.nodes.iter().map(|node| node.http).collect(),
+            products: products.to_vec(),
+            next_buyer: AtomicUsize::new(0),
+            fault_is_due: Notify::new(),
+        })
+    }
+
+    /// Sells one unit to each of `buyers`, and starts `fault` halfway. Returns the acknowledged orders once
+    /// the purchases and `fault` have finished.
+    pub(super) async fn sell_during_fault(
+        self: &Arc<PurchaseLoad>,
+        buyers: Range<usize>,
+        fault: impl Future<Output = ()>,
+    ) -> Vec<OrderId> {
+        assert!(!buyers.is_empty(), "FLASHSALE_ORDERS is too small");
+        self.next_buyer.store(buyers.start, Ordering::Relaxed);
+        let clients = JoinSet::from_iter((0..CONNECTIONS).map(|node| {
+            BuyerConnection { load: Arc::clone(self), node, stream: None, response: Vec::new() }
+                .run(buyers.clone())
+        }));
+        let delayed_fault = async {
+            self.fault_is_due.notified().await;
+            fault.await;
+        };
+        tokio::join!(clients.join_all(), delayed_fault).0.concat()
+    }
+}
+
+impl BuyerConnection {
+    async fn run(mut self, buyers: Range<usize>) -> Vec<OrderId> {
+        let mut orders = Vec::new();
+        while let buyer = self.load.next_buyer.fetch_add(1, Ordering::Relaxed)
+            && buyer < buyers.end
+        {
+            if buyer == buyers.start.midpoint(buyers.end) {
+                self.load.fault_is_due.notify_one();
+            }
+            orders.push(self.buy(buyer).await);
+        }
+        orders
+    }
+
+    /// Repeats the request with the same idempotency key until a node grants it.
+    async fn buy(&mut self, buyer: usize) -> OrderId {
+        let product = &self.load.products[buyer % self.load.products.len()];
+        let request = format!(
+            "POST /v1/products/{product}/reservations HTTP/1.1\r\nhost: shop\r\nbuyer-id: buyer-{buyer}\r\n\
+             idempotency-key: key-{buyer}\r\ncontent-type: application/json\r\ncontent-length: 14\r\n\r\n\
+             {{\"quantity\":1}}"
+        );
+        let started_at = Instant::now();
+        loop {
+            let result = timeout(REQUEST_TIMEOUT, self.send(&request)).await;
+            let response = str::from_utf8(&self.response).unwrap_or_default();
+            match result {
+                Ok(Ok(201)) => {
+                    let id =
+                        response.split_once("\"order_id\":\"").and_then(|(_, rest)| rest.split('"').next());
+                    return id
+                        .and_then(|id| id.parse().ok())
+                        .unwrap_or_else(|| panic!("no order: {response}"));
+                }
+                Ok(Ok(503 | 504) | Err(_)) | Err(_) => {}
+                Ok(Ok(_)) => panic!("buyer {buyer} was refused: {response}"),
+            }
+            assert!(started_at.elapsed() < PURCHASE_TIMEOUT, "buyer {buyer} gave up: {result:?} {response}");
+            (self.node, self.stream) = (self.node + 1, None);
+            let_time_pass(RETRY_DELAY).await;
+        }
+    }
+
+    /// Reads the whole response into `self.response`, and returns its status.
+    async fn send(&mut self, request: &str) -> io::Result<u16> {
+        self.response.clear();
+        let address = self.load.addresses[self.node % self.load.addresses.len()];
+        let stream = match &mut self.stream {
+            Some(stream) => stream,
+            None => self.stream.insert(TcpStream::connect(address).await?),
+        };
+        stream.write_all(request.as_bytes()).await?;
+        while stream.read_buf(&mut self.response).await? > 0 {
+            let mut headers = [httparse::EMPTY_HEADER; 32];
+            let mut head = httparse::Response::new(&mut headers);
+            let httparse::Status::Complete(head_len) = head.parse(&self.response).expect("valid HTTP") else {
+                continue;
+            };
+            let length =
+                head.headers.iter().find(|header| header.name.eq_ignore_ascii_case("content-length"));
+            let length = length.and_then(|header| str::from_utf8(header.value).ok()?.parse::<usize>().ok());
+            if self.response.len() == head_len + length.expect("a content length") {
+                return Ok(head.code.expect("a status"));
+            }
+        }
+        Err(io::ErrorKind::UnexpectedEof.into())
+    }
+}

@@ -1,0 +1,185 @@
+//! One shard of the real engine, with the part of a node that a sink needs.
+
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+use std::str::FromStr;
+
+use engine::archive::{ArchiveFile, ArchiveFileId, ArchiveOrders, ArchivedOrder};
+use engine::command::{ActivateRules, Confirm, InitShard, PutProduct, Reserve};
+use engine::{
+    Batch, Command, ErasedBuyers, Event, Extension, LogDuration, LogTime, MAX_RULES_VERSION, Metadata, Money,
+    OrderId, Outcome, PaymentMode, Proposal, ReservationId, SaleTerms, Shard, ShardId, StateSnapshot,
+};
+use sinks::postgres::{BATCH_EVENTS_MAX, Error, EventPosition, ReplicaReader, Sink, WriterIdentity};
+
+/// 2030-01-01T00:00:00.123Z.
+const START_TIME: LogTime = LogTime(1_893_456_000_123);
+
+pub(crate) struct TestShard {
+    pub(crate) writer: WriterIdentity,
+    pub(crate) position: EventPosition,
+    pub(crate) events: Vec<Event>,
+    pub(crate) archive: BTreeMap<u64, Vec<ArchivedOrder>>,
+    shard: Shard,
+    now: LogTime,
+    reservation_count: u64,
+}
+
+pub(crate) fn parse<T: FromStr<Err: Debug>>(text: &str) -> T {
+    text.parse().expect("valid text")
+}
+
+fn price() -> Money {
+    Money { amount: 1_000, currency: parse("eur") }
+}
+
+impl TestShard {
+    /// Creates an initialized shard without products. Two shops that run the same commands have the same
+    /// state, like replicas.
+    pub(crate) fn new(shard: u16) -> TestShard {
+        let mut test_shard = TestShard {
+            writer: WriterIdentity {
+                cluster_origin_id: "first".into(),
+                cluster: "main".into(),
+                sink: "reports".into(),
+            },
+            position: EventPosition { shard: ShardId(shard), sequence: 0, replay_count: 0 },
+            events: Vec::new(),
+            archive: BTreeMap::new(),
+            shard: Shard::new(ShardId(shard)),
+            now: START_TIME,
+            reservation_count: 0,
+        };
+        test_shard.apply(Command::InitShard(InitShard { secret: [7; 16] }));
+        test_shard.apply(Command::ActivateRules(ActivateRules { version: MAX_RULES_VERSION }));
+        test_shard
+    }
+
+    pub(crate) fn apply(&mut self, command: Command) {
+        let outcomes = self.apply_batch(vec![Proposal::new(command.clone())]);
+        assert!(matches!(outcomes[..], [Outcome::Done(_)]), "{command:?}: {outcomes:?}");
+    }
+
+    fn apply_batch(&mut self, proposals: Vec<Proposal>) -> Vec<Outcome> {
+        let (mut outcomes, mut events) = (Vec::new(), Vec::new());
+        let batch = Batch { now: self.now, rules_version: self.shard.rules_version(), proposals };
+        self.shard.apply(&batch, &mut outcomes, &mut events);
+        self.events.append(&mut events);
+        outcomes
+    }
+
+    /// Advances time by eight days, so that all holds expire and all reservations are then purged from the
+    /// shard.
+    pub(crate) fn advance_eight_days(&mut self) {
+        for _ in 0..8 {
+            self.now = self.now.after(LogDuration::from_secs(86_400));
+            self.apply_batch(Vec::new());
+        }
+    }
+
+    pub(crate) fn put_product(&mut self, id: &str) {
+        let terms = SaleTerms {
+            name: parse("Shoe"),
+            price: price(),
+            stock: 1_000_000,
+            max_per_buyer: 10,
+            max_per_buyer_in_group: None,
+            hold_duration: LogDuration::from_secs(600),
+            opens_at: LogTime::default(),
+            closes_at: None,
+            payment_mode: PaymentMode::External,
+            lane_count: 1,
+        };
+        self.apply(Command::PutProduct(Box::new(PutProduct {
+            product: parse(id),
+            terms,
+            if_revision: None,
+        })));
+    }
+
+    /// Holds two units, with `note` in the metadata.
+    pub(crate) fn hold(&mut self, product: &str, buyer: &str, note: &str) -> ReservationId {
+        self.reservation_count += 1;
+        let reservation = ReservationId::new(self.position.shard, self.now.0, self.reservation_count);
+        let metadata = Metadata::new([("note".to_owned(), note.to_owned())].into()).expect("valid metadata");
+        self.apply(Command::Reserve(Reserve {
+            reservation,
+            order: OrderId(reservation.0),
+            product: parse(product),
+            buyer: parse(buyer),
+            quantity: 2,
+            metadata: Extension(metadata),
+            reference: None,
+            order_immediately: false,
+        }));
+        reservation
+    }
+
+    pub(crate) fn confirm(&mut self, reservation: ReservationId) -> OrderId {
+        let (order, paid) = (OrderId(reservation.0), Money { amount: 2_000, ..price() });
+        let payment = parse(&format!("pay-{}", reservation.random_bits()));
+        self.apply(Command::Confirm(Confirm { reservation, buyer: None, order, payment, paid }));
+        order
+    }
+
+    pub(crate) fn buy(&mut self, product: &str, buyer: &str) -> OrderId {
+        let reservation = self.hold(product, buyer, "gift");
+        self.confirm(reservation)
+    }
+
+    /// Moves the orders of archived products out of memory.
+    pub(crate) fn archive_orders(&mut self) {
+        for orders in self.shard.snapshot().into_archive_files(self.now) {
+            let number = self.shard.snapshot().archive_manifest().generation();
+            let file = ArchiveFileId { number, version: number, checksum: [0; 16] };
+            self.apply(Command::ArchiveOrders(Box::new(ArchiveOrders::new(file, &orders))));
+            self.archive.insert(number, orders);
+        }
+    }
+
+    pub(crate) async fn resume(&mut self, sink: &Sink) -> Result<u64, Error> {
+        self.position.sequence = sink.resume(&self.writer, self.position, self).await?;
+        Ok(self.position.sequence)
+    }
+
+    /// Moves the cursor as `flashsale sink replay` does.
+    pub(crate) async fn replay(&mut self, sink: &Sink, sequence: u64) -> Result<u64, Error> {
+        self.position =
+            EventPosition { sequence, replay_count: self.position.replay_count + 1, ..self.position };
+        self.resume(sink).await
+    }
+
+    pub(crate) async fn verify(&self, sink: &Sink) -> Result<(), Error> {
+        sink.verify_position(&self.writer, self.position).await
+    }
+
+    pub(crate) fn pending_events(&self) -> &[Event] {
+        &self.events[self.events.partition_point(|event| event.sequence <= self.position.sequence)..]
+    }
+
+    /// Writes all pending events.
+    pub(crate) async fn deliver(&mut self, sink: &Sink) -> Result<(), Error> {
+        while let Some(batch) = self.pending_events().chunks(BATCH_EVENTS_MAX).next() {
+            sink.write(&self.writer, self.position, batch).await?;
+            self.position.sequence += batch.len() as u64;
+        }
+        Ok(())
+    }
+}
+
+impl ReplicaReader for TestShard {
+    async fn snapshot(&self) -> Result<StateSnapshot, Error> {
+        Ok(self.shard.snapshot())
+    }
+
+    async fn read_archive_file(
+        &self,
+        file: &ArchiveFile,
+        erasures: &ErasedBuyers,
+    ) -> Result<Vec<ArchivedOrder>, Error> {
+        let orders = self.archive.get(&file.id.number).cloned();
+        let mut orders = orders.ok_or_else(|| Error::Unreachable("the file is missing".into()))?;
+        orders.iter_mut().for_each(|order| erasures.redact_order(file.id.number, order));
+        Ok(orders)
+    }
+}
